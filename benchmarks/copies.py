@@ -18,7 +18,7 @@ from kazoo.security import OPEN_ACL_UNSAFE
 
 from benchmarks.page import Section, section
 from quorumshift.adapters.connection import Deadline
-from quorumshift.servers.etcd.copies import MOST_HASHED_BYTES
+from quorumshift.servers.etcd.copies import MAX_HASHED_BYTES
 from tests.servers.bench import ids, leader, persist, until, writing
 from tests.servers.etcd.cluster import EtcdBench, server_version
 from tests.servers.zookeeper.cluster import DYNAMIC, SERVER, Ensemble
@@ -77,7 +77,7 @@ def _etcds(folder: Path) -> Iterator[tuple[str, Any, bool]]:
         yield f"etcd, {SAMPLE_KEYS:,} keys", bench, True
         add(9 * SAMPLE_KEYS, 32)
         yield f"etcd, {10 * SAMPLE_KEYS:,} keys", bench, True
-        add(MOST_HASHED_BYTES // 1800, 1000)
+        add(MAX_HASHED_BYTES // 1800, 1000)
         status = bench.client.post(bench.voters[0], "/v3/maintenance/status", {}, 30).body
         yield f"etcd, {int(status['dbSizeInUse']) >> 20} MiB", bench, False
 
@@ -97,7 +97,7 @@ def _ensembles(folder: Path) -> Iterator[tuple[str, Any, bool]]:
 
 def _agree(bench: Any) -> None:
     found = bench.control.compare(bench.voters)
-    if not found.allows:
+    if not found.allows_any_removal:
         raise RuntimeError(f"a false alarm: {found.sentence}")
 
 

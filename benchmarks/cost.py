@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from benchmarks.page import Section, measured_by, table
-from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.guard.model.state import WATCH_SECONDS
 from tests.crash.recording import Invocation
 from tests.crash.rolling.world import FIRST, RollingWorld
@@ -50,7 +50,7 @@ class _Counted(RollingWorld):
         self.units = Counter[str]()
         with self._wired():
             self.hub.after(60, lambda: self.begin(FIRST, {}))
-            self.hub.after(EVERY_SECONDS, self._keep)
+            self.hub.after(RECONCILER_INTERVAL_SECONDS, self._keep)
             executions = self.machines.all.values()
             self.hub.run(lambda: any(each.status == "SUCCEEDED" for each in executions), DAY)
             self.hub.run(lambda: False, WATCH_SECONDS + 60)

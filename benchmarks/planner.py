@@ -21,7 +21,7 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.goal import goal_for
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.steps import Plan, PlanDecision, Step, StepKind
 from quorumshift.registry import server_kind
 from quorumshift_rehearsal.faults.matrix import before_the_handover
@@ -127,7 +127,7 @@ def _reporting(seen: ClusterObservation, leader: str) -> ClusterObservation:
 
 
 def _plan(seen: ClusterObservation, goal: Colour) -> Plan:
-    return plan(seen, goal_for(seen, goal), server_kind("etcd").capabilities(), _POLICY)
+    return plan_handover(seen, goal_for(seen, goal), server_kind("etcd").capabilities(), _POLICY)
 
 
 def _times(pool: Pool, observations: list[ClusterObservation]) -> list[float]:

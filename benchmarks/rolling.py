@@ -117,7 +117,7 @@ def measure_servers(match: str, runs: int, jobs: int, command: str) -> Section:
         for server, shape in itertools.product(NAMES, SHAPES)
         if re.search(match, f"{server} {shape}")
         and server != "kafka"  # the bare script waits only for the quorum, and not for partitions
-        and (shape == SERVICE_PER_NODE or server not in presets.names())
+        and (shape == SERVICE_PER_NODE or server not in presets.list_names())
     ]
     with ThreadPoolExecutor(jobs) as pool:
         found = pool.map(lambda one: _apart(one[1], 3, runs, runs, one[0]), chosen)
@@ -226,7 +226,7 @@ class _Script:
         self._wiring = Wiring(settings, lambda name, *_: now.world.client(name))
         self._raft = self._wiring.raft
         self._can = self._raft.dialect
-        self._requests = self._wiring.server_kind.requests(settings)
+        self._requests = self._wiring.server_kind.list_restart_steps(settings)
         self._old = {one.address: one for one in now.ecs.tasks() if one.wanted}
         self._voters = set(self._old)
 

@@ -55,7 +55,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     try:
         loaded_files = [(file, load(file, options.overrides)) for file in files]
         if is_terraform:
-            terraform.check(loaded_files, output)
+            terraform.check_module_inputs(loaded_files, output)
         refuse_conflicts(loaded_files)
     except InvalidConfiguration as error:
         print(escape_control_characters(str(error)), file=sys.stderr)

@@ -16,7 +16,7 @@ from quorumshift import bundle
 from quorumshift.names import Names
 
 _TIMEOUT_SECONDS = 60
-RESPONSE_SECONDS = 5 * _TIMEOUT_SECONDS
+RESPONSE_TIMEOUT_SECONDS = 5 * _TIMEOUT_SECONDS
 """How long CloudFormation waits for the function's response."""
 
 
@@ -31,14 +31,14 @@ def create_inline_function(
 ) -> lambda_.Function:
     """Create a function named after a ``module`` of ``quorumshift/adapters/aws``, whose source is
     embedded in the template."""
-    source_file = bundle.sources() / "quorumshift" / "adapters" / "aws" / f"{module}.py"
+    source_file = bundle.get_package_parent() / "quorumshift" / "adapters" / "aws" / f"{module}.py"
     return create_function(
         scope,
         names,
         f"{names.root}-{module.replace('_', '-')}",
         code=lambda_.Code.from_inline(source_file.read_text(encoding="utf-8")),
         handler="index.handler",
-        seconds=_TIMEOUT_SECONDS,
+        timeout_seconds=_TIMEOUT_SECONDS,
         description=description,
         role_description=role_description,
         statements=statements,
@@ -52,7 +52,7 @@ def create_function(
     *,
     code: lambda_.Code,
     handler: str,
-    seconds: int,
+    timeout_seconds: int,
     description: str,
     role_description: str,
     statements: Iterable[dict[str, Any]],
@@ -68,7 +68,7 @@ def create_function(
         runtime=lambda_.Runtime.PYTHON_3_12,
         code=code,
         handler=handler,
-        timeout=Duration.seconds(seconds),
+        timeout=Duration.seconds(timeout_seconds),
         memory_size=256,
         log_group=logs.LogGroup(
             scope,

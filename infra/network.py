@@ -11,8 +11,8 @@ from constructs import Construct
 
 from infra import resources as imported_resources
 from infra.permissions.roles import accept, narrow
-from infra.resources import NetworkResources, stack_properties
-from infra.tags import give_way
+from infra.resources import NetworkResources, build_stack_properties
+from infra.tags import remove_conflicting_tags
 from quorumshift import registry
 from quorumshift.config import Configuration
 
@@ -67,7 +67,7 @@ class Vpc(Construct):
             traffic_type=ec2.FlowLogTrafficType.REJECT,
         )
         narrow(log.node.find_child("IAMRole"), "ec2")
-        give_way(log)  # the CDK gives its role the VPC's tag Name
+        remove_conflicting_tags(log)  # the CDK gives its role the VPC's tag Name
 
 
 class SecurityGroups(Construct):
@@ -227,14 +227,14 @@ class NetworkStack(Stack):
         super().__init__(
             scope,
             f"{configuration.service.name}-network",
-            **stack_properties(configuration, "network", "network and security groups"),
+            **build_stack_properties(configuration, "network", "network and security groups"),
         )
         adopt = configuration.adopt
         made = None if adopt.vpc else Vpc(self, configuration)
         groups = SecurityGroups(
             self,
             configuration,
-            made.vpc if made else imported_resources.vpc(self, adopt.vpc),
+            made.vpc if made else imported_resources.import_vpc(self, adopt.vpc),
             made.outgoing if made else adopt.outgoing_addresses,
             [configuration.environment.vpc_range] if made else adopt.vpc_ranges,
         )

@@ -19,7 +19,7 @@ from aws_cdk import aws_ec2 as ec2
 from constructs import Construct
 
 from quorumshift.config import Configuration
-from quorumshift.config.tags import stack_tags
+from quorumshift.config.tags import build_stack_tags
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +64,7 @@ class TargetGroupNames:
     full_name: str
 
     @classmethod
-    def adopted(cls, arn: str) -> TargetGroupNames:
+    def from_arn(cls, arn: str) -> TargetGroupNames:
         full_name = arn.rpartition(":")[2]
         return cls(name=full_name.split("/")[1], full_name=full_name)
 
@@ -97,10 +97,10 @@ class TrafficResources:
         """Read the resources from the configuration, if all of them are adopted."""
         adopt = configuration.adopt
         return cls(
-            balancer=balancer_name(adopt.load_balancer),
+            balancer=parse_balancer_name(adopt.load_balancer),
             dns_name=adopt.load_balancer_dns_name,
-            blue=TargetGroupNames.adopted(adopt.blue_target_group),
-            green=TargetGroupNames.adopted(adopt.green_target_group),
+            blue=TargetGroupNames.from_arn(adopt.blue_target_group),
+            green=TargetGroupNames.from_arn(adopt.green_target_group),
             production_listener=adopt.production_listener,
             test_listener=adopt.test_listener,
         )
@@ -116,7 +116,7 @@ class TrafficResources:
         return f"{balancer.scheme}://{self.dns_name}:{balancer.test_listener_port}"
 
 
-def balancer_name(arn: str) -> str:
+def parse_balancer_name(arn: str) -> str:
     """Extract ``app/<name>/<id>``, the metrics' dimension, from a load balancer's ARN."""
     return arn.partition(":loadbalancer/")[2]
 
@@ -144,14 +144,14 @@ class ServiceResources:
         )
 
 
-def vpc(scope: Construct, vpc_id: str) -> ec2.IVpc:
+def import_vpc(scope: Construct, vpc_id: str) -> ec2.IVpc:
     """Refer to a VPC by its ID. The zone is a placeholder, because callers always specify
     subnets."""
     zones = [Fn.select(0, Fn.get_azs(Stack.of(scope).region))]
     return ec2.Vpc.from_vpc_attributes(scope, "Vpc", vpc_id=vpc_id, availability_zones=zones)
 
 
-def subnets(scope: Construct, name: str, ids: Sequence[str]) -> ec2.SubnetSelection:
+def import_subnets(scope: Construct, name: str, ids: Sequence[str]) -> ec2.SubnetSelection:
     """Refer to subnets by their IDs. ``name`` is the prefix of their construct IDs."""
     Annotations.of(scope).acknowledge_warning(
         "@aws-cdk/aws-ec2:noSubnetRouteTableId", "nothing reads these subnets' route tables"
@@ -164,7 +164,7 @@ def subnets(scope: Construct, name: str, ids: Sequence[str]) -> ec2.SubnetSelect
     )
 
 
-def security_group(scope: Construct, name: str, group_id: str) -> ec2.ISecurityGroup:
+def import_security_group(scope: Construct, name: str, group_id: str) -> ec2.ISecurityGroup:
     """Refer to a security group by its ID. It's immutable: only the network stack defines rules."""
     return ec2.SecurityGroup.from_security_group_id(scope, name, group_id, mutable=False)
 
@@ -186,7 +186,9 @@ class StackProperties(TypedDict):
     suppress_template_indentation: bool
 
 
-def stack_properties(configuration: Configuration, part: str, description: str) -> StackProperties:
+def build_stack_properties(
+    configuration: Configuration, part: str, description: str
+) -> StackProperties:
     """Build the properties of a stack. ``part`` is ``network``, ``service`` or ``deployment``.
 
     The name is explicit, so that it doesn't depend on the stack's position in a CDK app.
@@ -196,7 +198,7 @@ def stack_properties(configuration: Configuration, part: str, description: str) 
     return {
         "stack_name": f"{service.name}-{part}",
         "description": f"Service {service.name}: {description}",
-        "tags": stack_tags(configuration),
+        "tags": build_stack_tags(configuration),
         "termination_protection": environment.is_kept,
         "suppress_template_indentation": True,
     }

@@ -94,8 +94,8 @@ def synthesize(
         app = App(outdir=str(output), analytics_reporting=False)
         prepare(app)
         for configuration in configurations:
-            code = lambda_packages.code(configuration)
-            artifacts = Artifacts(code, workflows, lambda_packages.layer(configuration))
+            code = lambda_packages.build_code(configuration)
+            artifacts = Artifacts(code, workflows, lambda_packages.build_layer(configuration))
             add_stacks(app, configuration, artifacts)
         app.synth()
     return output
@@ -112,16 +112,16 @@ class LambdaPackages:
         self._code: dict[str, Path] = {}
         self._layers: dict[str, Path] = {}
 
-    def code(self, configuration: Configuration) -> Path:
+    def build_code(self, configuration: Configuration) -> Path:
         """Return the functions' zip, which differs between services only in the database's CA
         file."""
         certificates = configuration.database.certificates
         if certificates not in self._code:
             target = self._folder / f"code-{len(self._code)}.zip"
-            self._code[certificates] = packages.package(ROOT, target, certificates)
+            self._code[certificates] = packages.write_code_zip(ROOT, target, certificates)
         return self._code[certificates]
 
-    def layer(self, configuration: Configuration) -> Path | None:
+    def build_layer(self, configuration: Configuration) -> Path | None:
         """Return the layer's zip, or ``None`` if the service needs none. Raises ``CannotBuild``."""
         if not libraries.needs_libraries(configuration):
             return None
@@ -131,7 +131,7 @@ class LambdaPackages:
         if name not in self._layers:
             folder = self._libraries_folder
             if folder is None:
-                folder = libraries.build(ROOT, self._folder / name, architecture, unused)
+                folder = libraries.build_layer(ROOT, self._folder / name, architecture, unused)
             target = self._folder / f"libraries-{name}.zip"
             self._layers[name] = packages.zip_folder(folder, target)
         return self._layers[name]

@@ -10,13 +10,13 @@ from aws_cdk import AspectPriority, Aspects, IAspect, Stack
 from aws_cdk import aws_iam as iam
 from constructs import IConstruct
 
-from quorumshift.config.tags import other_spelling
+from quorumshift.config.tags import find_case_conflict
 
 _REMOVAL_PRIORITY = 1000
 """A removal counts only if its priority is at least that of the tag."""
 
 
-def give_way(scope: IConstruct) -> None:
+def remove_conflicting_tags(scope: IConstruct) -> None:
     """Add an aspect that removes any of our tags whose key differs only in case from another tag on
     an IAM role in ``scope``."""
     after_tagging = AspectPriority.READONLY - 1
@@ -37,5 +37,5 @@ class _ConflictingTagRemover:
             (stack_tags, "environment"),
             (node.tags, "Name"),
         ):
-            if other_spelling(key, keys):
+            if find_case_conflict(key, keys):
                 tags.remove_tag(key, _REMOVAL_PRIORITY)

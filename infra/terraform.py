@@ -114,7 +114,7 @@ output "$name" {
 """)
 
 
-def check(loaded_files: Sequence[tuple[Path, Configuration]], folder: Path) -> None:
+def check_module_inputs(loaded_files: Sequence[tuple[Path, Configuration]], folder: Path) -> None:
     """Raise ``InvalidConfiguration`` unless there is exactly one configuration, it guards an
     existing service, and the output ``folder`` holds none of the user's files."""
     (file, configuration), *other_files = loaded_files

@@ -52,7 +52,7 @@ class UpdateCheck(Construct):
             f"{names.root}-check-{part}-update",
             code=lambda_.Code.from_asset(str(artifacts.code)),
             handler="tasks.check_update.handler",
-            seconds=_TIMEOUT_SECONDS,
+            timeout_seconds=_TIMEOUT_SECONDS,
             # The function is idle for months. The digest forces an update, which reactivates it.
             description=f"Refuses stack updates that would harm the tasks ({digest})",
             role_description="reads the running service",

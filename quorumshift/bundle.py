@@ -39,12 +39,12 @@ def root() -> Path:
     return _INSTALLED_BUNDLE if _INSTALLED_BUNDLE.is_dir() else _PACKAGE.parent
 
 
-def sources() -> Path:
+def get_package_parent() -> Path:
     """Return the folder that holds the ``quorumshift`` package."""
     return _PACKAGE.parent
 
 
-def function_sources(root: Path) -> dict[str, Path]:
+def list_lambda_sources(root: Path) -> dict[str, Path]:
     """Return the source files for the Lambda zip, keyed by their paths in the zip.
 
     ``root`` is the folder that holds ``tasks``. If it also has a ``quorumshift`` folder, that copy
@@ -62,7 +62,7 @@ def function_sources(root: Path) -> dict[str, Path]:
     }
 
 
-def importable() -> None:
+def add_to_import_path() -> None:
     """Make ``infra`` and ``tasks`` importable."""
     if str(root()) not in sys.path:
         sys.path.insert(0, str(root()))

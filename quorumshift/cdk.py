@@ -12,7 +12,7 @@ from pathlib import Path
 from quorumshift import bundle
 from quorumshift.config import Configuration, checked, load
 
-bundle.importable()
+bundle.add_to_import_path()
 
 from infra.bundled_node import use_bundled_node  # noqa: E402 # needs the import path set above
 
@@ -22,7 +22,7 @@ from constructs import Construct  # noqa: E402 # Node.js must be chosen first
 
 from infra.packaging.packages import Artifacts  # noqa: E402 # as above
 from infra.stacks import WORKFLOWS, LambdaPackages, add_stacks  # noqa: E402 # as above
-from infra.tags import give_way  # noqa: E402 # as above
+from infra.tags import remove_conflicting_tags  # noqa: E402 # as above
 
 
 class Deployments(Construct):
@@ -52,6 +52,6 @@ class Deployments(Construct):
         folder = tempfile.TemporaryDirectory(prefix="quorumshift-code-")
         atexit.register(folder.cleanup)  # the app is synthesized after this returns
         packages = LambdaPackages(Path(folder.name), libraries)
-        code, layer = packages.code(configuration), packages.layer(configuration)
+        code, layer = packages.build_code(configuration), packages.build_layer(configuration)
         add_stacks(self, configuration, Artifacts(code, WORKFLOWS, layer))
-        give_way(self)  # drop our role tags that differ from the app's only in case
+        remove_conflicting_tags(self)  # drop our role tags that differ from the app's only in case

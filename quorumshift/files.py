@@ -21,8 +21,8 @@ from typing import Any, NoReturn
 
 from quorumshift.domain.errors import InvalidRequest
 
-MOST_BYTES = 1024 * 1024
-MOST_LEVELS = 32
+MAX_FILE_BYTES = 1024 * 1024
+MAX_NESTING_LEVELS = 32
 STANDARD_INPUT = "-"
 
 _INVISIBLE = "\u00ad\u200b-\u200f\u202a-\u202e\u2060\u2066-\u2069\ufeff"
@@ -45,7 +45,7 @@ _NON_TEXT_SIGNATURES = {
 }
 _PEM_BOUNDARY = re.compile(r"-----(BEGIN|END) ((?:TRUSTED |X509 )?CERTIFICATE)-----")
 _DOWNLOAD_AGAIN = "download the file again"
-_TOO_DEEP = f"is nested too deeply: the limit is {MOST_LEVELS} levels"
+_TOO_DEEP = f"is nested too deeply: the limit is {MAX_NESTING_LEVELS} levels"
 
 
 class BadFile(InvalidRequest):
@@ -69,18 +69,18 @@ def read_bytes(file: Path | str) -> bytes:
     """Return the content of a file, or of standard input for ``-``. Raises ``BadFile``."""
     try:
         if file == STANDARD_INPUT:
-            data = getattr(sys.stdin, "buffer", sys.stdin).read(MOST_BYTES + 1)
+            data = getattr(sys.stdin, "buffer", sys.stdin).read(MAX_FILE_BYTES + 1)
             content = data.encode() if isinstance(data, str) else data
         else:
             with open(file, "rb") as stream:
-                content = stream.read(MOST_BYTES + 1)
+                content = stream.read(MAX_FILE_BYTES + 1)
     except FileNotFoundError:
         raise NoSuchFile(file, "no such file") from None
     except (OSError, ValueError) as error:
         reason = getattr(error, "strerror", None) or error
         raise BadFile(file, f"cannot be read: {reason}") from None
-    if len(content) > MOST_BYTES:
-        raise BadFile(file, f"is too large: the limit is 1 MiB ({MOST_BYTES:,} bytes)")
+    if len(content) > MAX_FILE_BYTES:
+        raise BadFile(file, f"is too large: the limit is 1 MiB ({MAX_FILE_BYTES:,} bytes)")
     return content
 
 
@@ -170,11 +170,11 @@ def decode(content: bytes, file: Path | str) -> str:
     text = text.replace("\r\n", "\n").replace("\r", "\n")
     if "\0" in text:  # `>>` in Windows PowerShell appends UTF-16 to any file
         problem = "contains NUL bytes, so it is binary or partly UTF-16; save it as UTF-8"
-        raise BadFile(file, problem, _line(text, text.index("\0")))
+        raise BadFile(file, problem, _find_line_number(text, text.index("\0")))
     return text
 
 
-def plain_spaces(text: str) -> str:
+def normalize_spaces(text: str) -> str:
     """Replace Unicode spaces with plain ones, and remove zero-width characters."""
     if text.isascii():
         return text
@@ -187,7 +187,7 @@ def _prepare_for_parsing(text: str, string_or_comment: re.Pattern[str], file: Pa
     Raises ``BadFile`` if there are invalid bytes elsewhere, or if ``_check_syntax`` fails.
     """
     parts = string_or_comment.split(text)  # strings and comments get the odd indexes
-    parts[::2] = map(plain_spaces, parts[::2])
+    parts[::2] = map(normalize_spaces, parts[::2])
     parts[1::2] = (_INVALID_BYTE.sub("?", part) if part[0] == "#" else part for part in parts[1::2])
     normalized = "".join(parts)
     _reject_invalid_bytes(normalized, file)
@@ -200,7 +200,7 @@ def _prepare_for_parsing(text: str, string_or_comment: re.Pattern[str], file: Pa
 def _reject_invalid_bytes(text: str, file: Path | str) -> None:
     if match := _INVALID_BYTE.search(text):
         problem = "is not valid UTF-8 (it may be Windows-1252 or Latin-1); save it as UTF-8"
-        raise BadFile(file, problem, _line(text, match.start()))
+        raise BadFile(file, problem, _find_line_number(text, match.start()))
 
 
 def _check_syntax(bare_text: str, file: Path | str) -> None:
@@ -213,7 +213,7 @@ def _check_syntax(bare_text: str, file: Path | str) -> None:
         name = unicodedata.name(match[0]).lower()
         plain = '"' if "quotation" in name else "-"
         problem = f"contains a typographic {match[0]} ({name}); replace it with a plain {plain}"
-        raise BadFile(file, problem, _line(bare_text, match.start()))
+        raise BadFile(file, problem, _find_line_number(bare_text, match.start()))
     levels = dots = 0
     for token in re.finditer(r"[][{}.,=\n]", bare_text):
         if token[0] in "[{":
@@ -221,13 +221,13 @@ def _check_syntax(bare_text: str, file: Path | str) -> None:
         elif token[0] in "]}":
             levels -= 1
         dots = dots + 1 if token[0] == "." else 0  # each dot in a TOML key opens a table
-        if max(levels, dots) > MOST_LEVELS:
-            raise BadFile(file, _TOO_DEEP, _line(bare_text, token.start()))
+        if max(levels, dots) > MAX_NESTING_LEVELS:
+            raise BadFile(file, _TOO_DEEP, _find_line_number(bare_text, token.start()))
 
 
 def _check_values(value: Any, file: Path | str, level: int = 0) -> None:
     """Raise ``BadFile`` if parsed TOML is nested too deeply, or has an integer of over 64 bits."""
-    if level > MOST_LEVELS:
+    if level > MAX_NESTING_LEVELS:
         raise BadFile(file, _TOO_DEEP)
     if isinstance(value, int) and value.bit_length() > 64:
         raise BadFile(file, "has a number with too many digits")
@@ -264,7 +264,7 @@ def _suggest_toml_fix(line: str, error: str) -> str:
     return ""
 
 
-def _line(text: str, position: int) -> int:
+def _find_line_number(text: str, position: int) -> int:
     return text.count("\n", 0, position) + 1
 
 
@@ -278,7 +278,7 @@ def read_certificates(file: Path) -> str:
     content = read_bytes(file)
     if content.startswith(b"\x30\x82") and _is_certificate(content):  # DER's SEQUENCE header
         return ssl.DER_cert_to_PEM_cert(content)
-    lines = plain_spaces(decode(content, file)).split("\n")
+    lines = normalize_spaces(decode(content, file)).split("\n")
     text = "\n".join("" if line.lstrip().startswith("#") else line for line in lines)
     certificates = []
     open_header = None  # the BEGIN line whose END line is still to come

@@ -24,7 +24,7 @@ from quorumshift.names import (
     WAKE,
     WATCHDOG,
     Names,
-    module,
+    get_handler_module,
 )
 from quorumshift.states import (
     OBSERVE,
@@ -87,7 +87,7 @@ class FunctionSpec:
     module: str = ""
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "module", self.module or module(self.name))
+        object.__setattr__(self, "module", self.module or get_handler_module(self.name))
 
     def log_group(self, names: Names) -> str:
         """Return the name of the function's log group.
@@ -104,7 +104,7 @@ TAG_A_TASK = "ecs:TagResource#task"
 """``ecs:TagResource`` on a running task. Without ``#task``, it applies to a new revision."""
 
 
-def action_of(grant: str) -> str:
+def strip_grant_suffix(grant: str) -> str:
     """Return the plain IAM action, without a suffix such as ``#task``."""
     return grant.partition("#")[0]
 
@@ -166,7 +166,7 @@ READ_SECRET = ("secretsmanager:GetSecretValue",)
 
 NOTIFY_SECONDS = 10
 """The timeout for sending a notification that the deployment waits for."""
-LONGEST_SECONDS = 900
+MAX_LAMBDA_TIMEOUT_SECONDS = 900
 """Lambda's maximum timeout, for functions that keep retrying while AWS is unreachable
 (``quorumshift/usecases/retries.py``)."""
 _SNAPSHOT_MEMORY_MB = 1769
@@ -324,7 +324,7 @@ _HANDOVER = (
 )
 
 _HOOKS = tuple(
-    replace(spec, timeout_seconds=LONGEST_SECONDS, reserved=_RESERVED_CONCURRENCY)
+    replace(spec, timeout_seconds=MAX_LAMBDA_TIMEOUT_SECONDS, reserved=_RESERVED_CONCURRENCY)
     for spec in (
         FunctionSpec(
             "BeforeInstall",
@@ -383,7 +383,7 @@ _WATCHDOG = FunctionSpec(
     ),
     "Resumes or cleans up stopped executions, and reports failure for crashed hooks",
     reaches_nodes=True,
-    timeout_seconds=LONGEST_SECONDS,
+    timeout_seconds=MAX_LAMBDA_TIMEOUT_SECONDS,
     reserved=_RESERVED_CONCURRENCY,
 )
 _RECONCILE = FunctionSpec(
@@ -399,7 +399,7 @@ _RECONCILE = FunctionSpec(
     ),
     "Keeps the Raft voters in sync with the running tasks between deployments",
     reaches_nodes=True,
-    timeout_seconds=LONGEST_SECONDS,
+    timeout_seconds=MAX_LAMBDA_TIMEOUT_SECONDS,
 )
 _KEEP = FunctionSpec(
     KEEP,
@@ -425,7 +425,7 @@ _RECOVER = FunctionSpec(
     (*READ_TASKS, Need.LIST_DEPLOYMENTS, "states:ListExecutions", "states:StartExecution"),
     "Plans recovery from quorum loss, and runs the plan after the operator confirms twice",
     reaches_nodes=True,
-    timeout_seconds=LONGEST_SECONDS,
+    timeout_seconds=MAX_LAMBDA_TIMEOUT_SECONDS,
     memory=_SNAPSHOT_MEMORY_MB,
     reserved=1,  # as a mutex: two recoveries could each start a cluster, on different tasks
 )
@@ -470,7 +470,7 @@ BOOTSTRAP = {
 """Each function's additional actions if quorumshift bootstraps the cluster."""
 DAILY_SNAPSHOTS = {SAVE_SNAPSHOT: (Need.LIST_DEPLOYMENTS, *_READ_EVIDENCE, *WRITE_EVIDENCE)}
 """Each function's additional actions if a blue/green service saves daily snapshots."""
-END_THE_LEADER = {"Act": ("ecs:StopTask",)}
+STOP_LEADER = {"Act": ("ecs:StopTask",)}
 """Each function's additional actions if the server can't transfer leadership."""
 SLACK_SPEC = FunctionSpec(
     # It runs outside the VPC, because it must reach the internet. Its secret is not the one that
@@ -519,7 +519,7 @@ class HasFunctions(Protocol):
     def functions(self) -> EngineFunctions: ...
 
 
-def waiting_for_handover(specs: dict[str, FunctionSpec]) -> dict[str, FunctionSpec]:
+def let_last_hook_poll_handover(specs: dict[str, FunctionSpec]) -> dict[str, FunctionSpec]:
     """Return the specs with extra permissions and access to the nodes for the last hook.
 
     This is for an engine that doesn't let the handover report that hook's result. The hook then
@@ -530,7 +530,7 @@ def waiting_for_handover(specs: dict[str, FunctionSpec]) -> dict[str, FunctionSp
     return specs | {last_hook.name: replace(last_hook, actions=actions, reaches_nodes=True)}
 
 
-def specs_for(engine: HasFunctions) -> dict[str, FunctionSpec]:
+def build_engine_specs(engine: HasFunctions) -> dict[str, FunctionSpec]:
     """Return the functions' specs by name, with each need resolved to IAM actions."""
     functions = engine.functions
     specs = functions.specs({spec.name: spec for spec in SPECS})
@@ -539,17 +539,17 @@ def specs_for(engine: HasFunctions) -> dict[str, FunctionSpec]:
     }
 
 
-def specs_of(configuration: Configuration) -> dict[str, FunctionSpec]:
+def build_configured_specs(configuration: Configuration) -> dict[str, FunctionSpec]:
     """Return the functions that the stacks create for this configuration."""
     engine: HasFunctions = choices.engine_package(configuration.deployment.engine).ENGINE
     unused = engine.functions.unused(configuration)
-    specs = {name: spec for name, spec in specs_for(engine).items() if name not in unused}
+    specs = {name: spec for name, spec in build_engine_specs(engine).items() if name not in unused}
     if not configuration.reaches_nodes:
         specs = {name: replace(spec, reaches_nodes=False) for name, spec in specs.items()}
     return specs | ({SLACK: SLACK_SPEC} if configuration.notifications.slack_secret else {})
 
 
-def permitted(configuration: Configuration, actions: Iterable[str]) -> list[str]:
+def filter_permitted_actions(configuration: Configuration, actions: Iterable[str]) -> list[str]:
     """Return the actions that a role may be granted.
 
     That's all of them, except that an observe-only guard may not change ECS or auto scaling, or

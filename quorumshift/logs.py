@@ -52,7 +52,7 @@ def logging_ids(ids: Mapping[str, str]) -> Iterator[None]:
         _IDS.reset(token)
 
 
-def location_of(error: BaseException) -> str:
+def format_error_location(error: BaseException) -> str:
     """Return where a caught exception was raised, such as ``tasks/plan.py:12``."""
     *_, (frame, line) = traceback.walk_tb(error.__traceback__)
     short_path = "/".join(PurePath(frame.f_code.co_filename).parts[-2:])

@@ -35,15 +35,15 @@ PING = {"quorumshift": "ping"}
 """The event that keeps a function active. The handler returns at once."""
 WATCH = "watch"
 """The name prefix of an execution that only observes the voters after a deployment."""
-GUARDS = "the guard of its rolling deployments"
+GUARD_DESCRIPTION_SUFFIX = "the guard of its rolling deployments"
 """The end of a guard stack's description, which is the same in every release."""
-BLUE_GREEN_DEPLOYMENTS = "its blue/green deployments"
+BLUE_GREEN_DESCRIPTION_SUFFIX = "its blue/green deployments"
 """The end of a blue/green deployment stack's description."""
-PLACE = "quorumshift:path"
+CDK_PATH_KEY = "quorumshift:path"
 """The template metadata key for the path of a guard's stack in the CDK app."""
-STORED = "quorumshift:configuration"
+GUARD_CONFIG_KEY = "quorumshift:configuration"
 """The template metadata key for a guard's configuration."""
-STORED_BLUE_GREEN = "quorumshift:blue-green-configuration"
+BLUE_GREEN_CONFIG_KEY = "quorumshift:blue-green-configuration"
 """The template metadata key for a blue/green configuration. If it shared the guard's key, the CLI
 would mistake the stack for a guard."""
 VARIABLES = "variables"
@@ -54,23 +54,27 @@ TRY_HEALTH_CHECK = "tryHealthCheck"
 """The key with which a stack update has ``Observe`` send a new health check to every task."""
 MIGRATE = "migrate"
 """The event key with which a stack has the guard's reconciler fill and test its DynamoDB table."""
-FIRST = "first"
+IS_NEW_STACK = "first"
 """Set in a ``MIGRATE`` event if the stack is new, so any evidence log is an earlier guard's."""
 
 
-def kebab(name: str) -> str:
+def to_kebab_case(name: str) -> str:
     """Convert a name such as ``VerifyRaft`` to ``verify-raft``."""
     return re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "-", name).lower()
 
 
-def snake(name: str) -> str:
+def to_snake_case(name: str) -> str:
     """Convert a name such as ``VerifyRaft`` to ``verify_raft``."""
-    return kebab(name).replace("-", "_")
+    return to_kebab_case(name).replace("-", "_")
 
 
-def module(function: str) -> str:
+def get_handler_module(function: str) -> str:
     """Return a function's default handler module, such as ``tasks.hooks.before_install``."""
-    return f"tasks.hooks.{snake(function)}" if function in HOOKS else f"tasks.{snake(function)}"
+    return (
+        f"tasks.hooks.{to_snake_case(function)}"
+        if function in HOOKS
+        else f"tasks.{to_snake_case(function)}"
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,7 +205,7 @@ class Names:
     def function(self, name: str) -> str:
         """Return a Lambda function's name in AWS, such as ``shop-verify-raft`` for
         ``VerifyRaft``."""
-        return f"{self.root}-{kebab(name)}"
+        return f"{self.root}-{to_kebab_case(name)}"
 
     @property
     def alarms(self) -> tuple[str, ...]:

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from quorumshift import registry
 from quorumshift.adopt import presets
-from quorumshift.adopt.team_tables import with_team_tables
+from quorumshift.adopt.team_tables import insert_team_tables
 from quorumshift.domain.errors import InvalidRequest
 
 CONFIGURATION = "quorumshift.toml"
@@ -32,13 +32,13 @@ sys.exit(main({server!r}, {module!r}, sys.argv[1:]))
 """
 
 
-def servers() -> tuple[str, ...]:
+def list_servers() -> tuple[str, ...]:
     """Return the names of the built-in servers that have starter files, and of the presets."""
     built_in = (name for name in registry.SERVERS if _get_starter_folder(name).is_dir())
-    return tuple(dict.fromkeys((*built_in, *presets.names())))
+    return tuple(dict.fromkeys((*built_in, *presets.list_names())))
 
 
-def files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
+def build_files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
     """Return the starter files' contents by file name, for a service called ``name``.
 
     A preset gets only a configuration file. ``engine`` defaults to the first engine for which the
@@ -49,7 +49,9 @@ def files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
         # This is a preset, which needs the rolling engine. Only that engine has a reader class.
         if engine and not registry.engine(engine).reader_class():
             raise InvalidRequest(f"{server} supports only rolling deployments; omit --engine")
-        return {CONFIGURATION: with_team_tables(presets.whole_file(server, name)).encode()}
+        return {
+            CONFIGURATION: insert_team_tables(presets.render_example_file(server, name)).encode()
+        }
     folder = _get_starter_folder(server)
     default_engine = next(iter(registry.ENGINES))
     file_names = {
@@ -72,9 +74,9 @@ def files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
         path for path in sorted(folder.iterdir()) if path.is_file() and path.suffix != ".toml"
     )
     return {
-        CONFIGURATION: with_team_tables(text).encode(),
+        CONFIGURATION: insert_team_tables(text).encode(),
         **{path.name: path.read_bytes() for path in other_files},
-        **({LAUNCHER: launcher(server)} if registry.server_kind(server).launcher else {}),
+        **({LAUNCHER: build_launcher(server)} if registry.server_kind(server).launcher else {}),
     }
 
 
@@ -82,7 +84,7 @@ def _get_starter_folder(server: str) -> Path:
     return _SOURCES.joinpath(*registry.SERVERS[server].split("."), "starter")
 
 
-def launcher(server: str) -> bytes:
+def build_launcher(server: str) -> bytes:
     """Return a server's launcher as a zip application (PEP 441). The same sources give the same
     bytes."""
     module = registry.server_kind(server).launcher
@@ -121,7 +123,7 @@ def refuse_existing(file: Path, advice: str) -> None:
         raise InvalidRequest(f"{file} already exists and was not overwritten; {advice}")
 
 
-def create(contents: Mapping[Path, bytes]) -> None:
+def write_new_files(contents: Mapping[Path, bytes]) -> None:
     """Create all the files, or none if one already exists or can't be written. Raises
     ``InvalidRequest``."""
     for file in contents:

@@ -48,7 +48,7 @@ class State:
     function: str = ""
 
     @property
-    def quiet(self) -> bool:
+    def is_hidden_in_reports(self) -> bool:
         """Whether reports omit this state, because it repeats or only waits, branches or passes
         data."""
         return self.repeats or self.type in (StateType.PASS, StateType.CHOICE, StateType.WAIT)
@@ -596,7 +596,7 @@ WAITS = frozenset(state.name for state in DEPLOY if state.type is StateType.WAIT
 """The states in which ``deploy`` only waits."""
 
 
-def tasks(states: tuple[State, ...]) -> tuple[str, ...]:
+def list_function_names(states: tuple[State, ...]) -> tuple[str, ...]:
     """Return the names of the states that have a Lambda function of their own."""
     return tuple(
         state.name for state in states if state.type is StateType.TASK and not state.function

@@ -49,7 +49,7 @@ if TYPE_CHECKING:
         DeploymentStarter,
         Evidence,
         ExecutionSequence,
-        NodeByNode,
+        RollingServices,
     )
     from quorumshift.ports.raft import RaftControl
     from quorumshift.ports.system import Clock, Journal, Notifier, SentMessages, Storage
@@ -59,7 +59,7 @@ if TYPE_CHECKING:
     from quorumshift.usecases.blue_repair import BlueRepair
     from quorumshift.usecases.bootstrap import Bootstrapper
     from quorumshift.usecases.command_steps import CommandSteps
-    from quorumshift.usecases.custom_checks import MetricAnalyzer, OwnChecks
+    from quorumshift.usecases.custom_checks import CustomCheckRunner, MetricAnalyzer
     from quorumshift.usecases.ending import Finalizer, TrafficMeter
     from quorumshift.usecases.handover import Handover
     from quorumshift.usecases.hook_checks import HookChecks
@@ -69,7 +69,7 @@ if TYPE_CHECKING:
     from quorumshift.usecases.periodic import Alerter, PeriodicReconciler
     from quorumshift.usecases.pre_deploy import PreDeploySteps
     from quorumshift.usecases.reconciling import NodeReplacer, Reconciler
-    from quorumshift.usecases.recovering import QuorumRecovery, Snapshots
+    from quorumshift.usecases.recovering import QuorumRecovery, SnapshotSaver
     from quorumshift.usecases.routing import RoutingCheck
     from quorumshift.usecases.starting import Preflight
     from quorumshift.usecases.stopping import DeploymentStopper
@@ -190,7 +190,7 @@ class Wiring:
             self.settings.family,
             self.settings.container,
             self.service.live,
-            self.deployments.ended_well,
+            self.deployments.list_successful,
             self.server_kind.environment(self.settings.raft_waits_with),
             self.service.digest,
             self.settings.other_containers,
@@ -257,7 +257,12 @@ class Wiring:
     @cached_property
     def maintainer(self) -> Maintainer:
         from quorumshift.adapters.aws.ecs.placements import EcsPlacements
-        from quorumshift.domain.maintenance.notices import MOST_NOTICES, NOTICES, Home, Retirement
+        from quorumshift.domain.maintenance.notices import (
+            MAX_NOTICES,
+            NOTICES,
+            ClusterLocation,
+            Retirement,
+        )
         from quorumshift.domain.maintenance.plan import Circumstances
         from quorumshift.domain.request.freeze import why_frozen
         from quorumshift.usecases.maintenance import Maintainer
@@ -266,9 +271,9 @@ class Wiring:
         region, account = self.locate("deploy").split(":")[3:5]
         return Maintainer(
             name=self.messages.service,
-            home=Home(region, account, settings.cluster, settings.ecs_services),
+            home=ClusterLocation(region, account, settings.cluster, settings.ecs_services),
             tasks=EcsPlacements(self.client("ecs"), settings.cluster, settings.ecs_services),
-            notices=self.storage.journal(Retirement, NOTICES, most=MOST_NOTICES),
+            notices=self.storage.journal(Retirement, NOTICES, most=MAX_NOTICES),
             plans=self.due_plans,
             deploys=self.sequence("deploy"),
             configured=lambda: Circumstances(
@@ -352,7 +357,7 @@ class Wiring:
         from quorumshift.adapters.aws.alarms import find_serving_alarms
 
         names = [alarm.name for alarm in self.alarms.describe() if not alarm.off]
-        route = self.traffic_meter.route.leads_to()
+        route = self.traffic_meter.route.read_target_groups()
         return find_serving_alarms(self.client("cloudwatch"), names, route)
 
     @cached_property
@@ -415,7 +420,7 @@ class Wiring:
         return votes_may_move(deployment, self.evidence())
 
     @cached_property
-    def own_checks(self) -> OwnChecks | None:
+    def own_checks(self) -> CustomCheckRunner | None:
         """Runs the team's own paths and functions. ``None``: it has none."""
         settings = self.settings
         asked = tuple(one for one in settings.checks if not (one.holds or one.is_pre_deploy))
@@ -423,9 +428,9 @@ class Wiring:
             return None
         from quorumshift.adapters.aws.checks import LambdaCheckFunctions
         from quorumshift.adapters.http_probe import HttpProbe
-        from quorumshift.usecases.custom_checks import OwnChecks
+        from quorumshift.usecases.custom_checks import CustomCheckRunner
 
-        return OwnChecks(
+        return CustomCheckRunner(
             checks=asked,
             service=settings.service,
             family=settings.family,
@@ -478,7 +483,7 @@ class Wiring:
         from quorumshift.adapters.aws.table import DynamoTable
         from quorumshift.config.checks import list_command_timeouts
         from quorumshift.config.settings import owner_table
-        from quorumshift.domain.deployment.ownership import LONGEST_STEPS_SECONDS
+        from quorumshift.domain.deployment.ownership import MAX_FUNCTION_STEPS_SECONDS
         from quorumshift.usecases.ownership import Ownership
 
         table = DynamoTable(
@@ -490,7 +495,8 @@ class Wiring:
             self.deployments,
             self.clock,
             list_step_tasks=lambda: self._step_tasks.list_unfinished(),
-            wait_seconds=LONGEST_STEPS_SECONDS + sum(list_command_timeouts(self.settings.checks)),
+            wait_seconds=MAX_FUNCTION_STEPS_SECONDS
+            + sum(list_command_timeouts(self.settings.checks)),
         )
 
     @cached_property
@@ -500,11 +506,11 @@ class Wiring:
         return StepFunctionsExecutions(self.client("stepfunctions"), self.locate("deploy"))
 
     @cached_property
-    def snapshots(self) -> Snapshots:
-        from quorumshift.usecases.recovering import Snapshots
+    def snapshots(self) -> SnapshotSaver:
+        from quorumshift.usecases.recovering import SnapshotSaver
 
         source = self.server_kind.snapshots(self.settings, self.access)
-        return Snapshots(self.observer, source, self._saved, self.policy)
+        return SnapshotSaver(self.observer, source, self._saved, self.policy)
 
     @property
     def backup_log(self) -> BackupLog:
@@ -608,7 +614,7 @@ class Wiring:
     @cached_property
     def periodic_reconciler(self) -> PeriodicReconciler:
         from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsFollowers
-        from quorumshift.domain.handover.cluster_analysis import derive_facts
+        from quorumshift.domain.handover.cluster_analysis import analyse_cluster
         from quorumshift.usecases.maintenance import build_redeploy_request
         from quorumshift.usecases.periodic import PeriodicReconciler
 
@@ -633,7 +639,9 @@ class Wiring:
             policy=self.policy,
             bootstrapper=self.bootstrapper,
             maintain=lambda cluster, busy: self.maintainer.run(
-                derive_facts(cluster, self.dialect, self.policy), build_redeploy_request, busy=busy
+                analyse_cluster(cluster, self.dialect, self.policy),
+                build_redeploy_request,
+                busy=busy,
             ),
         )
 
@@ -655,11 +663,11 @@ class Wiring:
 
     @cached_property
     def approval_gate(self) -> ApprovalGate:
-        from quorumshift.domain.messages.console import dashboard_page
+        from quorumshift.domain.messages.console import link_to_dashboard
         from quorumshift.usecases.approvals import ApprovalGate
 
         settings = self.settings
-        link = dashboard_page(settings.dashboard, settings.deploy, by_region=settings.by_region)
+        link = link_to_dashboard(settings.dashboard, settings.deploy, by_region=settings.by_region)
         return ApprovalGate(
             settings.service, settings.test_url, link, self.evidence(), self.notifier, self.clock
         )
@@ -693,7 +701,7 @@ class Wiring:
     @cached_property
     def checks(self) -> HookChecks:
         from quorumshift.adapters.http_probe import HttpProbe
-        from quorumshift.usecases.hook_checks import Addresses, HookChecks, TrialLoad
+        from quorumshift.usecases.hook_checks import HookChecks, LoadTestSettings, ServiceEndpoints
 
         settings = self.settings
         probe = HttpProbe(host=settings.host)
@@ -713,7 +721,7 @@ class Wiring:
             route=self.blue_green.test_route(self.context),
             clock=self.clock,
             policy=self.policy,
-            addresses=Addresses(
+            addresses=ServiceEndpoints(
                 health_url=settings.health_url,
                 test_url=settings.test_url,
                 trial_path=settings.trial_path,
@@ -721,14 +729,16 @@ class Wiring:
                 port=0 if settings.trial_grpc else settings.port,
                 listener_seconds=settings.trial_listener_seconds,
             ),
-            trial=TrialLoad(settings.trial_requests, settings.trial_seconds, settings.trial_p99_ms),
+            load_test=LoadTestSettings(
+                settings.trial_requests, settings.trial_seconds, settings.trial_p99_ms
+            ),
             custom_checks=self.own_checks,
         )
 
     # What only commands use.
 
     @cached_property
-    def node_by_node(self) -> NodeByNode | None:
+    def node_by_node(self) -> RollingServices | None:
         """``None``: the engine shifts traffic."""
         reader = self.engine.reader_class()
         return reader(self.deployments, self.executions, self.definitions) if reader else None

@@ -19,7 +19,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from quorumshift.report.web.page import as_html
+from quorumshift.report.web.page import render_html
 from tests.browser import chromium
 
 DOCS = Path(__file__).parent.parent / "docs"
@@ -40,7 +40,7 @@ def main() -> None:
         with chromium() as browser:
             for name, story, moment, width, dark in pictures:
                 file = Path(folder, f"{name}.html")
-                file.write_text(as_html(story), encoding="utf-8")
+                file.write_text(render_html(story), encoding="utf-8")
                 page = browser.new_page(
                     viewport={"width": width, "height": 700},
                     color_scheme="dark" if dark else "light",

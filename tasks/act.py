@@ -19,8 +19,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     Its ``refused`` key says why the step was refused, and is empty if the step was applied.
     """
     state = HandoverState.read(event)
-    planned = state.section(Iteration, "plan")
-    observation = state.section(ClusterState, "observation")
+    planned = state.read_section(Iteration, "plan")
+    observation = state.read_section(ClusterState, "observation")
     handover_input = HandoverInput.read(event)
     return dict(
         to_json(wiring().handover.act(planned, observation, handover_input.deployment or None))

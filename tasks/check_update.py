@@ -33,5 +33,5 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         if len(reason) > _MAX_REASON_LENGTH:
             reason = f"{reason[:_MAX_REASON_LENGTH]}..."
         reason = f"{reason} {_MANUAL}"
-    custom_resource.answer(event, reason)
+    custom_resource.send_response(event, reason)
     return {"refusals": refusals}

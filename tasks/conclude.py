@@ -48,6 +48,6 @@ def _finish_reconciliation(state: HandoverState, conclusion: Conclusion) -> None
     if conclusion.votes_are_on_blue:
         wiring().finalizer.give_back_locks(None)
         return
-    observation = state.optional(ClusterState, "observation")
+    observation = state.read_optional_section(ClusterState, "observation")
     cluster = observation.cluster if observation else None
     wiring().alerter.report_unreconciled(cluster, conclusion.reason)

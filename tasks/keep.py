@@ -5,10 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from quorumshift.domain.deployment.poll import embedded
+from quorumshift.domain.deployment.poll import build_embedded_metrics
 from quorumshift.domain.errors import MissingResource
-from quorumshift.domain.messages.notice import kept
-from quorumshift.domain.recovery.gaps import METRIC, ProtectionGap, cannot_observe
+from quorumshift.domain.messages.notice import build_periodic_cleanup_notice
+from quorumshift.domain.recovery.gaps import (
+    GAPS_METRIC,
+    ProtectionGap,
+    build_reconciler_failure_gap,
+)
 from quorumshift.domain.serialization import to_json
 from quorumshift.logs import emit_metrics, logger
 from quorumshift.usecases.periodic import PeriodicResult
@@ -31,7 +35,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 def run_and_report(
     reconcile: Callable[[], PeriodicResult],
     context: object,
-    describe_error: Callable[[Exception], ProtectionGap] = lambda error: cannot_observe(str(error)),
+    describe_error: Callable[[Exception], ProtectionGap] = lambda error: (
+        build_reconciler_failure_gap(str(error))
+    ),
 ) -> dict[str, Any]:
     """Run ``reconcile`` with retries, then log its result and notify the operator.
 
@@ -49,7 +55,7 @@ def run_and_report(
         raise
     _emit_gap_count(len(result.gaps))
     if result.messages:
-        notification = kept(app.messages.service, result.messages)
+        notification = build_periodic_cleanup_notice(app.messages.service, result.messages)
         app.notifier.notify(notification)
     for action in result.actions:
         logger.info(action)
@@ -61,4 +67,4 @@ def run_and_report(
 def _emit_gap_count(gaps: int) -> None:
     """Log the number of gaps in the quorum's protection as a CloudWatch metric."""
     app = wiring()
-    emit_metrics(embedded(app.settings.store, app.clock.now(), {METRIC: gaps}))
+    emit_metrics(build_embedded_metrics(app.settings.store, app.clock.now(), {GAPS_METRIC: gaps}))

@@ -19,8 +19,10 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     app = wiring()
     state = DeployState.read(event)
-    previous = state.optional(Preemption, "room")
+    previous = state.read_optional_section(Preemption, "room")
     request = state.request
-    stop_record = build_preemption_record(state.execution.name, request.initiator, request.what())
+    stop_record = build_preemption_record(
+        state.execution.name, request.initiator, request.describe()
+    )
     preemptor = Preemptor(app.monitor, app.deployments, state.allows_degraded)
     return dict(to_json(preemptor.poll(previous, state.timing.poll_seconds, stop_record)))

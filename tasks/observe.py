@@ -7,11 +7,11 @@ from typing import Any
 
 from quorumshift.domain.cluster.state import COMPARE, ClusterState
 from quorumshift.domain.handover.steps import HandoverInput
-from quorumshift.domain.recovery.gaps import needs_hooks
+from quorumshift.domain.recovery.gaps import should_have_run_hooks
 from quorumshift.domain.releases import VERSION, StackRelease
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.names import REVISIONS_IN_USE, TRY_HEALTH_CHECK, VARIABLES
-from quorumshift.usecases.handover import inherit_override
+from quorumshift.usecases.handover import apply_degraded_override
 from tasks.wiring import answers_ping, evidence, wiring
 
 
@@ -31,7 +31,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     handover_input = HandoverInput.read(event)
     state = app.handover.observe(handover_input.deployment or None)
     if handover_input.deployment and app.engine.hooks:
-        state = inherit_override(state, handover_input.deployment, evidence())
+        state = apply_degraded_override(state, handover_input.deployment, evidence())
     if handover_input.goal is None:  # the caller is the CLI, not a handover
         state = _add_details_for_cli(state, handover_input.deployment)
     # For `verify`. Comparing ZooKeeper's data sends transactions, which observe-only mode forbids.
@@ -61,7 +61,7 @@ def _add_details_for_cli(state: ClusterState, deployment_id: str) -> ClusterStat
     app = wiring()
     state = replace(state, release=StackRelease(VERSION, KEYS))
     if deployment_id and app.engine.hooks:
-        deployment = app.deployments.brief(deployment_id)
-        if needs_hooks(deployment, state.cluster) and not evidence().read(deployment.id):
+        deployment = app.deployments.describe_briefly(deployment_id)
+        if should_have_run_hooks(deployment, state.cluster) and not evidence().read(deployment.id):
             return replace(state, unguarded=deployment.id)
     return state

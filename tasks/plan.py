@@ -31,9 +31,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 def _notify_still_waiting(deployment: str, reason: str) -> None:
     """Tell the operator why the handover is waiting. Ignore a failure, since its end is reported
     anyway."""
-    from quorumshift.domain.messages.notice import still_waiting
+    from quorumshift.domain.messages.notice import build_stuck_rollback_notice
 
     app = wiring()
-    notification = still_waiting(app.settings.service, deployment, reason)
+    notification = build_stuck_rollback_notice(app.settings.service, deployment, reason)
     with contextlib.suppress(QuorumshiftError):
         app.notifier.notify(notification)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.request.builds import judge
+from quorumshift.domain.request.builds import check_image_ready
 from tasks.wiring import answers_ping, wiring
 
 
@@ -20,7 +20,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     wiring().ownership.check_during_build(state)
     build = wiring().builds.describe(state.build.id)
     waited = state.build.waited + state.timing.build_poll_seconds
-    is_built = judge(build, state.commit, waited, state.timing.build_deadline_seconds)
+    is_built = check_image_ready(build, state.commit, waited, state.timing.build_deadline_seconds)
     return {
         "id": build.id,
         "status": "succeeded" if is_built else "running",

@@ -8,7 +8,7 @@ from typing import Any
 from quorumshift.domain.deployment.poll import (
     DeploymentDecision,
     DeploymentObservation,
-    poll_metrics,
+    build_poll_metrics,
 )
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
@@ -26,15 +26,15 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     app = wiring()
     state = DeployState.read(event)
-    previous = state.optional(DeploymentObservation, "observation")
+    previous = state.read_optional_section(DeploymentObservation, "observation")
     allows_degraded = state.allows_degraded
     observation = replace(app.monitor, allows_degraded=allows_degraded).poll(
-        state.deployment.id, previous, PollIntervals.of(state), state.missed.count
+        state.deployment.id, previous, PollIntervals.from_state(state), state.missed.count
     )
     if observation.aws_error:
         logger.warning("Could not poll the deployment: %s", observation.aws_error)
     else:
-        emit_metrics(poll_metrics(app.settings.service, observation, previous))
+        emit_metrics(build_poll_metrics(app.settings.service, observation, previous))
         if (
             allows_degraded
             and observation.assessment

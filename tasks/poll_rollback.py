@@ -19,8 +19,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     app = wiring()
     state = DeployState.read(event)
-    intervals = PollIntervals.of(state)
-    previous = state.optional(RollbackStatus, "rollback")
+    intervals = PollIntervals.from_state(state)
+    previous = state.read_optional_section(RollbackStatus, "rollback")
     if previous is None:  # no wait precedes the first poll
         intervals = replace(intervals, seconds_saved=intervals.poll_seconds)
     missed = state.missed_of_rollback.count

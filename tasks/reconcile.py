@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.maintenance.notices import HEALTH
-from quorumshift.domain.messages.notice import unreconciled
+from quorumshift.domain.messages.notice import build_unreconciled_notice
 from quorumshift.logs import logger
 from quorumshift.usecases.reconciling import Reconciler
 from tasks.wiring import answers_ping, retry_budget, wiring
@@ -20,12 +20,12 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     app = wiring()
     if event.get("source") == HEALTH:  # the periodic reconciler acts on it
-        retry_budget(context).call(lambda: app.maintainer.remember(event))
+        retry_budget(context).call(lambda: app.maintainer.store_retirement_notice(event))
         return {"started": "", "reason": "Received an AWS Health event."}
     reconciler = Reconciler(app.handover, app.handovers, app.dialect, app.policy, app.bootstrapper)
     result = retry_budget(context).call(reconciler.reconcile)
     if result.needs_alert:
-        notification = unreconciled(app.settings.service, result.reason)
+        notification = build_unreconciled_notice(app.settings.service, result.reason)
         app.notifier.notify(notification)
     logger.info(result.reason)
     return {"started": result.started, "reason": result.reason}

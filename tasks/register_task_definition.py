@@ -6,7 +6,7 @@ from typing import Any
 
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.usecases.revisions import Revisions, register_revision
+from quorumshift.usecases.revisions import RevisionChooser, register_revision
 from quorumshift.usecases.serving_image import SKIP_REFUSAL, is_serving_image
 from tasks.wiring import answers_ping, wiring
 
@@ -23,7 +23,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     app = wiring()
     state = DeployState.read(event)
     change = register_revision(
-        Revisions(app.definitions, app.images), state.request, state.build.image
+        RevisionChooser(app.definitions, app.images), state.request, state.build.image
     )
     if state.pre_deploy or state.request.must_keep_image:
         serving_image = app.definitions.image(change["from"])

@@ -45,7 +45,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         logger.error(failure)
     else:
         logger.info("Released %d locks", len(released))
-    custom_resource.answer(event, failure)
+    custom_resource.send_response(event, failure)
     return {"released": released}
 
 

@@ -18,7 +18,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     rollback. ``PollRollback`` then moves the votes back to blue. Raises ``CannotRollBack``.
     """
     state = DeployState.read(event)
-    last_poll = state.optional(DeploymentObservation, "observation")
+    last_poll = state.read_optional_section(DeploymentObservation, "observation")
     was_running, deployment = wiring().monitor.stop(state.deployment.id, last_poll)
     result = {"wasRunning": was_running, "progress": deployment.progress.value}
     if deployment.unstoppable:

@@ -28,7 +28,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 def _fail_crashed_hook(record: dict[str, Any]) -> dict[str, Any]:
     """Report a hook as failed, using Lambda's record of its crash, so that CodeDeploy stops
     waiting."""
-    invocation = HookInvocation.read(record.get("requestPayload"))
+    invocation = HookInvocation.from_event(record.get("requestPayload"))
     request = record["requestContext"]
     response = record.get("responsePayload") or {}
     result = build_crash_result(

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift import registry
 from quorumshift.config.settings import PREFIX, Settings
-from quorumshift.domain.invocation_ids import invocation_ids
-from quorumshift.logs import location_of, logger, logging_ids
+from quorumshift.domain.invocation_ids import find_invocation_ids
+from quorumshift.logs import format_error_location, logger, logging_ids
 from quorumshift.names import PING
 from quorumshift.wiring import Wiring
 from quorumshift.wiring import evidence as evidence_of
@@ -38,14 +38,14 @@ def answers_ping(handler: Handler) -> Handler:
         IDs."""
         if event == PING:
             return {}
-        ids = invocation_ids(event)
+        ids = find_invocation_ids(event)
         if request_id := getattr(context, "aws_request_id", ""):
             ids["requestId"] = request_id
         with logging_ids(ids):
             try:
                 return handler(event, context)
             except Exception as error:  # Lambda logs the traceback, but without the IDs
-                fields = {"location": location_of(error)}
+                fields = {"location": format_error_location(error)}
                 logger.error("%s: %s", type(error).__name__, error, extra={"fields": fields})
                 raise
 
@@ -66,10 +66,10 @@ def client(name: str, read_seconds: int = 0) -> Client:
 
     With ``read_seconds``, the client uses that read timeout and doesn't retry.
     """
-    from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS, once
+    from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS, build_no_retry_limits
     from quorumshift.adapters.aws.client import Client
 
-    limits = once(read_seconds) if read_seconds else FUNCTION_LIMITS
+    limits = build_no_retry_limits(read_seconds) if read_seconds else FUNCTION_LIMITS
     return Client(lambda: _get_session().create_client(name, config=limits.config()), limits)
 
 
@@ -108,4 +108,4 @@ def retry_budget(context: object) -> RetryBudget:
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.usecases.retries import RetryBudget
 
-    return RetryBudget.of(context, SystemClock())
+    return RetryBudget.from_lambda_context(context, SystemClock())

@@ -7,7 +7,7 @@ from dataclasses import replace
 from quorumshift import registry
 from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.function_specs import specs_for
+from quorumshift.function_specs import build_engine_specs
 from quorumshift.ports.raft import RaftControl
 from quorumshift.wiring import Wiring
 
@@ -72,7 +72,7 @@ def wired(settings: Settings) -> RaftControl:
     return Wiring(settings, {}.__getitem__).raft
 
 
-FUNCTIONS_OF = {name: specs_for(registry.engine(name)) for name in registry.ENGINES}
+FUNCTIONS_OF = {name: build_engine_specs(registry.engine(name)) for name in registry.ENGINES}
 """Engine → function → its spec, with IAM actions."""
 EVERY_SPEC = [spec for name in ("codedeploy", "ecs") for spec in FUNCTIONS_OF[name].values()]
 """Those of the engines whose functions each have their own role."""

@@ -8,7 +8,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorumshift.files import MOST_BYTES, MOST_LEVELS, BadFile, read_json, read_text, read_toml
+from quorumshift.files import (
+    MAX_FILE_BYTES,
+    MAX_NESTING_LEVELS,
+    BadFile,
+    read_json,
+    read_text,
+    read_toml,
+)
 
 TOML = '# Zoë’s “service”\n[a]\nb = "x\u00a0é # [" # c\nd = """\n1\n"""\n'
 JSON = '{\n  "b": "x\u00a0é \\" [",\n  "d": [1]\n}\n'
@@ -72,8 +79,12 @@ REFUSED = [
     (read_toml, "a = " + "{a.a.a = " * 20 + "1" + "}" * 20, "limit is 32 levels"),
     (read_toml, "a = " + "9" * 5000, "too many digits"),
     (read_toml, "a = 0x" + "f" * 5000, "too many digits"),
-    (read_toml, "#" * (MOST_BYTES + 1), "limit is 1 MiB"),
-    (read_json, "[" * (MOST_LEVELS + 1) + "]" * (MOST_LEVELS + 1), "limit is 32 levels"),
+    (read_toml, "#" * (MAX_FILE_BYTES + 1), "limit is 1 MiB"),
+    (
+        read_json,
+        "[" * (MAX_NESTING_LEVELS + 1) + "]" * (MAX_NESTING_LEVELS + 1),
+        "limit is 32 levels",
+    ),
     (read_json, "9" * 5000, "too many digits"),
     (read_json, "[NaN]", "NaN is not a number"),
     (read_json, "```json\n{}", "Markdown"),
@@ -91,8 +102,8 @@ def test_a_refusal_names_the_cause(saved, read, content, says):
 
 
 def test_a_file_at_the_limits_is_read(saved):
-    assert read_toml(saved("#" * MOST_BYTES))[1] == {}
-    assert read_json(saved("[" * MOST_LEVELS + "]" * MOST_LEVELS))
+    assert read_toml(saved("#" * MAX_FILE_BYTES))[1] == {}
+    assert read_json(saved("[" * MAX_NESTING_LEVELS + "]" * MAX_NESTING_LEVELS))
 
 
 @settings(max_examples=200, deadline=None)

@@ -15,7 +15,7 @@ from quorumshift.adapters.connection import NoReply, NotSent
 from quorumshift.adapters.http import post
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.handover.goal import goal_for
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.steps import PlanDecision, Step, StepKind
 from quorumshift.registry import server_kind
 
@@ -36,7 +36,7 @@ class Script:
     def __init__(self, stage: Stage, goal: Colour) -> None:
         """Plan it from what is seen now. Raises ``Stuck`` when there is no path."""
         seen = stage.look()
-        planned = plan(
+        planned = plan_handover(
             seen, goal_for(seen, goal), server_kind("etcd").capabilities(), stage.raft.policy
         )
         if planned.decision is not PlanDecision.STEP:

@@ -23,7 +23,7 @@ from quorumshift.adapters.aws.ecs.service import EcsService
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
-from quorumshift.domain.deployment.appspec import app_spec
+from quorumshift.domain.deployment.appspec import build_app_spec
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.usecases.observer import Observer as Looker
@@ -88,7 +88,7 @@ class Stage:
             self._tasks.live,
         )
         revision, _ = definitions.with_image(reference)
-        content = json.dumps(app_spec(revision, self._tasks.blueprint(self.service.port), {}))
+        content = json.dumps(build_app_spec(revision, self._tasks.blueprint(self.service.port), {}))
         client = self.world.client("codedeploy")
         deployment = client.create_deployment(
             applicationName=self.names.application,

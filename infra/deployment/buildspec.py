@@ -18,7 +18,7 @@ from typing import Any
 
 from quorumshift.config.deployment import Build
 from quorumshift.config.keys import ARM64, X86_64
-from quorumshift.domain.request.images import private_registry
+from quorumshift.domain.request.images import parse_ecr_host
 
 _LABEL = "quorumshift.build"
 _DOCKER_ARCHITECTURES = {X86_64: "amd64", ARM64: "arm64"}
@@ -100,7 +100,7 @@ def _list_base_image_logins(allowed_repositories: Sequence[str]) -> list[str]:
         f" | docker login --username AWS --password-stdin {host}"
         f' || echo "Could not log in to {host}, so this build cannot pull its images"'
         for host in hosts
-        if (registry := private_registry(host))
+        if (registry := parse_ecr_host(host))
     ]
 
 

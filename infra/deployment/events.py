@@ -23,7 +23,7 @@ from infra.permissions.grants import Arns, allow
 from infra.permissions.roles import accept, exact_role
 from quorumshift.config import Configuration
 from quorumshift.domain.maintenance.notices import DRAINING, HEALTH, INSTANCE_CHANGED, RETIREMENT
-from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.domain.recovery.retention import DAILY
 from quorumshift.domain.request.request import SCHEDULE
 from quorumshift.names import KEEP, Names
@@ -36,7 +36,7 @@ SERVICE_ACTION = "ECS Service Action"
 _MIN_RETENTION_SECONDS = 60
 """The shortest retention that SQS, Lambda and EventBridge allow."""
 _TWICE_A_WEEK = "cron(17 3 ? * MON,THU *)"
-REQUEST = {
+CANARY_REQUEST = {
     "taskDefinition": "current",
     "deploymentConfig": "CodeDeployDefault.ECSCanary10Percent5Minutes",
     "description": "scheduled canary",
@@ -48,7 +48,9 @@ REQUEST = {
 _Schedule = scheduler.CfnSchedule
 
 
-def execution_ended(arns: Arns, machine: str, statuses: Iterable[str]) -> events.EventPattern:
+def match_ended_executions(
+    arns: Arns, machine: str, statuses: Iterable[str]
+) -> events.EventPattern:
     """Match the executions of a state machine that end in one of these statuses."""
     return events.EventPattern(
         source=["aws.states"],
@@ -137,7 +139,7 @@ class ReconcileRules(Construct):
                 construct_id,
                 rule_name=f"{machine}-ended",
                 description=f"A {machine} execution ended, so tasks may have changed",
-                event_pattern=execution_ended(arns, machine, statuses),
+                event_pattern=match_ended_executions(arns, machine, statuses),
                 targets=[target],
             )
 
@@ -188,7 +190,7 @@ class MaintenanceRules(Construct):
         )
 
 
-def share_permission(function: lambda_.IFunction, arns: Arns, *scopes: Construct) -> None:
+def share_invoke_permission(function: lambda_.IFunction, arns: Arns, *scopes: Construct) -> None:
     """Replace the permissions that the CDK adds to each rule in ``scopes`` with a single permission
     that lets all of the service's rules invoke ``function``."""
     stack = Stack.of(function)
@@ -230,7 +232,9 @@ class WatchdogRules(Construct):
                 construct_id,
                 rule_name=f"{machine}-watchdog",
                 description=f"A {machine} execution failed and may need cleanup",
-                event_pattern=execution_ended(arns, machine, ("ABORTED", "TIMED_OUT", "FAILED")),
+                event_pattern=match_ended_executions(
+                    arns, machine, ("ABORTED", "TIMED_OUT", "FAILED")
+                ),
                 targets=[targets.LambdaFunction(function, dead_letter_queue=dead_letters)],
             )
 
@@ -263,7 +267,7 @@ class WakeRules(Construct):
             "the queue holds short-lived task tokens that are not worth redelivering",
         )
 
-    def invoke(
+    def add_rules(
         self, function: lambda_.IFunction, patterns: Mapping[str, events.EventPattern]
     ) -> None:
         """Add a rule that invokes the ``Wake`` function for each pattern, keyed by its subject.
@@ -358,7 +362,7 @@ class CanarySchedule(Construct):
             allow("states:StartExecution", deploy_arn),
             allow("sqs:SendMessage", arns.undelivered()),
         )
-        _schedule_canary(self, configuration, deploy_arn, REQUEST, role, dead_letters)
+        _schedule_canary(self, configuration, deploy_arn, CANARY_REQUEST, role, dead_letters)
 
 
 class GuardSchedules(Construct):
@@ -370,7 +374,7 @@ class GuardSchedules(Construct):
         scope: Construct,
         configuration: Configuration,
         arns: Arns,
-        keep: lambda_.IFunction,
+        keep_function: lambda_.IFunction,
         dead_letters: sqs.IQueue,
     ) -> None:
         super().__init__(scope, "Keeper")
@@ -387,12 +391,14 @@ class GuardSchedules(Construct):
             allow("states:StartExecution", *machines),
             allow("sqs:SendMessage", arns.undelivered()),
         )
-        _schedule_periodic_reconciler(self, names, keep, role, dead_letters)
+        _schedule_periodic_reconciler(self, names, keep_function, role, dead_letters)
         _schedule_pings(self, arns, role)
         if configuration.raft.snapshot_daily:
             _schedule_daily_snapshot(self, arns, role, dead_letters)
         if has_canary:  # a guard shifts no traffic, so it takes no deployment configuration
-            request = {key: value for key, value in REQUEST.items() if key != "deploymentConfig"}
+            request = {
+                key: value for key, value in CANARY_REQUEST.items() if key != "deploymentConfig"
+            }
             _schedule_canary(self, configuration, deploy_arn, request, role, dead_letters)
 
 
@@ -446,11 +452,16 @@ def _schedule_periodic_reconciler(
         name=names.reconciler,
         description=f"Reconciles locks, voters, scaling and deployments for {names.service} when "
         "no execution is managing them",
-        schedule_expression=f"rate({EVERY_SECONDS // 60} minutes)",
+        schedule_expression=f"rate({RECONCILER_INTERVAL_SECONDS // 60} minutes)",
         flexible_time_window=_build_time_window(0),
         state="ENABLED",
         target=_build_retrying_target(
-            keep_function.function_arn, role, {}, dead_letters, EVERY_SECONDS, max_retries=3
+            keep_function.function_arn,
+            role,
+            {},
+            dead_letters,
+            RECONCILER_INTERVAL_SECONDS,
+            max_retries=3,
         ),
     )
 

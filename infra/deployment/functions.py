@@ -17,7 +17,7 @@ from constructs import Construct
 
 from infra import resources as imported_resources
 from infra.deployment.engine import EngineResources
-from infra.deployment.image_build import registry as image_registry
+from infra.deployment.image_build import format_registry_host as image_registry
 from infra.packaging.packages import DATABASE_CA, Artifacts
 from infra.permissions.actions import NETWORK_INTERFACES, TRACING
 from infra.permissions.command_steps import allow_step_tasks
@@ -36,21 +36,21 @@ from quorumshift import registry
 from quorumshift.config import Configuration
 from quorumshift.config.keys import TRANSFER
 from quorumshift.config.settings import Settings
-from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.domain.recovery.retention import DAILY
 from quorumshift.function_specs import (
     BOOTSTRAP,
     COMMAND_STEPS,
     COMPARE_METRICS,
     DAILY_SNAPSHOTS,
-    END_THE_LEADER,
-    LONGEST_SECONDS,
+    MAX_LAMBDA_TIMEOUT_SECONDS,
     READ_SECRET,
+    STOP_LEADER,
     WRITE_EVIDENCE,
     EngineFunctions,
     FunctionSpec,
-    permitted,
-    specs_of,
+    build_configured_specs,
+    filter_permitted_actions,
 )
 from quorumshift.names import (
     EVENT_HANDLERS,
@@ -70,7 +70,7 @@ _KEEPS_FAILED_EVENTS = frozenset({*EVENT_HANDLERS, SLACK})
 """Functions whose events go to the queue of undelivered events if they fail."""
 _UNTIL_NEXT_CALL: Mapping[str, Any] = {
     "retry_attempts": 0,
-    "max_event_age": Duration.seconds(EVERY_SECONDS),
+    "max_event_age": Duration.seconds(RECONCILER_INTERVAL_SECONDS),
 }
 """The schedule invokes the periodic reconciler again anyway."""
 _WRITE_LOGS = ("CreateLogStream", "PutLogEvents")
@@ -115,7 +115,7 @@ class Functions(Construct):
         self._in_vpc = self._placement(network) if configuration.reaches_nodes else {}
         libraries = artifacts.libraries
         self._layers = [self._layer(self._names, libraries, configuration)] if libraries else []
-        self._specs = specs = specs_of(configuration)
+        self._specs = specs = build_configured_specs(configuration)
         self._log_groups: dict[str, logs.ILogGroup] = {}
         self._roles: dict[str, iam.IRole] = {}
         self.by_name = {
@@ -130,10 +130,12 @@ class Functions(Construct):
             )
 
     def _placement(self, network: NetworkResources) -> dict[str, Any]:
-        group = imported_resources.security_group(self, "Group", network.functions)
+        group = imported_resources.import_security_group(self, "Group", network.functions)
         return {
-            "vpc": imported_resources.vpc(self, network.vpc),
-            "vpc_subnets": imported_resources.subnets(self, "Private", network.private_subnets),
+            "vpc": imported_resources.import_vpc(self, network.vpc),
+            "vpc_subnets": imported_resources.import_subnets(
+                self, "Private", network.private_subnets
+            ),
             "security_groups": [group],
         }
 
@@ -186,7 +188,7 @@ class Functions(Construct):
         last observation may begin at the deadline and still take the stabilisation time."""
         raft = self._configuration.raft
         waits = raft.settle_deadline_seconds + 2 * raft.stabilisation_seconds if spec.settles else 0
-        return min(LONGEST_SECONDS, round(spec.timeout_seconds + waits))
+        return min(MAX_LAMBDA_TIMEOUT_SECONDS, round(spec.timeout_seconds + waits))
 
     def _log_group(self, spec: FunctionSpec) -> logs.ILogGroup:
         name = spec.log_group(self._names)
@@ -225,7 +227,9 @@ class Functions(Construct):
         if in_vpc := any(spec.reaches_nodes for spec in users):
             actions += NETWORK_INTERFACES
             actions += READ_SECRET if self._configuration.secrets_of_functions else ()
-        statements = self._grants.statements([*permitted(self._configuration, actions), *TRACING])
+        statements = self._grants.statements(
+            [*filter_permitted_actions(self._configuration, actions), *TRACING]
+        )
         groups = {user.log_group(self._names) for user in users}
         streams = [arns.log_streams(group) for group in sorted(groups)]
         statements += [allow(f"logs:{verb}", *streams) for verb in _WRITE_LOGS]
@@ -298,7 +302,7 @@ def _extra_actions(
         (configuration.checks, dict.fromkeys(engine.run_checks, WRITE_EVIDENCE)),
         (configuration.compares_metrics, COMPARE_METRICS),
         (configuration.has_command_steps, COMMAND_STEPS),
-        (TRANSFER in configuration.raft.without, END_THE_LEADER),
+        (TRANSFER in configuration.raft.without, STOP_LEADER),
         (configuration.raft.bootstrap_port, BOOTSTRAP),
         (configuration.raft.snapshot_daily and is_blue_green, DAILY_SNAPSHOTS),
     ):

@@ -21,19 +21,24 @@ from infra.deployment.events import (
     MaintenanceRules,
     ReconcileRules,
     UndeliveredEvents,
-    share_permission,
+    share_invoke_permission,
 )
 from infra.deployment.functions import Functions, settings_of
 from infra.deployment.image_build import ImageBuild
 from infra.deployment.monitoring import Dashboard, NotificationTopic, OperatingAlarms
 from infra.deployment.state_machines import GitHubRole, GuardMachines
-from infra.deployment.storage import BootstrapTable, GuardTable, SnapshotBucket, evidence_log
+from infra.deployment.storage import BootstrapTable, GuardTable, SnapshotBucket, create_evidence_log
 from infra.network import SecurityGroups
 from infra.packaging.packages import Artifacts
 from infra.permissions.grants import Arns
-from infra.resources import NetworkResources, ServiceResources, TrafficResources, stack_properties
+from infra.resources import (
+    NetworkResources,
+    ServiceResources,
+    TrafficResources,
+    build_stack_properties,
+)
 from quorumshift.config import Configuration
-from quorumshift.names import GUARDS, KEEP, RECONCILE, RELEASE_LOCKS, SLACK
+from quorumshift.names import GUARD_DESCRIPTION_SUFFIX, KEEP, RECONCILE, RELEASE_LOCKS, SLACK
 from quorumshift.states import OBSERVE
 
 _SERVICE_EVENTS = (SERVICE_ACTION, "ECS Deployment State Change")
@@ -61,7 +66,7 @@ class GuardStack(Stack):
         super().__init__(
             scope,
             f"{configuration.service.name}-deployment",
-            **stack_properties(configuration, "deployment", GUARDS),
+            **build_stack_properties(configuration, "deployment", GUARD_DESCRIPTION_SUFFIX),
         )
         names = configuration.names
         arns = Arns(self, names, configuration.cluster.services)
@@ -80,7 +85,7 @@ class GuardStack(Stack):
         if configuration.raft.bootstrap_port:
             BootstrapTable(self, names)
         table = GuardTable(self, configuration)
-        log = evidence_log(self, configuration, adopted=configuration.adopt.service)
+        log = create_evidence_log(self, configuration, adopted=configuration.adopt.service)
         days = configuration.raft.snapshot_days
         daily = bool(configuration.raft.snapshot_daily)
         snapshots = SnapshotBucket(self, days, daily=daily).name if days else ""
@@ -90,7 +95,7 @@ class GuardStack(Stack):
         for function in by_name.values():
             function.node.add_dependency(table)
         if SLACK in by_name:
-            notifications.post_to(by_name[SLACK], undelivered)
+            notifications.subscribe_function(by_name[SLACK], undelivered)
         GuardMachines(self, arns, artifacts.workflows, by_name)
         self._check_table(functions, names.function(RECONCILE), log)
         needed = self.node.children
@@ -103,7 +108,7 @@ class GuardStack(Stack):
             service_events=_SERVICE_EVENTS,
         )
         maintenance = MaintenanceRules(self, arns, by_name[RECONCILE], undelivered)
-        share_permission(by_name[RECONCILE], arns, rules, maintenance)
+        share_invoke_permission(by_name[RECONCILE], arns, rules, maintenance)
         schedules = GuardSchedules(self, configuration, arns, by_name[KEEP], undelivered)
         # The schedule fires as soon as it exists (EventBridge Scheduler User Guide, "Rate-based
         # schedules"). The queue's policy names the rules, so they cannot wait for it.
@@ -119,8 +124,8 @@ class GuardStack(Stack):
             arns,
             undelivered,
             notifications.topic,
-            cleans_up=names.function(RECONCILE),
-        ).send_all_clears()
+            cleanup_function=names.function(RECONCILE),
+        ).add_ok_notifications()
         outputs = {
             "Deploy": settings.deploy,
             "Handover": settings.handover,
@@ -134,7 +139,7 @@ class GuardStack(Stack):
     def _security_group(self, configuration: Configuration) -> str:
         """Create the functions' group. The rules that admit it to the adopted tasks are resources
         of this stack, and go with it."""
-        vpc = imported_resources.vpc(self, configuration.adopt.vpc)
+        vpc = imported_resources.import_vpc(self, configuration.adopt.vpc)
         group: ec2.ISecurityGroup = SecurityGroups(self, configuration, vpc, (), ()).functions
         CfnOutput(self, "FunctionsSecurityGroup", value=group.security_group_id)
         return group.security_group_id

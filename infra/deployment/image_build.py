@@ -34,7 +34,7 @@ _COMPUTE_TYPES = {
 }
 
 
-def registry() -> str:
+def format_registry_host() -> str:
     """Return the hostname of the ECR registry in the stack's account and region."""
     return f"{Aws.ACCOUNT_ID}.dkr.ecr.{Aws.REGION}.{Aws.URL_SUFFIX}"
 
@@ -63,7 +63,7 @@ class ImageBuild(Construct):
             "Project",
             project_name=names.project,
             description=f"Builds the image of {names.service} from one commit",
-            role=self._role(arns, log_group_name, build, allowed_repositories),
+            role=self._create_role(arns, log_group_name, build, allowed_repositories),
             source=codebuild.Source.git_hub(
                 owner=owner,
                 repo=repository.removesuffix(".git"),
@@ -79,7 +79,7 @@ class ImageBuild(Construct):
             environment_variables={
                 name: codebuild.BuildEnvironmentVariable(value=value)
                 for name, value in {
-                    "REGISTRY": registry(),
+                    "REGISTRY": format_registry_host(),
                     "REPOSITORY": names.repository,
                 }.items()
             },
@@ -102,7 +102,7 @@ class ImageBuild(Construct):
             "the project has no artifacts or caches to encrypt, and pushes its images to ECR",
         )
 
-    def _role(
+    def _create_role(
         self, arns: Arns, log_group_name: str, build: Build, allowed_repositories: tuple[str, ...]
     ) -> iam.IRole:
         """Create the role that pushes the image, pulls base images, writes the build's log, and

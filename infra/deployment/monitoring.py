@@ -21,8 +21,8 @@ from quorumshift.config import Configuration
 from quorumshift.config.settings import evidence_group
 from quorumshift.domain.deployment import poll
 from quorumshift.domain.deployment.poll import DIMENSION, NAMESPACE
-from quorumshift.domain.recovery.gaps import METRIC
-from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.recovery.gaps import GAPS_METRIC
+from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.names import KEEP, Names
 
 _KEY_ACTIONS = ("kms:Decrypt", "kms:GenerateDataKey*")
@@ -48,7 +48,7 @@ _HANDOVER_ADVICE = (
 _GRAPH_PERIOD = Duration.minutes(1)
 
 
-def target_metric(
+def build_target_metric(
     traffic: TrafficResources,
     group: TargetGroupNames,
     name: str,
@@ -89,7 +89,7 @@ class NotificationTopic(Construct):
             topic_name=names.topic,
             display_name=f"Deployments of {names.service}"[:100],  # the limit of SNS
             enforce_ssl=True,
-            master_key=self._key(names),
+            master_key=self._create_key(names),
         )
         # A policy of our own replaces the default policy, which lets the account's alarms publish.
         self.topic.add_to_resource_policy(
@@ -106,13 +106,13 @@ class NotificationTopic(Construct):
                 subscriptions.EmailSubscription(configuration.notifications.email)
             )
 
-    def post_to(self, function: lambda_.IFunction, dead_letters: sqs.IQueue) -> None:
+    def subscribe_function(self, function: lambda_.IFunction, dead_letters: sqs.IQueue) -> None:
         """Invoke ``function`` for every message, and queue the messages that can't be delivered."""
         self.topic.add_subscription(
             subscriptions.LambdaSubscription(function, dead_letter_queue=dead_letters)
         )
 
-    def _key(self, names: Names) -> kms.Key:
+    def _create_key(self, names: Names) -> kms.Key:
         """Create the topic's KMS key, which costs a dollar a month.
 
         CloudWatch can't use the AWS managed key for SNS, whose policy can't be changed (Amazon SNS
@@ -175,37 +175,39 @@ class DeploymentAlarms(Construct):
         self._configuration, self._traffic = configuration, traffic
         self._alarms: list[cloudwatch.Alarm] = []
         for colour, group in (("blue", traffic.blue), ("green", traffic.green)):
-            self._add_those_of(colour, group)
+            self._add_target_group_alarms(colour, group)
         if configuration.notifications.alarms:
             for alarm in self._alarms:
                 alarm.add_alarm_action(actions.SnsAction(topic))
         self.names = [*(alarm.alarm_name for alarm in self._alarms), *configuration.alarms.own]
 
-    def _add_those_of(self, colour: str, group: TargetGroupNames) -> None:
+    def _add_target_group_alarms(self, colour: str, group: TargetGroupNames) -> None:
         settings = self._configuration.alarms
         period = Duration.seconds(settings.period_seconds)
-        self._add(
+        self._add_alarm(
             f"{colour}-response-time",
-            target_metric(self._traffic, group, "TargetResponseTime", "Average", period),
+            build_target_metric(self._traffic, group, "TargetResponseTime", "Average", period),
             settings.response_time_seconds,
             f"The {colour} target group's average response time is above "
             f"{settings.response_time_seconds:g} s.",
         )
-        self._add(
+        self._add_alarm(
             f"{colour}-failed-requests",
-            self._failed_percent(group, period),
+            self._build_failed_percent_metric(group, period),
             settings.failed_percent,
             f"More than {settings.failed_percent:g}% of requests to the {colour} target group "
             "returned a 5xx error.",
         )
-        self._add(
+        self._add_alarm(
             f"{colour}-unhealthy-hosts",
-            target_metric(self._traffic, group, "UnHealthyHostCount", "Maximum", period),
+            build_target_metric(self._traffic, group, "UnHealthyHostCount", "Maximum", period),
             settings.unhealthy_hosts,
             f"The {colour} target group has more than {settings.unhealthy_hosts} unhealthy hosts.",
         )
 
-    def _failed_percent(self, group: TargetGroupNames, period: Duration) -> cloudwatch.IMetric:
+    def _build_failed_percent_metric(
+        self, group: TargetGroupNames, period: Duration
+    ) -> cloudwatch.IMetric:
         """Build the metric for the percentage of 5xx responses.
 
         Fewer than three errors count as 0%, because they don't prove that a version is bad. A
@@ -214,7 +216,7 @@ class DeploymentAlarms(Construct):
         return cloudwatch.MathExpression(
             expression="IF(failed > 2, 100 * failed / requests, 0)",
             using_metrics={
-                name: target_metric(self._traffic, group, metric, "Sum", period)
+                name: build_target_metric(self._traffic, group, metric, "Sum", period)
                 for name, metric in (
                     ("failed", "HTTPCode_Target_5XX_Count"),
                     ("requests", "RequestCount"),
@@ -224,7 +226,7 @@ class DeploymentAlarms(Construct):
             period=period,
         )
 
-    def _add(
+    def _add_alarm(
         self, name: str, metric: cloudwatch.IMetric, threshold: float, description: str
     ) -> None:
         self._alarms.append(
@@ -259,7 +261,7 @@ class OperatingAlarms(Construct):
         dead_letters: sqs.IQueue,
         topic: sns.ITopic,
         *,
-        cleans_up: str = "the watchdog function",
+        cleanup_function: str = "the watchdog function",
     ) -> None:
         super().__init__(scope, "OperatingAlarms")
         self._topic = topic
@@ -269,7 +271,7 @@ class OperatingAlarms(Construct):
         )
         for construct_id, machine, advice in machines:
             for metric, (suffix, outcome) in _FAILURE_METRICS.items():
-                self._add(
+                self._add_alarm(
                     f"{construct_id}{suffix.title()}",
                     f"{machine}-{suffix}",
                     f"An execution of {machine} {outcome}. {advice}",
@@ -281,18 +283,18 @@ class OperatingAlarms(Construct):
                         period=Duration.minutes(1),
                     ),
                 )
-        self._add(
+        self._add_alarm(
             "Undelivered",
             names.undelivered,
             "An event or notification could not be delivered, and will stay in the dead-letter "
             "queue for 14 days. To read it, run: aws sqs receive-message --queue-url $(aws sqs "
             f"get-queue-url --queue-name {names.undelivered} --query QueueUrl --output text). If "
-            f"{cleans_up} failed, check `quorumshift status` for leftover locks or voters.",
+            f"{cleanup_function} failed, check `quorumshift status` for leftover locks or voters.",
             dead_letters.metric_approximate_number_of_messages_visible(
                 statistic="Maximum", period=Duration.minutes(1)
             ),
         )
-        unguarded = self._add(
+        unguarded = self._add_alarm(
             "Unguarded",
             names.unguarded,
             "The cluster has lost its quorum, or quorumshift cannot protect it. With blue/green, "
@@ -304,10 +306,10 @@ class OperatingAlarms(Construct):
             "raft.lock_minutes after the function stops.",
             cloudwatch.Metric(
                 namespace=NAMESPACE,
-                metric_name=METRIC,
+                metric_name=GAPS_METRIC,
                 dimensions_map={DIMENSION: names.store},
                 statistic="Maximum",
-                period=Duration.seconds(EVERY_SECONDS),
+                period=Duration.seconds(RECONCILER_INTERVAL_SECONDS),
             ),
             cloudwatch.TreatMissingData.MISSING,
         )
@@ -317,14 +319,14 @@ class OperatingAlarms(Construct):
         unguarded.add_ok_action(actions.SnsAction(topic))  # resolves the pager's incident
         self._unguarded = unguarded
 
-    def send_all_clears(self) -> None:
+    def add_ok_notifications(self) -> None:
         """Make each alarm also notify the topic when it returns to OK. ``Unguarded`` already
         does."""
         for alarm in self.node.children:
             if isinstance(alarm, cloudwatch.Alarm) and alarm is not self._unguarded:
                 alarm.add_ok_action(actions.SnsAction(self._topic))
 
-    def _add(
+    def _add_alarm(
         self,
         construct_id: str,
         name: str,
@@ -357,13 +359,17 @@ class Dashboard(Construct):
     ) -> None:
         super().__init__(scope, "Dashboard")
         self._names, self._arns = names, arns
-        header = self._words(has_hooks=traffic is not None)
-        executions = _build_graph("Deployment executions", self._executions())
+        header = self._format_header(has_hooks=traffic is not None)
+        executions = _build_graph("Deployment executions", self._build_execution_metrics())
         tolerance = _build_graph(
             "Failure tolerance (nodes)",
-            [self._polled(poll.TOLERANCE, "Minimum", Duration.seconds(EVERY_SECONDS))],
+            [
+                self._build_custom_metric(
+                    poll.TOLERANCE, "Minimum", Duration.seconds(RECONCILER_INTERVAL_SECONDS)
+                )
+            ],
         )
-        engine_graphs = self._traffic_graphs(traffic) if traffic else [tolerance]
+        engine_graphs = self._build_traffic_graphs(traffic) if traffic else [tolerance]
         cloudwatch.Dashboard(
             self,
             "Page",
@@ -372,25 +378,30 @@ class Dashboard(Construct):
                 [cloudwatch.TextWidget(markdown=header, width=24, height=3)],
                 [executions, *engine_graphs],  # three graphs fill a row
                 [
-                    _build_graph("Raft voters", [self._polled(poll.VOTERS, "Minimum")]),
-                    _build_graph("Leader changes", [self._polled(poll.LEADER_CHANGES, "Sum")]),
                     _build_graph(
-                        "Replication lag (log entries)", [self._polled(poll.LAG, "Maximum")]
+                        "Raft voters", [self._build_custom_metric(poll.VOTERS, "Minimum")]
+                    ),
+                    _build_graph(
+                        "Leader changes", [self._build_custom_metric(poll.LEADER_CHANGES, "Sum")]
+                    ),
+                    _build_graph(
+                        "Replication lag (log entries)",
+                        [self._build_custom_metric(poll.LAG, "Maximum")],
                     ),
                 ],
             ],
         )
 
-    def _traffic_graphs(self, traffic: TrafficResources) -> list[cloudwatch.IWidget]:
+    def _build_traffic_graphs(self, traffic: TrafficResources) -> list[cloudwatch.IWidget]:
         groups = {"blue": traffic.blue, "green": traffic.green}
 
         def build_metrics(metric: str, statistic: str) -> list[cloudwatch.IMetric]:
             return [
-                target_metric(traffic, group, metric, statistic, _GRAPH_PERIOD, label=colour)
+                build_target_metric(traffic, group, metric, statistic, _GRAPH_PERIOD, label=colour)
                 for colour, group in groups.items()
             ]
 
-        green_share = self._polled(poll.GREEN_TRAFFIC, "Maximum")
+        green_share = self._build_custom_metric(poll.GREEN_TRAFFIC, "Maximum")
         return [
             _build_graph("Traffic to green tasks (%)", [green_share]),
             _build_graph("5xx responses", build_metrics("HTTPCode_Target_5XX_Count", "Sum")),
@@ -399,7 +410,7 @@ class Dashboard(Construct):
             _build_graph("Healthy hosts", build_metrics("HealthyHostCount", "Minimum")),
         ]
 
-    def _words(self, *, has_hooks: bool) -> str:
+    def _format_header(self, *, has_hooks: bool) -> str:
         """Return the Markdown above the graphs: useful commands, and links to the log and alarms.
 
         The links are relative to the CloudWatch console, so they work in any AWS partition.
@@ -419,7 +430,7 @@ class Dashboard(Construct):
             f"[alarms](#alarmsV2:?search={self._names.root})"
         )
 
-    def _executions(self) -> list[cloudwatch.IMetric]:
+    def _build_execution_metrics(self) -> list[cloudwatch.IMetric]:
         machine = self._arns.state_machine(self._names.deploy)
         return [
             cloudwatch.Metric(
@@ -433,7 +444,7 @@ class Dashboard(Construct):
             for status in ("Started", "Succeeded", "Failed", "TimedOut", "Aborted")
         ]
 
-    def _polled(
+    def _build_custom_metric(
         self, metric: str, statistic: str, period: Duration = _GRAPH_PERIOD
     ) -> cloudwatch.IMetric:
         """Build one of the metrics that quorumshift's own functions publish for this service."""

@@ -31,19 +31,24 @@ from infra.deployment.monitoring import (
     OperatingAlarms,
 )
 from infra.deployment.state_machines import GitHubRole, StateMachines
-from infra.deployment.storage import BootstrapTable, OwnerTable, SnapshotBucket, evidence_log
+from infra.deployment.storage import BootstrapTable, OwnerTable, SnapshotBucket, create_evidence_log
 from infra.packaging.packages import Artifacts
 from infra.permissions.grants import Arns
-from infra.resources import NetworkResources, ServiceResources, TrafficResources, stack_properties
+from infra.resources import (
+    NetworkResources,
+    ServiceResources,
+    TrafficResources,
+    build_stack_properties,
+)
 from quorumshift.config import Configuration
 from quorumshift.config.reading import as_stored
 from quorumshift.config.settings import Settings
 from quorumshift.names import (
-    BLUE_GREEN_DEPLOYMENTS,
+    BLUE_GREEN_CONFIG_KEY,
+    BLUE_GREEN_DESCRIPTION_SUFFIX,
     KEEP,
     RECONCILE,
     SLACK,
-    STORED_BLUE_GREEN,
     WAKE,
     WATCHDOG,
     Names,
@@ -67,7 +72,7 @@ class DeploymentStack(Stack):
         super().__init__(
             scope,
             f"{configuration.service.name}-deployment",
-            **stack_properties(configuration, "deployment", BLUE_GREEN_DEPLOYMENTS),
+            **build_stack_properties(configuration, "deployment", BLUE_GREEN_DESCRIPTION_SUFFIX),
         )
         self._configuration, names = configuration, configuration.names
         traffic = traffic or TrafficResources.adopted(configuration)
@@ -83,17 +88,17 @@ class DeploymentStack(Stack):
         if configuration.github.repository:
             GitHubRole(self, configuration, names, arns, service.task_roles)
         adopted = configuration.adopted_from_ecs or configuration.adopt.deployment_group
-        evidence = evidence_log(self, configuration, adopted=adopted)
+        evidence = create_evidence_log(self, configuration, adopted=adopted)
         # CloudFormation updates a stack for a resource's metadata, but not for the template's.
         log_group = cast(CfnResource, evidence.node.default_child)
-        log_group.add_metadata(STORED_BLUE_GREEN, as_stored(configuration))
+        log_group.add_metadata(BLUE_GREEN_CONFIG_KEY, as_stored(configuration))
         days = configuration.raft.snapshot_days
         daily = bool(configuration.raft.snapshot_daily)
         snapshots = SnapshotBucket(self, days, daily=daily).name if days else ""
         settings = settings_of(configuration, arns, traffic, snapshots)
         functions, machines = self._workflows(artifacts, settings)
         if SLACK in functions.by_name:
-            notifications.post_to(functions.by_name[SLACK], self._undelivered)
+            notifications.subscribe_function(functions.by_name[SLACK], self._undelivered)
         own_service = self._engine.create_service()
         if own_service is not None:  # its hooks are invoked as soon as it is created
             own_service.node.add_dependency(functions, machines, evidence)
@@ -115,7 +120,7 @@ class DeploymentStack(Stack):
         names, by_name = self._arns.names, functions.by_name
         machines = StateMachines(self, names, artifacts.workflows, by_name, wake.queue)
         machines.node.add_dependency(OwnerTable(self, names))
-        wake.invoke(by_name[WAKE], self._engine.progress_events())
+        wake.add_rules(by_name[WAKE], self._engine.progress_events())
         return functions, machines
 
     def _triggers(

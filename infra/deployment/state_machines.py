@@ -35,7 +35,7 @@ ISSUER = "token.actions.githubusercontent.com"
 AUDIENCE = "sts.amazonaws.com"
 """The audience of the tokens that aws-actions/configure-aws-credentials requests."""
 _REGISTER_REVISION_ACTIONS = ("ecs:RegisterTaskDefinition", "ecs:TagResource", "iam:PassRole")
-LONGEST_HOURS = 6
+MAX_SESSION_HOURS = 6
 """GitHub's time limit for a job, so that credentials last while a job follows a long deployment."""
 
 
@@ -49,15 +49,19 @@ class StateMachines(Construct):
         names: Names,
         definitions: Path,
         functions: Mapping[str, lambda_.Function],
-        waits: sqs.IQueue,
+        token_queue: sqs.IQueue,
     ) -> None:
         super().__init__(scope, "Workflows")
         arns = {state: function.function_arn for state, function in functions.items()}
-        self._substitutions = {**arns, "Waits": waits.queue_url, "SendToken": _SEND_TOKEN}
+        self._substitutions = {**arns, "Waits": token_queue.queue_url, "SendToken": _SEND_TOKEN}
         self._grants = {state: allow("lambda:InvokeFunction", arn) for state, arn in arns.items()}
-        self._grants["Waits"] = allow("sqs:SendMessage", waits.queue_arn)
-        self.deploy = self._machine("Deploy", names.deploy, definitions / "deploy.asl.json")
-        self.handover = self._machine("Handover", names.handover, definitions / "handover.asl.json")
+        self._grants["Waits"] = allow("sqs:SendMessage", token_queue.queue_arn)
+        self.deploy = self._create_from_file(
+            "Deploy", names.deploy, definitions / "deploy.asl.json"
+        )
+        self.handover = self._create_from_file(
+            "Handover", names.handover, definitions / "handover.asl.json"
+        )
         pinged_functions = [name for name in PINGED if name in functions]
         grant = allow("lambda:InvokeFunction", *(arns[name] for name in pinged_functions))
         role = _create_role(self, "Pings", f"State machine {names.pings}", [grant])
@@ -72,7 +76,7 @@ class StateMachines(Construct):
             log_group,
         )
 
-    def _machine(self, construct_id: str, name: str, file: Path) -> sfn.StateMachine:
+    def _create_from_file(self, construct_id: str, name: str, file: Path) -> sfn.StateMachine:
         """Create a state machine whose role may use only the functions and queue in its
         definition."""
         definition = file.read_text(encoding="utf-8")
@@ -256,7 +260,7 @@ class GitHubRole(Construct):
             ],
             description=f"Lets GitHub Actions start and monitor deployments of {names.service}",
             role_name=names.github_role(Stack.of(self).region),
-            longest=Duration.hours(LONGEST_HOURS),
+            longest=Duration.hours(MAX_SESSION_HOURS),
         )
         # The output keeps this name, whatever the constructs around it are called.
         CfnOutput(self, "RoleArn", value=role.role_arn).override_logical_id("GitHubRole")

@@ -15,10 +15,12 @@ from infra.permissions.roles import accept
 from quorumshift.config import Configuration
 from quorumshift.config.reading import as_stored
 from quorumshift.config.settings import bootstrap_table, evidence_group, guard_table, owner_table
-from quorumshift.names import PLACE, STORED, Names
+from quorumshift.names import CDK_PATH_KEY, GUARD_CONFIG_KEY, Names
 
 
-def evidence_log(scope: Construct, configuration: Configuration, *, adopted: bool) -> logs.LogGroup:
+def create_evidence_log(
+    scope: Construct, configuration: Configuration, *, adopted: bool
+) -> logs.LogGroup:
     """Create the log group for hook results and deployment records.
 
     ``adopted`` means that the stack uses an existing ECS service or deployment group that it would
@@ -73,8 +75,8 @@ class GuardTable(Construct):
     def __init__(self, scope: Construct, configuration: Configuration) -> None:
         super().__init__(scope, "State")
         table = _create_table(self, guard_table(configuration.names.store))
-        table.add_metadata(STORED, as_stored(configuration))
-        table.add_metadata(PLACE, scope.node.path)
+        table.add_metadata(GUARD_CONFIG_KEY, as_stored(configuration))
+        table.add_metadata(CDK_PATH_KEY, scope.node.path)
         accept(
             table,
             "DDB3",

@@ -11,7 +11,7 @@ from aws_cdk import aws_iam as iam
 from constructs import Construct
 
 from infra.deployment.engine import EngineResources
-from infra.deployment.events import execution_ended
+from infra.deployment.events import match_ended_executions
 from infra.deployment.stack import BlueGreenResources
 from infra.permissions.grants import Arns, allow
 from infra.permissions.roles import exact_role
@@ -91,20 +91,26 @@ class Resources(BlueGreenResources):
                     "state": ["START", "SUCCESS", "FAILURE", "STOP"],
                 },
             ),
-            "handover": execution_ended(self.arns, names.handover, ("SUCCEEDED", "FAILED")),
+            "handover": match_ended_executions(self.arns, names.handover, ("SUCCEEDED", "FAILED")),
         }
 
 
 class DeploymentGroup(Construct):
     """The application and its group. The AppSpec of each deployment names the hooks."""
 
-    def __init__(self, of: EngineResources) -> None:
-        super().__init__(of.stack, "Deployment")
-        configuration, names, traffic = of.configuration, of.arns.names, of.traffic
+    def __init__(self, resources: EngineResources) -> None:
+        super().__init__(resources.stack, "Deployment")
+        configuration, names, traffic = (
+            resources.configuration,
+            resources.arns.names,
+            resources.traffic,
+        )
         application = codedeploy.EcsApplication(
             self, "Application", application_name=names.application
         )
-        role = self._role(of.arns, traffic, of.service.task_roles, configuration.adopt)
+        role = self._create_role(
+            resources.arns, traffic, resources.service.task_roles, configuration.adopt
+        )
         group = codedeploy.CfnDeploymentGroup
         group(
             self,
@@ -117,7 +123,9 @@ class DeploymentGroup(Construct):
                 deployment_type="BLUE_GREEN", deployment_option="WITH_TRAFFIC_CONTROL"
             ),
             ecs_services=[
-                group.ECSServiceProperty(cluster_name=names.cluster, service_name=of.service.name)
+                group.ECSServiceProperty(
+                    cluster_name=names.cluster, service_name=resources.service.name
+                )
             ],
             load_balancer_info=group.LoadBalancerInfoProperty(
                 target_group_pair_info_list=[_build_target_group_pair(traffic)]
@@ -127,7 +135,7 @@ class DeploymentGroup(Construct):
             ),
             alarm_configuration=group.AlarmConfigurationProperty(
                 enabled=True,
-                alarms=[group.AlarmProperty(name=alarm) for alarm in of.alarms],
+                alarms=[group.AlarmProperty(name=alarm) for alarm in resources.alarms],
             ),
             auto_rollback_configuration=group.AutoRollbackConfigurationProperty(
                 enabled=True,
@@ -135,7 +143,7 @@ class DeploymentGroup(Construct):
             ),
         )
 
-    def _role(
+    def _create_role(
         self, arns: Arns, traffic: TrafficResources, task_roles: Iterable[str], adopt: Adopt
     ) -> iam.IRole:
         """Create CodeDeploy's service role: AWSCodeDeployRoleForECS, limited to our own

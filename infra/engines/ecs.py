@@ -35,7 +35,7 @@ from infra.service.keep_revision import KeepRevision
 from quorumshift.config import Configuration
 from quorumshift.config.adopt import Adopt
 from quorumshift.domain.deployment.existing_service import ExistingService
-from quorumshift.domain.deployment.strategy import BLUE_GREEN, stages_of_hooks
+from quorumshift.domain.deployment.strategy import BLUE_GREEN, list_hook_stages
 from quorumshift.function_specs import PASS_TO_ECS
 from quorumshift.names import HOOKS, WATCHDOG
 from quorumshift.states import CREATE_DEPLOYMENT
@@ -286,5 +286,5 @@ def _hooks(
                 timeout_in_minutes=each.minutes, action="ROLLBACK"
             ),
         )
-        for each in stages_of_hooks(last_minutes)
+        for each in list_hook_stages(last_minutes)
     ]

@@ -17,7 +17,7 @@ from infra.deployment.guard import GuardStack
 from infra.permissions.grants import allow
 from quorumshift.config.settings import guard_table
 from quorumshift.engines.rolling import functions
-from quorumshift.function_specs import action_of
+from quorumshift.function_specs import strip_grant_suffix
 from quorumshift.names import RECONCILE
 from quorumshift.states import OBSERVE
 
@@ -54,7 +54,7 @@ class Resources(EngineResources):
             "ecs:StopServiceDeployment": arns.services(),
             functions.STOP_A_DEPLOYMENT: list(deployments),
         }
-        return {action: allow(action_of(action), *on) for action, on in resources.items()}
+        return {action: allow(strip_grant_suffix(action), *on) for action, on in resources.items()}
 
     def extra_actions(self) -> Mapping[str, tuple[str, ...]]:
-        return functions.extra_actions(self.configuration)
+        return functions.list_extra_actions(self.configuration)

@@ -18,7 +18,7 @@ from infra.packaging import libraries, packages
 from quorumshift import bundle
 from quorumshift.domain.text import escape_control_characters
 from quorumshift.function_specs import PACKAGES
-from quorumshift.names import kebab
+from quorumshift.names import to_kebab_case
 
 ROOT = bundle.root()
 
@@ -27,13 +27,13 @@ def build(target: Path) -> list[Path]:
     """Write all packages to ``target`` and return them. Raises ``CannotBuild``."""
     shutil.rmtree(target / "functions", ignore_errors=True)
     (target / "functions").mkdir(parents=True)
-    code = packages.package(ROOT, target / "functions.zip")
+    code = packages.write_code_zip(ROOT, target / "functions.zip")
     written = [code]
     for name in PACKAGES:
-        written.append(shutil.copyfile(code, target / "functions" / f"{kebab(name)}.zip"))
+        written.append(shutil.copyfile(code, target / "functions" / f"{to_kebab_case(name)}.zip"))
     for architecture in libraries.PLATFORMS:
         with tempfile.TemporaryDirectory(prefix="quorumshift-layer-") as folder:
-            layer = libraries.build(ROOT, Path(folder) / "layer", architecture)
+            layer = libraries.build_layer(ROOT, Path(folder) / "layer", architecture)
             name = target / f"libraries-{architecture}.zip"
             written.append(packages.zip_folder(layer, name))
     return written

@@ -21,12 +21,12 @@ from pathlib import Path
 from quorumshift.config import Configuration
 from quorumshift.registry import SERVERS, server_kind
 
-WANTED = Path(__file__).with_name("libraries.txt")
+REQUIREMENTS_FILE = Path(__file__).with_name("libraries.txt")
 """The ``functions`` dependency group, as ``uv export`` writes it."""
 PYTHON = "3.12"
 PLATFORMS = {"arm64": "aarch64-manylinux2014", "x86_64": "x86_64-manylinux2014"}
 """Lambda's name of the processor → the platform in the names of wheels."""
-SECONDS = 300
+INSTALL_TIMEOUT_SECONDS = 300
 # Files that no function needs: caches, types, sources of compiled modules, tests.
 _EXCLUDED_NAMES = {"__pycache__", ".lock", "_testcapi"}
 _EXCLUDED_SUFFIXES = {".pyi", ".typed", ".pyx", ".pxd", ".c", ".h", ".proto"}
@@ -50,7 +50,7 @@ def find_unused(configuration: Configuration) -> tuple[str, ...]:
     return tuple(library for kind in other_servers for library in kind.own_libraries)
 
 
-def build(
+def build_layer(
     root: Path, target: Path, architecture: str = "arm64", without: Collection[str] = ()
 ) -> Path:
     """Install the layer's libraries into the folder ``target``, which must not exist, and return
@@ -74,15 +74,17 @@ def build(
         )
         pinning_options = ("--only-binary", ":all:", "--no-deps", "--require-hashes")
         requirements = (
-            _write_requirements(work_folder / WANTED.name, without) if without else WANTED
+            _write_requirements(work_folder / REQUIREMENTS_FILE.name, without)
+            if without
+            else REQUIREMENTS_FILE
         )
         # Name the interpreter, because the PATH may not have a Python.
         inputs = ("--python", sys.executable, "--requirements", str(requirements))
-        _run(uv, *install, *platform_options, *pinning_options, *inputs, folder=work_folder)
+        _run_command(uv, *install, *platform_options, *pinning_options, *inputs, folder=work_folder)
         for file in _list_needed_files(install_folder):
             destination = target / "python" / file
             destination.parent.mkdir(parents=True, exist_ok=True)
-            destination.write_bytes(_content(install_folder / file))
+            destination.write_bytes(_read_trimmed_content(install_folder / file))
             destination.chmod(_FILE_MODE)
     return target
 
@@ -90,7 +92,7 @@ def build(
 def _write_requirements(file: Path, without: Collection[str]) -> Path:
     """Copy ``libraries.txt`` to ``file``, except for the libraries in ``without``. An entry starts
     at an unindented line, and includes the hashes below it."""
-    entries = re.split(r"(?m)^(?=\S)", WANTED.read_text(encoding="utf-8"))
+    entries = re.split(r"(?m)^(?=\S)", REQUIREMENTS_FILE.read_text(encoding="utf-8"))
     needed_entries = (entry for entry in entries if entry.partition("==")[0] not in without)
     file.write_text("".join(needed_entries), encoding="utf-8")
     return file
@@ -103,7 +105,7 @@ def _list_needed_files(install_folder: Path) -> Iterator[Path]:
             yield relative_path
 
 
-def _content(file: Path) -> bytes:
+def _read_trimmed_content(file: Path) -> bytes:
     """Return a file's content, cutting package metadata at its first empty line. The part above
     holds the version, which some libraries read at run time."""
     content = file.read_bytes()
@@ -138,7 +140,7 @@ def _find_uv(root: Path) -> str:
     return uv
 
 
-def _run(*command: str, folder: Path) -> None:
+def _run_command(*command: str, folder: Path) -> None:
     try:
         process = subprocess.run(
             command,
@@ -146,12 +148,13 @@ def _run(*command: str, folder: Path) -> None:
             capture_output=True,
             encoding="utf-8",
             errors="replace",
-            timeout=SECONDS,
+            timeout=INSTALL_TIMEOUT_SECONDS,
             check=False,
         )
     except subprocess.TimeoutExpired:
         raise CannotBuild(
-            f"`{' '.join(command[:3])}` timed out after {SECONDS} s. Check that the package "
+            f"`{' '.join(command[:3])}` timed out after {INSTALL_TIMEOUT_SECONDS} s. "
+            "Check that the package "
             "registry is reachable, or use --libraries to pass a folder of preinstalled libraries"
         ) from None
     if process.returncode:

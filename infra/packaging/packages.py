@@ -35,12 +35,12 @@ class Artifacts:
     libraries: Path | None = None
 
 
-def package(root: Path, target: Path, certificates: str = "") -> Path:
+def write_code_zip(root: Path, target: Path, certificates: str = "") -> Path:
     """Write the functions' zip to the file ``target``, and return that path.
 
     ``certificates`` is the path of the database's CA certificates, if the zip must include them.
     """
-    files: dict[str, Path | bytes] = {**bundle.function_sources(root)}
+    files: dict[str, Path | bytes] = {**bundle.list_lambda_sources(root)}
     if certificates:
         files[DATABASE_CA] = read_certificates(Path(certificates)).encode()
     return write_zip(target, files)

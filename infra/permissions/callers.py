@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
-class Needs:
+class CallerPermissions:
     """The IAM permissions that the caller of a command needs."""
 
     actions: str = ""
@@ -17,7 +17,7 @@ class Needs:
     note: str = ""
     """The resources or conditions that the actions apply to."""
 
-    def each(self) -> list[str]:
+    def list_actions(self) -> list[str]:
         """Return the actions, each with its service prefix, such as ``ecs:ListTasks``."""
         actions = []
         service = ""
@@ -28,22 +28,22 @@ class Needs:
         return actions
 
 
-COMMANDS: Mapping[tuple[str, ...], Needs] = {
-    ("watch", "history"): Needs(
+COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
+    ("watch", "history"): CallerPermissions(
         "states:ListExecutions DescribeExecution GetExecutionHistory",
         note="Grant these on the `<name>-deploy` state machine and its executions. `history "
         "--actions` needs the same permissions as `status`.",
     ),
-    ("report",): Needs(
+    ("report",): CallerPermissions(
         "ecs:DescribeTaskDefinition logs:GetLogEvents",
         ("watch",),
         "Grant the `watch` permissions on the `<name>-handover` state machine too, and grant "
         "`logs:GetLogEvents` on your tasks' log group.",
     ),
-    ("verify",): Needs(
+    ("verify",): CallerPermissions(
         "lambda:InvokeFunction", note="Grant this on the `<name>-observe` function."
     ),
-    ("status", "plan"): Needs(
+    ("status", "plan"): CallerPermissions(
         "codedeploy:ListDeployments BatchGetDeployments GetDeployment GetDeploymentTarget "
         "GetDeploymentGroup ecs:DescribeServices DescribeTaskDefinition ListTasks DescribeTasks "
         "elasticloadbalancing:DescribeListeners DescribeRules DescribeTargetHealth "
@@ -52,14 +52,14 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "With `raft.snapshot_daily`, `status` and `recover` also list the snapshots, if you grant "
         "`lambda:GetFunction` on `<name>-save-snapshot` and `s3:ListBucket` on their bucket.",
     ),
-    ("list",): Needs(
+    ("list",): CallerPermissions(
         "cloudformation:DescribeStacks lambda:GetFunction InvokeFunction ecs:ListClusters "
         "ListServices DescribeServices DescribeTaskDefinition ListTasks DescribeTasks "
         "dynamodb:GetItem logs:GetLogEvents",
         note="The only functions that `list` invokes are the guards' `<name>-observe` functions.",
     ),
-    ("wait",): Needs("ecs:DescribeServices logs:GetLogEvents", ("watch",)),
-    ("deploy", "rollback", "resume"): Needs(
+    ("wait",): CallerPermissions("ecs:DescribeServices logs:GetLogEvents", ("watch",)),
+    ("deploy", "rollback", "resume"): CallerPermissions(
         "states:StartExecution codedeploy:GetDeploymentConfig cloudwatch:DescribeAlarms "
         "ecs:ListTaskDefinitions ecr:DescribeRepositories BatchGetImage "
         "cloudformation:GetTemplate",
@@ -70,28 +70,28 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "`ecs:TagResource`, and `iam:PassRole` on the task's roles. `resume --accept-cluster` "
         "also needs the same log permissions as `stop`.",
     ),
-    ("stop",): Needs(
+    ("stop",): CallerPermissions(
         "states:StopExecution codedeploy:ListDeployments BatchGetDeployments GetDeployment "
         "GetDeploymentTarget StopDeployment logs:CreateLogStream PutLogEvents",
         ("watch", "verify"),
         "Grant the log permissions on the evidence log group. Without them, `stop` still "
         "works, but can't record who ran it.",
     ),
-    ("approve", "reject"): Needs(
+    ("approve", "reject"): CallerPermissions(
         "codedeploy:ListDeployments BatchGetDeployments GetDeployment GetDeploymentTarget "
         "PutLifecycleEventHookExecutionStatus logs:GetLogEvents CreateLogStream PutLogEvents "
         "states:StartExecution DescribeExecution",
         note="Grant the log permissions on the evidence log group, and the Step Functions "
         "permissions on `<name>-handover`.",
     ),
-    ("replace",): Needs(
+    ("replace",): CallerPermissions(
         "ecs:DescribeServices UpdateService TagResource UntagResource StopTask "
         "application-autoscaling:DescribeScalableTargets ListTagsForResource "
         "RegisterScalableTarget TagResource UntagResource "
         "cloudwatch:DescribeAlarms PutMetricAlarm DeleteAlarms",
         ("verify",),
     ),
-    ("unlock", "pause"): Needs(
+    ("unlock", "pause"): CallerPermissions(
         "ecs:DescribeServices DescribeTaskDefinition ListTasks DescribeTasks GetTaskProtection "
         "UpdateTaskProtection TagResource UntagResource dynamodb:GetItem PutItem "
         "logs:CreateLogStream PutLogEvents lambda:InvokeFunction",
@@ -100,12 +100,12 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "DynamoDB table, the evidence log group and the `<name>-reconcile` function. In an "
         "emergency, `unlock` works with just the ECS permissions.",
     ),
-    ("recover",): Needs(
+    ("recover",): CallerPermissions(
         "lambda:InvokeFunction",
         note="Grant this on the `<name>-recover` and `<name>-save-snapshot` functions. Limit it "
         "to a few people, because a recovery resets the cluster's membership.",
     ),
-    ("init",): Needs(
+    ("init",): CallerPermissions(
         "ecs:DescribeServices DescribeTaskDefinition ListServices ListTasks DescribeTasks "
         "DescribeContainerInstances ec2:DescribeSubnets DescribeInstances "
         "elasticloadbalancing:DescribeTargetGroups DescribeLoadBalancers DescribeListeners "
@@ -114,12 +114,12 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         note="`init` needs these only when you pass `--from-service`.",
     ),
     # Each query of the doctor declares its own actions (`quorumshift.doctor.queries`).
-    ("doctor",): Needs(
+    ("doctor",): CallerPermissions(
         includes=("status",),
         note="If a permission is missing, `doctor` skips the affected check and reports the "
         "action that was denied.",
     ),
-    ("install", "uninstall"): Needs(
+    ("install", "uninstall"): CallerPermissions(
         "cloudformation:DescribeStacks DescribeStackEvents ListStackResources CreateStack "
         "CreateChangeSet DescribeChangeSet ExecuteChangeSet DeleteChangeSet DeleteStack "
         "UpdateTerminationProtection GetTemplate s3:CreateBucket PutBucketTagging ListBucket "
@@ -139,13 +139,13 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "and permission to update an adopted service and its auto scaling. We haven't tested a "
         "restricted policy for blue/green.",
     ),
-    ("policy",): Needs(
+    ("policy",): CallerPermissions(
         "cloudformation:GetTemplate ListStackResources ecs:DescribeServices DescribeTaskDefinition",
         note="`GetTemplate` is needed only for `--guard`. Without the other permissions, the "
         "command still prints a policy, and warns you about the resources that it "
         "couldn't look up.",
     ),
-    ("selftest",): Needs(
+    ("selftest",): CallerPermissions(
         "ecs:CreateCluster DeleteCluster ListClusters DescribeClusters CreateService UpdateService "
         "DeleteService DescribeServices ListServiceDeployments StopServiceDeployment ListTasks "
         "DescribeServiceDeployments "
@@ -164,7 +164,7 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "those with `--quick`. With `--engine codedeploy` or `--engine ecs`, you need the "
         "permissions for `probe` instead. `quorumshift policy selftest` prints the whole policy.",
     ),
-    ("probe",): Needs(
+    ("probe",): CallerPermissions(
         "iam:CreateRole PutRolePolicy PassRole ListRolePolicies DeleteRolePolicy DeleteRole "
         "lambda:CreateFunction UpdateFunctionConfiguration GetFunctionConfiguration DeleteFunction "
         "logs:CreateLogGroup FilterLogEvents DeleteLogGroup "
@@ -189,7 +189,7 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
 }
 """The permissions that each group of commands needs with the ``codedeploy`` engine."""
 
-BY_ECS = Needs(
+ECS_ENGINE = CallerPermissions(
     "ecs:DescribeServices ListServiceDeployments DescribeServiceDeployments StopServiceDeployment "
     "logs:GetLogEvents",
     note="Grant these on the ECS service, `service-deployment/<cluster>/<service>/*` and the "
@@ -197,7 +197,7 @@ BY_ECS = Needs(
 )
 """Takes the place of CodeDeploy's actions if ECS deploys the service."""
 
-ROLLING = Needs(
+ROLLING = CallerPermissions(
     "ecs:DescribeServices DescribeTaskDefinition ListTaskDefinitions RegisterTaskDefinition "
     "TagResource UpdateService ListServiceDeployments StopServiceDeployment iam:PassRole "
     "logs:GetLogEvents states:ListExecutions DescribeExecution ecs:DescribeContainerInstances "

@@ -13,20 +13,20 @@ from typing import Any
 from aws_cdk import ArnFormat, Stack
 
 from infra.permissions.actions import WITHOUT_RESOURCE
-from infra.resources import balancer_name
+from infra.resources import parse_balancer_name
 from quorumshift.config.adopt import Adopt
 from quorumshift.config.settings import bootstrap_table, evidence_group, owner_table
 from quorumshift.domain.cluster.replacement import TAG as REPLACEMENT_TAG
 from quorumshift.domain.deployment.scaling_suspension import TAG as SUSPENDED_TAG
 from quorumshift.domain.handover.lock_record import TAG as LOCK_TAG
-from quorumshift.domain.request.images import private_registry
+from quorumshift.domain.request.images import parse_ecr_host
 from quorumshift.function_specs import (
     READ_BUILD_LOG,
     READ_DEPLOY,
     READ_OWNER,
     TAG_A_TASK,
     WRITE_OWNER,
-    action_of,
+    strip_grant_suffix,
 )
 from quorumshift.names import Names
 
@@ -119,7 +119,7 @@ class Arns:
         the stacks create, so its pattern covers all rules of the load balancer."""
         balancer = f"app/{self.names.balancer}"
         if adopt.load_balancer:
-            balancer = balancer_name(adopt.load_balancer)
+            balancer = parse_balancer_name(adopt.load_balancer)
         listeners = (adopt.production_listener, adopt.test_listener)
         paths = {one.partition(":listener/")[2] or balancer for one in listeners}
         return [
@@ -141,7 +141,7 @@ class Arns:
                 resource_name=name,
             )
             for host, _, name in (entry.partition("/") for entry in entries)
-            if (registry := private_registry(host))
+            if (registry := parse_ecr_host(host))
         ]
 
     def project(self) -> str:
@@ -224,7 +224,7 @@ class Grants:
             return self._of_engine[action]
         if action in WITHOUT_RESOURCE:
             return allow(action, "*")
-        statement = allow(action_of(action), *self._resources[action])
+        statement = allow(strip_grant_suffix(action), *self._resources[action])
         conditions = self._conditions.get(action)
         return statement | {"Condition": conditions} if conditions else statement
 

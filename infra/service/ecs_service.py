@@ -342,8 +342,10 @@ class EcsService(Construct):
                 for one in service.capacity
             ],
             availability_zone_rebalancing=rebalancing(self._configuration),
-            security_groups=[imported_resources.security_group(self, "TasksGroup", network.tasks)],
-            vpc_subnets=imported_resources.subnets(self, "Private", network.private_subnets),
+            security_groups=[
+                imported_resources.import_security_group(self, "TasksGroup", network.tasks)
+            ],
+            vpc_subnets=imported_resources.import_subnets(self, "Private", network.private_subnets),
             health_check_grace_period=Duration.seconds(service.health_grace_seconds),
         )
 

@@ -10,7 +10,7 @@ from aws_cdk import CfnResource, Stack
 from aws_cdk import aws_ecs as ecs
 from constructs import Construct
 
-from infra.custom_resource_function import RESPONSE_SECONDS, create_inline_function
+from infra.custom_resource_function import RESPONSE_TIMEOUT_SECONDS, create_inline_function
 from infra.permissions.grants import Arns, Grants
 from quorumshift.names import Names
 
@@ -56,7 +56,7 @@ class KeepRevision(Construct):
             type="AWS::CloudFormation::CustomResource",
             properties={
                 "ServiceToken": function.function_arn,
-                "ServiceTimeout": RESPONSE_SECONDS,
+                "ServiceTimeout": RESPONSE_TIMEOUT_SECONDS,
                 "Cluster": names.cluster,
                 "Service": names.service,
                 "Family": names.family,

@@ -23,10 +23,15 @@ from aws_cdk import aws_s3 as s3
 from constructs import Construct
 
 from infra import resources as imported_resources
-from infra.custom_resource_function import RESPONSE_SECONDS, create_inline_function
+from infra.custom_resource_function import RESPONSE_TIMEOUT_SECONDS, create_inline_function
 from infra.permissions.grants import allow
 from infra.permissions.roles import accept
-from infra.resources import NetworkResources, TargetGroupNames, TrafficResources, balancer_name
+from infra.resources import (
+    NetworkResources,
+    TargetGroupNames,
+    TrafficResources,
+    parse_balancer_name,
+)
 from quorumshift.config import Configuration
 from quorumshift.config.load_balancer import GRPC_HEALTH_METHOD
 from quorumshift.names import Names
@@ -116,9 +121,9 @@ class LoadBalancing(Construct):
             "Balancer",
             load_balancer_name=self._configuration.names.balancer,
             vpc=vpc,
-            vpc_subnets=imported_resources.subnets(self, "Subnet", subnets),
+            vpc_subnets=imported_resources.import_subnets(self, "Subnet", subnets),
             internet_facing=not internal,
-            security_group=imported_resources.security_group(
+            security_group=imported_resources.import_security_group(
                 self, "BalancerGroup", network.balancer
             ),
             drop_invalid_header_fields=True,
@@ -137,7 +142,7 @@ class LoadBalancing(Construct):
             security_group_id=adopt.load_balancer_security_group,
             vpc=vpc,
         )
-        return balancer, balancer_name(adopt.load_balancer)
+        return balancer, parse_balancer_name(adopt.load_balancer)
 
     def _group(
         self, colour: str, name: str, adopted: str, vpc: ec2.IVpc
@@ -151,7 +156,7 @@ class LoadBalancing(Construct):
                     f"@aws-cdk/aws-elbv2:albTargetGroup{warning}",
                     "the network stack or the groups' owner adds the security group rules",
                 )
-            return group, TargetGroupNames.adopted(adopted)
+            return group, TargetGroupNames.from_arn(adopted)
         made = self._made_group(colour, name, vpc)
         return made, TargetGroupNames(name, made.target_group_full_name)
 
@@ -331,7 +336,7 @@ class ListenerGuard(Construct):
             type="AWS::CloudFormation::CustomResource",
             properties={
                 "ServiceToken": self._function(names, digest).function_arn,
-                "ServiceTimeout": RESPONSE_SECONDS,
+                "ServiceTimeout": RESPONSE_TIMEOUT_SECONDS,
                 "Green": green,
                 "Routes": list(routes.values()),
                 "Properties": digest,

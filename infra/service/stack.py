@@ -6,7 +6,7 @@ from aws_cdk import Stack
 from constructs import Construct
 
 from infra import resources as imported_resources
-from infra.resources import NetworkResources, stack_properties
+from infra.resources import NetworkResources, build_stack_properties
 from infra.service.ecs_service import EcsService
 from infra.service.load_balancing import LoadBalancing
 from quorumshift.config import Configuration
@@ -24,9 +24,9 @@ class ServiceStack(Stack):
         super().__init__(
             scope,
             f"{configuration.service.name}-service",
-            **stack_properties(configuration, "service", what),
+            **build_stack_properties(configuration, "service", what),
         )
-        vpc = imported_resources.vpc(self, network.vpc)
+        vpc = imported_resources.import_vpc(self, network.vpc)
         balancing = LoadBalancing(self, configuration, network, vpc) if balanced else None
         service = EcsService(self, configuration, configuration.names, network, vpc, balancing)
         if balancing:

@@ -122,7 +122,7 @@ class Access:
             return
         if credentials != self.known or not self._fresh_until:
             try:
-                tls = context(credentials) if self.speaks_tls else None
+                tls = build_tls_context(credentials) if self.speaks_tls else None
             except ssl.SSLError as error:
                 reason = error.reason or str(error)
                 raise MissingResource(
@@ -139,7 +139,7 @@ class Access:
         self._fresh_until = time.monotonic() + _CACHE_SECONDS
 
 
-def context(credentials: NodeCredentials) -> ssl.SSLContext:
+def build_tls_context(credentials: NodeCredentials) -> ssl.SSLContext:
     """Build the TLS context, with the client certificate if there is one. Raises
     ``ssl.SSLError`` if the certificates cannot be used."""
     tls = ssl.create_default_context(cadata=_replace_non_ascii(credentials.ca) or None)

@@ -85,14 +85,16 @@ class RecoveryPort:
     def restart_alone(self, address: str, raft_id: str) -> None:
         """Ask the task to restart its member as a single-node cluster, keeping its data."""
         error_prefix = f"Cannot restart {address} as a single-node cluster"
-        self._ask(error_prefix, address, "/restart-alone", {"raftId": raft_id}, _RESTART_SECONDS)
+        self._post_once(
+            error_prefix, address, "/restart-alone", {"raftId": raft_id}, _RESTART_SECONDS
+        )
 
     def restore(self, address: str, size: int, pieces: Iterable[bytes], seconds: float) -> None:
         """Upload a snapshot of ``size`` bytes, from which the task starts a new cluster."""
         error_prefix = f"Cannot start {address} from the snapshot"
-        self._ask(error_prefix, address, "/restore", Upload(size, pieces), seconds)
+        self._post_once(error_prefix, address, "/restore", Upload(size, pieces), seconds)
 
-    def _ask(
+    def _post_once(
         self,
         error_prefix: str,
         address: str,

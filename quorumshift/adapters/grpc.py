@@ -30,7 +30,7 @@ from quorumshift.adapters.connection import (
     url_host,
 )
 from quorumshift.adapters.http import split_url
-from quorumshift.adapters.http_probe import HttpProbe, no_answer
+from quorumshift.adapters.http_probe import HttpProbe, describe_call_failure
 from quorumshift.config.settings import GRPC_TRIAL_METHOD
 from quorumshift.ports.traffic import Reply
 
@@ -203,7 +203,7 @@ class GrpcProbe(HttpProbe):
         if urlsplit(url).netloc != self._listener:
             return super().get(url)
         host, port, method = split_url(url)
-        security = self._security(url)
+        security = self._choose_security(url)
         last_message = b""
         is_health_check = method == GRPC_TRIAL_METHOD
         authority = security.name or self._listener
@@ -214,6 +214,6 @@ class GrpcProbe(HttpProbe):
             ok = is_health_check and (error.http, error.code) == ("200", UNIMPLEMENTED)
             return Reply(ok, f"gRPC {url}: status {error.code} {str(error)[:80]!r}")
         except CallFailed as error:
-            return Reply(False, f"gRPC {url}: {no_answer(error)}")
+            return Reply(False, f"gRPC {url}: {describe_call_failure(error)}")
         ok = not is_health_check or last_message == _SERVING
         return Reply(ok, f"gRPC {url}: {'OK' if ok else 'not SERVING'}")

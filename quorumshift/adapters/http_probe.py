@@ -19,7 +19,7 @@ from http.client import HTTPResponse
 
 from quorumshift.adapters import http
 from quorumshift.adapters.connection import PLAIN, CallFailed, Security
-from quorumshift.ports.traffic import LoadSeen, Reply, StatusSeen
+from quorumshift.ports.traffic import LoadProbeResult, Reply, StatusProbeResult
 
 _WEBSOCKET_GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 """RFC 6455, section 1.3."""
@@ -44,18 +44,18 @@ class HttpProbe:
         result = self.status(url, self._timeout)
         return Reply(result.code in http.SUCCESS, result.text)
 
-    def status(self, url: str, seconds: float) -> StatusSeen:
+    def status(self, url: str, seconds: float) -> StatusProbeResult:
         """Return how ``GET url`` is answered within ``seconds``."""
         try:
             with self._get(url, seconds, {"Connection": "close"}) as response:
                 body = response.read(200)
         except CallFailed as error:
-            return StatusSeen(0, f"GET {url}: {no_answer(error)}")
+            return StatusProbeResult(0, f"GET {url}: {describe_call_failure(error)}")
         status = response.status
         quoted = "" if status in http.SUCCESS else f" {body[:80].decode(errors='replace')!r}"
-        return StatusSeen(status, f"GET {url}: {status}{quoted}")
+        return StatusProbeResult(status, f"GET {url}: {status}{quoted}")
 
-    def load(self, url: str, requests: int, seconds: int) -> LoadSeen:
+    def load(self, url: str, requests: int, seconds: int) -> LoadProbeResult:
         """Send requests at a steady rate, and report the failures and p99 latency. Latency is
         measured from each request's scheduled time, so it includes queuing, as it would for a user.
         """
@@ -72,7 +72,7 @@ class HttpProbe:
         latencies = sorted(latency for latency, _ in results)
         p99_seconds = latencies[math.ceil(0.99 * requests) - 1]
         failed = tuple(reply.text for _, reply in results if not reply.ok)
-        return LoadSeen(requests, failed, round(p99_seconds * 1000))
+        return LoadProbeResult(requests, failed, round(p99_seconds * 1000))
 
     def websocket(self, url: str) -> Reply:
         """Whether a WebSocket opens at ``url`` (RFC 6455, section 4)."""
@@ -90,19 +90,19 @@ class HttpProbe:
             with self._get(url, self._timeout, headers) as response:
                 accepted = response.getheader("Sec-WebSocket-Accept")
         except CallFailed as error:
-            return Reply(False, f"WebSocket {url}: {no_answer(error)}")
+            return Reply(False, f"WebSocket {url}: {describe_call_failure(error)}")
         ok = response.status == 101 and accepted == expected
         return Reply(ok, f"WebSocket {url}: {response.status}{'' if ok else ', no handshake'}")
 
     def _get(
         self, url: str, seconds: float, headers: dict[str, str]
     ) -> AbstractContextManager[HTTPResponse]:
-        security = self._security(url)
+        security = self._choose_security(url)
         if security.name:
             headers["Host"] = security.name
         return http.request(*http.split_url(url), {}, seconds, security, "GET", headers=headers)
 
-    def _security(self, url: str) -> Security:
+    def _choose_security(self, url: str) -> Security:
         return Security(self._context, self._host) if url.startswith("https:") else PLAIN
 
     @functools.cached_property
@@ -111,7 +111,7 @@ class HttpProbe:
         return ssl.create_default_context()
 
 
-def no_answer(error: CallFailed) -> str:
+def describe_call_failure(error: CallFailed) -> str:
     """Return why a request got no response, for the operator."""
     if isinstance(error.cause, ssl.SSLCertVerificationError):
         return (

@@ -15,7 +15,7 @@ from http.client import responses
 from quorumshift.adapters import http
 from quorumshift.adapters.connection import CallFailed, Security
 from quorumshift.domain.errors import MessageRefused, Transient
-from quorumshift.domain.messages.slack import as_slack
+from quorumshift.domain.messages.slack import build_slack_payload
 from quorumshift.ports.system import Clock
 
 TIMEOUT = 5.0
@@ -62,7 +62,7 @@ class SlackNotifier:
         Raises ``Transient`` if Slack did not accept the message in time, ``MessageRefused`` if it
         never will, and ``MissingResource`` without a webhook.
         """
-        body = as_slack(subject, message)
+        body = build_slack_payload(subject, message)
         self._url = self._url or self._webhook()
         try:
             self._post_with_retries(body)

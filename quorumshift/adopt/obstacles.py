@@ -23,20 +23,20 @@ from collections.abc import Iterator
 from quorumshift import registry
 from quorumshift.adopt import presets
 from quorumshift.adopt.running_service import RunningService
-from quorumshift.config.deployment import OWN_ALARMS
-from quorumshift.config.load_balancer import passes_success, passes_success_only
-from quorumshift.config.service import MOST_NODES, looks_secret
+from quorumshift.config.deployment import MAX_OWN_ALARMS
+from quorumshift.config.load_balancer import accepts_any_2xx, accepts_only_2xx
+from quorumshift.config.service import MAX_DECLARED_NODES, looks_secret
 from quorumshift.doctor import membership
-from quorumshift.doctor.liveness import ONLY_ALIVE
-from quorumshift.doctor.preset_fit import CLUSTER_MODE, Configured, mismatches
+from quorumshift.doctor.liveness import LIVENESS_ONLY_WARNING
+from quorumshift.doctor.preset_fit import CLUSTER_MODE, PresetSettings, find_preset_mismatches
 from quorumshift.domain.deployment.appspec import TOO_MANY_ALARMS
 from quorumshift.domain.deployment.existing_service import LEFT_BEHIND
-from quorumshift.domain.deployment.percentages import Percentages, complaints
+from quorumshift.domain.deployment.percentages import Percentages, list_percentage_problems
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.text import and_list
 from quorumshift.servers.base import OWN_RAFT_PAGE
 
-COUNTS = (3, 5, 7, 9)
+SUPPORTED_NODE_COUNTS = (3, 5, 7, 9)
 """How many tasks a Raft service may have. An even number survives no more failures."""
 SECRETS_MANAGER = ":secretsmanager:"
 """The substring that distinguishes a Secrets Manager ARN from a Parameter Store reference."""
@@ -53,10 +53,10 @@ def refuse_unsupported(running: RunningService) -> None:
             f"--server {running.chosen} requires rolling deployments, but {running.service} uses "
             "blue/green deployments. Nothing was written"
         )
-    if not running.counts_votes and running.nodes > MOST_NODES:
+    if not running.counts_votes and running.nodes > MAX_DECLARED_NODES:
         raise InvalidRequest(
             f"{and_list([node.service for node in running.services])}: found {running.nodes} "
-            f"nodes, but a guard supports at most {MOST_NODES}. Nothing was written"
+            f"nodes, but a guard supports at most {MAX_DECLARED_NODES}. Nothing was written"
         )
     for node in running.services:
         if reasons := [*_find_unsupported_features(node)]:
@@ -106,7 +106,7 @@ def _find_unsupported_features(running: RunningService) -> Iterator[str]:
         yield "its target groups use IPv6, but quorumshift identifies nodes by IPv4 address"
 
 
-def to_do(running: RunningService) -> tuple[str, ...]:
+def list_to_dos(running: RunningService) -> tuple[str, ...]:
     """List what the operator must add or decide, most serious first. This includes anything that
     ``init`` couldn't read (``unseen``)."""
     return (
@@ -158,9 +158,11 @@ def _review_service(running: RunningService) -> Iterator[str]:
             f"service.name: review the generated name. {running.stem} is too long or contains "
             "unsupported characters"
         )
-    is_supported_size = running.nodes in COUNTS if running.counts_votes else running.nodes >= 2
+    is_supported_size = (
+        running.nodes in SUPPORTED_NODE_COUNTS if running.counts_votes else running.nodes >= 2
+    )
     if not is_supported_size:
-        allowed_counts = "3, 5, 7 or 9" if running.counts_votes else f"2 to {MOST_NODES}"
+        allowed_counts = "3, 5, 7 or 9" if running.counts_votes else f"2 to {MAX_DECLARED_NODES}"
         per_node_advice = (
             ". If each node has its own ECS service, pass them all to --from-service"
             if running.rolls and running.desired == 1
@@ -184,11 +186,11 @@ def _review_percentages(running: RunningService) -> Iterator[str]:
     findings = {
         node.service: Percentages(
             node.described, node.desired, is_static, promotes_automatically, is_shared_preset
-        ).judge()
+        ).check_safety()
         for node in running.services
         if node.rolls and running.nodes >= min_nodes
     }
-    yield from complaints(findings)
+    yield from list_percentage_problems(findings)
 
 
 def _review_siblings(running: RunningService) -> Iterator[str]:
@@ -252,9 +254,10 @@ def _review_safeguards(running: RunningService) -> Iterator[str]:
     """Yield a to-do for each current deployment setting, such as an alarm, hook or pause, that the
     draft can't carry over unchanged."""
     safeguards = running.safeguards
-    if not running.rolls and (excess_alarms := running.own_alarms[OWN_ALARMS:]):
+    if not running.rolls and (excess_alarms := running.own_alarms[MAX_OWN_ALARMS:]):
         yield (
-            f"alarms.own: left out {', '.join(excess_alarms)} because the limit is {OWN_ALARMS} "
+            f"alarms.own: left out {', '.join(excess_alarms)} because "
+            f"the limit is {MAX_OWN_ALARMS} "
             "alarms. In both this file and the "
             f"{'deployment group' if running.has_group else 'service'}, {TOO_MANY_ALARMS}"
         )
@@ -308,9 +311,9 @@ def _review_health_check(running: RunningService) -> Iterator[str]:
             f"{endpoint_advice}. The target group's health check uses HTTPS, but the lifecycle "
             "hooks can only check tasks over HTTP"
         )
-    elif not passes_success(codes):
+    elif not accepts_any_2xx(codes):
         yield f"{endpoint_advice}. The target group's health check expects {codes} instead"
-    elif not passes_success_only(codes):
+    elif not accepts_only_2xx(codes):
         yield (
             "service.health_path: check that this path returns a 2xx status. The target group "
             f"accepts {codes}, but the lifecycle hooks accept only 2xx"
@@ -334,7 +337,7 @@ def _review_preset(running: RunningService) -> Iterator[str]:
     if not running.preset:
         return
     raft = running.raft_keys
-    settings = Configured(
+    settings = PresetSettings(
         running.preset,
         raft["port"],
         raft["peer_port"],
@@ -345,7 +348,7 @@ def _review_preset(running: RunningService) -> Iterator[str]:
     all_mismatches = (
         mismatch
         for service in running.services
-        for mismatch in mismatches(settings, service.containers)
+        for mismatch in find_preset_mismatches(settings, service.containers)
     )
     for mismatch in dict.fromkeys(all_mismatches):
         yield f"raft.declared: {mismatch.problem}; {mismatch.fix}"
@@ -374,12 +377,12 @@ def _review_containers(running: RunningService) -> Iterator[str]:
             f"raft.guessed: {running.recognised.server} was detected only by its port number. "
             "Review the settings in [raft]"
         )
-    yield from presets.caveats(running.preset)
+    yield from presets.list_caveats(running.preset)
     yield from _review_preset(running)
     if running.preset == presets.OTHER and running.checks_only_life:
         yield (
             "raft.declared: your existing health check was not used as the `ready` check, because "
-            f"it {ONLY_ALIVE}"
+            f"it {LIVENESS_ONLY_WARNING}"
         )
     app = running.app
     if app is None:

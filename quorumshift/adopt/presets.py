@@ -52,11 +52,11 @@ roll_back_others = true # roll back a bad version even if another tool deployed 
 """
 
 
-def names() -> tuple[str, ...]:
+def list_names() -> tuple[str, ...]:
     return tuple(sorted(file.stem for file in (_FOLDER / "presets").glob("*.toml")))
 
 
-def signs(server: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def read_signs(server: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the names of a server's images and programs, and the prefixes of its environment
     variables."""
     first_line, _, _ = _read_preset(server)
@@ -64,7 +64,7 @@ def signs(server: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
     return tuple(images), tuple(variables)
 
 
-def text(server: str, name: str, *, empty_disks: bool = False) -> str:
+def render_tables(server: str, name: str, *, empty_disks: bool = False) -> str:
     """Return a preset's TOML tables for the service ``name``. ``empty_disks`` selects the section
     for nodes without persistent volumes."""
     _, _, body = _read_preset(server)
@@ -73,26 +73,26 @@ def text(server: str, name: str, *, empty_disks: bool = False) -> str:
     return re.sub(r"\bNAME\b", name, tables)
 
 
-def for_unknown(name: str, port: int, peer_port: int, ready_line: str) -> str:
+def render_generic_tables(name: str, port: int, peer_port: int, ready_line: str) -> str:
     """Return the generic preset with these ports and this readiness check. If ``port`` is 0 or
     ``ready_line`` is empty, the preset's examples stay in their place."""
-    tables = text(OTHER, name)
+    tables = render_tables(OTHER, name)
     if port:
         tables = tables.replace("port = 8080 #", f"port = {port} #")
         tables = tables.replace("peer_port = 8081 #", f"peer_port = {peer_port} #")
     return tables.replace('ready = "/ready"', ready_line, 1) if ready_line else tables
 
 
-def whole_file(server: str, name: str) -> str:
+def render_example_file(server: str, name: str) -> str:
     """Return a complete ``quorumshift.toml`` for a preset, with placeholders for the AWS
     resources."""
-    return _FILE_TEMPLATE.format(name=name, server=server, preset=text(server, name))
+    return _FILE_TEMPLATE.format(name=name, server=server, preset=render_tables(server, name))
 
 
-def caveats(server: str) -> tuple[str, ...]:
+def list_caveats(server: str) -> tuple[str, ...]:
     """Return a warning if the preset has never been tested against a real server. `quorumshift raft
     check` is suggested only if the preset has an HTTP ``ready`` check."""
-    if server not in names():
+    if server not in list_names():
         return ()
     _, _, preset = _read_preset(server)
     if UNTESTED not in preset:

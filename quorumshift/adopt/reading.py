@@ -18,11 +18,11 @@ from quorumshift.adapters.aws.guards import InstalledGuard, read_guard
 from quorumshift.adapters.aws.listeners import (
     catches_all,
     group_name,
+    parse_weights,
     select_rules,
     used_groups,
-    weights,
 )
-from quorumshift.adopt.recognition import container_of
+from quorumshift.adopt.recognition import parse_container
 from quorumshift.adopt.running_service import (
     RunningListener,
     RunningService,
@@ -30,7 +30,7 @@ from quorumshift.adopt.running_service import (
     short_name,
 )
 from quorumshift.domain.deployment.existing_service import hook_roles, listener_of
-from quorumshift.domain.deployment.strategy import minutes_in_all, strategy_of
+from quorumshift.domain.deployment.strategy import get_shift_minutes, identify_strategy
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.images import EcrRegistry
 from quorumshift.guard.service_requirements import keeps_data
@@ -154,7 +154,7 @@ class ServiceReader:
         """Its tasks have the network of their instances."""
         instances = EcsInstances(self.ask("ecs"), self.ask("ec2"), self._cluster)
         found = self.attempt(
-            "the container instances", lambda: instances.of_service(seen.service), []
+            "the container instances", lambda: instances.list_for_service(seen.service), []
         )
         if not found:
             self.unseen.append(
@@ -174,7 +174,7 @@ class ServiceReader:
         found = self.attempt("the task definition", read, {})
         port = int(target.get("containerPort") or 0)
         containers = [
-            container_of(one, port if one["name"] == target.get("containerName") else 0)
+            parse_container(one, port if one["name"] == target.get("containerName") else 0)
             for one in found.get("containerDefinitions") or ()
         ]
         return replace(
@@ -259,7 +259,7 @@ class ServiceReader:
             if (own := select_rules(routes[arn], names))
         }
         forwarded = {
-            arn: weights(chosen[arn]["Actions"]) if arn in chosen else _named(listener)
+            arn: parse_weights(chosen[arn]["Actions"]) if arn in chosen else _named(listener)
             for arn, listener in listeners.items()
         }
         if not production:
@@ -383,13 +383,13 @@ def _rolls(service: Json) -> bool:
 
 
 def _safeguards(has: Json) -> Safeguards:
-    config, rounded = strategy_of(has)
+    config, rounded = identify_strategy(has)
     alarms = has.get("alarms") or {}
     names = tuple(alarms.get("alarmNames") or ())
     pauses = (one for one in has.get("lifecycleHooks") or () if one.get("targetType") == "PAUSE")
     return Safeguards(
         config=config,
-        traffic_minutes=minutes_in_all(config),
+        traffic_minutes=get_shift_minutes(config),
         rounded=rounded,
         wait_minutes=has.get("bakeTimeInMinutes") if config else None,
         alarms=names if alarms.get("enable") else (),
@@ -407,7 +407,7 @@ def _target_check(group: Json) -> tuple[int, str] | None:
 
 
 def _named(listener: Json) -> Mapping[str, int]:
-    return weights(listener.get("DefaultActions") or ())
+    return parse_weights(listener.get("DefaultActions") or ())
 
 
 def _listener(found: Json, rule: Json) -> RunningListener:

@@ -16,9 +16,9 @@ from typing import Any, NamedTuple
 
 from quorumshift import registry
 from quorumshift.adopt import presets
-from quorumshift.config.schema import rooms
-from quorumshift.doctor.service import mapped_ports
-from quorumshift.domain.request.images import EcrRegistry, private_registry
+from quorumshift.config.schema import load_extensions
+from quorumshift.doctor.service import parse_mapped_ports
+from quorumshift.domain.request.images import EcrRegistry, parse_ecr_host
 
 _SIDECAR_WORDS = re.compile(
     r"nginx|envoy|haproxy|traefik|caddy|httpd|proxy|fluent|firelens|log.?router|datadog|newrelic"
@@ -60,7 +60,7 @@ class RunningContainer:
     @property
     def registry(self) -> EcrRegistry | None:
         """The private ECR registry of the container's image; ``None`` if it is from elsewhere."""
-        return private_registry(self.image.partition("/")[0])
+        return parse_ecr_host(self.image.partition("/")[0])
 
     @property
     def image_name(self) -> str:
@@ -79,14 +79,14 @@ class RunningContainer:
         return bool(_SIDECAR_WORDS.search(f"{self.name} {self.image.split('/')[-1]}"))
 
 
-def container_of(definition: Mapping[str, Any], port: int = 0) -> RunningContainer:
+def parse_container(definition: Mapping[str, Any], port: int = 0) -> RunningContainer:
     """Parse an ECS container definition. ``port`` is the port that receives the load balancer's
     requests."""
     return RunningContainer(
         name=str(definition["name"]),
         port=port,
         image=str(definition.get("image") or ""),
-        ports=tuple(sorted(mapped_ports(definition))),
+        ports=tuple(sorted(parse_mapped_ports(definition))),
         environment={
             variable["name"]: variable.get("value", "")
             for variable in definition.get("environment") or ()
@@ -101,7 +101,7 @@ def container_of(definition: Mapping[str, Any], port: int = 0) -> RunningContain
     )
 
 
-class Recognised(NamedTuple):
+class ServerMatch(NamedTuple):
     """The best-matching server kind or preset, and the total weight of its signs. ``server`` is
     empty if nothing matched."""
 
@@ -124,7 +124,7 @@ class _ServerSigns(NamedTuple):
     port: int | None
     peer_port: int | None
 
-    def weight(self, container: RunningContainer) -> int:
+    def weigh(self, container: RunningContainer) -> int:
         """Return the total weight of this server's signs in a container, or 0 if there are none.
 
         A partial match of the image name counts only together with a port, because a client's image
@@ -152,28 +152,30 @@ class _ServerSigns(NamedTuple):
         return sum(weight for weight, is_present in signs if is_present)
 
 
-def recognise(containers: Iterable[RunningContainer], *, declared: bool) -> Recognised:
+def recognise_server(
+    containers: Iterable[RunningContainer], *, include_presets: bool
+) -> ServerMatch:
     """Return the server that a task most likely runs. A sidecar counts only if no other container
     matches any server."""
     matches = [
-        (container.is_sidecar, Recognised(signs.server, weight))
+        (container.is_sidecar, ServerMatch(signs.server, weight))
         for container in containers
-        for signs in (*_list_built_in_signs(), *(_list_preset_signs() if declared else ()))
-        if (weight := signs.weight(container))
+        for signs in (*_list_built_in_signs(), *(_list_preset_signs() if include_presets else ()))
+        if (weight := signs.weigh(container))
     ]
     main_matches = [match for is_sidecar, match in matches if not is_sidecar]
     candidates = main_matches or [match for _, match in matches]
-    return max(candidates, key=lambda match: match.weight, default=Recognised())
+    return max(candidates, key=lambda match: match.weight, default=ServerMatch())
 
 
 @functools.cache
 def _list_built_in_signs() -> tuple[_ServerSigns, ...]:
     """Return the signs of each built-in server kind that has no preset."""
     signs = []
-    for name, extension in rooms("raft").items():  # each server kind's configuration keys
+    for name, extension in load_extensions("raft").items():  # each server kind's configuration keys
         kind = registry.server_kind(name)
         ports = (extension.defaults.get("raft.port"), extension.defaults.get("raft.peer_port"))
-        if name not in presets.names():  # otherwise the preset lists the signs
+        if name not in presets.list_names():  # otherwise the preset lists the signs
             signs.append(_ServerSigns(name, kind.images, kind.variables, *ports))
     return tuple(signs)
 
@@ -182,8 +184,10 @@ def _list_built_in_signs() -> tuple[_ServerSigns, ...]:
 def _list_preset_signs() -> tuple[_ServerSigns, ...]:
     """Return the signs of each preset except the generic one."""
     signs = []
-    for name in presets.names():
-        raft = tomllib.loads(presets.text(name, name))["raft"]
+    for name in presets.list_names():
+        raft = tomllib.loads(presets.render_tables(name, name))["raft"]
         if name != presets.OTHER:
-            signs.append(_ServerSigns(name, *presets.signs(name), raft["port"], raft["peer_port"]))
+            signs.append(
+                _ServerSigns(name, *presets.read_signs(name), raft["port"], raft["peer_port"])
+            )
     return tuple(signs)

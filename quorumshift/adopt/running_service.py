@@ -11,13 +11,13 @@ from typing import Any
 
 from quorumshift import registry
 from quorumshift.adopt import presets
-from quorumshift.adopt.recognition import Recognised, RunningContainer, recognise
+from quorumshift.adopt.recognition import RunningContainer, ServerMatch, recognise_server
 from quorumshift.doctor.liveness import is_liveness_command, is_liveness_path
 from quorumshift.doctor.preset_fit import is_in_cluster_mode
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
 from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
 from quorumshift.domain.request.images import EcrRegistry, repository_of
-from quorumshift.names import HOOKS, Names, kebab
+from quorumshift.names import HOOKS, Names, to_kebab_case
 
 _LONGEST_NAME = 25
 
@@ -273,7 +273,7 @@ class RunningService:
     def is_guarded(self) -> bool:
         """Whether ECS already invokes all of our hooks, judging by the functions' names."""
         names = [name for name, _ in self.safeguards.hook_roles]
-        return all(any(name.endswith(kebab(hook)) for name in names) for hook in HOOKS)
+        return all(any(name.endswith(to_kebab_case(hook)) for name in names) for hook in HOOKS)
 
     @property
     def own_alarms(self) -> tuple[str, ...]:
@@ -297,7 +297,7 @@ class RunningService:
                 one.is_sidecar,
                 not one.registry,
                 not one.port,
-                -recognise([one], declared=self.rolls).weight,
+                -recognise_server([one], include_presets=self.rolls).weight,
             ),
             default=None,
         )
@@ -310,10 +310,10 @@ class RunningService:
         return tuple(dict.fromkeys(one.app.name for one in differ if one.app))
 
     @property
-    def recognised(self) -> Recognised:
+    def recognised(self) -> ServerMatch:
         """Its server. All containers of a task share its address."""
         containers = (each for one in self.services for each in one.containers)
-        return recognise(containers, declared=self.rolls)
+        return recognise_server(containers, include_presets=self.rolls)
 
     @property
     def server_kind(self) -> str:
@@ -326,7 +326,7 @@ class RunningService:
         if self.has_unsupported_mode:
             return presets.OTHER
         found = self.chosen or self.recognised.server or presets.OTHER * self.rolls
-        return found if found in presets.names() and not self._fits_built_in(found) else ""
+        return found if found in presets.list_names() and not self._fits_built_in(found) else ""
 
     def _fits_built_in(self, server: str) -> bool:
         """Whether a server has built-in support that covers all of these services."""
@@ -381,12 +381,12 @@ class RunningService:
         """The tables of its preset."""
         if self.preset != presets.OTHER:
             empty = any(one.empty_disks for one in self.services)
-            return presets.text(self.preset, self.name, empty_disks=empty)
+            return presets.render_tables(self.preset, self.name, empty_disks=empty)
         port, ready = self.own_check
         if self.has_unsupported_mode:
             ready = 'spare_container = "spare"\nready_container = "ready"'
         others = (one for one in (self.app.ports if self.app else ()) if one != port)
-        return presets.for_unknown(self.name, port, next(others, port), ready)
+        return presets.render_generic_tables(self.name, port, next(others, port), ready)
 
     @property
     def raft_keys(self) -> Mapping[str, Any]:

@@ -22,7 +22,7 @@ name = "{name}" # {remark}
 """
 
 
-def with_team_tables(draft: str, tags: Mapping[str, str] | None = None, cluster: str = "") -> str:
+def insert_team_tables(draft: str, tags: Mapping[str, str] | None = None, cluster: str = "") -> str:
     """Insert ``[environment]`` and ``[notifications]`` before a draft's ``[service]`` table. The
     running service's tags and cluster name, if any, suggest the environment's name."""
     name, remark = _guess_environment(tags or {}, cluster)

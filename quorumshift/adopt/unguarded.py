@@ -11,7 +11,7 @@ from typing import Any
 
 from quorumshift.adapters.aws.client import chunks, paginate
 from quorumshift.adapters.aws.guards import WORKERS, InstalledGuard
-from quorumshift.adopt.recognition import container_of, recognise
+from quorumshift.adopt.recognition import parse_container, recognise_server
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.overview import Unguarded
 
@@ -43,7 +43,9 @@ def find_unguarded(ecs: Any, guards: Sequence[InstalledGuard]) -> list[Unguarded
         return [(cluster, service) for service in services if _is_active_rolling_service(service)]
 
     def fetch_server_kind(revision: str) -> str:
-        return _server(ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"])
+        return _identify_server(
+            ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"]
+        )
 
     with ThreadPoolExecutor(WORKERS) as pool:
         clusters = map(arn_suffix, paginate(ecs.list_clusters, "clusterArns"))
@@ -71,8 +73,8 @@ def _is_active_rolling_service(service: Json) -> bool:
     return (controller, strategy) == ("ECS", "ROLLING") and service["desiredCount"] > 0
 
 
-def _server(definition: Json) -> str:
+def _identify_server(definition: Json) -> str:
     """Return the server kind or preset that a task definition runs, or an empty string if none is
     recognised."""
-    containers = map(container_of, definition.get("containerDefinitions") or ())
-    return recognise(containers, declared=True).server
+    containers = map(parse_container, definition.get("containerDefinitions") or ())
+    return recognise_server(containers, include_presets=True).server

@@ -18,11 +18,15 @@ from quorumshift.config.choices import SERVERS
 from quorumshift.config.settings import PREFIX
 from quorumshift.domain.errors import ObservationFailed, QuorumshiftError, SnapshotFailed
 from quorumshift.domain.recovery.quorum_recovery import ManualStep, SavedSnapshot
-from quorumshift.domain.recovery.retention import age_of, last_before_losses, stamp
+from quorumshift.domain.recovery.retention import (
+    compute_snapshot_age,
+    find_last_before_losses,
+    format_snapshot_timestamp,
+)
 from quorumshift.guard.decisions.backups import why_missing
 from quorumshift.guard.model.journals import Journal
 from quorumshift.report.backups import SnapshotStatus
-from quorumshift.servers.restore import FILE, Target
+from quorumshift.servers.restore import SNAPSHOT_FILE, RestoreTarget
 from quorumshift.states import SAVE_SNAPSHOT
 
 if TYPE_CHECKING:
@@ -31,7 +35,7 @@ if TYPE_CHECKING:
 _READ_TIMEOUT_SECONDS = 5
 
 
-def snapshots_of(service: Service) -> Sequence[SavedSnapshot] | None:
+def fetch_snapshots(service: Service) -> Sequence[SavedSnapshot] | None:
     """Return the snapshots, newest first. If they can't be listed, print why and return
     ``None``."""
     snapshots, _ = _read_bucket(service)
@@ -69,7 +73,7 @@ def _read_bucket(service: Service) -> tuple[Sequence[SavedSnapshot] | None, bool
     return saved, f"{PREFIX}DAILY_SNAPSHOT_DAYS" in variables
 
 
-def snapshot_status(service: Service) -> SnapshotStatus | None:
+def read_snapshot_status(service: Service) -> SnapshotStatus | None:
     """Summarise the snapshots for ``status``, or return ``None`` if they're off or unreadable."""
     if not service.configuration.raft.snapshot_days:
         return None
@@ -78,7 +82,7 @@ def snapshot_status(service: Service) -> SnapshotStatus | None:
         return None
     now = service.clock.now()
     newest = next(iter(snapshots), None)
-    age = max(0, round(age_of(newest, now))) if newest else None
+    age = max(0, round(compute_snapshot_age(newest, now))) if newest else None
     if not is_daily:
         return SnapshotStatus(daily=False, newest=newest, age_seconds=age, failure="", kept=())
     failure = ""
@@ -88,10 +92,10 @@ def snapshot_status(service: Service) -> SnapshotStatus | None:
             failure = service.backup_log.describe_failure()
         elif last_backup := _get_rolling_deployments(service).store.named(Journal.BACKUP).read():
             failure = why_missing(last_backup, now)
-    return SnapshotStatus(True, newest, age, failure, tuple(last_before_losses(snapshots)))
+    return SnapshotStatus(True, newest, age, failure, tuple(find_last_before_losses(snapshots)))
 
 
-def restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[ManualStep, ...]:
+def build_restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[ManualStep, ...]:
     """Return the manual steps that download a snapshot and restore the cluster from it.
 
     A guarded cluster gets its server's own steps, followed by accepting the restored cluster. For
@@ -125,19 +129,19 @@ def restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[ManualStep
 
     download = ManualStep(
         "Download the snapshot. You need s3:GetObject, which the on-call policy doesn't grant.",
-        (aws_command("s3", "cp", snapshot.location, FILE),),
+        (aws_command("s3", "cp", snapshot.location, SNAPSHOT_FILE),),
     )
     if service.configuration.layout.has_load_balancer:  # blue/green; the steps below need a guard
         manual = ("quorumshift manual recovery#by-hand",)
         return download, ManualStep("Restore it with your server's own tools.", manual)
-    target = Target(
+    target = RestoreTarget(
         _read_static_containers(service),
         stop=ManualStep(
             "Stop all nodes.",
             (*commands_if_guarded("unlock --all --reason restore --yes"), *scale_commands(0)),
         ),
         start=ManualStep("Start all nodes.", (*scale_commands(1), *commands_if_guarded("resume"))),
-        stamp=stamp(service.clock.now()),
+        stamp=format_snapshot_timestamp(service.clock.now()),
     )
     return (
         download,
@@ -157,7 +161,7 @@ def _read_static_containers(service: Service) -> dict[str, Mapping[str, Any]]:
     if service.settings.manages_members:
         return {}
     containers = {}
-    for node in _get_rolling_deployments(service).fleet.services():
+    for node in _get_rolling_deployments(service).fleet.read_services():
         contents = service.definitions.contents(node.primary.revision)
         by_name = {container["name"]: container for container in contents["containerDefinitions"]}
         containers[node.name] = by_name.get(service.definitions.container_name(contents), {})

@@ -39,7 +39,7 @@ _CONVERSION_ADVICE = {
 }
 
 
-def names_a_file(text: str) -> bool:
+def is_file_path(text: str) -> bool:
     """Whether this value of ``--task-definition`` is a path. A family has no dot and no slash."""
     return not text.startswith("arn:") and bool(re.search(r"[./\\]", text))
 
@@ -80,7 +80,7 @@ def read_definition(path: str, variables: Mapping[str, str]) -> dict[str, Any]:
     return {**definition, "tags": tags} if tags else definition
 
 
-def placeholder_containers(
+def find_placeholder_containers(
     definition: Mapping[str, Any], path: str, *, has_image: bool
 ) -> list[dict[str, Any]]:
     """Return the containers whose image is missing or a placeholder, for the caller to fill in.

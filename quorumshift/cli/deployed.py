@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.guards import read_guard
-from quorumshift.cli.installed import READ_SECONDS, configuration_of
+from quorumshift.cli.installed import READ_SECONDS, find_stored_configuration
 from quorumshift.config import Configuration
 from quorumshift.config.drift import Drift, apply_function_settings
 from quorumshift.config.settings import Settings
@@ -43,7 +43,9 @@ def _read_deployed_configuration(service: Service) -> Configuration | None:
     stack = None
     with contextlib.suppress(ObservationFailed), readable_errors(service.names):
         stack = read_guard(service.client("cloudformation", READ_SECONDS), service.names.root)
-    if stack and (stored := configuration_of(replace(stack, stored=stack.stored_blue_green))):
+    if stack and (
+        stored := find_stored_configuration(replace(stack, stored=stack.stored_blue_green))
+    ):
         return stored
     variables = stack.variables if stack else service.observe.read_variables()
     return _rebuild_from_variables(service, variables) if variables else None

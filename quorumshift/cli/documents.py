@@ -1,7 +1,7 @@
 """What each command prints with ``--output json``, as types and as JSON Schemas.
 
-A dataclass is described as ``quorumshift/domain/serialization.py`` writes it, and a ``TypedDict`` as it
-stands. Descriptions come from the docstrings, in both forms that we use: a paragraph with the
+A dataclass is described as ``quorumshift/domain/serialization.py`` writes it, and a ``TypedDict``
+as it stands. Descriptions come from the docstrings, in both forms that we use: a paragraph with the
 field's name, or a text below the field.
 
 A key that is not required has a ``default``: what its absence means. A document may be made from

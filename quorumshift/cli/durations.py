@@ -18,7 +18,7 @@ _NEXT_SMALLER = {_DAY: _HOUR, _HOUR: _MINUTE, _MINUTE: 1}
 _NUMBER_AND_UNIT = re.compile(r"(\d{1,9}(?:\.\d{1,9})?)\s*(?:([a-z]+)\s*|$)")
 
 
-def seconds_of(text: str) -> int:
+def parse_duration_seconds(text: str) -> int:
     """Parse a positive duration for argparse, and round it up to whole seconds.
 
     Units must get smaller from left to right. A final number without a unit takes the next smaller
@@ -44,12 +44,12 @@ def seconds_of(text: str) -> int:
     return math.ceil(total)
 
 
-def exact_seconds_of(text: str) -> float:
+def parse_exact_seconds(text: str) -> float:
     """Parse a duration for argparse. A plain number of seconds may be 0, and isn't rounded."""
     try:
         seconds = float(text)
     except ValueError:
-        return seconds_of(text)
+        return parse_duration_seconds(text)
     if not seconds >= 0:  # unlike `< 0`, this also rejects NaN
         raise argparse.ArgumentTypeError(f"{text!r} is not a valid duration; use 0 or more seconds")
     return seconds

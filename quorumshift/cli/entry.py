@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorumshift.cli.signals import answer_with, leave
+from quorumshift.cli.signals import exit_immediately, install_signal_handler
 
 
 def main() -> int:
@@ -10,11 +10,11 @@ def main() -> int:
 
     The signal handlers are installed first, so that Ctrl-C during the imports exits cleanly.
     """
-    answer_with(leave)
-    from quorumshift.cli.errors import tracebacks_made_safe
+    install_signal_handler(exit_immediately)
+    from quorumshift.cli.errors import install_traceback_escaping
     from quorumshift.cli.main import main as command
-    from quorumshift.cli.output import encode_everything
+    from quorumshift.cli.output import configure_output_encoding
 
-    encode_everything()
-    tracebacks_made_safe()
+    configure_output_encoding()
+    install_traceback_escaping()
     return command()

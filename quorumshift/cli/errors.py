@@ -37,7 +37,7 @@ class ExitCode(IntEnum):
     INTERRUPTED = 130
 
 
-def code_of(ending: ExecutionResult) -> ExitCode:
+def exit_code_for(ending: ExecutionResult) -> ExitCode:
     """Return the exit code for an execution's result. A running execution isn't a failure."""
     from quorumshift.domain.messages.execution import ExecutionResult
 
@@ -53,7 +53,7 @@ def code_of(ending: ExecutionResult) -> ExitCode:
     }[ending]
 
 
-LONGEST = 600
+MAX_ERROR_LENGTH = 600
 """The length at which the message of an unexpected error is truncated."""
 
 
@@ -71,16 +71,16 @@ def report_exit(command: str, message: object, code: ExitCode) -> int:
     return code
 
 
-def broke(command: str, error: Exception) -> int:
+def report_unexpected_error(command: str, error: Exception) -> int:
     """Print an unexpected error in one line, and return the exit code."""
     text = " ".join(str(error).split())
-    summary = f"{type(error).__name__}: {text[:LONGEST]}"
+    summary = f"{type(error).__name__}: {text[:MAX_ERROR_LENGTH]}"
     return report_exit(
         command, f"unexpected error: {summary}; rerun with --debug for a traceback", ExitCode.BROKEN
     )
 
 
-def ended(
+def run_reporting_errors(
     command: str, options: argparse.Namespace, run: Callable[[argparse.Namespace], int]
 ) -> int:
     """Run a command that needs no deployed service, and return its exit code.
@@ -98,14 +98,14 @@ def ended(
     except Exception as error:
         if options.debug:
             raise
-        return broke(command, error)
+        return report_unexpected_error(command, error)
 
 
-def tracebacks_made_safe(escape_line: Callable[[str], str] = str) -> None:
+def install_traceback_escaping(escape_line: Callable[[str], str] = str) -> None:
     """Escape control characters in the tracebacks of uncaught errors, in every thread.
 
     An error may quote AWS, a node or a request. ``escape_line`` adds further escaping to each line,
-    such as ``job_line``.
+    such as ``escape_job_log_line``.
     """
 
     def print_traceback(

@@ -12,23 +12,23 @@ from typing import TYPE_CHECKING, cast
 from quorumshift.adapters.aws.table import NoTable, TableDenied
 from quorumshift.cli.service import Cluster, Service
 from quorumshift.domain.arns import arn_suffix
-from quorumshift.domain.cluster.naming import services_of_absent, stable_names
+from quorumshift.domain.cluster.naming import build_node_names, match_absent_members_to_services
 from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ObservationFailed, Transient
-from quorumshift.domain.handover.cluster_analysis import derive_facts
-from quorumshift.domain.recovery.gaps import ProtectionGap, as_deployed
-from quorumshift.guard.aws.alerts import gap_of_error
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
+from quorumshift.domain.recovery.gaps import ProtectionGap, apply_deployed_lock_minutes
+from quorumshift.guard.aws.alerts import build_gap_for_error
 from quorumshift.guard.aws.store import STATE
-from quorumshift.guard.decisions.identity import outsiders
+from quorumshift.guard.decisions.identity import find_unguarded_voters
 from quorumshift.guard.model.journals import Identity
 from quorumshift.guard.model.observation import GuardSettings, Observation
 from quorumshift.guard.model.services import ServiceTasks
-from quorumshift.guard.service_requirements import limits_of
-from quorumshift.ports.deployments import NodeByNode
-from quorumshift.report.duration import Estimate, estimate
+from quorumshift.guard.service_requirements import build_guard_settings
+from quorumshift.ports.deployments import RollingServices
+from quorumshift.report.duration import DurationEstimate, estimate_duration
 from quorumshift.report.forecast import PlanPreview
-from quorumshift.report.guard_plan import outdating, preview_nodes
+from quorumshift.report.guard_plan import preview_rolling_deployment, simulate_deployment
 from quorumshift.report.nodes import NodeRow
 
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ _MAX_OBSERVATION_ATTEMPTS = 3
 class FleetState:
     """An observation of the cluster, and the ECS services that run its tasks."""
 
-    seen: ClusterObservation
+    cluster: ClusterObservation
     services: tuple[ServiceTasks, ...]
     busy: str
     """The ID of the deployment in progress, or an empty string."""
@@ -54,9 +54,9 @@ class FleetState:
         return {service.name: service.tasks for service in self.services}
 
 
-def reader_of(service: Service) -> NodeByNode:
+def get_guard_reader(service: Service) -> RollingServices:
     """Return the reader of the guard's state. The service must use the rolling engine."""
-    return cast("NodeByNode", service.node_by_node)
+    return cast("RollingServices", service.node_by_node)
 
 
 def observe_fleet(service: Service) -> FleetState:
@@ -68,16 +68,19 @@ def observe_fleet(service: Service) -> FleetState:
     cluster = Cluster(service)
     for _ in range(_MAX_OBSERVATION_ATTEMPTS):
         state = cluster.look(None)
-        services = reader_of(service).services()
+        services = get_guard_reader(service).services()
         tasks = {node.task for node in state.cluster.nodes if node.task}
         if tasks == {task for ecs_service in services for task in ecs_service.tasks}:
             return FleetState(
-                state.cluster, services, state.busy, as_deployed(cluster.policy, state)
+                state.cluster,
+                services,
+                state.busy,
+                apply_deployed_lock_minutes(cluster.policy, state),
             )
     raise ObservationFailed("tasks started or stopped during the cluster check; try again")
 
 
-def as_the_guard_sees(
+def build_guard_inputs(
     service: Service, cluster: ClusterObservation, service_tasks: Sequence[ServiceTasks]
 ) -> tuple[Observation, GuardSettings]:
     """Build the observation and settings that the guard's decision functions take.
@@ -87,20 +90,22 @@ def as_the_guard_sees(
     """
     deployments = cast("RollingDeployments", service.deployments)
     settings = service.settings
-    services = deployments.fleet.survey()
+    services = deployments.fleet.read_services_with_tasks()
     cluster_reader = Cluster(service)
-    state = deployments.known(services).with_unlock_tags(services, cluster.at)
-    if unlock := state.unlocked(cluster.at):
-        service_tasks = unlock.mark_tasks(service_tasks)
-    unguarded_voters = outsiders(cluster, Identity(), services, managed=settings.manages_members)
-    analysis = derive_facts(cluster, cluster_reader.dialect, cluster_reader.policy)
+    state = deployments.read_full_state(services).with_unlock_tags(services, cluster.at)
+    if unlock := state.get_active_unlock(cluster.at):
+        service_tasks = unlock.annotate_tasks(service_tasks)
+    unguarded_voters = find_unguarded_voters(
+        cluster, Identity(), services, managed=settings.manages_members
+    )
+    analysis = analyse_cluster(cluster, cluster_reader.dialect, cluster_reader.policy)
     observation = Observation(
         analysis, services, tuple(service_tasks), state, outsiders=unguarded_voters
     )
-    return observation, limits_of(settings)
+    return observation, build_guard_settings(settings)
 
 
-def gap_of_table(deployments: RollingDeployments) -> ProtectionGap | None:
+def find_table_gap(deployments: RollingDeployments) -> ProtectionGap | None:
     """Return the problem to report if the guard's DynamoDB table is missing or unavailable.
 
     Denied access isn't reported, because the caller's permissions say nothing about the guard's.
@@ -110,25 +115,25 @@ def gap_of_table(deployments: RollingDeployments) -> ProtectionGap | None:
     except TableDenied:
         return None
     except NoTable as error:
-        return gap_of_error(error, deployments.settings)
+        return build_gap_for_error(error, deployments.settings)
     except Transient as error:
         if deployments.settings.observe_only:
-            return gap_of_error(error, deployments.settings)
+            return build_gap_for_error(error, deployments.settings)
         return replace(
-            gap_of_error(error, deployments.settings),
+            build_gap_for_error(error, deployments.settings),
             cause=f"New deployments are blocked because {error}",
         )
     return None
 
 
-def predict(
+def predict_deployment(
     service: Service, state: FleetState, deployed_services: Collection[str], *, bakes: bool = False
 ) -> PlanPreview:
     """Predict the node replacements that would follow if these ECS services were deployed now."""
     cluster = Cluster(service)
-    return preview_nodes(
-        state.seen,
-        outdating(state.services, deployed_services),
+    return preview_rolling_deployment(
+        state.cluster,
+        simulate_deployment(state.services, deployed_services),
         cluster.dialect,
         state.policy,
         managed=service.settings.manages_members,
@@ -137,13 +142,13 @@ def predict(
     )
 
 
-def estimate_for(service: Service) -> Estimate:
+def estimate_deployment_time(service: Service) -> DurationEstimate:
     """Estimate how long the next deployment will take. This queries only ECS, not the nodes."""
     deployments = cast("RollingDeployments", service.deployments)
-    return estimate(service.settings, deployments.fleet.services())
+    return estimate_duration(service.settings, deployments.fleet.read_services())
 
 
-def with_services(
+def add_service_details(
     service: Service, services: Sequence[ServiceTasks], rows: Sequence[NodeRow]
 ) -> tuple[NodeRow, ...]:
     """Return the rows with each node's ECS service, revision and display name filled in.
@@ -161,7 +166,7 @@ def with_services(
         if service.settings.services and ecs_service.desired <= 1
         for task in ecs_service.tasks
     }
-    names = stable_names(task_by_address, own_service_by_task)
+    names = build_node_names(task_by_address, own_service_by_task)
     # With static membership, a voter without a task belongs to a service that has no voting task.
     voters = [row for row in rows if row.standing is RaftRole.VOTER]
     voters_without_task = [row.address for row in voters if not row.task]
@@ -170,7 +175,7 @@ def with_services(
     inferred_services = (
         {}
         if service.settings.manages_members
-        else services_of_absent(voters_without_task, services_without_voter)
+        else match_absent_members_to_services(voters_without_task, services_without_voter)
     )
     names |= inferred_services
     # A service that has a task is shown in that task's row instead.

@@ -14,19 +14,19 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, cast
 
 from quorumshift.adapters.aws.account import readable_errors
-from quorumshift.adapters.aws.functions import error_code
-from quorumshift.cli.backups import snapshot_status, snapshots_of
+from quorumshift.adapters.aws.functions import find_aws_error_code
+from quorumshift.cli.backups import fetch_snapshots, read_snapshot_status
 from quorumshift.cli.guard_fleet import (
-    as_the_guard_sees,
-    estimate_for,
-    gap_of_table,
+    add_service_details,
+    build_guard_inputs,
+    estimate_deployment_time,
+    find_table_gap,
+    get_guard_reader,
     observe_fleet,
-    predict,
-    reader_of,
-    with_services,
+    predict_deployment,
 )
 from quorumshift.cli.service import Cluster, Service
-from quorumshift.cli.views import Order, Tasks, Views
+from quorumshift.cli.views import DeploymentForecast, Tasks, Views
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.naming import replace_addresses_with_names
 from quorumshift.domain.deployment.approval import PAUSES
@@ -43,23 +43,27 @@ from quorumshift.domain.rules import Rule
 from quorumshift.domain.serialization import get_mapping, to_json
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.advice import READ_LOGS, next_step, with_advice
-from quorumshift.guard.decisions.availability import takes_a_fix
-from quorumshift.guard.decisions.change.comparison import left_behind
+from quorumshift.guard.decisions.availability import can_deploy_while_unhealthy
+from quorumshift.guard.decisions.change.comparison import find_lagging_services
 from quorumshift.guard.decisions.current_deployment import find_held_record
-from quorumshift.guard.decisions.gaps import gaps_of_growth
+from quorumshift.guard.decisions.gaps import find_unguarded_voter_gaps
 from quorumshift.guard.decisions.outage import lacks_quorum
 from quorumshift.guard.decisions.problem_nodes import find_hung_nodes
-from quorumshift.guard.decisions.requests import goes_back
-from quorumshift.guard.decisions.revisions import changing, edits_first_service, versions_beside
+from quorumshift.guard.decisions.requests import is_rollback_request
+from quorumshift.guard.decisions.revisions import (
+    edits_first_service,
+    find_rollback_versions,
+    list_services_to_roll_back,
+)
 from quorumshift.guard.model.actions import Overrule
 from quorumshift.guard.other_nodes import OtherNodes
 from quorumshift.report import guard_plan as plan
-from quorumshift.report.guard_view import MARK
-from quorumshift.report.nodes import NodeRow, count_line, node_rows
-from quorumshift.report.pages import preview_page
-from quorumshift.report.plan import as_json
-from quorumshift.report.status_summary import advice_to_follow
-from quorumshift.report.wrapping import width
+from quorumshift.report.guard_view import ROLLING_KEY
+from quorumshift.report.nodes import NodeRow, build_node_rows, format_task_counts
+from quorumshift.report.pages import format_preview_page
+from quorumshift.report.plan import format_plan_json
+from quorumshift.report.status_summary import advise_watching
+from quorumshift.report.wrapping import get_page_width
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import ClusterObservation, Node
@@ -72,75 +76,90 @@ if TYPE_CHECKING:
     from quorumshift.guard.deployments import RollingDeployments
     from quorumshift.guard.model.services import ServiceTasks
     from quorumshift.guard.model.unlocking import Unlock
-    from quorumshift.ports.deployments import Hold, NodeByNode
-    from quorumshift.usecases.revisions import Choice
+    from quorumshift.ports.deployments import Hold, RollingServices
+    from quorumshift.usecases.revisions import RevisionChoice
 
 
 class GuardViews(Views):
     rolls_back_as_served = True  # a rollback also restores the sidecars and the other services
 
     @property
-    def _reader(self) -> NodeByNode:
-        return reader_of(self.service)
+    def _reader(self) -> RollingServices:
+        return get_guard_reader(self.service)
 
     @property
     def _deployments(self) -> RollingDeployments:
         return cast("RollingDeployments", self.service.deployments)
 
-    def log_overruling(self, how: str, about: str, by: str, why: str) -> None:
+    def log_override(self, command: str, target: str, operator: str, reason: str) -> None:
         """Log that an operator used ``command`` to override the guard for a node or deployment."""
-        self._deployments.asked_by(by).executor.execute(Overrule(how, node=about, why=why))
+        self._deployments.on_behalf_of(operator).executor.execute(
+            Overrule(command, node=target, why=reason)
+        )
 
-    def actions(self, most: int) -> Sequence[LoggedAction]:
-        return self._deployments.executor.log.newest(most)
+    def list_actions(self, limit: int) -> Sequence[LoggedAction]:
+        return self._deployments.executor.log.read_newest(limit)
 
-    def snapshots(self) -> Sequence[SavedSnapshot] | None:
-        return snapshots_of(self.service) if self.service.configuration.raft.snapshot_days else None
+    def list_snapshots(self) -> Sequence[SavedSnapshot] | None:
+        return (
+            fetch_snapshots(self.service) if self.service.configuration.raft.snapshot_days else None
+        )
 
-    def hold(self) -> Hold | None:
+    def find_hold(self) -> Hold | None:
         return self._reader.hold()
 
-    def hung(self, pick: Callable[[ClusterObservation, Tasks], str | None]) -> Node | None:
+    def find_hung_node(
+        self, choose_task: Callable[[ClusterObservation, Tasks], str | None]
+    ) -> Node | None:
         """Return the chosen task's node if it's hung and can be stopped at once.
 
         No node is hung if all of them respond and report a leader.
         """
         state = observe_fleet(self.service)
-        if all(node.report and node.report.leader for node in state.seen.nodes):
+        if all(node.report and node.report.leader for node in state.cluster.nodes):
             return None
-        hung_nodes = find_hung_nodes(*as_the_guard_sees(self.service, state.seen, state.services))
+        hung_nodes = find_hung_nodes(
+            *build_guard_inputs(self.service, state.cluster, state.services)
+        )
         return next(
-            (node for node in hung_nodes if node.task == pick(state.seen, state.tasks)), None
+            (node for node in hung_nodes if node.task == choose_task(state.cluster, state.tasks)),
+            None,
         )
 
-    def serving(self, healthy: Collection[str] | None) -> tuple[str, str]:
+    def describe_serving(self, healthy: Collection[str] | None) -> tuple[str, str]:
         """Return the live revision's ARN, and a sentence about what is serving."""
         return self._reader.serving(healthy)
 
-    def nodes(
-        self, seen: ClusterObservation, policy: Policy, *, deploying: bool
+    def build_node_rows(
+        self, observation: ClusterObservation, policy: Policy, *, deploying: bool
     ) -> tuple[tuple[NodeRow, ...], str]:
         """Return a table row for each node, and the line that counts the tasks."""
-        rows = node_rows(seen, policy, deploying=deploying, why_released=plan.RELEASED)
-        rows = with_services(self.service, self._reader.services(), rows)
-        return rows, count_line(seen, all_serve=True)
+        rows = build_node_rows(
+            observation, policy, deploying=deploying, why_released=plan.RELEASED_REASON
+        )
+        rows = add_service_details(self.service, self._reader.services(), rows)
+        return rows, format_task_counts(observation, all_serve=True)
 
-    def names(self, seen: ClusterObservation) -> dict[str, str]:
-        rows, _ = self.nodes(seen, self.service.configuration.raft.policy, deploying=False)
+    def read_node_names(self, observation: ClusterObservation) -> dict[str, str]:
+        rows, _ = self.build_node_rows(
+            observation, self.service.configuration.raft.policy, deploying=False
+        )
         return {row.address: row.stable_name for row in rows}
 
-    def health(self, seen: ClusterObservation, gaps: Sequence[ProtectionGap]) -> dict[str, Any]:
+    def describe_health(
+        self, observation: ClusterObservation, gaps: Sequence[ProtectionGap]
+    ) -> dict[str, Any]:
         """Return the gaps and the advice for ``status``, and ``quorum`` if it's lost.
 
         Advice about the nodes comes first, then about the DynamoDB table, then about a held
         deployment.
         """
         service_tasks = self._reader.services()
-        guard_observation, settings = as_the_guard_sees(self.service, seen, service_tasks)
+        guard_observation, settings = build_guard_inputs(self.service, observation, service_tasks)
 
         def fetch_fresh_advice() -> str:
             cluster = Cluster(self.service).look(None).cluster
-            fresh_observation, _ = as_the_guard_sees(self.service, cluster, service_tasks)
+            fresh_observation, _ = build_guard_inputs(self.service, cluster, service_tasks)
             return next_step(fresh_observation, settings)
 
         advice = next_step(guard_observation, settings)
@@ -149,15 +168,18 @@ class GuardViews(Views):
             second_advice = fetch_fresh_advice()
             if second_advice != advice and fetch_fresh_advice() != advice:
                 advice = second_advice
-        gaps = [*gaps_of_growth(guard_observation), *(with_advice(gap, advice) for gap in gaps)]
-        if (gap := gap_of_table(self._deployments)) and not self._predates_table():
+        gaps = [
+            *find_unguarded_voter_gaps(guard_observation),
+            *(with_advice(gap, advice) for gap in gaps),
+        ]
+        if (gap := find_table_gap(self._deployments)) and not self._predates_table():
             gaps.append(gap)
             advice = advice or f"{gap.fix}. {gap.cause}"
-        fields = super().health(seen, gaps)
-        if is_quorum_lost := lacks_quorum(seen):
+        fields = super().describe_health(observation, gaps)
+        if is_quorum_lost := lacks_quorum(observation):
             fields["quorum"] = False
         if not advice and (record := find_held_record(guard_observation)):
-            hold = self.hold()
+            hold = self.find_hold()
             has_twins = bool(hold and hold.twins)
             command = record.suggest_hold_command(twins=has_twins) or None
             return fields | {
@@ -174,18 +196,18 @@ class GuardViews(Views):
         return bool(release and release.predates_table)
 
     @cached_property
-    def _unlock(self) -> Unlock | None:
+    def _active_unlock(self) -> Unlock | None:
         """The operator's ``quorumshift unlock`` that is in effect, if any."""
-        return self._deployments.unlock_now()
+        return self._deployments.read_active_unlock()
 
-    def recommend_repair(self, seen: ClusterObservation) -> str:
+    def recommend_repair(self, observation: ClusterObservation) -> str:
         return ""  # the guard's advice comes from `describe_health`
 
-    def check_traffic(self, seen: ClusterObservation) -> tuple[ProtectionGap | None, str]:
+    def check_traffic(self, observation: ClusterObservation) -> tuple[ProtectionGap | None, str]:
         return None, ""  # the guard doesn't manage a listener
 
-    def status(
-        self, found: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None
+    def complete_status(
+        self, status: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None
     ) -> tuple[dict[str, Any], tuple[NodeRow, ...]]:
         """Add the guard's risks, snapshots and any hold, unlock or pause to the ``status``
         document.
@@ -193,20 +215,30 @@ class GuardViews(Views):
         Also returns the node rows, which then show why each node is unlocked or waiting.
         """
         hold_risks = [] if self.service.settings.roll_back_others else [RISK_OF_HOLDS]
-        risks = (*self._reader.risks(), *self._left_behind(found))
+        risks = (*self._reader.risks(), *self._warn_of_outdated_services(status))
         risk = " ".join([*(f"{sentence}." for sentence in risks), *hold_risks])
-        found = {**found, "hold": to_json(hold), "risk": risk, "unlock": to_json(self._unlock)}
-        record = self._deployments.newest()
-        found["snapshots"] = to_json(snapshot_status(self.service))
-        found["paused"] = record.paused_by if record else ""
-        execution = found["execution"]
-        if execution and record and "nextCommand" in found and execution["deployment"] != record.id:
-            del found["nextCommand"]  # another execution is already ending the hold
-            found["next"] = advice_to_follow(found)
-        if unblock_advice := get_mapping(execution or {}, MARK).get("unblock"):
-            found.setdefault("next", unblock_advice)
-        if unlock := self._unlock:
-            found.setdefault("next", "when you are done, run `quorumshift resume`")
+        status = {
+            **status,
+            "hold": to_json(hold),
+            "risk": risk,
+            "unlock": to_json(self._active_unlock),
+        }
+        record = self._deployments.read_newest_record()
+        status["snapshots"] = to_json(read_snapshot_status(self.service))
+        status["paused"] = record.paused_by if record else ""
+        execution = status["execution"]
+        if (
+            execution
+            and record
+            and "nextCommand" in status
+            and execution["deployment"] != record.id
+        ):
+            del status["nextCommand"]  # another execution is already ending the hold
+            status["next"] = advise_watching(status)
+        if unblock_advice := get_mapping(execution or {}, ROLLING_KEY).get("unblock"):
+            status.setdefault("next", unblock_advice)
+        if unlock := self._active_unlock:
+            status.setdefault("next", "when you are done, run `quorumshift resume`")
             why = "see `unlocked` above"
             nodes = tuple(
                 replace(row, why_unlocked=why)
@@ -214,25 +246,25 @@ class GuardViews(Views):
                 else row
                 for row in nodes
             )
-        elif found["paused"]:
-            found.setdefault("next", "to continue, run `quorumshift resume`")
-        if found["deployment"] and hold:
-            found["deployment"] = {**found["deployment"], "waits": ""}
+        elif status["paused"]:
+            status.setdefault("next", "to continue, run `quorumshift resume`")
+        if status["deployment"] and hold:
+            status["deployment"] = {**status["deployment"], "waits": ""}
         if nodes:
-            held_services = self._reader.services() if hold and not found["execution"] else ()
-            nodes = _add_blocking_rules(nodes, found, held_services)
-            found["nodes"] = to_json(nodes)
-        return found, nodes
+            held_services = self._reader.services() if hold and not status["execution"] else ()
+            nodes = _add_blocking_rules(nodes, status, held_services)
+            status["nodes"] = to_json(nodes)
+        return status, nodes
 
-    def _left_behind(self, status: dict[str, Any]) -> list[str]:
+    def _warn_of_outdated_services(self, status: dict[str, Any]) -> list[str]:
         """Return a warning if no deployment is running, and some services missed the last image."""
-        state = self._deployments.state()
-        names = [] if status["deployment"] else [*left_behind(state)]
+        state = self._deployments.read_state()
+        names = [] if status["deployment"] else [*find_lagging_services(state)]
         return (
             [f"The latest image change has not been deployed to {and_list(names)}"] if names else []
         )
 
-    def plan(self, options: argparse.Namespace) -> tuple[str, bool | None]:
+    def render_plan(self, options: argparse.Namespace) -> tuple[str, bool | None]:
         """Return the output of ``plan``, and whether the plan is safe (``None`` without a
         guard)."""
         if options.goal:
@@ -246,18 +278,18 @@ class GuardViews(Views):
             )
         with readable_errors(self.service.names):
             if options.output == "text" and not _is_installed(self.service):
-                return self._before_installation(), None
+                return self._render_uninstalled_plan(), None
             if why := self.service.why_no_guard():
                 raise ObservationFailed(why)
-            return self._plan(options)
+            return self._render_installed_plan(options)
 
-    def _plan(self, options: argparse.Namespace) -> tuple[str, bool]:
+    def _render_installed_plan(self, options: argparse.Namespace) -> tuple[str, bool]:
         """Plan the rest of the active deployment, or else a new deployment of every service.
 
         Returns the plan as text or JSON, and whether it's safe.
         """
         service = self.service
-        hold = self.hold()
+        hold = self.find_hold()
         state = observe_fleet(service)
         active = service.deployments.describe(state.busy) if state.busy else None
         # A rollback is shown under the ID of the deployment that it undoes.
@@ -273,7 +305,7 @@ class GuardViews(Views):
             )
         services_to_deploy = () if active else service.settings.ecs_services
         plan_preview = replace(
-            predict(service, state, services_to_deploy, bakes=not active),
+            predict_deployment(service, state, services_to_deploy, bakes=not active),
             deployment=deployment,
             stopped=bool(hold or (active and active.undoes)),
             irreversible=(active or service.configuration.deployment).irreversible,
@@ -281,15 +313,15 @@ class GuardViews(Views):
         execution = service.executions.latest() if active else None
         if execution and execution.running:
             # Only the execution knows whether it's waiting for a bake, an approval or the like.
-            execution_data = service.executions.place(execution.id).document
-            plan_preview = plan.held_back(plan_preview, execution_data)
+            execution_data = service.executions.read_position(execution.id).document
+            plan_preview = plan.apply_active_gate(plan_preview, execution_data)
         duration_text = ""
         if plan_preview.safe and not active:
-            estimate = estimate_for(service)
+            estimate = estimate_deployment_time(service)
             plan_preview = replace(plan_preview, minutes=estimate.minutes)
             duration_text = estimate.text
         if options.output == "json":
-            return as_json(plan_preview), plan_preview.safe
+            return format_plan_json(plan_preview), plan_preview.safe
         introduction = "No deployment is in progress, so this plan is for the next one."
         if hold:
             introduction = (
@@ -298,11 +330,13 @@ class GuardViews(Views):
         elif deployment:
             phase = "being rolled back" if plan_preview.stopped else "in progress"
             introduction = f"Deployment {deployment} is {phase}."
-        rows = with_services(service, state.services, plan.rows_of(plan_preview))
-        text = plan.as_text(plan_preview, introduction, rows, width(), duration_text)
+        rows = add_service_details(service, state.services, plan.build_plan_node_rows(plan_preview))
+        text = plan.format_rolling_plan(
+            plan_preview, introduction, rows, get_page_width(), duration_text
+        )
         return text, plan_preview.safe
 
-    def _before_installation(self) -> str:
+    def _render_uninstalled_plan(self) -> str:
         """Describe how a deployment would run with and without a guard, before one is installed.
 
         No Lambda function can reach the nodes yet, so this uses only ECS and isn't a real plan.
@@ -310,22 +344,22 @@ class GuardViews(Views):
         """
         settings = self.service.settings
         reader = self._reader
-        guarded = plan.guarded_text(
+        guarded = plan.describe_guard_behaviour(
             settings.node_bake_seconds, rolls_back=bool(settings.roll_back_others)
         )
         sections = {"unguarded": reader.unguarded(), "guarded": guarded, "fixes": reader.risks()}
-        sections["takes"] = estimate_for(self.service).text
-        return plan.uninstalled_page(sections, width())
+        sections["takes"] = estimate_deployment_time(self.service).text
+        return plan.format_unguarded_plan(sections, get_page_width())
 
-    def previous(self) -> str:
+    def find_previous_revision(self) -> str:
         return self._reader.previous()
 
-    def repairs(self, request: Request) -> bool:
+    def is_repair(self, request: Request) -> bool:
         """Return whether the request is a rollback, or replaces a version in which a voter failed
         after its deployment had finished."""
-        return self._reader.repairs(request)
+        return self._reader.is_repair(request)
 
-    def order(self, request: Request) -> Order:
+    def forecast_deployment(self, request: Request) -> DeploymentForecast:
         """Predict whether a deployment would start now, wait or be refused, and summarise its
         steps.
 
@@ -335,51 +369,66 @@ class GuardViews(Views):
         service = self.service
         state = observe_fleet(service)
         if state.busy:
-            return Order(busy=state.busy)
-        verdict = Cluster(service).verdict(state.seen)
-        reason = replace_addresses_with_names(verdict.sentence, self.names(state.seen))
+            return DeploymentForecast(busy=state.busy)
+        verdict = Cluster(service).verdict(state.cluster)
+        reason = replace_addresses_with_names(verdict.sentence, self.read_node_names(state.cluster))
         is_unhealthy = verdict.decision is not Decision.PROCEED
-        if is_unhealthy and takes_a_fix(*as_the_guard_sees(service, state.seen, state.services)):
-            return Order(
+        if is_unhealthy and can_deploy_while_unhealthy(
+            *build_guard_inputs(service, state.cluster, state.services)
+        ):
+            return DeploymentForecast(
                 waits=[
                     "the cluster is unhealthy (check `quorumshift status` for any manual steps): "
                     f"{reason}"
                 ]
             )
-        if is_unhealthy and self.repairs(request) and not state.seen.unsupported:
-            return Order(waits=[f"an unhealthy node will be replaced first: {reason}"])
+        if is_unhealthy and self.is_repair(request) and not state.cluster.unsupported:
+            return DeploymentForecast(waits=[f"an unhealthy node will be replaced first: {reason}"])
         if verdict.decision is Decision.ABORT:
-            return Order(refusals=[reason])
+            return DeploymentForecast(refusals=[reason])
         if verdict.decision is Decision.WAIT:
-            return Order(waits=[f"the deployment will wait for the cluster to settle: {reason}"])
+            return DeploymentForecast(
+                waits=[f"the deployment will wait for the cluster to settle: {reason}"]
+            )
         bakes = not request.skip_bake  # a bake moves the leadership, so it changes the plan
-        plan_preview = predict(service, state, self._deployed_by(request), bakes=bakes)
+        plan_preview = predict_deployment(
+            service, state, self._list_services_to_deploy(request), bakes=bakes
+        )
         if not plan_preview.safe:
-            return Order(
+            return DeploymentForecast(
                 refusals=[f"some nodes cannot be replaced safely: {plan_preview.plan.sentence}"]
             )
-        return Order(f"{plan.summary(plan_preview)}; `quorumshift plan` shows each step")
+        return DeploymentForecast(
+            f"{plan.summarize_replacement_order(plan_preview)}; `quorumshift plan` shows each step"
+        )
 
-    def _deployed_by(self, request: Request) -> Sequence[str]:
+    def _list_services_to_deploy(self, request: Request) -> Sequence[str]:
         """Return the names of the ECS services that the request deploys.
 
         That's all of them, except that a rollback skips those that already run its target version.
         """
-        if not goes_back(request):
+        if not is_rollback_request(request):
             return self.service.settings.ecs_services
         deployments = self._deployments
-        services = deployments.fleet.survey()
+        services = deployments.fleet.read_services_with_tasks()
         requested_revision = str(request.task_definition)
         revision = (
-            self.previous()
+            self.find_previous_revision()
             if requested_revision == PREVIOUS
             else self.service.definitions.resolve(requested_revision)
         )
-        state = deployments.known(services)
-        return changing(services, versions_beside(state, services, request, revision))
+        state = deployments.read_full_state(services)
+        return list_services_to_roll_back(
+            services, find_rollback_versions(state, services, request, revision)
+        )
 
-    def preview(
-        self, found: Preview, request: Request, choice: Choice, *, file: Mapping[str, Any] | None
+    def complete_preview(
+        self,
+        preview: Preview,
+        request: Request,
+        choice: RevisionChoice,
+        *,
+        file: Mapping[str, Any] | None,
     ) -> Preview:
         """Add the guard's refusals to a preview, and the effect on the ECS services after the
         first.
@@ -387,22 +436,30 @@ class GuardViews(Views):
         A task definition ``file`` is checked for refusals only once it's registered.
         """
         refusals = [] if file else self._reader.refusals(request, choice.base, choice.image)
-        effect_on_others = self._reader.others(
-            request, choice.base, same=found.after == found.before
+        effect_on_others = self._reader.describe_other_services(
+            request, choice.base, same=preview.after == preview.before
         )
-        found = replace(found, refusals=(*found.refusals, *refusals), others=effect_on_others)
-        return self._with_other_nodes(found, request, choice, file) if effect_on_others else found
+        preview = replace(preview, refusals=(*preview.refusals, *refusals), others=effect_on_others)
+        return (
+            self._check_other_services(preview, request, choice, file)
+            if effect_on_others
+            else preview
+        )
 
-    def _with_other_nodes(
-        self, preview: Preview, request: Request, choice: Choice, file: Mapping[str, Any] | None
+    def _check_other_services(
+        self,
+        preview: Preview,
+        request: Request,
+        choice: RevisionChoice,
+        file: Mapping[str, Any] | None,
     ) -> Preview:
         """Add the warnings or the refusal that a new task definition causes for the other services.
 
         A request names only the first ECS service's task definition, so the others may lack its
         edits unless ``--every-node`` copies them.
         """
-        services = self._deployments.fleet.survey()
-        state = self._deployments.known(services)
+        services = self._deployments.fleet.read_services_with_tasks()
+        state = self._deployments.read_full_state(services)
         if not (file or edits_first_service(state, services, request, choice.base)):
             return preview
         contents = file or self.service.definitions.contents(choice.base, choice.image)
@@ -414,12 +471,12 @@ class GuardViews(Views):
                 preview, others=f"the same image and changes will be applied to {names}"
             )
         try:
-            warnings = others.warnings(every_node=bool(request.every_node))
+            warnings = others.list_warnings(every_node=bool(request.every_node))
         except DeploymentRefused as error:
             return replace(preview, refusals=(*preview.refusals, str(error)))
         return replace(preview, warnings=(*preview.warnings, *warnings))
 
-    def preview_page(self, preview: Preview) -> str:
+    def render_preview(self, preview: Preview) -> str:
         """Format a preview as text, with rows for the other services, node order and approvals."""
         approval_points = (point for point in PAUSES.values() if point.name in preview.approve)
         gated_steps = map(self.service.messages.after_approval, approval_points)
@@ -431,9 +488,9 @@ class GuardViews(Views):
                 for step in gated_steps
             ),
         ]
-        return preview_page(preview, rows)
+        return format_preview_page(preview, rows)
 
-    def why_needed(self) -> str:
+    def why_uninstall_must_wait(self) -> str:
         """Return why the guard can't be removed yet, or an empty string if it can."""
         with contextlib.suppress(MissingResource):  # the services are gone
             if self._reader.is_deploying():
@@ -451,9 +508,9 @@ VIEWS = GuardViews
 def _is_installed(service: Service) -> bool:
     """Return whether the guard's Lambda function exists, even if invoking it fails."""
     try:
-        service.observe_at_once.look(None)
+        service.observe_at_once.observe(None)
     except ObservationFailed as failure:
-        return error_code(failure) != "ResourceNotFoundException"
+        return find_aws_error_code(failure) != "ResourceNotFoundException"
     return True
 
 
@@ -466,7 +523,7 @@ def _add_blocking_rules(
     rule for nodes that are due for maintenance.
     """
     maintenance = get_mapping(status, "due")
-    progress = get_mapping(get_mapping(status, "execution"), MARK)
+    progress = get_mapping(get_mapping(status, "execution"), ROLLING_KEY)
     outdated = {task for service in held_services for task in service.outdated}
     rule_by_address = {
         node["address"]: maintenance.get("rule") for node in maintenance.get("nodes", ())

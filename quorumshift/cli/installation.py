@@ -33,7 +33,7 @@ def why_no_rehearsals() -> str:
         system = {"darwin": "macOS", "win32": "Windows"}.get(sys.platform, sys.platform)
         return f"rehearsals require Linux. On {system}, use a virtual machine (or WSL 2 on Windows)"
     if not all(map(find_spec, _REHEARSAL_MODULES)):
-        return f"the `rehearsal` extra is not installed; {how_to_add('rehearsal')}"
+        return f"the `rehearsal` extra is not installed; {explain_how_to_install('rehearsal')}"
     if stale := _list_stale_packages():
         return (
             f"packages from another release ({and_list(stale)}) would override the ones bundled "
@@ -57,7 +57,7 @@ def _list_stale_packages() -> list[str]:
     ]
 
 
-def how_to_add(extra: str) -> str:
+def explain_how_to_install(extra: str) -> str:
     """Return the command that installs an extra from quorumshift's own source, with the installer
     that installed it (PEP 610, PEP 376)."""
     from importlib.metadata import PackageNotFoundError, distribution  # importing it takes time
@@ -80,7 +80,9 @@ def how_to_add(extra: str) -> str:
     return f'run: {install} "quorumshift[{extra}] @ {url}"'
 
 
-CODES = "exit codes: 0 success; 1 the build or a dependency download failed; 2 bad usage."
+BUILD_EXIT_CODES_HELP = (
+    "exit codes: 0 success; 1 the build or a dependency download failed; 2 bad usage."
+)
 
 
 def run_module(command: str, module: str, *arguments: str) -> int:
@@ -88,9 +90,11 @@ def run_module(command: str, module: str, *arguments: str) -> int:
     code."""
     if importlib.util.find_spec("aws_cdk") is None:
         return report_exit(
-            command, f"the `cdk` extra is not installed; {how_to_add('cdk')}", ExitCode.USAGE
+            command,
+            f"the `cdk` extra is not installed; {explain_how_to_install('cdk')}",
+            ExitCode.USAGE,
         )
-    import_paths = [str(bundle.root()), str(bundle.sources()), *filter(None, sys.path)]
+    import_paths = [str(bundle.root()), str(bundle.get_package_parent()), *filter(None, sys.path)]
     variables = {**os.environ, "PYTHONPATH": os.pathsep.join(dict.fromkeys(import_paths))}
     # -P keeps the current directory off the import path, since many projects have their own infra/.
     argv = [sys.executable, "-P", "-m", module, *arguments]

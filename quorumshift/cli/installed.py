@@ -21,7 +21,7 @@ from quorumshift.names import Names
 READ_SECONDS = 5
 
 
-def named(account: Account, name: str) -> Configuration:
+def read_guard_configuration(account: Account, name: str) -> Configuration:
     """Return the configuration of the guard that ``--guard`` names. Raises ``InvalidRequest``."""
     with readable_errors(Names(name)):
         guard = read_guard(account.client("cloudformation"), name)
@@ -44,7 +44,7 @@ def _parse_stored_configuration(guard: InstalledGuard) -> Configuration:
     return replace(stored, given_names=replace(stored.given_names, by_region=guard.by_region))
 
 
-def guard_of(
+def find_installed_guard(
     account: Callable[[], Account], local_configuration: Configuration
 ) -> InstalledGuard | None:
     """Return the guard that the configuration file names, or ``None`` if it has no stack.
@@ -66,7 +66,7 @@ def guard_of(
     return guard
 
 
-def configuration_of(guard: InstalledGuard | None) -> Configuration | None:
+def find_stored_configuration(guard: InstalledGuard | None) -> Configuration | None:
     """Return a guard's stored configuration, or ``None`` if this release can't read one."""
     if guard is None or not guard.stored:
         return None
@@ -76,7 +76,7 @@ def configuration_of(guard: InstalledGuard | None) -> Configuration | None:
         return None
 
 
-def changed_keys(
+def find_changed_keys(
     installed: Configuration | None, local_configuration: Configuration
 ) -> dict[str, Any]:
     """Return each key that the file would change, with both values."""
@@ -84,7 +84,7 @@ def changed_keys(
     return {key: {"from": old, "to": new} for key, (old, new) in changes.items()}
 
 
-def key_lines(changed: Mapping[str, Any]) -> Iterator[str]:
+def format_changed_keys(changed: Mapping[str, Any]) -> Iterator[str]:
     """Yield a ``key: old → new`` line for each changed key, with the change's effect if known."""
 
     def format_value(value: Any) -> str:

@@ -11,16 +11,16 @@ from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.functions import ObserveFunction
 from quorumshift.adapters.aws.guards import InstalledGuard
-from quorumshift.cli.guard_fleet import gap_of_table
+from quorumshift.cli.guard_fleet import find_table_gap
 from quorumshift.config.settings import Settings
-from quorumshift.domain.cluster.health import assess
+from quorumshift.domain.cluster.health import assess_health
 from quorumshift.domain.cluster.state import find_lost_quorum
 from quorumshift.domain.errors import ObservationFailed, Transient
 from quorumshift.domain.overview import OBSERVING, GuardRow
 from quorumshift.domain.releases import StackRelease
 from quorumshift.guard.decisions.outage import lacks_quorum
 from quorumshift.guard.model.journals import Journal
-from quorumshift.guard.model.record import BACK
+from quorumshift.guard.model.record import ROLLBACK_ID_SUFFIX
 from quorumshift.names import Names
 from quorumshift.wiring import Wiring
 
@@ -47,37 +47,37 @@ class _GuardReader(Wiring):
         """The engine's dependencies, extended with access to the guard's executions."""
         return super().context._replace(executions=lambda: self.executions)
 
-    def phase(self) -> dict[str, Any]:
+    def read_phase(self) -> dict[str, Any]:
         """Return what the guard is doing, such as ``idle``, ``deploying`` or ``held``."""
         if self.settings.observe_only:
             return {"phase": OBSERVING}
         deployments = cast("RollingDeployments", self.deployments)
-        if deployments.unlock_now():
+        if deployments.read_active_unlock():
             return {"phase": "unlocked"}
         if not (active := deployments.active()):
             return {"phase": "idle"}
-        record = deployments.newest()
+        record = deployments.read_newest_record()
         if record and record.id == active and not record.is_open:
             return {"phase": "held"}
         if record and record.paused_by:
             return {"phase": "paused"}
-        return {"phase": "rolling back" if active.endswith(BACK) else "deploying"}
+        return {"phase": "rolling back" if active.endswith(ROLLBACK_ID_SUFFIX) else "deploying"}
 
-    def troubles(self) -> dict[str, Any]:
+    def read_open_alerts(self) -> dict[str, Any]:
         """Return the guard's unresolved alerts, or why its DynamoDB table can't be read."""
         deployments = cast("RollingDeployments", self.deployments)
         try:
             alerts = deployments.store.named(Journal.TROUBLES).newest_first()
         except Transient:
-            gap = None if self._release.predates_table else gap_of_table(deployments)
+            gap = None if self._release.predates_table else find_table_gap(deployments)
             return {"trouble": gap.sentence} if gap else {}
         return {"reported": tuple(sorted(alert.event for alert in alerts))}
 
-    def health(self) -> dict[str, Any]:
+    def read_health(self) -> dict[str, Any]:
         """Return the node counts, and whether there is a quorum (``None`` if that's unknown)."""
         observer = ObserveFunction(self.client("lambda"), self.deployments, self.names)
-        cluster = observer.look(None).cluster
-        evidence = assess(cluster, self.policy).evidence
+        cluster = observer.observe(None).cluster
+        evidence = assess_health(cluster, self.policy).evidence
         quorum = None
         if find_lost_quorum(cluster) or lacks_quorum(cluster):
             quorum = False
@@ -87,7 +87,7 @@ class _GuardReader(Wiring):
         return {"quorum": quorum, "healthy": len(evidence.healthy), "nodes": nodes}
 
 
-def rows_of(
+def read_guard_rows(
     guards: Sequence[InstalledGuard], client: Callable[..., Client]
 ) -> tuple[GuardRow, ...]:
     """Read all guards in parallel. An error appears in its guard's row, and affects no other
@@ -102,7 +102,11 @@ def rows_of(
                     "the guard's Lambda functions were not found; check its CloudFormation stack"
                 ),
             )
-        for read in (_GuardReader.phase, _GuardReader.troubles, _GuardReader.health):
+        for read in (
+            _GuardReader.read_phase,
+            _GuardReader.read_open_alerts,
+            _GuardReader.read_health,
+        ):
             try:
                 with readable_errors(Names(guard.name)):
                     row = replace(row, **read(_GuardReader(guard, client)))

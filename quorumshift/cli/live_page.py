@@ -26,8 +26,8 @@ from quorumshift.cli.service import Service, somebody, tell
 from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, ApprovalPoint
 from quorumshift.domain.errors import InvalidRequest, QuorumshiftError
 from quorumshift.domain.serialization import get_mapping
-from quorumshift.report.views import view_of
-from quorumshift.report.web.page import as_html
+from quorumshift.report.views import choose_view
+from quorumshift.report.web.page import render_html
 
 if TYPE_CHECKING:
     from quorumshift.domain.messages.execution import Execution
@@ -77,7 +77,7 @@ class LivePage:
         threading.Thread(target=self._server.serve_forever, name="live page", daemon=True).start()
 
     def tell(self, more: dict[str, Any]) -> None:
-        """Publish an update from ``PageModel.more``. Unchanged values are not stored again, because
+        """Publish an update from ``PageModel.build_update``. Unchanged values are not stored again, because
         a deployment may wait for days."""
         with self._changed:
             known = {key: [] if key in _GROWS else self._whole.get(key, _UNTOLD) for key in more}
@@ -108,7 +108,7 @@ class LivePage:
         """The whole page as it is now."""
         with self._changed:
             number = len(self._told)
-            return as_html({**self._whole, "number": number}, live=self.path)
+            return render_html({**self._whole, "number": number}, live=self.path)
 
     def hear(self, after: int, write: Callable[[str], None]) -> None:
         """Stream the updates after this number, and heartbeats, until the deployment has ended.
@@ -284,20 +284,20 @@ class WebView:
         add_handovers(model, self._service.handover_histories)
         actions: list[dict[str, str]] = []
         if execution.running:
-            view = view_of(model.document)
-            waits = view.waits_for_approval()
+            view = choose_view(model.document)
+            waits = view.find_pending_approval()
             actions = [
                 {
                     "name": name,
-                    "does": view.button(does, pause, approves=approves),
+                    "does": view.describe_button(does, pause, approves=approves),
                     **(_APPROVE if approves else _REJECT),
                 }
                 for name, (pause, approves, does) in _ANSWERS.items()
                 if pause is waits
             ]
-            stop = {**_STOP, "does": view.button(_STOP["does"], None)}
+            stop = {**_STOP, "does": view.describe_button(_STOP["does"], None)}
             actions += [] if "stop" in model.document else [stop]
-        self._page.tell({**model.more(execution, time.time()), "actions": actions})
+        self._page.tell({**model.build_update(execution, time.time()), "actions": actions})
 
     def complain(self, text: str) -> None:
         """Show that AWS does not respond, until it does."""

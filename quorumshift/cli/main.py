@@ -13,12 +13,12 @@ from importlib import import_module
 from typing import Any, NoReturn
 
 from quorumshift.cli.errors import ExitCode, report_exit
-from quorumshift.cli.output import put_out
+from quorumshift.cli.output import print_result
 from quorumshift.domain.text import one_line
 from quorumshift.report.wrapping import wrap_for_terminal
 
 REHEARSE = "rehearse"
-JOBS = {
+COMMAND_GROUPS = {
     "set up": {
         "selftest": "test the guard or a blue/green engine in your AWS account",
         "init": "create a quorumshift.toml for a new or existing cluster",
@@ -63,7 +63,9 @@ JOBS = {
     },
 }
 """The headings in ``--help``, each with its commands and their summaries."""
-COMMANDS = {name: summary for commands in JOBS.values() for name, summary in commands.items()}
+COMMANDS = {
+    name: summary for commands in COMMAND_GROUPS.values() for name, summary in commands.items()
+}
 _INTRODUCTION = """\
 Deploy consensus clusters on Amazon ECS without losing quorum.
 
@@ -149,14 +151,14 @@ class _TopParser(Parser):
             "\n".join(
                 (f"{heading}:", *(f"    {name:<11}{summary}" for name, summary in commands.items()))
             )
-            for heading, commands in JOBS.items()
+            for heading, commands in COMMAND_GROUPS.items()
         )
         return "\n\n".join(
             (f"{self.format_usage()}\n{self.description}", *sections, f"{self.epilog}\n")
         )
 
 
-def parser(only: str | None = None) -> argparse.ArgumentParser:
+def build_parser(only: str | None = None) -> argparse.ArgumentParser:
     """Build the parser. With ``only``, just that command is imported and gets its options."""
     top_parser = _TopParser(
         prog="quorumshift",
@@ -201,7 +203,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if command == "--version":
         from importlib.metadata import version  # reading it takes time
 
-        put_out(f"quorumshift {version('quorumshift')}")
+        print_result(f"quorumshift {version('quorumshift')}")
         return ExitCode.DEPLOYED
     if command not in COMMANDS and command not in ("-h", "--help"):
         line = one_line(f"quorumshift: {_explain_unknown_command(command)}")
@@ -211,10 +213,10 @@ def main(arguments: Sequence[str] | None = None) -> int:
         from quorumshift.cli.installation import why_no_rehearsals
 
         return report_exit(REHEARSE, why_no_rehearsals(), ExitCode.USAGE)
-    top_parser = parser(command)
+    top_parser = build_parser(command)
     options, unknown = top_parser.parse_known_args(argv)
     if unknown:
-        message = _explain_unknown_argument(command, unknown[0], _options(top_parser, command))
+        message = _explain_unknown_argument(command, unknown[0], _list_options(top_parser, command))
         return report_exit(command, message, ExitCode.USAGE)
     return int(options.run(options))
 
@@ -231,7 +233,7 @@ def _import_option_adder(command: str) -> Any:
     return None if why_no_rehearsals() else import_module("quorumshift_rehearsal.verb").add_to
 
 
-def _options(top_parser: argparse.ArgumentParser, command: str) -> list[str]:
+def _list_options(top_parser: argparse.ArgumentParser, command: str) -> list[str]:
     """Return every option that ``command`` accepts, such as ``--config``."""
     (commands,) = (
         action for action in top_parser._actions if isinstance(action, argparse._SubParsersAction)

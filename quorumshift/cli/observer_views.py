@@ -9,14 +9,18 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.backups import snapshot_status
-from quorumshift.cli.guard_fleet import as_the_guard_sees, gap_of_table
+from quorumshift.cli.backups import read_snapshot_status
+from quorumshift.cli.guard_fleet import build_guard_inputs, find_table_gap
 from quorumshift.cli.guard_views import GuardViews
 from quorumshift.cli.service import tell
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.observe_only_text import HOW_TO_GUARD, NOT_GUARDED, REFUSAL
 from quorumshift.domain.serialization import to_json
-from quorumshift.guard.decisions.observe_only_summary import advice_for, condition_text, sample_of
+from quorumshift.guard.decisions.observe_only_summary import (
+    advice_for,
+    build_sample,
+    describe_condition,
+)
 from quorumshift.guard.model.journals import Journal
 
 if TYPE_CHECKING:
@@ -43,30 +47,34 @@ class ObserverViews(GuardViews):
         if command == "recover" and self.service.configuration.raft.snapshot_days:
             return ""  # it only prints the steps
         services = self.service.settings.ecs_services if command == "unlock" else ()
-        if any(self.service.protection.ending_within(name, math.inf) for name in services):
+        if any(self.service.protection.list_expiring_locks(name, math.inf) for name in services):
             return ""
         return f"nothing was changed: {REFUSAL}"
 
-    def health(self, seen: ClusterObservation, gaps: Sequence[ProtectionGap]) -> dict[str, Any]:
+    def describe_health(
+        self, observation: ClusterObservation, gaps: Sequence[ProtectionGap]
+    ) -> dict[str, Any]:
         """Return the ``status`` keys for the quorum, problems (``gaps``) and advice (``next``).
 
         If nothing is wrong, the advice explains how to start guarding the cluster.
         """
-        guard_observation, settings = as_the_guard_sees(self.service, seen, self._reader.services())
-        sample = sample_of(guard_observation, settings)
-        gap = gap_of_table(self._deployments)  # the other gaps are about locks
+        guard_observation, settings = build_guard_inputs(
+            self.service, observation, self._reader.services()
+        )
+        sample = build_sample(guard_observation, settings)
+        gap = find_table_gap(self._deployments)  # the other gaps are about locks
         advice = advice_for(sample) or (f"{gap.fix}. {gap.cause}" if gap else "")
         fields = {"gaps": to_json((gap,) if gap else ()), "quorum": sample.quorum}
         if advice and sample.down:  # a node without a task may have no row
-            advice += f". {condition_text(sample, guard_observation)}"
+            advice += f". {describe_condition(sample, guard_observation)}"
         if advice:
             return fields | {"next": advice}
         if not sample.nodes:  # `install` needs nodes that answer
             return fields | {"next": "nothing; the cluster is scaled to zero", "nextCommand": None}
         return fields | {"next": f"to guard the cluster, {HOW_TO_GUARD}", "nextCommand": None}
 
-    def status(
-        self, found: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None
+    def complete_status(
+        self, status: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None
     ) -> tuple[dict[str, Any], tuple[NodeRow, ...]]:
         """Add the guard's latest report on what it observed to the ``status`` document.
 
@@ -78,26 +86,26 @@ class ObserverViews(GuardViews):
             state = self._deployments.store.named(Journal.SIGHTINGS).read()
             report = state.report if state else ""
         nodes = tuple(replace(row, why_unlocked="") for row in nodes)
-        return found | {
+        return status | {
             "observeOnly": True,
-            "snapshots": to_json(snapshot_status(self.service)),
+            "snapshots": to_json(read_snapshot_status(self.service)),
             "observed": report,
             "observing": [*state.tally.services] if state and state.tally else [],
-            "nodes": found["nodes"] and to_json(nodes),
+            "nodes": status["nodes"] and to_json(nodes),
             "risk": " ".join(f"{risk}." for risk in self._reader.risks()),
             "hold": None,
             "unlock": None,
             "paused": "",
         }, nodes
 
-    def plan(self, options: argparse.Namespace) -> tuple[str, bool | None]:
+    def render_plan(self, options: argparse.Namespace) -> tuple[str, bool | None]:
         tell(
             f"{NOT_GUARDED} This plan shows what the guard would do if you turned off "
             "deployment.observe_only."
         )
-        return super().plan(options)
+        return super().render_plan(options)
 
-    def why_needed(self) -> str:
+    def why_uninstall_must_wait(self) -> str:
         """Return no reason, because no deployment depends on an observe-only guard."""
         return ""
 

@@ -9,11 +9,11 @@ import sys
 from collections.abc import Mapping
 from typing import TextIO
 
-from quorumshift.domain.text import coloured
+from quorumshift.domain.text import escape_and_colour
 from quorumshift.report.wrapping import wrap_for_terminal
 
 
-def encode_everything() -> None:
+def configure_output_encoding() -> None:
     """Make the output streams accept any character. Windows would write pipes and files in a code
     page without arrows and check marks, and JSON must be UTF-8."""
     for stream in (sys.stdout, sys.stderr):
@@ -22,18 +22,20 @@ def encode_everything() -> None:
             stream.reconfigure(encoding="utf-8" if utf8 else None, errors="backslashreplace")
 
 
-def put_text(text: str) -> None:
+def print_wrapped(text: str) -> None:
     """Print prose on standard output, wrapping long lines if that is a terminal."""
-    put_out(wrap_for_terminal(text, sys.stdout))
+    print_result(wrap_for_terminal(text, sys.stdout))
 
 
-def put_out(text: str, colours: Mapping[str, str] | None = None) -> None:
+def print_result(text: str, colours: Mapping[str, str] | None = None) -> None:
     """Print text on standard output without wrapping it, and with control characters escaped.
 
     ``colours`` maps regular expressions to the ANSI colour codes for the text that they match.
     """
     try:
-        print(coloured(text, colours if colours and _can_use_colours() else {}), flush=True)
+        print(
+            escape_and_colour(text, colours if colours and _can_use_colours() else {}), flush=True
+        )
     except OSError as error:
         # The pipe was closed (EINVAL on Windows). The exit code still reports the result.
         if not isinstance(error, BrokenPipeError) and error.errno != errno.EINVAL:
@@ -48,7 +50,7 @@ def _can_use_colours() -> bool:
     return sys.stdout.isatty() and not plain
 
 
-def drawable(stream: TextIO) -> bool:
+def supports_live_display(stream: TextIO) -> bool:
     """Return whether ``stream`` is a terminal that can show the live deployment display."""
     if not stream.isatty():
         return False

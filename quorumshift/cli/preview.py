@@ -1,8 +1,8 @@
 """Previews a deployment without changing anything, and adapts its request to older stacks.
 
 A preview's *refusals* block the deployment, while its *warnings* and *notes* only inform. In a
-``Choice``, ``live`` is the revision that is serving, and ``base`` is the revision to deploy or
-copy.
+``RevisionChoice``, ``live`` is the revision that is serving, and ``base`` is the revision to deploy
+or copy.
 """
 
 from __future__ import annotations
@@ -14,7 +14,10 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from quorumshift import registry
-from quorumshift.cli.definition_file import placeholder_containers, warn_of_unexpanded_variables
+from quorumshift.cli.definition_file import (
+    find_placeholder_containers,
+    warn_of_unexpanded_variables,
+)
 from quorumshift.cli.service import Service
 from quorumshift.config.deployment import Deployment
 from quorumshift.config.drift import Drift
@@ -22,9 +25,9 @@ from quorumshift.domain.deployment.ownership import describe_busy_owner
 from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.messages.execution import ExecutionResult, ending
+from quorumshift.domain.messages.execution import ExecutionResult, classify_execution
 from quorumshift.domain.messages.unfinished_release import warn_of_unfinished_release
-from quorumshift.domain.releases import ALWAYS_KNOWN
+from quorumshift.domain.releases import ALWAYS_SUPPORTED_KEYS
 from quorumshift.domain.request.containers import (
     PENDING_IMAGE,
     find_containers,
@@ -32,14 +35,14 @@ from quorumshift.domain.request.containers import (
     warn_of_old_sidecars,
 )
 from quorumshift.domain.request.freeze import why_frozen
-from quorumshift.domain.request.images import with_digest, with_tag
-from quorumshift.domain.request.preview import Change, Preview, changes
+from quorumshift.domain.request.images import with_default_tag, with_digest
+from quorumshift.domain.request.preview import Change, Preview, diff_revisions
 from quorumshift.domain.request.provenance import revision_number
 from quorumshift.domain.request.request import CURRENT, PREVIOUS, REPLACE, Request, parse_request
 from quorumshift.domain.request.safeguards import UPDATE_STACKS
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.rules import RISKS_OF_SKIPPING
-from quorumshift.usecases.revisions import Choice, Revisions
+from quorumshift.usecases.revisions import RevisionChoice, RevisionChooser
 from quorumshift.usecases.serving_image import SKIP_REFUSAL, is_serving_image
 
 _NOT_BUILT = "(not built yet)"
@@ -56,7 +59,9 @@ class DefinitionFile:
     contents: dict[str, Any]
 
 
-def gather(service: Service, request: Request, file: DefinitionFile | None = None) -> Preview:
+def build_preview(
+    service: Service, request: Request, file: DefinitionFile | None = None
+) -> Preview:
     """Preview what ``request`` would do now, with every reason why it would be refused.
 
     This pins the image in ``file`` to its digest. Raises ``ObservationFailed``, and
@@ -70,7 +75,7 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
     )
     live = choice.live
     target_revision = None if choice.needs_copy else choice.base
-    hold = views.hold()
+    hold = views.find_hold()
     active = None if hold else service.deployments.active()
     replaces_active = bool(active) and request.when_busy == REPLACE
     refusals, notes = ([], []) if replaces_active else _check_busy(service, request, active)
@@ -83,7 +88,7 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
     if request.skip_bake:
         notes.append(f"the bake time is skipped, so {RISKS_OF_SKIPPING[Rule.BAKING]}")
     notes += _describe_pre_deploy_steps(service, request)
-    firing_alarms = ringing(service)
+    firing_alarms = list_firing_alarms(service)
     if request.allow_degraded:
         ignored = [] if active else service.find_blue_alarms()
         firing_alarms = tuple(alarm for alarm in firing_alarms if alarm.name not in ignored)
@@ -98,7 +103,7 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
             f"alarm {alarm.name} is already firing and will be ignored" for alarm in firing_alarms
         ]
     elif (hold and not hold.frozen) or (
-        firing_alarms and views.repairs(replace(request, as_served=False))
+        firing_alarms and views.is_repair(replace(request, as_served=False))
     ):  # this deployment may be the fix for whatever set off the alarms
         notes += [
             f"alarm {alarm.name} is already firing, so it will be ignored"
@@ -112,7 +117,7 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
     if hold:
         notes.append(f"this deployment replaces {hold.deployment}, which is held: {hold.cause}")
     elif active is None:
-        forecast = views.order(request)
+        forecast = views.forecast_deployment(request)
         handover = forecast.summary
         refusals += [_format_busy_refusal(forecast.busy)] if forecast.busy else forecast.refusals
         notes += forecast.waits
@@ -144,7 +149,7 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
         asked=_describe_request(request, file),
         as_served=choice.as_served,
     )
-    return views.preview(preview, request, choice, file=file.contents if file else None)
+    return views.complete_preview(preview, request, choice, file=file.contents if file else None)
 
 
 def report_drift(
@@ -164,7 +169,9 @@ def report_drift(
     return preview
 
 
-def _warn_of_second_rollback(service: Service, request: Request, choice: Choice) -> list[str]:
+def _warn_of_second_rollback(
+    service: Service, request: Request, choice: RevisionChoice
+) -> list[str]:
     """Return a warning if this rollback would undo a recent rollback."""
     if not request.is_rollback:
         return []
@@ -187,7 +194,9 @@ def _warn_of_second_rollback(service: Service, request: Request, choice: Choice)
     return []
 
 
-def _warn_of_needless_rollback(service: Service, request: Request, choice: Choice) -> list[str]:
+def _warn_of_needless_rollback(
+    service: Service, request: Request, choice: RevisionChoice
+) -> list[str]:
     """Return a warning if the latest release never finished, so that this rollback would undo the
     version before it."""
     if not request.is_rollback or choice.base == choice.live:
@@ -197,11 +206,11 @@ def _warn_of_needless_rollback(service: Service, request: Request, choice: Choic
 
 def _read_recent_states(service: Service) -> Iterator[tuple[ExecutionResult, DeployState]]:
     for execution in service.executions.newest(_MAX_RECENT_EXECUTIONS):
-        place = service.executions.place(execution.id)
-        yield ending(execution.status, place), DeployState.read(place.document)
+        place = service.executions.read_position(execution.id)
+        yield classify_execution(execution.status, place), DeployState.read(place.document)
 
 
-def _check_skipped_steps(service: Service, request: Request, choice: Choice) -> list[str]:
+def _check_skipped_steps(service: Service, request: Request, choice: RevisionChoice) -> list[str]:
     """Return a refusal if a new image would skip its pre-deploy steps."""
     if not request.must_keep_image:
         return []
@@ -220,19 +229,19 @@ def _describe_pre_deploy_steps(service: Service, request: Request) -> list[str]:
 def _describe_request(request: Request, file: DefinitionFile | None) -> str:
     """Describe what the operator asked to deploy, shortening any ARN to its last part."""
     if file:
-        return f"{request.what()} in {file.path}" if request.has_image else file.path
-    return re.sub(r"arn:\S*/", "", request.what())
+        return f"{request.describe()} in {file.path}" if request.has_image else file.path
+    return re.sub(r"arn:\S*/", "", request.describe())
 
 
 def _resolve_request(
     service: Service, request: Request
-) -> tuple[Choice, tuple[Change, ...] | None]:
+) -> tuple[RevisionChoice, tuple[Change, ...] | None]:
     """Choose the revision and image for a request, and list how they differ from the live revision.
 
     The differences are ``None`` if the only change is a server image that has yet to be built.
     """
     definitions = service.definitions
-    revisions = Revisions(definitions, service.images)
+    revisions = RevisionChooser(definitions, service.images)
     choice = revisions.choose(request)
     if request.task_definition in (None, CURRENT) and not request.apply_settings:
         choice = replace(
@@ -241,7 +250,7 @@ def _resolve_request(
     if request.source and choice.base == choice.live and not choice.image_containers:
         return choice, None
     if request.source:
-        return choice, changes(
+        return choice, diff_revisions(
             definitions.contents(choice.live), revisions.render(choice, _NOT_BUILT)
         )
     # If the live tag now points to another image, compare digests so that the change is visible.
@@ -250,8 +259,10 @@ def _resolve_request(
         if choice.tag_moved
         else ""
     )
-    image = service.images.resolve(with_tag(choice.image)) if choice.tag_moved else choice.image
-    differences = changes(
+    image = (
+        service.images.resolve(with_default_tag(choice.image)) if choice.tag_moved else choice.image
+    )
+    differences = diff_revisions(
         definitions.contents(choice.live, serving_image), revisions.render(choice, image)
     )
     if choice.needs_copy and not differences and not definitions.is_active(choice.live):
@@ -259,7 +270,7 @@ def _resolve_request(
     return choice, differences
 
 
-def pin_file(
+def pin_file_image(
     service: Service, file: DefinitionFile, image: str | None
 ) -> tuple[str, dict[str, Any]]:
     """Validate a task definition file, and pin its server's image to a digest in ``file.contents``.
@@ -268,8 +279,8 @@ def pin_file(
     ``PENDING_IMAGE`` before a build. Returns the resulting image, and the contents without their
     resource tags. Raises ``InvalidRequest``.
     """
-    container = service.definitions.container_of_file(file.contents, file.path)
-    placeholders = placeholder_containers(file.contents, file.path, has_image=bool(image))
+    container = service.definitions.validate_file(file.contents, file.path)
+    placeholders = find_placeholder_containers(file.contents, file.path, has_image=bool(image))
     if placeholders and container not in placeholders:
         raise InvalidRequest(
             f"{file.path}: the sidecar {placeholders[0]['name']} has no image; set its image in "
@@ -287,7 +298,7 @@ def pin_file(
     if image == PENDING_IMAGE:
         container["image"] = image
     elif image or service.images.can_look_up(container["image"]):
-        container["image"] = service.images.resolve(image or with_tag(container["image"]))
+        container["image"] = service.images.resolve(image or with_default_tag(container["image"]))
     for other in (*placeholders, *same_image_containers):
         other["image"] = container["image"]
     return container["image"], {key: value for key, value in file.contents.items() if key != "tags"}
@@ -295,30 +306,35 @@ def pin_file(
 
 def _resolve_file(
     service: Service, request: Request, file: DefinitionFile
-) -> tuple[Choice, tuple[Change, ...]]:
+) -> tuple[RevisionChoice, tuple[Change, ...]]:
     """Pin and check a task definition file, and list how it differs from the live revision.
 
-    The file has no revision yet, so the returned ``Choice`` uses the live revision as its base.
+    The file has no revision yet, so the returned ``RevisionChoice`` uses the live revision as its
+    base.
     """
     definitions, images = service.definitions, service.images
     live = definitions.live()
-    image, contents = pin_file(service, file, PENDING_IMAGE if request.source else request.image)
+    image, contents = pin_file_image(
+        service, file, PENDING_IMAGE if request.source else request.image
+    )
     displayed_contents = set_image(contents, find_containers(contents, PENDING_IMAGE), _NOT_BUILT)
-    differences = changes(definitions.contents(live), displayed_contents)
+    differences = diff_revisions(definitions.contents(live), displayed_contents)
     refusal = definitions.why_file_self_promoting(contents, file.path)
     refusals = (refusal,) if refusal else ()
-    revisions = Revisions(definitions, images)
+    revisions = RevisionChooser(definitions, images)
     serving_digest = definitions.serving_digest(live)
     warnings = (
         *warn_of_unexpanded_variables(contents, file.path),
         *revisions.warn_of_mutable_tags(contents),
     )
     if request.source:
-        choice = Choice(live, live, "", needs_copy=True, refusals=refusals, warnings=warnings)
+        choice = RevisionChoice(
+            live, live, "", needs_copy=True, refusals=refusals, warnings=warnings
+        )
         return choice, differences
     if request.image:
         warnings += tuple(warn_of_old_sidecars(contents, image, request.image))
-    choice = Choice(
+    choice = RevisionChoice(
         live, live, image, bool(differences), serving_digest, refusals=refusals, warnings=warnings
     )
     return revisions.check_replaced_image(choice), differences
@@ -333,7 +349,7 @@ def _check_busy(
     latest = service.executions.latest()
     if latest is None or not latest.running:
         return [], []
-    other = DeployState.read(service.executions.place(latest.id).document)
+    other = DeployState.read(service.executions.read_position(latest.id).document)
     if other.deployment.id:
         return [], [f"execution {latest.name} is still finishing, but its deployment has ended"]
     if not other.claim.owns:  # guards and older stacks don't reserve the service in advance
@@ -351,18 +367,20 @@ def _check_busy(
 
 def _note_earlier_rollback(service: Service, image: str) -> list[str]:
     """Return a note if this image's most recent deployment was rolled back."""
-    from quorumshift.report.pages import last_rollback
+    from quorumshift.report.pages import describe_previous_rollback
 
-    note = last_rollback(_read_recent_executions(service), image)
+    note = describe_previous_rollback(_read_recent_executions(service), image)
     return [note] if note else []
 
 
 def _read_recent_executions(service: Service) -> Iterator[dict[str, Any]]:
     """Yield the JSON summaries of the recent executions that have ended, newest first."""
-    from quorumshift.report.record import record
+    from quorumshift.report.record import build_execution_record
 
     return (
-        record(execution, service.executions.place(execution.id), time.time())
+        build_execution_record(
+            execution, service.executions.read_position(execution.id), time.time()
+        )
         for execution in service.executions.newest(_MAX_RECENT_EXECUTIONS)
         if not execution.running
     )
@@ -378,7 +396,7 @@ def _check_freeze(service: Service, request: Request) -> list[str]:
     """Return a refusal during a freeze, unless the request overrides it or is a rollback."""
     settings = service.configuration.deployment
     why = why_frozen(settings.freezes, settings.freeze_time_zone, time.time())
-    if not why or request.override_freeze or request.goes_back:
+    if not why or request.override_freeze or request.is_explicit_rollback:
         return []
     return [f"{why}; to deploy anyway, add --override-freeze WHY"]
 
@@ -391,7 +409,7 @@ def _format_busy_refusal(active: str, execution_suffix: str = "") -> str:
     )
 
 
-def ringing(service: Service) -> tuple[Alarm, ...]:
+def list_firing_alarms(service: Service) -> tuple[Alarm, ...]:
     """Return the deployment's alarms that are in the ALARM state."""
     return tuple(alarm for alarm in service.alarms.describe() if alarm.firing)
 
@@ -418,7 +436,7 @@ def _note_ignored_alarms(firing_alarms: tuple[Alarm, ...]) -> list[str]:
     return [f"this deployment ignores all alarms, so monitor it yourself{firing_text}"]
 
 
-def checked(request: dict[str, Any], defaults: Deployment) -> Request:
+def parse_request_with_defaults(request: dict[str, Any], defaults: Deployment) -> Request:
     """Parse the request as a stack with this configuration would. Raises ``InvalidRequest``."""
     return parse_request(
         request,
@@ -438,15 +456,15 @@ def adapt_request_to_stacks(
 
     If their release is unknown, the stacks decide: an execution's first state refuses unknown keys.
     """
-    if request.keys() <= ALWAYS_KNOWN:
+    if request.keys() <= ALWAYS_SUPPORTED_KEYS:
         return request, ""
     release = service.release
     supported_keys = release.request_keys if release else ()
-    adapted = without_defaults(request, service.configuration.deployment, supported_keys)
-    return adapted, release.refusal(adapted) if release else ""
+    adapted = drop_redundant_keys(request, service.configuration.deployment, supported_keys)
+    return adapted, release.explain_unsupported_keys(adapted) if release else ""
 
 
-def why_not_copied(service: Service, request: dict[str, Any], preview: Preview) -> str:
+def why_stacks_cannot_copy(service: Service, request: dict[str, Any], preview: Preview) -> str:
     """Return why the stacks are too old to copy the requested revision, or an empty string if they
     can copy it or no copy is needed. Copying came in the same release as ``asServed``."""
     if preview.after and "image" not in request:
@@ -455,7 +473,8 @@ def why_not_copied(service: Service, request: dict[str, Any], preview: Preview) 
     if release is None or "asServed" in release.request_keys:
         return ""
     return (
-        f"{release.lacks('copying a named revision')}, or register the copy yourself: "
+        f"{release.describe_missing_feature('copying a named revision')}, "
+        "or register the copy yourself: "
         "`quorumshift deploy --task-definition FILE.json`"
     )
 
@@ -466,10 +485,13 @@ def check_source_with_definition(service: Service) -> str:
     release = service.release
     if release is None or "updateSidecars" in release.request_keys:
         return ""
-    return f"{release.lacks('--source with --task-definition')}, or build the image and use --image"
+    return (
+        f"{release.describe_missing_feature('--source with --task-definition')}, "
+        "or build the image and use --image"
+    )
 
 
-def without_defaults(
+def drop_redundant_keys(
     request: dict[str, Any], defaults: Deployment, keep: Collection[str]
 ) -> dict[str, Any]:
     """Return the request without the newer keys that have no effect with this configuration.
@@ -478,7 +500,7 @@ def without_defaults(
     may have been deployed from another configuration file, and a rollback must not wait for an
     approval or a freeze that the local file lacks.
     """
-    for key in sorted(request.keys() - ALWAYS_KNOWN - set(keep)):
+    for key in sorted(request.keys() - ALWAYS_SUPPORTED_KEYS - set(keep)):
         without_key = {other: value for other, value in request.items() if other != key}
         overrides_nothing = key == "overrideFreeze" and not defaults.freezes
         if overrides_nothing or _are_equivalent(request, without_key, defaults):
@@ -488,6 +510,8 @@ def without_defaults(
 
 def _are_equivalent(request: dict[str, Any], other: dict[str, Any], defaults: Deployment) -> bool:
     try:
-        return checked(request, defaults) == checked(other, defaults)
+        return parse_request_with_defaults(request, defaults) == parse_request_with_defaults(
+            other, defaults
+        )
     except InvalidRequest:  # another key needs the one that is missing
         return False

@@ -14,9 +14,9 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.errors import ExitCode, add_debug, broke, report_exit
-from quorumshift.cli.output import put_out, put_text
-from quorumshift.cli.signals import heed
+from quorumshift.cli.errors import ExitCode, add_debug, report_exit, report_unexpected_error
+from quorumshift.cli.output import print_result, print_wrapped
+from quorumshift.cli.signals import enable_interrupts
 from quorumshift.domain.errors import (
     InvalidConfiguration,
     InvalidRequest,
@@ -157,7 +157,7 @@ class Service(Wiring):
 
     def __init__(self, options: argparse.Namespace) -> None:
         """Load the configuration. Raises ``InvalidConfiguration`` and ``InvalidRequest``."""
-        from quorumshift.config.settings import RESOURCES, Settings
+        from quorumshift.config.settings import RESOURCE_FIELDS, Settings
 
         self.options = options
         self.installed: InstalledGuard | None = None
@@ -167,37 +167,41 @@ class Service(Wiring):
         self._lacks_stack = False
         self.configuration: Configuration = self._configuration()
         self.names = self.configuration.names
-        settings = Settings.of(self.configuration, **dict.fromkeys(RESOURCES, ""))
+        settings = Settings.of(self.configuration, **dict.fromkeys(RESOURCE_FIELDS, ""))
         super().__init__(settings, functools.cache(lambda *which: self.account.client(*which)))
 
     def _configuration(self) -> Configuration:
         """A guard's functions know only what is installed, so a command acts on that too."""
         options = self.options
         if name := getattr(options, "guard", None):
-            from quorumshift.cli.installed import named
+            from quorumshift.cli.installed import read_guard_configuration
 
             self.names = Names(name)
-            return named(self.account, name)
+            return read_guard_configuration(self.account, name)
         written = _load(options)
         self.names = written.names
         if written.layout.has_load_balancer:
             return written
-        from quorumshift.adapters.aws.functions import error_code
-        from quorumshift.cli.installed import changed_keys, configuration_of, guard_of
+        from quorumshift.adapters.aws.functions import find_aws_error_code
+        from quorumshift.cli.installed import (
+            find_changed_keys,
+            find_installed_guard,
+            find_stored_configuration,
+        )
 
         # The policy of an earlier release does not allow this, and `unlock` must need only ECS.
         try:
-            self.installed = guard_of(lambda: self.account, written)
+            self.installed = find_installed_guard(lambda: self.account, written)
             self._lacks_stack = self.installed is None
         except ObservationFailed as failure:
-            if error_code(failure).startswith("AccessDenied"):
+            if find_aws_error_code(failure).startswith("AccessDenied"):
                 tell(
                     "Cannot read the installed configuration without the "
                     f"cloudformation:GetTemplate permission. Using {options.config}, which may "
                     "differ."
                 )
-        installed, verb = configuration_of(self.installed), getattr(options, "verb", "")
-        if verb != "install" and (keys := changed_keys(installed, written)):
+        installed, verb = find_stored_configuration(self.installed), getattr(options, "verb", "")
+        if verb != "install" and (keys := find_changed_keys(installed, written)):
             tell(
                 f"{options.config} differs from the installed guard in {and_list([*keys])}. Run "
                 "`quorumshift install` to apply the changes."
@@ -208,12 +212,12 @@ class Service(Wiring):
         """Switch to the blue/green stacks' configuration, which is what the pipeline follows. Call
         this before using any adapter, because adapters keep the settings they were built with."""
         from quorumshift.cli.deployed import read_drift
-        from quorumshift.config.settings import RESOURCES, Settings
+        from quorumshift.config.settings import RESOURCE_FIELDS, Settings
 
         self.drift = read_drift(self)
         if self.drift and self.drift.deployed:
             self.configuration = self.drift.deployed
-            settings = Settings.of(self.configuration, **dict.fromkeys(RESOURCES, ""))
+            settings = Settings.of(self.configuration, **dict.fromkeys(RESOURCE_FIELDS, ""))
             super().__init__(settings, self.client)
 
     def why_no_guard(self) -> str:
@@ -279,14 +283,14 @@ class Service(Wiring):
     def release(self) -> StackRelease | None:
         """The release of the deployed stacks; ``None`` if their function does not respond."""
         try:
-            return self.observe.release or self.observe_at_once.look(None).release
+            return self.observe.release or self.observe_at_once.observe(None).release
         except ObservationFailed:
             return None
 
     def serving(self, healthy: Collection[str] | None = None) -> dict[str, str]:
         """The revision that serves, its image, and what users reach, as measured now. ``healthy``:
         the tasks of the healthy nodes, if they are known."""
-        live, users = self.views.serving(healthy)
+        live, users = self.views.describe_serving(healthy)
         return {
             "taskDefinition": live,
             "image": live and self.definitions.image(live),
@@ -297,13 +301,15 @@ class Service(Wiring):
         """Describe the task settings that a stack update left pending. A failure only prints a
         warning, so that it can't hide the rest of ``status``."""
         from quorumshift.adapters.aws.account import readable_errors
-        from quorumshift.usecases.stack_settings import ADVICE_LIMIT, StackSettings
+        from quorumshift.usecases.stack_settings import MAX_REVISIONS_FOR_ADVICE, StackSettings
 
         if self.configuration.adopt.service:
             return ""
         try:
             with readable_errors(self.names):
-                stack = StackSettings(self.definitions, self.definitions.live(), ADVICE_LIMIT)
+                stack = StackSettings(
+                    self.definitions, self.definitions.live(), MAX_REVISIONS_FOR_ADVICE
+                )
                 return stack.describe_pending()
         except QuorumshiftError as error:
             tell(f"Could not check for pending settings: {error}")
@@ -315,10 +321,10 @@ class Service(Wiring):
         """Build the stopper for the operator ``who``, by default this machine's user. ``tell``
         shows progress."""
         from quorumshift.domain.deployment.stop_records import StopRequest
-        from quorumshift.domain.request.request import first_line
+        from quorumshift.domain.request.request import to_description
 
-        request = StopRequest(first_line(who) or somebody(), first_line(why))
-        return self.stopper(request, lambda one: self.observe_at_once.look(one).cluster, tell)
+        request = StopRequest(to_description(who) or somebody(), to_description(why))
+        return self.stopper(request, lambda one: self.observe_at_once.observe(one).cluster, tell)
 
     def execution(self, text: str) -> Execution:
         """Find the execution that the operator named. Raises ``NotThere``."""
@@ -368,10 +374,10 @@ def command_line(command: str, options: argparse.Namespace, *, with_file: bool =
 
 
 def _is_missing(error: QuorumshiftError) -> bool:
-    from quorumshift.adapters.aws.account import MISSING
-    from quorumshift.adapters.aws.functions import error_code
+    from quorumshift.adapters.aws.account import NOT_FOUND_CODES
+    from quorumshift.adapters.aws.functions import find_aws_error_code
 
-    return error_code(error) in MISSING
+    return find_aws_error_code(error) in NOT_FOUND_CODES
 
 
 def somebody() -> str:
@@ -398,7 +404,7 @@ def explained(command: str, options: argparse.Namespace, act: Callable[[Service]
         why = service.settings.observe_only and service.views.why_refused(command)
         return report_exit(command, why, ExitCode.REFUSED) if why else act(service)
 
-    heed()
+    enable_interrupts()
     if options.debug:
         return act_unless_refused(Service(options))
     no_guard = ""
@@ -418,7 +424,7 @@ def explained(command: str, options: argparse.Namespace, act: Callable[[Service]
     except KeyboardInterrupt:
         return report_exit(command, "interrupted", ExitCode.INTERRUPTED)
     except Exception as error:  # noqa: BLE001 # one line for whatever we did not think of
-        return broke(command, error)
+        return report_unexpected_error(command, error)
 
 
 def tell(text: str) -> None:
@@ -429,9 +435,9 @@ def tell(text: str) -> None:
 def put(form: str, document: Any, as_text: Callable[[], str]) -> None:
     """Print the result on standard output, in the requested format."""
     if form == "json":
-        put_out(as_json(document))
+        print_result(as_json(document))
     else:
-        put_text(as_text())
+        print_wrapped(as_text())
 
 
 class Cluster:
@@ -449,10 +455,10 @@ class Cluster:
 
     def look(self, deployment: str | None) -> ClusterState:
         """Observe the cluster once. Raises ``ObservationFailed``."""
-        return self._function.look(deployment)
+        return self._function.observe(deployment)
 
     def verdict(self, observation: ClusterObservation) -> Verdict:
         """Judge the cluster's health from one observation."""
-        from quorumshift.domain.cluster.health import assess
+        from quorumshift.domain.cluster.health import assess_health
 
-        return assess(observation, self.policy, self.dialect.limited_contract)
+        return assess_health(observation, self.policy, self.dialect.limited_contract)

@@ -16,12 +16,12 @@ SIGNALS = tuple(getattr(signal, name) for name in _NAMES if hasattr(signal, name
 _INTERRUPTED_EXIT_CODE = 130
 
 
-def heed() -> None:
+def enable_interrupts() -> None:
     """Make signals raise ``KeyboardInterrupt`` from now on, so that the command can clean up."""
-    answer_with(interrupt)
+    install_signal_handler(raise_interrupt)
 
 
-def interrupt(number: int, _frame: FrameType | None) -> NoReturn:
+def raise_interrupt(number: int, _frame: FrameType | None) -> NoReturn:
     """Handle a signal like Ctrl-C. When a terminal closes, both the shell and the kernel may send
     SIGHUP, and the second must not end the cleaning up."""
     if number == getattr(signal, "SIGHUP", None):
@@ -29,13 +29,13 @@ def interrupt(number: int, _frame: FrameType | None) -> NoReturn:
     raise KeyboardInterrupt
 
 
-def leave(_signal: int, _frame: FrameType | None) -> NoReturn:
+def exit_immediately(_signal: int, _frame: FrameType | None) -> NoReturn:
     """Handle a signal that arrives before a command has started anything."""
     os.write(2, b"quorumshift: interrupted before the command started\n")
     os._exit(_INTERRUPTED_EXIT_CODE)
 
 
-def answer_with(handler: signal._HANDLER) -> None:
+def install_signal_handler(handler: signal._HANDLER) -> None:
     """Install ``handler`` for each of ``SIGNALS`` that isn't ignored, as SIGHUP is under ``nohup``.
 
     SIGINT is always handled: shells ignore it for background jobs, but sending it to such a job is

@@ -18,7 +18,7 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Colour, N
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.request.request import PREVIOUS, Request
 from quorumshift.domain.serialization import to_json
-from quorumshift.report.wrapping import width
+from quorumshift.report.wrapping import get_page_width
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.policy import Policy
@@ -30,14 +30,14 @@ if TYPE_CHECKING:
     from quorumshift.ports.deployments import Hold
     from quorumshift.report.forecast import Change, PlanPreview
     from quorumshift.report.nodes import NodeRow
-    from quorumshift.usecases.revisions import Choice
+    from quorumshift.usecases.revisions import RevisionChoice
 
 Tasks = Mapping[str, Collection[str]]
 """The tasks of each ECS service, by service name."""
 
 
 @dataclass(frozen=True, slots=True)
-class Order:
+class DeploymentForecast:
     """What would happen to the cluster if a deployment started now.
 
     ``summary``: how the votes would move.
@@ -63,72 +63,80 @@ class Views:
     def __init__(self, service: Service) -> None:
         self.service = service
 
-    def log_overruling(self, how: str, about: str, by: str, why: str) -> None:
+    def log_override(self, command: str, target: str, operator: str, reason: str) -> None:
         """Log that an operator overrode the guard's rules. Blue/green has no such log."""
 
-    def actions(self, most: int) -> Sequence[LoggedAction]:
+    def list_actions(self, limit: int) -> Sequence[LoggedAction]:
         """Return a guard's latest actions, newest first. Blue/green raises ``InvalidRequest``."""
         raise InvalidRequest(
             '--actions requires the "rolling" engine. To see the steps of a blue/green '
             "deployment, run `quorumshift report`"
         )
 
-    def snapshots(self) -> Sequence[SavedSnapshot] | None:
+    def list_snapshots(self) -> Sequence[SavedSnapshot] | None:
         """Return the snapshots that ``recover`` can choose from, newest first, or ``None``."""
         if not self.service.configuration.raft.snapshot_daily:
             return None
-        from quorumshift.cli.backups import snapshots_of
+        from quorumshift.cli.backups import fetch_snapshots
 
-        return snapshots_of(self.service)
+        return fetch_snapshots(self.service)
 
-    def hold(self) -> Hold | None:
+    def find_hold(self) -> Hold | None:
         """Return the held deployment, if any. Only a guard holds deployments."""
         return None
 
-    def hung(self, pick: Callable[[ClusterObservation, Tasks], str | None]) -> Node | None:
+    def find_hung_node(
+        self, choose_task: Callable[[ClusterObservation, Tasks], str | None]
+    ) -> Node | None:
         """Return the chosen task's node if it's hung and can be stopped at once (guard only)."""
         return None
 
-    def serving(self, healthy: Collection[str] | None) -> tuple[str, str]:
+    def describe_serving(self, healthy: Collection[str] | None) -> tuple[str, str]:
         """Return the live revision's ARN, and a sentence about where the traffic goes.
 
         ``healthy`` has the tasks of the healthy nodes, if known. Only the guard uses it.
         """
         return self.service.definitions.live(), self.service.traffic_meter.describe()
 
-    def nodes(
-        self, seen: ClusterObservation, policy: Policy, *, deploying: bool
+    def build_node_rows(
+        self, observation: ClusterObservation, policy: Policy, *, deploying: bool
     ) -> tuple[tuple[NodeRow, ...], str]:
         """Return a table row for each node, and the line that counts the tasks."""
-        from quorumshift.report.nodes import count_line, node_rows
+        from quorumshift.report.nodes import build_node_rows, format_task_counts
 
-        return node_rows(seen, policy, deploying=deploying), count_line(seen)
+        return build_node_rows(observation, policy, deploying=deploying), format_task_counts(
+            observation
+        )
 
-    def names(self, seen: ClusterObservation) -> dict[str, str]:
+    def read_node_names(self, observation: ClusterObservation) -> dict[str, str]:
         """Return the nodes' stable display names by address. Blue/green nodes have none."""
         return {}
 
-    def health(self, seen: ClusterObservation, gaps: Sequence[ProtectionGap]) -> dict[str, Any]:
+    def describe_health(
+        self, observation: ClusterObservation, gaps: Sequence[ProtectionGap]
+    ) -> dict[str, Any]:
         """Return the ``gaps`` key of ``status``: the problems that leave the quorum unprotected.
 
         A subclass may add keys, such as ``next`` to replace the default advice.
         """
         return {"gaps": to_json(gaps)}
 
-    def recommend_repair(self, seen: ClusterObservation) -> str:
+    def recommend_repair(self, observation: ClusterObservation) -> str:
         """Return the advice for an unhealthy cluster between deployments, if there is any."""
         from quorumshift.domain.recovery.repair import recommend_hotfix, recommend_repair
 
         dialect, policy = self.service.dialect, self.service.policy
-        return recommend_repair(seen, dialect, policy) or recommend_hotfix(seen, policy)
+        return recommend_repair(observation, dialect, policy) or recommend_hotfix(
+            observation, policy
+        )
 
-    def check_traffic(self, seen: ClusterObservation) -> tuple[ProtectionGap | None, str]:
+    def check_traffic(self, observation: ClusterObservation) -> tuple[ProtectionGap | None, str]:
         """Return the routing problem between deployments, if any, or why it couldn't be checked."""
         from quorumshift.adapters.aws.account import readable_errors
 
         try:
             with readable_errors(self.service.names):
-                return self.service.routing_check.find_problem(seen), ""
+                return self.service.routing_check.find_problem(observation), ""
         except ObservationFailed as error:
             return None, f"traffic was not checked: {error}"
 
@@ -142,48 +150,52 @@ class Views:
         }
         return {key: value for key, value in fields.items() if value}
 
-    def status(
-        self, found: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None
+    def complete_status(
+        self, status: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None
     ) -> tuple[dict[str, Any], tuple[NodeRow, ...]]:
         """Return the ``status`` document and its node rows, with this engine's details added."""
         if not self.service.configuration.raft.snapshot_daily:
-            return found, nodes
-        from quorumshift.cli.backups import snapshot_status
+            return status, nodes
+        from quorumshift.cli.backups import read_snapshot_status
 
-        return {**found, "snapshots": to_json(snapshot_status(self.service))}, nodes
+        return {**status, "snapshots": to_json(read_snapshot_status(self.service))}, nodes
 
-    def plan(self, options: argparse.Namespace) -> tuple[str, bool | None]:
+    def render_plan(self, options: argparse.Namespace) -> tuple[str, bool | None]:
         """Return the output of ``plan``, and whether the plan is safe (``None`` if there is
         none)."""
-        from quorumshift.report.plan import as_json, as_text
+        from quorumshift.report.plan import format_handover_plan, format_plan_json
 
         plan_preview = _build_plan_preview(options, self.service)
-        text = as_json(plan_preview) if options.output == "json" else as_text(plan_preview, width())
+        text = (
+            format_plan_json(plan_preview)
+            if options.output == "json"
+            else format_handover_plan(plan_preview, get_page_width())
+        )
         return text, plan_preview.safe
 
     def why_refused(self, command: str) -> str:
         """Return why this command isn't allowed for the service, or an empty string if it is."""
         return ""
 
-    def previous(self) -> str:
+    def find_previous_revision(self) -> str:
         """Return the ARN of the revision that ``rollback`` deploys. Raises ``InvalidRequest``."""
         return self.service.definitions.resolve(PREVIOUS)
 
-    def repairs(self, request: Request) -> bool:
+    def is_repair(self, request: Request) -> bool:
         """Return whether the request may deploy despite an unhealthy cluster or firing alarms."""
         return False
 
-    def order(self, request: Request) -> Order:
+    def forecast_deployment(self, request: Request) -> DeploymentForecast:
         """Predict whether a deployment would start now, wait or be refused, and summarise its
         handover."""
         from quorumshift.domain.handover.steps import PlanDecision
         from quorumshift.report.forecast import preview_handover
-        from quorumshift.report.plan import goal_of
+        from quorumshift.report.plan import summarize_handover
 
         cluster = Cluster(self.service)
         state = cluster.look(None)
         if state.busy:
-            return Order(busy=state.busy)
+            return DeploymentForecast(busy=state.busy)
         observation = state.cluster
         verdict = cluster.verdict(observation)
         reason = suggest_override(verdict.sentence, observation, cluster.policy)
@@ -203,11 +215,15 @@ class Views:
         plan_preview = preview_handover(observation, Colour.GREEN, cluster.dialect, cluster.policy)
         if plan_preview.plan.decision is PlanDecision.BLOCKED and not refusals:
             refusals.append(f"the vote handover is blocked: {plan_preview.plan.sentence}")
-        summary = f"{goal_of(plan_preview)}; `quorumshift plan` shows each step"
-        forecast = Order(summary if len(plan_preview.plan.path) > 1 else "", refusals, waits)
+        summary = f"{summarize_handover(plan_preview)}; `quorumshift plan` shows each step"
+        forecast = DeploymentForecast(
+            summary if len(plan_preview.plan.path) > 1 else "", refusals, waits
+        )
         return self._add_advice(forecast, observation)
 
-    def _add_advice(self, forecast: Order, observation: ClusterObservation) -> Order:
+    def _add_advice(
+        self, forecast: DeploymentForecast, observation: ClusterObservation
+    ) -> DeploymentForecast:
         """Add routing warnings and repair advice to the forecast.
 
         This never adds a refusal, because the deployment may be the fix for an outage.
@@ -229,8 +245,13 @@ class Views:
             notes.append(repair)
         return replace(forecast, refusals=refusals, waits=notes, warnings=warnings)
 
-    def preview(
-        self, found: Preview, request: Request, choice: Choice, *, file: Mapping[str, Any] | None
+    def complete_preview(
+        self,
+        preview: Preview,
+        request: Request,
+        choice: RevisionChoice,
+        *,
+        file: Mapping[str, Any] | None,
     ) -> Preview:
         """Add the engine's details to a preview: here, the traffic shifts and the termination wait.
 
@@ -238,14 +259,14 @@ class Views:
         """
         traffic_plan = self.service.blue_green.traffic_plan(self.service.context)
         steps = traffic_plan.steps(request.deployment_config)
-        return replace(found, steps=steps, termination_minutes=traffic_plan.termination_minutes())
+        return replace(preview, steps=steps, termination_minutes=traffic_plan.termination_minutes())
 
-    def preview_page(self, preview: Preview) -> str:
-        from quorumshift.report.pages import preview_page
+    def render_preview(self, preview: Preview) -> str:
+        from quorumshift.report.pages import format_preview_page
 
-        return preview_page(preview)
+        return format_preview_page(preview)
 
-    def why_needed(self) -> str:
+    def why_uninstall_must_wait(self) -> str:
         """Return why the stacks can't be removed yet, or an empty string if they can."""
         return ""
 
@@ -291,15 +312,15 @@ def _build_plan_preview(options: argparse.Namespace, service: Service) -> PlanPr
 
 def _list_planned_changes(plan_preview: PlanPreview, service: Service) -> tuple[Change, ...]:
     """List the mutating AWS and Raft calls that the next deployment would make."""
-    from quorumshift.report.forecast import changes
+    from quorumshift.report.forecast import list_deployment_changes
 
     configuration = service.configuration
-    return changes(
+    return list_deployment_changes(
         plan_preview.plan.path,
         service.blue_green,
-        builds=bool(configuration.build_project),
-        saves=bool(configuration.raft.snapshot_days),
-        asks=any(check.function for check in configuration.checks),
+        has_build=bool(configuration.build_project),
+        saves_snapshots=bool(configuration.raft.snapshot_days),
+        has_lambda_checks=any(check.function for check in configuration.checks),
         runs_commands=configuration.has_command_steps,
     )
 
@@ -322,7 +343,7 @@ def _observe_live_cluster(
     """Return the ID of the requested or running deployment, if any, and the cluster's state."""
     observer = service.observe
     deployment = options.deployment or observer.under_way()
-    state = observer.look(deployment)
+    state = observer.observe(deployment)
     if state.busy:  # a deployment started after we queried the engine
-        return state.busy, observer.look(state.busy)
+        return state.busy, observer.observe(state.busy)
     return deployment, state

@@ -13,17 +13,17 @@ import time
 from dataclasses import dataclass, replace
 from typing import Protocol
 
-from quorumshift.cli.errors import ExitCode, code_of
+from quorumshift.cli.errors import ExitCode, exit_code_for
 from quorumshift.domain.deployment.poll import REPLACED
 from quorumshift.domain.maintenance.plan import DUE
 from quorumshift.domain.messages.execution import ExecutionResult
-from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.domain.request.request import PREVIOUS
 from quorumshift.domain.serialization import get_mapping
 from quorumshift.report.execution_data import Document
 
 PAUSE_SECONDS = 3.0
-MOST_EXECUTIONS = 50
+MAX_EXECUTIONS = 50
 """How many executions one run of a tool may cause."""
 UNCHANGED = "Unchanged: no ECS deployment was started."
 NO_QUEUE_IN_OUTAGE = (
@@ -71,7 +71,7 @@ class Baseline:
     """The execution that was still running, if the tool didn't queue behind it."""
 
     @classmethod
-    def of(cls, guard: Guard, execution: str, overtaken: str = "") -> Baseline:
+    def capture(cls, guard: Guard, execution: str, overtaken: str = "") -> Baseline:
         """Read the guard's current state. ``execution`` is its newest execution."""
         at = time.time()
         active = guard.active()
@@ -174,7 +174,7 @@ def _wait_for_verdict(
             )
             return Outcome(ExitCode.BROKEN, errors=(message,))
         # By now, the periodic reconciler has had two runs in which to start an execution.
-        is_overdue = time.monotonic() - unfollowed_since >= 2 * EVERY_SECONDS
+        is_overdue = time.monotonic() - unfollowed_since >= 2 * RECONCILER_INTERVAL_SECONDS
         if is_overdue or (started_nothing and tool_failed):
             message = (
                 f"no Step Functions execution is tracking deployment {active}. Run "
@@ -197,7 +197,7 @@ def _find_failure(record: Document) -> Outcome | None:
     gave_way = ending is ExecutionResult.REFUSED or was_superseded
     if gave_way and record["execution"].startswith(f"{DUE}-"):
         return None  # the guard's own node maintenance says nothing about the tool's version
-    return Outcome(code_of(ending), record)
+    return Outcome(exit_code_for(ending), record)
 
 
 def _build_overtaken_outcome(record: Document, ecs_rollback_reason: str) -> Outcome:

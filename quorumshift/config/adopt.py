@@ -67,7 +67,7 @@ def _declare_optional(pattern: str, allowed: str, effect: Effect) -> Any:
     return key("", effect=effect, pattern=f"|{pattern}", allowed=f"{allowed}, or empty")
 
 
-def _id(prefix: str) -> dict[str, str]:
+def _build_id_rule(prefix: str) -> dict[str, str]:
     """Return the arguments for ``key`` that accept an EC2 resource ID with this prefix."""
     return {"pattern": f"{prefix}-[0-9a-f]{{8,17}}", "allowed": f"an ID such as {prefix}-0123abcd"}
 
@@ -85,7 +85,7 @@ def _declare_elb_arn(resource_pattern: str, description: str, effect: Effect) ->
     )
 
 
-def _listener(effect: Effect) -> Any:
+def _declare_listener(effect: Effect) -> Any:
     resource = "listener/app/[A-Za-z0-9-]{1,32}/[0-9a-f]{16}/[0-9a-f]{16}"
     return _declare_elb_arn(resource, "a listener on the adopted load balancer", effect)
 
@@ -104,7 +104,7 @@ class Adopt:
     that they need and that you don't list here. Some keys must be set together. If you leave one
     out, the validation error tells you which key to add. See docs/blue-green/adopting.md."""
 
-    vpc: str = _declare_optional(effect=FIXED, **_id("vpc"))
+    vpc: str = _declare_optional(effect=FIXED, **_build_id_rule("vpc"))
     """The VPC for the tasks, the Lambda functions and the load balancer."""
     vpc_ranges: tuple[str, ...] = keyword(
         (),
@@ -114,23 +114,23 @@ class Adopt:
     )
     """The VPC's CIDR blocks, from which clients are allowed to connect. This key applies if you set
     ``load_balancer.internal`` or have no load balancer."""
-    private_subnets: tuple[str, ...] = key((), effect=FIXED, **_id("subnet"))
+    private_subnets: tuple[str, ...] = key((), effect=FIXED, **_build_id_rule("subnet"))
     """The subnets for the tasks and the Lambda functions, with outbound access through NAT. List at
     least two, or at least one for a declared server. Use three Availability Zones so that the
     quorum survives the loss of one."""
-    public_subnets: tuple[str, ...] = key((), effect=FIXED, **_id("subnet"))
+    public_subnets: tuple[str, ...] = key((), effect=FIXED, **_build_id_rule("subnet"))
     """At least two public subnets, if the stacks create an internet-facing load balancer."""
     outgoing_addresses: tuple[str, ...] = key(
         (), effect=SAFE, pattern=_ADDRESS, allowed="an IPv4 address"
     )
     """The public IP addresses of the VPC's NAT gateways. Only these addresses can reach the test
     listener of an internet-facing load balancer."""
-    tasks_security_group: str = _declare_optional(effect=FIXED, **_id("sg"))
+    tasks_security_group: str = _declare_optional(effect=FIXED, **_build_id_rule("sg"))
     """The tasks' security group."""
-    other_security_groups: tuple[str, ...] = keyword((), effect=SAFE, **_id("sg"))
+    other_security_groups: tuple[str, ...] = keyword((), effect=SAFE, **_build_id_rule("sg"))
     """The security groups of any services in ``cluster.services`` that don't use
     ``tasks_security_group``. Each group gets an inbound rule for the Lambda functions."""
-    functions_security_group: str = _declare_optional(effect=FIXED, **_id("sg"))
+    functions_security_group: str = _declare_optional(effect=FIXED, **_build_id_rule("sg"))
     """The security group for the Lambda functions that connect to the nodes."""
     host_ports: str = keyword(
         "",
@@ -153,13 +153,13 @@ class Adopt:
         r"[A-Za-z0-9.-]{4,253}", "a DNS name", effect=SAFE
     )
     """The load balancer's DNS name, which the Lambda functions use to reach the test listener."""
-    load_balancer_security_group: str = _declare_optional(effect=FIXED, **_id("sg"))
+    load_balancer_security_group: str = _declare_optional(effect=FIXED, **_build_id_rule("sg"))
     """The load balancer's security group."""
-    production_listener: str = _listener(effect=FIXED)
+    production_listener: str = _declare_listener(effect=FIXED)
     """The listener for production traffic. Its default action, or one host or path rule, must
     forward to one of the two target groups. If the stacks create the service with the ``ecs``
     engine, they add a rule for ``load_balancer.host`` instead."""
-    test_listener: str = _listener(effect=FIXED)
+    test_listener: str = _declare_listener(effect=FIXED)
     """The listener for test traffic, which only the lifecycle hooks use."""
     blue_target_group: str = _declare_target_group(effect=FIXED)
     """The first of two target groups, which must have the ``ip`` target type. Adopt both groups or

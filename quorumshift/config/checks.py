@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from quorumshift.config.schema import ConfigSource
 
 _MAX_CHECKS = 5
-MOST_CHARACTERS = 1300
+MAX_CHECKS_CHARACTERS = 1300
 """The total limit for all paths, functions, commands, conditions and metrics. They're stored in
 Lambda environment variables, which are limited to 4 KB."""
 _MAX_CHECKS_SECONDS = 60
@@ -84,13 +84,13 @@ class OwnCheck:
         return self.when == PRE_DEPLOY
 
 
-def analysis_minutes(checks: tuple[OwnCheck, ...]) -> int:
+def compute_metric_wait_minutes(checks: tuple[OwnCheck, ...]) -> int:
     """Return how long the handover may wait for the metric checks once green has all traffic: the
     longest check's duration, plus an allowance for metrics that arrive late."""
     # Imported late, because every Lambda function loads this module when it starts.
-    from quorumshift.domain.deployment.checks import LATE_MINUTES
+    from quorumshift.domain.deployment.checks import METRIC_DELAY_MINUTES
 
-    return max((entry.minutes + LATE_MINUTES for entry in checks if entry.holds), default=0)
+    return max((entry.minutes + METRIC_DELAY_MINUTES for entry in checks if entry.holds), default=0)
 
 
 def list_command_timeouts(checks: tuple[OwnCheck, ...]) -> list[int]:
@@ -105,12 +105,12 @@ def add_default_timeout(table: Any) -> Any:
     return table
 
 
-def function_name(function: str) -> str:
+def parse_function_name(function: str) -> str:
     """Return the name of a function that is given by its name or its ARN, without the alias."""
     return function.rpartition(":function:")[2].partition(":")[0]
 
 
-def length_of(entry: OwnCheck) -> int:
+def measure_check(entry: OwnCheck) -> int:
     """Return how many characters a check counts toward ``MAX_CHECKS_CHARACTERS``."""
     text = entry.path + entry.function + entry.holds + entry.when
     return len(json.dumps([text, dict(entry.metrics), *entry.command]))
@@ -150,8 +150,8 @@ def check(configuration: Configuration, source: ConfigSource) -> None:
     if len(checks) > _MAX_CHECKS:
         source.refuse("checks", f"can have at most {_MAX_CHECKS} entries, but has {len(checks)}")
     _check_timeouts(checks, source)
-    if (length := sum(map(length_of, checks))) > MOST_CHARACTERS:
-        problem = f"can total at most {MOST_CHARACTERS:,} characters (found {length:,})"
+    if (length := sum(map(measure_check, checks))) > MAX_CHECKS_CHARACTERS:
+        problem = f"can total at most {MAX_CHECKS_CHARACTERS:,} characters (found {length:,})"
         source.refuse("checks", f"{problem}, to fit in a Lambda function's environment variables")
 
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.config import choices
-from quorumshift.config.checks import analysis_minutes
+from quorumshift.config.checks import compute_metric_wait_minutes
 from quorumshift.config.cron import check_cron
 from quorumshift.config.keys import (
     CHECKED,
@@ -22,11 +22,11 @@ from quorumshift.config.keys import (
     keyword,
     one_of,
 )
-from quorumshift.config.schema import spelled_as
+from quorumshift.config.schema import correct_case
 from quorumshift.config.service import looks_secret
 from quorumshift.domain.deployment.approval import APPROVALS
-from quorumshift.domain.deployment.strategy import DAY_MINUTES, minutes_in_all
-from quorumshift.domain.request.freeze import clean_freeze, parse_freeze
+from quorumshift.domain.deployment.strategy import MAX_HOOK_MINUTES, get_shift_minutes
+from quorumshift.domain.request.freeze import normalize_freeze, parse_freeze
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
@@ -52,8 +52,8 @@ _REPOSITORY = rf"{_HOST}(?:/[a-z0-9._-]+)*/(?:\*|[a-z0-9._-]+)"
 _REPOSITORY_DESCRIPTION = (
     "registry/name or the wildcard registry/*, including the registry's hostname"
 )
-LONGEST_DEADLINE = 7200
-OWN_ALARMS = 4
+MAX_DEADLINE_MINUTES = 7200
+MAX_OWN_ALARMS = 4
 """The limit for ``alarms.own``. CodeDeploy watches ten alarms, and we add three per target
 group."""
 
@@ -74,7 +74,7 @@ def _normalize_time_zone(text: str) -> str:
     return (
         name
         if name == "UTC" or name in _read_time_zones()
-        else spelled_as(_read_time_zones(), name)
+        else correct_case(_read_time_zones(), name)
     )
 
 
@@ -82,7 +82,7 @@ def _normalize_deployment_config(text: str) -> str:
     """Fix the case and spacing of an ECS strategy, such as ``Linear: 10%/1m``, or the case of a
     predefined CodeDeploy configuration. Any other name stays as it is."""
     is_strategy = ":" in text
-    return text.lower().replace(" ", "") if is_strategy else spelled_as(PREDEFINED_CONFIGS, text)
+    return text.lower().replace(" ", "") if is_strategy else correct_case(PREDEFINED_CONFIGS, text)
 
 
 def _normalize_cron_prefix(text: str) -> str:
@@ -140,14 +140,14 @@ class Deployment:
     bake_minutes: int = key(0, effect=SAFE, least=0, most=1440)
     """The bake time for the ``ecs`` engine: how much longer the blue tasks keep running after both
     the traffic and the votes have moved to green."""
-    hook_minutes: int = keyword(DAY_MINUTES, effect=CHECKED, least=120, most=DAY_MINUTES)
+    hook_minutes: int = keyword(MAX_HOOK_MINUTES, effect=CHECKED, least=120, most=MAX_HOOK_MINUTES)
     """How long ECS waits for the last lifecycle hook. This must cover ``termination_wait_minutes``,
     any approval, and an hour for the handover. It applies only to a service that the stacks create
     for the ``ecs`` engine."""
     poll_seconds: int = key(30, effect=SAFE, least=5, most=300)
     """How often the Step Functions execution polls the deployment. With a long deadline, it polls
     less often to stay within the execution history quota."""
-    deadline_minutes: int = key(180, effect=SAFE, least=10, most=LONGEST_DEADLINE)
+    deadline_minutes: int = key(180, effect=SAFE, least=10, most=MAX_DEADLINE_MINUTES)
     """The timeout for a whole deployment. When it expires, a blue/green deployment is rolled back,
     and the rollback gets the same amount of time. The timeout must be longer than the traffic
     shift, any metric checks, ``termination_wait_minutes`` and ``bake_minutes`` combined. With the
@@ -168,7 +168,7 @@ class Deployment:
         pattern=r"[A-Za-z0-9: -]{1,60}",
         allowed="a range of weekdays or dates (YYYY-MM-DD)",
         dates=True,
-        clean=clean_freeze,
+        clean=normalize_freeze,
         check=parse_freeze,
     )
     """Periods in which new deployments aren't allowed, such as ``Fri 16:00 - Mon 06:00``,
@@ -498,8 +498,8 @@ def _check_deadline(configuration: Configuration, source: ConfigSource) -> None:
     deployment = configuration.deployment
     wait = deployment.minutes_after_traffic
     deadline = deployment.deadline_minutes
-    shift = minutes_in_all(deployment.config)
-    metric_wait = analysis_minutes(configuration.checks)
+    shift = get_shift_minutes(deployment.config)
+    metric_wait = compute_metric_wait_minutes(configuration.checks)
     needed = shift + metric_wait + wait
     if needed >= deadline:
         source.refuse(

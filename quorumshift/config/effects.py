@@ -12,19 +12,25 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from quorumshift.config.configuration import Configuration
-from quorumshift.config.keys import CHECKED, FIXED, Effect, keys_of
-from quorumshift.config.schema import SELECTORS, ConfigSource, read_tables, rooms, sections
+from quorumshift.config.keys import CHECKED, FIXED, Effect, get_key_fields
+from quorumshift.config.schema import (
+    SELECTORS,
+    ConfigSource,
+    get_sections,
+    load_extensions,
+    read_tables,
+)
 from quorumshift.config.template_json import encode_for_template
 
 
 def list_tables() -> Iterator[tuple[str, type[Any]]]:
     """Yield each table's name and class, including the tables of servers and engines."""
-    for table, (_, hint) in sections(Configuration).items():
+    for table, (_, hint) in get_sections(Configuration).items():
         item_types = typing.get_args(hint)  # an array of tables has the type tuple[Table, ...]
         yield table, item_types[0] if item_types else hint
         if table not in SELECTORS:  # only the tables that select a server or engine have subtables
             continue
-        for name, extension in rooms(table).items():
+        for name, extension in load_extensions(table).items():
             if extension.table:
                 yield f"{table}.{name}", extension.table
 
@@ -34,7 +40,7 @@ def list_effects() -> dict[str, Effect | None]:
     return {
         f"{table}.{name}": field.metadata["effect"]
         for table, table_class in list_tables()
-        for name, field in keys_of(table_class).items()
+        for name, field in get_key_fields(table_class).items()
     }
 
 

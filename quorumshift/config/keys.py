@@ -152,7 +152,7 @@ class ConfigExtension(NamedTuple):
     """The lines that ``init`` also adds if one service runs all nodes."""
 
 
-class Unsaid(tuple[str, ...]):
+class UnsetList(tuple[str, ...]):
     """An empty default that ``config.checked`` can tell apart, by identity, from an explicit
     ``()``."""
 
@@ -177,14 +177,14 @@ def keyword(default: Any, **rule: Any) -> Any:
     return key_field
 
 
-def keys_of(table: Any) -> dict[str, Field[Any]]:
+def get_key_fields(table: Any) -> dict[str, Field[Any]]:
     """Return the fields of a table, or of its class, that were declared as keys, by name."""
     return {
         key_field.name: key_field for key_field in fields(table) if "rule" in key_field.metadata
     }
 
 
-def rule_of(key_field: Field[Any]) -> KeyRule:
+def resolve_rule(key_field: Field[Any]) -> KeyRule:
     """Return a key's rule, with its ``choices`` callback resolved to a pattern and a
     description."""
     rule: KeyRule = key_field.metadata["rule"]
@@ -197,7 +197,7 @@ def one_of(words: Iterable[str]) -> dict[str, Any]:
     return {"pattern": "|".join((*others, last)), "allowed": f"{', '.join(others)} or {last}"}
 
 
-def clean_host(text: str) -> str:
+def normalize_host(text: str) -> str:
     """Return a DNS name in lower case, without a trailing dot."""
     return text.lower().removesuffix(".") or text
 

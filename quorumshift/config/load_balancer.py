@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import CHECKED, FIXED, PORT, SAFE, clean_host, key, keyword
+from quorumshift.config.keys import CHECKED, FIXED, PORT, SAFE, key, keyword, normalize_host
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
@@ -20,13 +20,13 @@ GRPC_HEALTH_METHOD = "/AWS.ALB/healthcheck"
 running server responds at once, even without a quorum."""
 
 
-def passes_success(codes: str) -> bool:
+def accepts_any_2xx(codes: str) -> bool:
     """Whether a target group's health check matcher, such as ``200,302`` or ``200-399``, accepts
     any 2xx status. A matcher can't contain codes below 200."""
     return any(int(code) < 300 for code in re.findall(r"\d+", codes))
 
 
-def passes_success_only(codes: str) -> bool:
+def accepts_only_2xx(codes: str) -> bool:
     """Whether a target group's health check matcher accepts only 2xx statuses."""
     return all(int(code) < 300 for code in re.findall(r"\d+", codes))
 
@@ -52,7 +52,7 @@ class LoadBalancer:
         effect=CHECKED,
         pattern=r"|(?=.{4,253}$)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z][a-z0-9-]{0,61}[a-z0-9]",
         allowed="a lowercase hostname such as play.example.com, or empty",
-        clean=clean_host,
+        clean=normalize_host,
     )
     """The hostname that clients connect to. The certificate must be valid for this name."""
     plain_http: bool = key(False, effect=CHECKED)

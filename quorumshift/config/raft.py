@@ -27,14 +27,14 @@ from quorumshift.config.keys import (
     TLS_OFF,
     VARIABLE,
     VERIFY_FULL,
-    Unsaid,
-    clean_host,
+    UnsetList,
     key,
     keyword,
+    normalize_host,
     one_of,
 )
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.locks import SHORTEST_MINUTES
+from quorumshift.domain.handover.locks import MIN_LOCK_MINUTES
 from quorumshift.files import BadFile, NoSuchFile, read_certificates
 
 if TYPE_CHECKING:
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 _SHARED_PORTS = {("raft.port", "service.port"), ("raft.bootstrap_port", "raft.recovery_port")}
 """The pairs of keys that may name the same port."""
 _DEFAULTS = Policy()
-STATIC_NEEDS = (
+STATIC_MEMBERSHIP_ADVICE = (
     'static membership (set deployment.engine = "rolling", list one service per node in '
     'cluster.services, and do not set cluster.membership = "managed")'
 )
@@ -60,7 +60,7 @@ class Raft:
     """The type of server. Use ``http`` for your own Raft implementation, and ``declared`` for any
     other clustered server without built-in support."""
     without: tuple[str, ...] = key(
-        Unsaid(),
+        UnsetList(),
         effect=SAFE,
         pattern="|".join(OPTIONAL),
         allowed="learners or transfer (removal is required, or old nodes would remain voters)",
@@ -205,7 +205,7 @@ class Discovery:
         effect=FIXED,
         pattern=r"|(?=.{1,227}$)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)*[a-z]([a-z0-9-]{0,61}[a-z0-9])?",
         allowed="a lowercase domain name such as orders.internal, or empty",
-        clean=clean_host,
+        clean=normalize_host,
     )
     """A Cloud Map private DNS namespace for the stacks to create. The hostname
     ``<name>.<namespace>`` resolves to up to eight healthy tasks, both blue and green, and is passed
@@ -289,7 +289,8 @@ def _check_membership(configuration: Configuration, source: ConfigSource) -> Non
     if not server.full_capabilities.removal and not is_static_guard:
         source.refuse(
             "raft.dialect",
-            f'"{server.name}" does not support membership changes, so it requires {STATIC_NEEDS}',
+            f'"{server.name}" does not support membership changes, '
+            f"so it requires {STATIC_MEMBERSHIP_ADVICE}",
         )
 
 
@@ -322,10 +323,10 @@ def _check_policy(configuration: Configuration, source: ConfigSource) -> None:
             f"must be at most {max_tolerance}, not {raft.tolerance}. A cluster of {count} "
             "voters cannot tolerate more failures than that",
         )
-    if (minutes := raft.lock_minutes) < SHORTEST_MINUTES:
+    if (minutes := raft.lock_minutes) < MIN_LOCK_MINUTES:
         source.refuse(
             "raft.lock_minutes",
-            f"must be {SHORTEST_MINUTES} to 2,880, not {minutes}. If the vote handover crashes, "
+            f"must be {MIN_LOCK_MINUTES} to 2,880, not {minutes}. If the vote handover crashes, "
             "nothing renews the locks for up to an hour, so shorter locks could expire and leave "
             "the voters unprotected",
         )

@@ -18,24 +18,24 @@ from typing import Any
 
 from quorumshift.config import adopt, checks, deployment, raft, service
 from quorumshift.config.configuration import Configuration
-from quorumshift.config.keys import X86_64, ConfigExtension, keys_of, rule_of
+from quorumshift.config.keys import X86_64, ConfigExtension, get_key_fields, resolve_rule
 from quorumshift.config.raft import Raft
 from quorumshift.config.schema import (
     SELECTORS,
     ConfigSource,
+    correct_case,
+    get_sections,
+    load_extensions,
     read_section,
     read_tables,
-    rooms,
-    sections,
-    spelled_as,
 )
 from quorumshift.config.settings import Settings, measure_environment
 from quorumshift.config.template_json import encode_for_template
 from quorumshift.domain.errors import InvalidConfiguration
-from quorumshift.domain.handover.locks import SHORTEST_MINUTES
+from quorumshift.domain.handover.locks import MIN_LOCK_MINUTES
 from quorumshift.domain.releases import FORMAT, VERSION
 from quorumshift.domain.text import one_line
-from quorumshift.files import BadFile, NoSuchFile, plain_spaces, read_toml
+from quorumshift.files import BadFile, NoSuchFile, normalize_spaces, read_toml
 
 KEY = "format"
 _LOG = logging.getLogger(__name__)
@@ -45,8 +45,8 @@ _RAISED_MINIMUMS = (
     (
         "raft",
         "lock_minutes",
-        range(1, SHORTEST_MINUTES),
-        SHORTEST_MINUTES,
+        range(1, MIN_LOCK_MINUTES),
+        MIN_LOCK_MINUTES,
         "a shorter lock can expire during a handover",
     ),
 )
@@ -100,7 +100,7 @@ def load_raft(path: Path) -> Raft:
     _take_format(tables, origin)
     _add_defaults(tables)
     found: Raft = read_section(Raft, "raft", tables, origin)
-    rooms("raft")[found.dialect].check_readable(found, origin)
+    load_extensions("raft")[found.dialect].check_readable(found, origin)
     return found
 
 
@@ -112,7 +112,7 @@ def checked(configuration: Configuration) -> Configuration:
         table, name = dotted.split(".")
         values = getattr(configuration, table)
         # Identity, because an equal value may have been given.
-        if getattr(values, name) is keys_of(values)[name].default:
+        if getattr(values, name) is get_key_fields(values)[name].default:
             del tables[table][name]
     return _read(tables, ConfigSource("configuration"))
 
@@ -169,7 +169,7 @@ def _flat(tables: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, An
 def _tables(configuration: Configuration) -> dict[str, Any]:
     tables = {
         name: _plain(getattr(configuration, field))
-        for name, (field, _) in sections(Configuration).items()
+        for name, (field, _) in get_sections(Configuration).items()
     }
     for table, selector in SELECTORS.items():
         if options := getattr(configuration, table).options:
@@ -218,7 +218,7 @@ def _with_absolute_paths(configuration: Configuration, folder: Path) -> Configur
 def _plain(value: Any) -> Any:
     """Return the value as ``tomllib`` would give it."""
     if is_dataclass(value):
-        given = ((name, getattr(value, name)) for name in keys_of(value))
+        given = ((name, getattr(value, name)) for name in get_key_fields(value))
         return {name: _plain(one) for name, one in given if one is not None}
     if isinstance(value, tuple):
         return [_plain(each) for each in value]
@@ -227,9 +227,9 @@ def _plain(value: Any) -> Any:
 
 def _chosen(tables: dict[str, Any], table: str) -> str:
     """Return the name of the server kind or the engine that a table selects. It may be unknown."""
-    known, values = rooms(table), tables.get(table)
+    known, values = load_extensions(table), tables.get(table)
     typed = values.get(SELECTORS[table]) if isinstance(values, dict) else None
-    return spelled_as(known, plain_spaces(str(typed or next(iter(known)))).strip())
+    return correct_case(known, normalize_spaces(str(typed or next(iter(known)))).strip())
 
 
 def _add_defaults(tables: dict[str, Any]) -> None:
@@ -243,7 +243,9 @@ def _add_defaults(tables: dict[str, Any]) -> None:
 
 
 def _own_defaults(tables: dict[str, Any]) -> dict[str, Any]:
-    chosen = (rooms(table).get(_chosen(tables, table), ConfigExtension()) for table in SELECTORS)
+    chosen = (
+        load_extensions(table).get(_chosen(tables, table), ConfigExtension()) for table in SELECTORS
+    )
     return {dotted: value for own in chosen for dotted, value in own.defaults.items()}
 
 
@@ -251,7 +253,7 @@ def _check(configuration: Configuration, origin: ConfigSource) -> None:
     """Raise ``InvalidConfiguration`` for the first rule that is broken."""
     kind, engine = (_selected(table, configuration, origin) for table in SELECTORS)
     for dotted, declared, value in _keys(configuration):
-        if check := rule_of(declared).check:
+        if check := resolve_rule(declared).check:
             try:
                 check(value)
             except ValueError as error:
@@ -265,7 +267,7 @@ def _check(configuration: Configuration, origin: ConfigSource) -> None:
 
 def _selected(table: str, configuration: Configuration, origin: ConfigSource) -> ConfigExtension:
     """Return the keys of the selected server kind or engine, and refuse those of the others."""
-    known, selector = rooms(table), SELECTORS[table]
+    known, selector = load_extensions(table), SELECTORS[table]
     own = known[getattr(getattr(configuration, table), selector)]
     for dotted, declared, value in _keys(configuration):
         owners = [name for name in known if dotted in known[name].exclusive]
@@ -279,13 +281,15 @@ def _selected(table: str, configuration: Configuration, origin: ConfigSource) ->
 
 def _keys(configuration: Configuration) -> Iterator[tuple[str, Field[Any], Any]]:
     """Yield name, declaration and value of each key, and of each item of a list or table."""
-    tables = {name: getattr(configuration, at) for name, (at, _) in sections(Configuration).items()}
+    tables = {
+        name: getattr(configuration, at) for name, (at, _) in get_sections(Configuration).items()
+    }
     tables |= {f"checks[{number}]": one for number, one in enumerate(tables.pop("checks"), 1)}
     for table, selector in SELECTORS.items():
         if options := tables[table].options:
             tables[f"{table}.{getattr(tables[table], selector)}"] = options
     for table, values in tables.items():
-        for name, declared in keys_of(values).items():
+        for name, declared in get_key_fields(values).items():
             dotted, value = f"{table}.{name}", getattr(values, name)
             if isinstance(value, Mapping):
                 yield from ((f"{dotted}.{one}", declared, value[one]) for one in value)
@@ -348,7 +352,7 @@ def _take_format(tables: dict[str, Any], origin: ConfigSource) -> int | None:
 def _upgrade(tables: dict[str, Any], origin: ConfigSource) -> None:
     """Change the tables of a file without a format so that today's rules take what format 1
     allowed. Warns of each change."""
-    engine = rooms("deployment").get(_chosen(tables, "deployment"), ConfigExtension())
+    engine = load_extensions("deployment").get(_chosen(tables, "deployment"), ConfigExtension())
     for warning in engine.upgrade(tables, origin):
         _warn(warning)
     for table, key, old, new, why in _RAISED_MINIMUMS:
@@ -357,7 +361,7 @@ def _upgrade(tables: dict[str, Any], origin: ConfigSource) -> None:
         if type(value) is int and value in old and dotted not in origin.overridden:
             tables[table][key] = new
             _warn(
-                f"{origin.place(dotted)}: {dotted} = {value} is treated as {new} because {why}. "
+                f"{origin.locate(dotted)}: {dotted} = {value} is treated as {new} because {why}. "
                 f"Change it to {new}"
             )
 

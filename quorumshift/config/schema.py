@@ -23,17 +23,17 @@ from dataclasses import dataclass
 from typing import Any, NoReturn
 
 from quorumshift.config import choices
-from quorumshift.config.keys import ConfigExtension, KeyRule, keys_of, rule_of
+from quorumshift.config.keys import ConfigExtension, KeyRule, get_key_fields, resolve_rule
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.domain.text import one_line
-from quorumshift.files import MOST_LEVELS, plain_spaces
+from quorumshift.files import MAX_NESTING_LEVELS, normalize_spaces
 
 SELECTORS = {"raft": "dialect", "deployment": "engine"}
 """Table → its key that selects a server kind or an engine."""
 _TYPE_DESCRIPTIONS = {str: "a string", int: "an integer", float: "a number", bool: "true or false"}
-MOST_CHARACTERS = 4096
+MAX_VALUE_CHARACTERS = 4096
 """The limit for a value, except for the container's variables and commands."""
-MOST_ITEMS = 1000
+MAX_LIST_ITEMS = 1000
 _HEADER = re.compile(r"\s*+\[(\[?)([^\[\]]++)\]\]?\s*+(#.*)?$")
 _KEY_PART = r"""(?:[A-Za-z0-9_-]++|"[^"]*+"|'[^']*+')"""
 _KEY = re.compile(rf"\s*+({_KEY_PART}(?:\s*+\.\s*+{_KEY_PART})*+)\s*+=")
@@ -60,12 +60,12 @@ class ConfigSource:
         if any(key in paths or key.startswith(f"{key_path}.") for key in self.overridden):
             raise InvalidConfiguration(f"{key_path} (set by an option) {problem}")
         name = key_path if len(key_path) <= 200 else key_path[:197] + "..."
-        raise InvalidConfiguration(f"{self.place(key_path)}: {name} {problem}")
+        raise InvalidConfiguration(f"{self.locate(key_path)}: {name} {problem}")
 
-    def place(self, key_path: str) -> str:
+    def locate(self, key_path: str) -> str:
         """Return ``file:line`` of a key, or of its table if the key is missing, or the file."""
         lines = dict(_find_key_lines(self.text))
-        parts = key_path.split(".")[:MOST_LEVELS]
+        parts = key_path.split(".")[:MAX_NESTING_LEVELS]
         while parts:
             if line := lines.get(".".join(parts)):
                 return f"{self.path}:{line}"
@@ -111,7 +111,7 @@ def _unquote_key_path(key_path: str) -> str:
     return ".".join(part.strip().strip("\"'") for part in key_path.split("."))
 
 
-def rooms(table: str) -> dict[str, ConfigExtension]:
+def load_extensions(table: str) -> dict[str, ConfigExtension]:
     """Return the additional keys and rules of each server kind (for the ``raft`` table) or each
     engine (for ``deployment``), by name."""
     if table == "raft":
@@ -121,7 +121,7 @@ def rooms(table: str) -> dict[str, ConfigExtension]:
 
 def read_tables(root_class: Any, tables: Mapping[str, Any], source: ConfigSource) -> Any:
     """Build ``root_class``, a dataclass with a field for each table, from the parsed TOML."""
-    known_tables = sections(root_class)
+    known_tables = get_sections(root_class)
     for name in tables:
         if name not in known_tables and not source.may_be_newer:
             source.refuse(name, f"is not a known table. Valid tables: {', '.join(known_tables)}")
@@ -154,7 +154,7 @@ def read_section(
 
 
 @functools.cache
-def sections(root_class: type[Any]) -> Mapping[str, tuple[str, Any]]:
+def get_sections(root_class: type[Any]) -> Mapping[str, tuple[str, Any]]:
     """Map each table's name to its field's name and type. An array of tables has a tuple type."""
     hints = typing.get_type_hints(root_class)
     return {
@@ -164,7 +164,7 @@ def sections(root_class: type[Any]) -> Mapping[str, tuple[str, Any]]:
 
 
 @functools.cache
-def key_types(table: type[Any]) -> Mapping[str, Any]:
+def get_key_types(table: type[Any]) -> Mapping[str, Any]:
     """Map each key to its type. ``X | None`` becomes ``X``, because TOML can't express ``None``."""
     return {
         name: typing.get_args(hint)[0] if isinstance(hint, types.UnionType) else hint
@@ -180,13 +180,15 @@ def _read_table(table_class: Any, table: str, values: Any, source: ConfigSource)
     """
     if not isinstance(values, dict):
         source.refuse(table, f"must be a table ([{table}]), not {_format_value(values)}")
-    hints = key_types(table_class)
-    keys = keys_of(table_class)
+    hints = get_key_types(table_class)
+    keys = get_key_fields(table_class)
     arguments = {}
     subtables = {}
     if table in SELECTORS:
         subtables = {
-            name: extension.table for name, extension in rooms(table).items() if extension.table
+            name: extension.table
+            for name, extension in load_extensions(table).items()
+            if extension.table
         }
     known_names = [*keys, *subtables]
     for name in values:
@@ -197,7 +199,7 @@ def _read_table(table_class: Any, table: str, values: Any, source: ConfigSource)
             )
     for name, key_field in keys.items():
         key_path = f"{table}.{name}"
-        rule = rule_of(key_field)
+        rule = resolve_rule(key_field)
         if name in values:
             arguments[name] = _read_value(hints[name], rule, values[name], key_path, source)
         elif (
@@ -208,7 +210,7 @@ def _read_table(table_class: Any, table: str, values: Any, source: ConfigSource)
             source.refuse(key_path, f"is missing from [{table}]. It must be {allowed}")
     if selector := SELECTORS.get(table):
         selected_name = arguments.get(selector, keys[selector].default)
-        for name in rooms(table):
+        for name in load_extensions(table):
             if name != selected_name and values.get(name):
                 source.refuse(f"{table}.{name}", f'requires {table}.{selector} = "{name}"')
         if subtable_class := subtables.get(selected_name):
@@ -275,8 +277,10 @@ def _read_list(rule: KeyRule, value: Any, key_path: str, source: ConfigSource) -
 
 
 def _check_list_length(items: list[Any], key_path: str, source: ConfigSource) -> None:
-    if len(items) > MOST_ITEMS:
-        source.refuse(key_path, f"can have at most {MOST_ITEMS:,} items, but has {len(items):,}")
+    if len(items) > MAX_LIST_ITEMS:
+        source.refuse(
+            key_path, f"can have at most {MAX_LIST_ITEMS:,} items, but has {len(items):,}"
+        )
 
 
 def _normalize_text(rule: KeyRule, text: str, key_path: str, source: ConfigSource) -> str:
@@ -284,9 +288,9 @@ def _normalize_text(rule: KeyRule, text: str, key_path: str, source: ConfigSourc
 
     The length is checked first, so that no regular expression runs for long.
     """
-    if len(text) > MOST_CHARACTERS and not rule.verbatim:
+    if len(text) > MAX_VALUE_CHARACTERS and not rule.verbatim:
         source.refuse(
-            key_path, f"can have at most {MOST_CHARACTERS:,} characters, but has {len(text):,}"
+            key_path, f"can have at most {MAX_VALUE_CHARACTERS:,} characters, but has {len(text):,}"
         )
     control_pattern = "\0" if rule.verbatim else "[\0-\x08\x0e-\x1f\x7f-\x9f]"
     # Only commands have ``repeats``, and their own pattern rejects NUL.
@@ -298,14 +302,14 @@ def _normalize_text(rule: KeyRule, text: str, key_path: str, source: ConfigSourc
         return text
     if rule.any_spaces:
         return text.strip().strip("\u200b\ufeff")
-    text = plain_spaces(text).strip()
+    text = normalize_spaces(text).strip()
     if rule.clean:
         return rule.clean(text)
     word_choices = re.fullmatch(r"[\w|-]+", rule.pattern or "")  # such as "managed|static"
-    return spelled_as(word_choices[0].split("|"), text) if word_choices else text
+    return correct_case(word_choices[0].split("|"), text) if word_choices else text
 
 
-def spelled_as(words: Iterable[str], text: str) -> str:
+def correct_case(words: Iterable[str], text: str) -> str:
     """Return the word that differs from ``text`` only in case, or else ``text``."""
     return next((word for word in words if word.lower() == text.lower()), text)
 

@@ -75,9 +75,9 @@ _PASSWORD_IN_URL = re.compile(r"://[^/@\s:]*+:[^/@\s]++@")
 _PRODUCTION = frozenset({"prod", "production", "prd", "live"})
 _DISPOSABLE = frozenset({"staging", "stage", "dev", "development", "test", "qa", "sandbox"})
 
-MOST_NODES = 30
+MAX_DECLARED_NODES = 30
 """An execution's payload and history are tested with a declared server of this size."""
-_ALLOWED_COUNTS = f"3, 5, 7 or 9, or 2 to {MOST_NODES} for a declared server"
+_ALLOWED_COUNTS = f"3, 5, 7 or 9, or 2 to {MAX_DECLARED_NODES} for a declared server"
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,7 +121,9 @@ class Service:
     websocket_path: str = key("", effect=SAFE, **OPTIONAL_PATH)
     """The path on which a lifecycle hook opens a WebSocket to test the green tasks. Omit it if your
     service doesn't use WebSockets."""
-    desired_count: int = key(3, effect=CHECKED, least=1, most=MOST_NODES, allowed=_ALLOWED_COUNTS)
+    desired_count: int = key(
+        3, effect=CHECKED, least=1, most=MAX_DECLARED_NODES, allowed=_ALLOWED_COUNTS
+    )
     """The number of tasks. If the nodes run in several ECS services, this is the total."""
     cpu: int = key(256, effect=NEXT_DEPLOYMENT, least=256, most=16384)
     """The CPU units for each task, where 1,024 units are one vCPU. It must be a task size that
@@ -453,7 +455,8 @@ def _check_desired_count(configuration: Configuration, source: ConfigSource) -> 
         if count == 1:
             source.refuse(
                 key_path,
-                f"must be 2 to {MOST_NODES}. A single node cannot be guarded, because no other "
+                f"must be 2 to {MAX_DECLARED_NODES}. A single node cannot be guarded, "
+                "because no other "
                 "node stays up while it restarts",
             )
         return

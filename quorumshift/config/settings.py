@@ -178,7 +178,7 @@ class Settings:
         """Build the settings from a configuration alone, leaving the resources' ARNs and URLs
         empty."""
         required = (setting.name for setting in fields(cls) if setting.default is MISSING)
-        return cls.of(configuration, **{name: "" for name in required if name in RESOURCES})
+        return cls.of(configuration, **{name: "" for name in required if name in RESOURCE_FIELDS})
 
     def environment(self) -> dict[str, str]:
         """Encode the settings as environment variables, omitting those that have their default
@@ -211,7 +211,9 @@ class Settings:
         return cls(**values)
 
 
-RESOURCES = tuple(setting.name for setting in fields(Settings) if "path" not in setting.metadata)
+RESOURCE_FIELDS = tuple(
+    setting.name for setting in fields(Settings) if "path" not in setting.metadata
+)
 """The fields that the CDK app fills in from its resources, instead of from the configuration."""
 
 

@@ -18,12 +18,12 @@ _MAX_STACK_TAGS = 50
 """From the CloudFormation API reference, CreateStack."""
 
 
-def other_spelling(key: str, keys: Iterable[str]) -> str:
+def find_case_conflict(key: str, keys: Iterable[str]) -> str:
     """Return the item of ``keys`` that differs from ``key`` only in case, or an empty string."""
     return next((other for other in keys if other != key and other.lower() == key.lower()), "")
 
 
-def stack_tags(configuration: Configuration) -> dict[str, str]:
+def build_stack_tags(configuration: Configuration) -> dict[str, str]:
     """Return the user's tags, plus those of ours that don't conflict with them."""
     our_tags = {
         "service": configuration.service.name,
@@ -31,13 +31,13 @@ def stack_tags(configuration: Configuration) -> dict[str, str]:
     }
     user_tags = dict(configuration.environment.tags)
     return {
-        key: value for key, value in our_tags.items() if not other_spelling(key, user_tags)
+        key: value for key, value in our_tags.items() if not find_case_conflict(key, user_tags)
     } | user_tags
 
 
 def check_tags(configuration: Configuration, source: ConfigSource) -> None:
     """Raise ``InvalidConfiguration`` for tags with which no stack could be created."""
-    tags = stack_tags(configuration)
+    tags = build_stack_tags(configuration)
     if len(tags) > _MAX_STACK_TAGS:
         source.refuse(
             "environment.tags",
@@ -45,7 +45,7 @@ def check_tags(configuration: Configuration, source: ConfigSource) -> None:
             f"only {_MAX_STACK_TAGS}. Remove some tags",
         )
     for key in tags:
-        if other := other_spelling(key, tags):
+        if other := find_case_conflict(key, tags):
             source.refuse(
                 "environment.tags",
                 f"contains both {key} and {other}, but IAM tag keys are case-insensitive. Remove "

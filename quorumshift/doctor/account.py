@@ -18,30 +18,30 @@ from quorumshift.doctor.checks import (
 )
 from quorumshift.doctor.deployment import read_functions
 from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.fix_snippets import secret
+from quorumshift.doctor.fix_snippets import build_secret_fix
 from quorumshift.doctor.queries import Aws, Facts, look_up, query, query_each, read_identity
 from quorumshift.doctor.service import read_service
 from quorumshift.domain.request.safeguards import UPDATE_STACKS
 
-BOOTSTRAP = "/cdk-bootstrap/hnb659fds/version"
+BOOTSTRAP_PARAMETER = "/cdk-bootstrap/hnb659fds/version"
 """The parameter with the version of the CDK's bootstrap stack (AWS CDK,
 ``DefaultStackSynthesizer``)."""
 _GITHUB_PROVIDER_SUFFIX = "oidc-provider/token.actions.githubusercontent.com"
 _VCPU_QUOTA_CODES = {"FARGATE": "L-3032A538", "FARGATE_SPOT": "L-36FBB829"}
 """The quota that limits each capacity provider's running vCPUs (Amazon ECS Developer Guide, "AWS
 Fargate service quotas")."""
-LEAST_BOOTSTRAP = 6
+MIN_BOOTSTRAP_VERSION = 6
 """The version that the CDK's stack synthesizer needs (AWS CDK, ``DefaultStackSynthesizer``)."""
-LEAST_UNRESERVED = 100
+MIN_UNRESERVED_CONCURRENCY = 100
 """Concurrent executions that nobody may reserve (AWS Lambda Developer Guide, "Configuring reserved
 concurrency for a function")."""
-UNITS = 1024
+CPU_UNITS_PER_VCPU = 1024
 
 
 @query("ssm:GetParameter", absent=["ParameterNotFound"])
 def read_bootstrap(aws: Aws) -> str:
     """Read the version of the CDK's bootstrap stack."""
-    return str(aws("ssm").get_parameter(Name=BOOTSTRAP)["Parameter"]["Value"])
+    return str(aws("ssm").get_parameter(Name=BOOTSTRAP_PARAMETER)["Parameter"]["Value"])
 
 
 @query("iam:ListOpenIDConnectProviders")
@@ -63,10 +63,12 @@ def read_github(aws: Aws) -> str | None:
 @query_each("secretsmanager:DescribeSecret")
 def read_secrets(aws: Aws) -> Mapping[str, QueryResult[bool]]:
     """Read whether each secret is usable, and not scheduled for deletion. No value is read."""
-    return aws.each(is_usable, (*aws.expected.generated_secrets, *aws.expected.given_secrets))
+    return aws.each(
+        fetch_secret_usability, (*aws.expected.generated_secrets, *aws.expected.given_secrets)
+    )
 
 
-def is_usable(aws: Aws, secret_id: str) -> QueryResult[bool]:
+def fetch_secret_usability(aws: Aws, secret_id: str) -> QueryResult[bool]:
     """Look up a secret by name or ARN. The value is false if the secret is scheduled for
     deletion."""
     return look_up(
@@ -134,9 +136,11 @@ def check_account(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
     skip_reason = (
         f"no CDK bootstrap stack was found. `cdk deploy` needs one, but {other_tools_note}"
     )
-    version = checks.value(facts[read_bootstrap], "CDK bootstrap", missing, fix, skip_reason)
+    version = checks.require_value(
+        facts[read_bootstrap], "CDK bootstrap", missing, fix, skip_reason
+    )
     if version is not None:
-        is_recent_enough = version.isdigit() and int(version) >= LEAST_BOOTSTRAP
+        is_recent_enough = version.isdigit() and int(version) >= MIN_BOOTSTRAP_VERSION
         checks.require(is_recent_enough, "CDK bootstrap", f"version {version}", fix)
     if repository := expected.configuration.github.repository:
         name = "GitHub's identity provider"
@@ -144,7 +148,10 @@ def check_account(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
             "aws iam create-open-id-connect-provider --url "
             "https://token.actions.githubusercontent.com --client-id-list sts.amazonaws.com"
         )
-        if checks.value(facts[read_github], name, "not registered with IAM", fix) is not None:
+        if (
+            checks.require_value(facts[read_github], name, "not registered with IAM", fix)
+            is not None
+        ):
             checks.ok(name, f"registered, so workflows in {repository} can deploy")
 
 
@@ -165,12 +172,14 @@ def check_secrets(
                 "save the secret's JSON value as secret.json and create the secret, or correct "
                 "its name in the configuration file"
             )
-            checks.fail(label, "secret not found", fix, secret(label))
+            checks.fail(label, "secret not found", fix, build_secret_fix(label))
             continue
         pending_reason = (
             pending.service if name in expected.before_update.generated_secrets else NOT_CREATED
         )
-        usable = checks.value(fact, label, "secret not found", checks.redeploy, pending_reason)
+        usable = checks.require_value(
+            fact, label, "secret not found", checks.redeploy, pending_reason
+        )
         if usable is not None:
             checks.require(
                 usable,
@@ -195,7 +204,7 @@ def check_limits(checks: Checklist, expected: Expected, facts: Facts, _: Pending
     desired = expected.service.desired_count
     if service and not expected.per_node:
         desired = service.desired
-    needed_vcpus = 2 * desired * expected.service.cpu / UNITS
+    needed_vcpus = 2 * desired * expected.service.cpu / CPU_UNITS_PER_VCPU
     runs_on_ec2 = (
         expected.in_place and service and not service.providers.keys() & _VCPU_QUOTA_CODES.keys()
     )
@@ -207,7 +216,7 @@ def check_limits(checks: Checklist, expected: Expected, facts: Facts, _: Pending
                 fact.unknown or "Service Quotas has no value for this quota in this region", name
             )
         else:
-            checks.advise(
+            checks.require_or_warn(
                 fact.value >= needed_vcpus,
                 name,
                 f"the quota is {fact.value:g} vCPUs, and deploying this service needs "
@@ -242,11 +251,12 @@ def _check_concurrency(checks: Checklist, expected: Expected, facts: Facts) -> N
         )
         remaining = unreserved.value - (0 if already_reserved else expected.reserved)
         checks.require(
-            remaining >= LEAST_UNRESERVED,
+            remaining >= MIN_UNRESERVED_CONCURRENCY,
             name,
             f"the account has {unreserved.value:,} unreserved, and the Lambda functions "
             f"{'have reserved' if already_reserved else 'will reserve'} {expected.reserved}",
             "request a higher quota in Service Quotas (AWS Lambda, concurrent executions), or "
-            f"set functions.reserve = false. Lambda requires at least {LEAST_UNRESERVED} to stay "
+            "set functions.reserve = false. "
+            f"Lambda requires at least {MIN_UNRESERVED_CONCURRENCY} to stay "
             "unreserved",
         )

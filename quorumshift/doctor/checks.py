@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from quorumshift.doctor.queries import Facts
 
 T = TypeVar("T")
-Paste = tuple[tuple[str, ...], tuple[str, ...]]
+FixSnippet = tuple[tuple[str, ...], tuple[str, ...]]
 """A fix that the operator can paste, as (shell commands, lines of Terraform)."""
 
 NOT_YET = "not provisioned yet: run `quorumshift install` or `cdk deploy`"
@@ -29,7 +29,7 @@ REDEPLOY_OWN_APP = "redeploy the stack with `cdk deploy`"
 
 NOT_INSTALLED = "not installed yet: run `quorumshift install`"
 NOT_CREATED = "not created yet: the next stack update adds the missing resources"
-DEFERRED = (NOT_YET, NOT_INSTALLED, NOT_CREATED)
+DEFERRED_REASONS = (NOT_YET, NOT_INSTALLED, NOT_CREATED)
 """The reasons for a SKIP that only waits for a stack to be created or updated."""
 NOT_APPLICABLE = "not applicable: "
 """The prefix that marks a SKIP as having nothing to check in this configuration."""
@@ -159,7 +159,7 @@ class Checklist:
         name: str,
         finding: str,
         fix: str,
-        snippet: Paste = ((), ()),
+        snippet: FixSnippet = ((), ()),
         configuration: tuple[str, ...] = (),
     ) -> None:
         """Add a FAIL. ``configuration`` holds lines to paste into ``quorumshift.toml``."""
@@ -182,25 +182,27 @@ class Checklist:
         text = f"{WARNING}{finding}; {fix}"
         self._checks.append(Check(name, CheckState.SKIP, text, containers=containers))
 
-    def require(self, holds: bool, name: str, finding: str, fix: str) -> None:
+    def require(self, passed: bool, name: str, finding: str, fix: str) -> None:
         """Add an OK if ``passed``, and a FAIL otherwise."""
-        if holds:
+        if passed:
             self.ok(name, finding)
         else:
             self.fail(name, finding, fix)
 
-    def advise(self, passed: bool, name: str, seen: str, fix: str, *, lenient: bool) -> None:
+    def require_or_warn(
+        self, passed: bool, name: str, finding: str, fix: str, *, lenient: bool
+    ) -> None:
         """Add an OK if ``passed``. Otherwise, add a warning if ``lenient``, or else a FAIL.
 
         Use this for problems that neither stop a guard nor endanger the quorum. Callers are
         typically lenient if quorumshift only guards the service, and its owner deploys it.
         """
         if lenient and not passed:
-            self.warn(name, seen, fix)
+            self.warn(name, finding, fix)
         else:
-            self.require(passed, name, seen, fix)
+            self.require(passed, name, finding, fix)
 
-    def value(
+    def require_value(
         self,
         fact: QueryResult[T],
         name: str,
@@ -224,7 +226,7 @@ class Checklist:
         return Group(self._group, tuple(self._checks))
 
 
-Judge = Callable[["Checklist", "Expected", "Facts", PendingStacks], None]
+CheckFunction = Callable[["Checklist", "Expected", "Facts", PendingStacks], None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -232,10 +234,10 @@ class GroupCheck:
     """A pure function that adds results to one group."""
 
     group: str
-    judge: Judge
+    run: CheckFunction
 
 
-def check(group: str) -> Callable[[Judge], GroupCheck]:
+def check(group: str) -> Callable[[CheckFunction], GroupCheck]:
     """Mark a function as a check whose results belong to ``group``, one of ``diagnose.GROUPS``."""
     return lambda function: GroupCheck(group, function)
 
@@ -250,6 +252,6 @@ def join_sorted(items: Iterable[str]) -> str:
     return ", ".join(sorted(set(items)))
 
 
-def numbers(items: Iterable[int]) -> str:
+def join_numbers(items: Iterable[int]) -> str:
     """Join the numbers in ascending order."""
     return ", ".join(map(str, sorted(items)))

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from quorumshift.adapters.aws.alarms import described
+from quorumshift.adapters.aws.alarms import fetch_alarms
 from quorumshift.config.settings import PREFIX
 from quorumshift.doctor.checks import (
     NOT_CREATED,
@@ -104,23 +104,23 @@ def read_alarms(aws: Aws) -> Mapping[str, str] | None:
     if not names:
         return None
     return {
-        alarm["AlarmName"]: alarm["StateValue"] for alarm in described(aws("cloudwatch"), names)
+        alarm["AlarmName"]: alarm["StateValue"] for alarm in fetch_alarms(aws("cloudwatch"), names)
     }
 
 
 @query_each("lambda:GetFunction")
 def read_functions(aws: Aws) -> Mapping[str, QueryResult[Function]]:
     """Read the functions of the stack."""
-    return aws.each(get_function, aws.expected.functions)
+    return aws.each(fetch_function, aws.expected.functions)
 
 
 @query_each("lambda:GetFunction")
 def read_own_functions(aws: Aws) -> Mapping[str, QueryResult[Function]]:
     """Read the functions that ``[[checks]]`` names."""
-    return aws.each(get_function, aws.expected.configuration.functions_of_checks)
+    return aws.each(fetch_function, aws.expected.configuration.functions_of_checks)
 
 
-def get_function(aws: Aws, name: str) -> QueryResult[Function]:
+def fetch_function(aws: Aws, name: str) -> QueryResult[Function]:
     """Read one Lambda function. This uses GetFunction, which Lambda allows 100 times a second,
     against 15 for its other calls (AWS Lambda Developer Guide, "Lambda quotas")."""
     return look_up(
@@ -177,11 +177,11 @@ def check_alarms(checks: Checklist, facts: Facts, setup: DeploymentSetup) -> Non
         problem = "these alarms are disabled for deployments and can't trigger a rollback"
         checks.fail("alarms", f"{problem}: {join_sorted(setup.alarms)}", checks.redeploy)
         return
-    check_named_alarms(checks, facts, setup.alarms, off=setup.alarms_off)
+    check_named_alarms(checks, facts, setup.alarms, disabled=setup.alarms_off)
 
 
 def check_named_alarms(
-    checks: Checklist, facts: Facts, names: Sequence[str], *, off: bool = False
+    checks: Checklist, facts: Facts, names: Sequence[str], *, disabled: bool = False
 ) -> None:
     """Check that these alarms exist, and that none is in ALARM. ``disabled`` means that the alarms
     are switched off until quorumshift's next deployment."""
@@ -199,7 +199,7 @@ def check_named_alarms(
             "alarms", f"alarm not found: {join_sorted(missing)}", f"{advice} {checks.redeploy}"
         )
         return
-    if off and not firing:
+    if disabled and not firing:
         checks.ok("alarms", f"{join_sorted(names)}: disabled until the next quorumshift deployment")
         return
     checks.require(
@@ -278,7 +278,7 @@ def check_machines(
         label = f"state machine {name}"
         is_new = pending.upgrades or name not in expected.before_update.machines
         pending_reason = NOT_CREATED if is_new else pending.deployment
-        status = checks.value(
+        status = checks.require_value(
             fact, label, "state machine not found", checks.redeploy, pending_reason
         )
         if status is not None:
@@ -294,7 +294,7 @@ def check_own_functions(
     for name, fact in facts[read_own_functions].items():
         label = f"function {name}"
         missing = "Lambda function not found, so every deployment would roll back"
-        function = checks.value(
+        function = checks.require_value(
             fact, label, missing, "create the function, or correct its name in [[checks]]"
         )
         if function is not None:

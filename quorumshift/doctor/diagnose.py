@@ -48,16 +48,18 @@ GROUPS = (
     *("images", "build", "secrets", "database", "notifications", "Raft", "schedule", "limits"),
 )
 """The groups of checks in report order: what others depend on comes first."""
-READ_SECONDS = 6
+READ_TIMEOUT_SECONDS = 6
 """The timeout of one call. There are three attempts, and AWS needs less than a second."""
 _GROUPS_WITHOUT_ACCOUNT = ("configuration", "account")
 """The groups that run even if the AWS account can't be identified."""
 
 
-def gather(account: Account, observe: ObserveFunction, expected: Expected) -> Facts:
+def gather_facts(account: Account, observe: ObserveFunction, expected: Expected) -> Facts:
     """Run all queries in parallel, provided that the caller's identity can be read. An AWS error
     becomes the result of the query that caused it."""
-    aws = Aws(lambda name: account.client(name, READ_SECONDS), account.region, observe, expected)
+    aws = Aws(
+        lambda name: account.client(name, READ_TIMEOUT_SECONDS), account.region, observe, expected
+    )
     if aws[read_identity].value is not None:
         queries = _find_instances(Query, _list_check_modules(expected))
         jobs = [(service_view, query) for service_view in aws.services for query in queries]
@@ -77,7 +79,7 @@ def diagnose(expected: Expected, facts: Facts) -> tuple[Group, ...]:
     If each node has its own ECS service, the checks run for each service and the results are
     merged.
     """
-    pending = pending_stacks(expected, facts)
+    pending = find_pending_stacks(expected, facts)
     names = [name for name in GROUPS if name != "traffic" or traffic in expected.engine.subjects]
     if not facts.services:
         return tuple(diagnose_group(name, expected, facts, pending) for name in names)
@@ -122,13 +124,13 @@ def diagnose_group(name: str, expected: Expected, facts: Facts, pending: Pending
         return checks.group()
     for group_check in _find_instances(GroupCheck, _list_check_modules(expected)):
         if group_check.group == name:
-            group_check.judge(checks, expected, facts, pending)
+            group_check.run(checks, expected, facts, pending)
     if not checks.group().checks:  # "database" is empty unless the server kind adds checks
         checks.not_applicable(f"the Lambda functions don't use a {name}", "connection")
     return checks.group()
 
 
-def pending_stacks(expected: Expected, facts: Facts) -> PendingStacks:
+def find_pending_stacks(expected: Expected, facts: Facts) -> PendingStacks:
     """Find which of the deployment and service stacks have no resources yet, and whether
     ``install`` is replacing another release.
 
@@ -159,7 +161,7 @@ def pending_stacks(expected: Expected, facts: Facts) -> PendingStacks:
     )
 
 
-def all_queries() -> list[Query[Any]]:
+def list_all_queries() -> list[Query[Any]]:
     """List the queries of all subjects, engines and server kinds."""
     engine_modules = [module for name in registry.ENGINES for module in _list_engine_modules(name)]
     server_modules = (registry.server_kind(name).checks() for name in registry.SERVERS)

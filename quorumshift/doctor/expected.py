@@ -17,7 +17,7 @@ from quorumshift.config.raft import Raft
 from quorumshift.config.service import Service
 from quorumshift.doctor.checks import NOT_CREATED, NOT_YET, REDEPLOY, REDEPLOY_OWN_APP
 from quorumshift.domain.cluster.policy import Capabilities
-from quorumshift.function_specs import specs_of
+from quorumshift.function_specs import build_configured_specs
 from quorumshift.names import Names
 from quorumshift.states import OBSERVE, REGISTER_TASK_DEFINITION
 
@@ -212,7 +212,7 @@ class Expected:
     @property
     def functions(self) -> tuple[str, ...]:
         """The names of all Lambda functions."""
-        return tuple(map(self.names.function, specs_of(self.configuration)))
+        return tuple(map(self.names.function, build_configured_specs(self.configuration)))
 
     @property
     def observe(self) -> str:
@@ -233,7 +233,7 @@ class Expected:
     @property
     def reserved(self) -> int:
         """The functions' reserved concurrency."""
-        specs = specs_of(self.configuration).values()
+        specs = build_configured_specs(self.configuration).values()
         return sum(one.reserved for one in specs) if self.configuration.functions.reserve else 0
 
     @property

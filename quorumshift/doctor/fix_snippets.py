@@ -8,10 +8,10 @@ import shlex
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
-from quorumshift.doctor.checks import Paste
+from quorumshift.doctor.checks import FixSnippet
 
 
-def service_update(cluster: str, service: str, change: Mapping[str, Any]) -> Paste:
+def build_service_update_fix(cluster: str, service: str, change: Mapping[str, Any]) -> FixSnippet:
     """Build the fix that corrects a service's deployment percentages, and its zone rebalancing if
     needed.
 
@@ -32,7 +32,7 @@ def service_update(cluster: str, service: str, change: Mapping[str, Any]) -> Pas
     return (shlex.join(command),), tuple(terraform)
 
 
-def ingress(group: str, sources: Iterable[tuple[str, int]]) -> Paste:
+def build_ingress_fix(group: str, sources: Iterable[tuple[str, int]]) -> FixSnippet:
     """Build the fix that opens the security group ``group`` to each (source security group, TCP
     port)."""
     commands, terraform = [], []
@@ -53,7 +53,7 @@ def ingress(group: str, sources: Iterable[tuple[str, int]]) -> Paste:
     return tuple(commands), tuple(terraform)
 
 
-def account_setting(name: str, value: str) -> Paste:
+def build_account_setting_fix(name: str, value: str) -> FixSnippet:
     """Build the fix that sets the account-wide default of an ECS setting."""
     return (f"aws ecs put-account-setting-default --name {name} --value {value}",), (
         f'resource "aws_ecs_account_setting_default" "{name}" {{',
@@ -63,7 +63,7 @@ def account_setting(name: str, value: str) -> Paste:
     )
 
 
-def secret(name: str) -> Paste:
+def build_secret_fix(name: str) -> FixSnippet:
     """Build the fix that creates a secret from ``secret.json``, a file that the operator writes."""
     command = ["aws", "secretsmanager", "create-secret", "--name", name]
     return (shlex.join([*command, "--secret-string", "file://secret.json"]),), (
@@ -77,7 +77,7 @@ def secret(name: str) -> Paste:
     )
 
 
-def https_from(group: str, ranges: Iterable[str], reference: str = "") -> Paste:
+def build_https_ingress_fix(group: str, ranges: Iterable[str], reference: str = "") -> FixSnippet:
     """Build the fix that allows HTTPS from these CIDR ranges to a VPC endpoint's security group.
 
     If the group has no ID yet, ``reference`` is the Terraform expression that refers to it.
@@ -101,9 +101,9 @@ def https_from(group: str, ranges: Iterable[str], reference: str = "") -> Paste:
     return tuple(commands), tuple(terraform)
 
 
-def interface_endpoints(
+def build_interface_endpoints_fix(
     region: str, vpc: str, ranges: Iterable[str], subnets: Iterable[str], services: Collection[str]
-) -> Paste:
+) -> FixSnippet:
     """Build the fix that creates an interface VPC endpoint for each AWS service, in ``subnets``
     (one per zone).
 
@@ -115,7 +115,9 @@ def interface_endpoints(
     group_name = "-".join(("endpoints", *sorted(services)))
     subnet_ids = sorted(subnets)
     group_reference = "aws_security_group.endpoints.id"
-    commands, terraform = map(list, https_from('"$ENDPOINTS"', ranges, group_reference))
+    commands, terraform = map(
+        list, build_https_ingress_fix('"$ENDPOINTS"', ranges, group_reference)
+    )
     commands.insert(
         0,
         f"ENDPOINTS=$(aws ec2 create-security-group --vpc-id {vpc} --group-name {group_name} "
@@ -142,9 +144,9 @@ def interface_endpoints(
     return tuple(commands), tuple(terraform)
 
 
-def gateway_endpoints(
+def build_gateway_endpoints_fix(
     region: str, vpc: str, tables: Collection[str], services: Iterable[str]
-) -> Paste:
+) -> FixSnippet:
     """Build the fix that creates a gateway VPC endpoint for each AWS service, in these route
     tables."""
     commands = []
@@ -166,7 +168,7 @@ def gateway_endpoints(
     return tuple(commands), tuple(terraform)
 
 
-def private_dns(endpoints: Iterable[str]) -> Paste:
+def build_private_dns_fix(endpoints: Iterable[str]) -> FixSnippet:
     """Build the fix that enables private DNS, so that the APIs' usual hostnames resolve to these
     interface endpoints."""
     commands = tuple(
@@ -176,7 +178,7 @@ def private_dns(endpoints: Iterable[str]) -> Paste:
     return commands, ("# in each aws_vpc_endpoint", "private_dns_enabled = true")
 
 
-def routes_to(endpoint: str, tables: Iterable[str]) -> Paste:
+def build_endpoint_routes_fix(endpoint: str, tables: Iterable[str]) -> FixSnippet:
     """Build the fix that adds an existing gateway endpoint to these route tables."""
     table_ids = sorted(tables)
     terraform = []
@@ -191,7 +193,7 @@ def routes_to(endpoint: str, tables: Iterable[str]) -> Paste:
     return (f"{command} {' '.join(table_ids)}",), tuple(terraform)
 
 
-def https_out(group: str) -> Paste:
+def build_https_egress_fix(group: str) -> FixSnippet:
     """Build the fix that allows outbound HTTPS from a security group, so that its members can call
     AWS."""
     return (
@@ -208,7 +210,7 @@ def https_out(group: str) -> Paste:
     )
 
 
-def together(*snippets: Paste) -> Paste:
+def combine_fixes(*snippets: FixSnippet) -> FixSnippet:
     """Concatenate several fixes, in order."""
     commands = tuple(line for lines, _ in snippets for line in lines)
     terraform = tuple(line for _, lines in snippets for line in lines)

@@ -24,16 +24,16 @@ from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.images import (
     EcrRegistry,
-    as_pulled,
     digest_of,
     is_allowed,
     is_archived,
+    is_in_own_repository,
     is_mutable,
-    is_own,
-    private_registry,
-    repository,
+    normalize_repository,
+    parse_container_image,
+    parse_ecr_host,
     repository_of,
-    with_tag,
+    with_default_tag,
 )
 
 _NO_REPOSITORY = "RepositoryNotFoundException"
@@ -89,8 +89,8 @@ def read_live_image(aws: Aws) -> str | None:
         return None
     image = _get_live_image(aws.expected, definition)
     with contextlib.suppress(InvalidRequest):
-        reference = as_pulled(image)
-        ecr_registry = private_registry(reference.registry)
+        reference = parse_container_image(image)
+        ecr_registry = parse_ecr_host(reference.registry)
         if ecr_registry is not None and ecr_registry.region == aws.region:
             return _fetch_digest(
                 aws,
@@ -104,7 +104,7 @@ def read_live_image(aws: Aws) -> str | None:
 def _get_live_image(expected: Expected, definition: Definition | None) -> str:
     """Return the image of the container that deployments update, or an empty string if that
     container isn't found."""
-    container = definition.deployed(expected) if definition else None
+    container = definition.find_deployed_container(expected) if definition else None
     return container.image if container else ""
 
 
@@ -152,7 +152,9 @@ def check_images(checks: Checklist, expected: Expected, facts: Facts, _: Pending
         )
         _check_live_image(checks, expected, facts, "")
         return
-    if facts[read_repository].absent and (source_repository := _source(expected, facts)):
+    if facts[read_repository].absent and (
+        source_repository := _get_adopted_repository(expected, facts)
+    ):
         allow_advice = f'set [images] allow = ["{source_repository}"]'
         fix = (
             f"the running image comes from {source_repository}. Either {allow_advice}, or run "
@@ -172,7 +174,7 @@ def check_images(checks: Checklist, expected: Expected, facts: Facts, _: Pending
         checks.fail("repository", f"ECR repository {name} not found", fix, (commands, ()))
         own_repository = None
     else:
-        own_repository = checks.value(
+        own_repository = checks.require_value(
             facts[read_repository], "repository", f"ECR repository {name} not found", fix
         )
     if own_repository is None:
@@ -230,7 +232,7 @@ def _check_tag_immutability(
     if image:
         is_in_own_repository = repository_of(image) == repository_of(own_repository.uri)
         tag = (
-            with_tag(image).rpartition(":")[2]
+            with_default_tag(image).rpartition(":")[2]
             if is_in_own_repository and not digest_of(image)
             else ""
         )
@@ -240,7 +242,7 @@ def _check_tag_immutability(
     finding = (
         f"immutable, except for {tag}, which the service runs" if is_tag_excepted else "immutable"
     )
-    checks.advise(
+    checks.require_or_warn(
         own_repository.immutable and not is_tag_excepted,
         "tags",
         finding if own_repository.immutable else "mutable",
@@ -250,7 +252,7 @@ def _check_tag_immutability(
     )
 
 
-def _source(expected: Expected, facts: Facts) -> str:
+def _get_adopted_repository(expected: Expected, facts: Facts) -> str:
     """Return the live image's repository, or an empty string if the service isn't adopted or its
     image is unknown."""
     image = _get_live_image(expected, facts[read_definition].value)
@@ -261,11 +263,13 @@ def _is_own_repository_optional(expected: Expected, facts: Facts) -> bool:
     """Whether the service is adopted, builds no images, and runs an image from a repository in
     ``images.allow``."""
     configuration = expected.configuration
-    source_repository = _source(expected, facts)
+    source_repository = _get_adopted_repository(expected, facts)
     if not source_repository or configuration.build.repository:
         return False
     # Only the repository matters, so the tag is a placeholder.
-    return is_allowed(as_pulled(f"{source_repository}:any"), "", configuration.images.allow)
+    return is_allowed(
+        parse_container_image(f"{source_repository}:any"), "", configuration.images.allow
+    )
 
 
 def _check_live_image(
@@ -281,7 +285,7 @@ def _check_live_image(
             "stopped task"
         )
         missing = "the running image is archived or missing from its repository"
-        digest = checks.value(facts[read_live_image], _LIVE_IMAGE_CHECK, missing, fix)
+        digest = checks.require_value(facts[read_live_image], _LIVE_IMAGE_CHECK, missing, fix)
         if digest is not None:
             checks.ok(_LIVE_IMAGE_CHECK, digest)
         _check_image_allowed(checks, expected, facts[read_definition].required, own_repository_uri)
@@ -305,15 +309,17 @@ def _check_image_allowed(
     pin_advice = "register and deploy a revision that pins the image by digest (@sha256:…)"
     accepts_any_tag = registry.engine(expected.configuration.deployment.engine).takes_any_tag
     try:
-        reference = as_pulled(with_tag(image) if accepts_any_tag else image)
+        reference = parse_container_image(with_default_tag(image) if accepts_any_tag else image)
     except InvalidRequest as error:
-        checks.advise(
+        checks.require_or_warn(
             False, _ALLOWED_IMAGE_CHECK, str(error), pin_advice, lenient=expected.in_place
         )
         return
-    source_repository = repository(reference)
+    source_repository = normalize_repository(reference)
     is_resolvable = (
-        accepts_any_tag or bool(reference.digest) or is_own(reference, own_repository_uri)
+        accepts_any_tag
+        or bool(reference.digest)
+        or is_in_own_repository(reference, own_repository_uri)
     )
     if not is_allowed(reference, own_repository_uri, expected.configuration.images.allow):
         finding = (
@@ -325,7 +331,7 @@ def _check_image_allowed(
         )
         if not is_resolvable:
             fix += f". Then {pin_advice}"
-        checks.advise(False, _ALLOWED_IMAGE_CHECK, finding, fix, lenient=expected.in_place)
+        checks.require_or_warn(False, _ALLOWED_IMAGE_CHECK, finding, fix, lenient=expected.in_place)
     else:
         finding = f"the image comes from {source_repository}"
         if not is_resolvable:
@@ -348,7 +354,7 @@ def check_build(
         checks.skip(reason, "project")
         return
     missing = f"CodeBuild project {project} not found"
-    deployed_project = checks.value(
+    deployed_project = checks.require_value(
         facts[read_project], "project", missing, checks.redeploy, pending.deployment
     )
     if deployed_project is not None:
@@ -381,7 +387,7 @@ def check_architecture(
     build_arch = project.architecture if project and not is_changing else configured_arch
     if not task_arch:
         finding = (
-            f"{definition.short} has no runtimePlatform, and CodeBuild builds for {build_arch}"
+            f"{definition.short_name} has no runtimePlatform, and CodeBuild builds for {build_arch}"
         )
         checks.warn(
             name, finding, "check that service.architecture matches your container instances"

@@ -50,7 +50,8 @@ def _fetch_secret_key(aws: Aws, secret: str) -> Key | None:
     policy = json.loads(aws("kms").get_key_policy(KeyId=key["Arn"], PolicyName="default")["Policy"])
     account = aws[read_identity].required.account
     delegates = any(
-        _allows_account_to_decrypt(statement, account) for statement in _list(policy["Statement"])
+        _allows_account_to_decrypt(statement, account)
+        for statement in _as_list(policy["Statement"])
     )
     return Key(key["KeyId"], key["KeyState"], delegates)
 
@@ -59,16 +60,16 @@ def _allows_account_to_decrypt(statement: Mapping[str, Any], account: str) -> bo
     """Whether a key policy statement grants ``kms:Decrypt`` to the whole account, or to
     everyone."""
     principal = statement.get("Principal", {})
-    principals = _list(principal.get("AWS", [])) if isinstance(principal, dict) else [principal]
+    principals = _as_list(principal.get("AWS", [])) if isinstance(principal, dict) else [principal]
     covers_account = any(
         name in ("*", account) or name.endswith(f":{account}:root") for name in principals
     )
-    actions = _list(statement.get("Action", "*"))
+    actions = _as_list(statement.get("Action", "*"))
     covers_decrypt = any(fnmatch.fnmatchcase("kms:decrypt", pattern.lower()) for pattern in actions)
     return statement["Effect"] == "Allow" and covers_account and covers_decrypt
 
 
-def _list(value: Any) -> list[Any]:
+def _as_list(value: Any) -> list[Any]:
     """Normalise a policy element, which may be a single value or a list."""
     return value if isinstance(value, list) else [value]
 
@@ -95,6 +96,6 @@ def check_keys(checks: Checklist, _: Expected, facts: Facts, pending: PendingSta
                 "in the key policy, grant kms:Decrypt to the account, with a kms:ViaService "
                 "condition for Secrets Manager"
             )
-            checks.advise(False, name, finding, fix, lenient=not pending.deployment)
+            checks.require_or_warn(False, name, finding, fix, lenient=not pending.deployment)
         elif key:
             checks.ok(name, f"the Lambda functions' roles can decrypt with KMS key {key.id}")

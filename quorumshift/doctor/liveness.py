@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-ONLY_ALIVE = "only checks that the process is running, so a node with no data would pass"
+LIVENESS_ONLY_WARNING = "only checks that the process is running, so a node with no data would pass"
 _LIVENESS_PATH = re.compile(r"/*|.*/_?(ping|a?live|livez|liveness|version|metrics)/?", re.I)
 _URL = re.compile(r"(?:https?://|(?=localhost\b|127\.0\.0\.1\b))([^\s'\"|)]+)")
 _LIVENESS_COMMAND = re.compile(

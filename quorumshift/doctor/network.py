@@ -18,41 +18,41 @@ from quorumshift.config.keys import MANAGED
 from quorumshift.doctor.checks import (
     NOT_CREATED,
     Checklist,
-    Paste,
+    FixSnippet,
     PendingStacks,
     because,
     check,
+    join_numbers,
     join_sorted,
-    numbers,
 )
 from quorumshift.doctor.deployment import read_functions
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.fix_snippets import (
-    gateway_endpoints,
-    https_from,
-    https_out,
-    ingress,
-    interface_endpoints,
-    private_dns,
-    routes_to,
-    together,
+    build_endpoint_routes_fix,
+    build_gateway_endpoints_fix,
+    build_https_egress_fix,
+    build_https_ingress_fix,
+    build_ingress_fix,
+    build_interface_endpoints_fix,
+    build_private_dns_fix,
+    combine_fixes,
 )
 from quorumshift.doctor.queries import Facts, read_identity
-from quorumshift.doctor.service import Placement, placement_of, read_instances
+from quorumshift.doctor.service import Placement, get_task_placement, read_instances
 from quorumshift.doctor.traffic import read_balancer
 from quorumshift.doctor.vpc import (
     Endpoint,
     SecurityGroup,
     SecurityGroupRule,
     Subnet,
-    leads_out,
+    has_outbound_route,
     read_endpoints,
     read_security_groups,
     read_subnets,
     read_surroundings,
     read_vpc,
 )
-from quorumshift.function_specs import specs_of
+from quorumshift.function_specs import build_configured_specs
 
 LEAST_ZONES = 3
 """With three zones, no zone has a majority of three voters that are spread evenly."""
@@ -71,7 +71,7 @@ _CONNECTIONS = (
 _ANYWHERE = "0.0.0.0/0"
 _TCP = ("-1", "tcp", "6")
 """The protocols of a rule that include TCP; -1 means all."""
-_Wrong = tuple[str, str, Paste]
+_Wrong = tuple[str, str, FixSnippet]
 """What was seen, its fix, and that fix to paste."""
 
 
@@ -104,7 +104,7 @@ def check_network(
         return
     _vpc(checks, expected, facts)
     fix = f"correct adopt.private_subnets, or {checks.redeploy}"
-    subnets = checks.value(facts[read_subnets], "subnets", "no subnets found", fix)
+    subnets = checks.require_value(facts[read_subnets], "subnets", "no subnets found", fix)
     if subnets is None:
         checks.skip(because("the subnets are missing or unreadable"), "zones", "ways out")
     else:
@@ -117,7 +117,7 @@ def check_network(
             if name in places:
                 _route_to_aws(checks, expected, facts, name, places[name], subnets)
     used = {one for place in places.values() for one in place.groups}
-    groups = checks.value(
+    groups = checks.require_value(
         facts[read_security_groups],
         "security groups",
         "no security groups found",
@@ -143,7 +143,7 @@ def _places(expected: Expected, facts: Facts) -> dict[str, Placement]:
             (_FUNCTIONS, adopt.functions_security_group),
         ):
             places[name] = Placement(adopt.private_subnets, (group,) if group else ())
-    if placement := placement_of(facts):
+    if placement := get_task_placement(facts):
         places[_TASKS] = placement
     if not expected.configuration.reaches_nodes:
         places.pop(_FUNCTIONS, None)
@@ -157,7 +157,7 @@ def _places(expected: Expected, facts: Facts) -> dict[str, Placement]:
 
 def _peers(facts: Facts) -> list[Placement]:
     """Where the tasks of each of ``cluster.services`` are; empty unless all are known."""
-    found = list(filter(None, map(placement_of, facts.services.values())))
+    found = list(filter(None, map(get_task_placement, facts.services.values())))
     return found if len(found) == len(facts.services) else []
 
 
@@ -173,7 +173,7 @@ def _vpc(checks: Checklist, expected: Expected, facts: Facts) -> None:
     adopted, subnets = expected.adopt.vpc, facts[read_subnets].value or {}
     if adopted:
         fix = "correct adopt.vpc. To list your VPCs, run `aws ec2 describe-vpcs`"
-        if checks.value(facts[read_vpc], "VPC", f"{adopted} not found", fix) is None:
+        if checks.require_value(facts[read_vpc], "VPC", f"{adopted} not found", fix) is None:
             return
     vpcs = {one.vpc for one in subnets.values()}
     vpcs |= {one.vpc for one in (facts[read_security_groups].value or {}).values()}
@@ -239,7 +239,7 @@ def _route_to_aws(
     name = f"way out of {who}"
     mine = [subnets[one] for one in place.subnets if one in subnets]
     public = place.public_ip and who == _TASKS
-    without = [one for one in mine if not leads_out(one, public=public)]
+    without = [one for one in mine if not has_outbound_route(one, public=public)]
     if (endpoints := facts[read_endpoints]).unknown and without:
         checks.skip(endpoints.unknown, name)
         return
@@ -248,7 +248,10 @@ def _route_to_aws(
         needed |= {"ec2"}
     found, groups = endpoints.value or {}, facts[read_security_groups].value or {}
     if without and (lacking := needed - found.keys()):
-        seen = f"cannot reach the AWS APIs: no usable route and no VPC endpoint for {join_sorted(lacking)}"
+        seen = (
+            "cannot reach the AWS APIs: "
+            f"no usable route and no VPC endpoint for {join_sorted(lacking)}"
+        )
         moves = who == _FUNCTIONS and expected.in_place
         fix, paste = _way_out(facts, mine, lacking, may_move=moves)
         checks.fail(name, f"{join_sorted(one.id for one in without)} {seen}", fix, paste)
@@ -263,7 +266,7 @@ def _route_to_aws(
     ]
     if wrong:
         seen, fixes, pastes = zip(*wrong, strict=True)
-        checks.fail(name, "; ".join(seen), "; ".join(fixes), together(*pastes))
+        checks.fail(name, "; ".join(seen), "; ".join(fixes), combine_fixes(*pastes))
     elif limited := join_sorted(api for api, one in used.items() if one.is_limited):
         fix = (
             f"check that the policy allows the API calls that the {who} make "
@@ -280,7 +283,11 @@ def _unrouted(used: Mapping[str, Endpoint], without: Sequence[Subnet]) -> Iterat
     for api, one in sorted(used.items()):
         if one.tables is not None and (lacking := {s.table for s in without} - one.tables):
             seen = f"route table {join_sorted(lacking)} has no route to the {api} endpoint"
-            yield seen, ("associate the endpoint with the route table"), routes_to(one.id, lacking)
+            yield (
+                seen,
+                ("associate the endpoint with the route table"),
+                build_endpoint_routes_fix(one.id, lacking),
+            )
 
 
 def _shut(
@@ -302,14 +309,14 @@ def _shut(
         yield (
             f"VPC endpoint security group {group} blocks traffic from {join_sorted(ranges)}",
             fix,
-            https_from(group, ranges),
+            build_https_ingress_fix(group, ranges),
         )
     if unnamed := {api: one.id for api, one in used.items() if not one.private_dns}:
         fix = (
             "enable private DNS once the endpoint's security group allows traffic from the whole "
             "VPC"
         )
-        paste = private_dns(unnamed.values()) if everybody else ((), ())
+        paste = build_private_dns_fix(unnamed.values()) if everybody else ((), ())
         yield (
             (f"private DNS is disabled on the VPC endpoint for {join_sorted(unnamed)}"),
             fix,
@@ -330,13 +337,13 @@ def _no_way_out(
         yield (
             (f"security group {join_sorted(own.groups)} blocks outbound HTTPS"),
             fix,
-            https_out(min(own.groups)),
+            build_https_egress_fix(min(own.groups)),
         )
 
 
 def _way_out(
     facts: Facts, mine: Sequence[Subnet], lacking: AbstractSet[str], *, may_move: bool
-) -> tuple[str, Paste]:
+) -> tuple[str, FixSnippet]:
     """The fix for subnets without a route to AWS. Subnets that have one cost nothing more."""
     rest = facts[read_surroundings].value
     if may_move and rest and len(rest.with_nat) > 1:
@@ -354,15 +361,15 @@ def _way_out(
         return fix, ((), ())
     where = facts[read_identity].required.region, mine[0].vpc
     in_zone = {one.zone: one.id for one in mine}
-    return fix, together(
-        interface_endpoints(*where, rest.ranges, in_zone.values(), lacking - _GATEWAYS),
-        gateway_endpoints(*where, {one.table for one in mine}, lacking & _GATEWAYS),
+    return fix, combine_fixes(
+        build_interface_endpoints_fix(*where, rest.ranges, in_zone.values(), lacking - _GATEWAYS),
+        build_gateway_endpoints_fix(*where, {one.table for one in mine}, lacking & _GATEWAYS),
     )
 
 
 def endpoints_of_functions(configuration: Configuration) -> frozenset[str]:
     """Return the VPC endpoints of the APIs that the functions in the VPC call."""
-    inside = [spec for spec in specs_of(configuration).values() if spec.reaches_nodes]
+    inside = [spec for spec in build_configured_specs(configuration).values() if spec.reaches_nodes]
     called = {action.partition(":")[0] for spec in inside for action in spec.actions}
     if not configuration.layout.has_load_balancer:
         called.discard("ecr")  # without it a rollback pins every tag, and still works
@@ -448,7 +455,7 @@ def _connection(
 ) -> None:
     each = (closed(one, target, ports, known.groups) for one in sources)
     if not (blocked := list(dict.fromkeys(text for one in each for text in one))):
-        checks.ok(name, f"open ports: {numbers(ports) or 'none'}")
+        checks.ok(name, f"open ports: {join_numbers(ports) or 'none'}")
         return
     inbound = [r for one in target.groups if one in known.groups for r in known.groups[one].inbound]
     shut = {
@@ -461,7 +468,9 @@ def _connection(
         "add rules that allow traffic between these security groups (`aws ec2 "
         "authorize-security-group-ingress` or `-egress`)"
     )
-    checks.fail(name, f"port {'; '.join(blocked)}", fix, ingress(min(target.groups), shut))
+    checks.fail(
+        name, f"port {'; '.join(blocked)}", fix, build_ingress_fix(min(target.groups), shut)
+    )
 
 
 def _test_listener(

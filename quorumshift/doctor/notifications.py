@@ -82,10 +82,12 @@ def check_notifications(
     pending_reason = ""
     if expected.configuration.notifications.topic:
         fix = "create the topic in this account and region, or correct notifications.topic"
-        topic = checks.value(facts[read_topic], "topic", missing, fix)
+        topic = checks.require_value(facts[read_topic], "topic", missing, fix)
     else:
         pending_reason = pending.deployment or expected.why_new(lambda config: config.names.topic)
-        topic = checks.value(facts[read_topic], "topic", missing, checks.redeploy, pending_reason)
+        topic = checks.require_value(
+            facts[read_topic], "topic", missing, checks.redeploy, pending_reason
+        )
     if pending_reason and facts[read_topic].absent and _lacks_recipient(expected, pending_reason):
         checks.warn("subscriptions", _NO_RECIPIENT_WARNING, _ADD_RECIPIENT)
         return
@@ -153,7 +155,7 @@ def check_schedule(
         return
     missing = f"schedule {expected.names.canary} not found"
     pending_reason = pending.deployment or expected.why_new(lambda config: config.schedule.enabled)
-    schedule = checks.value(
+    schedule = checks.require_value(
         facts[read_schedule], "canary", missing, checks.redeploy, pending_reason
     )
     if schedule is not None and not schedule.enabled:

@@ -40,7 +40,7 @@ class Container(Protocol):
     def secrets(self) -> Mapping[str, str]: ...
 
 
-class Configured(NamedTuple):
+class PresetSettings(NamedTuple):
     """The relevant keys of ``[raft]`` and ``[raft.declared]``."""
 
     server: str
@@ -77,7 +77,9 @@ def is_in_cluster_mode(server: str, containers: Sequence[Container]) -> bool:
     )
 
 
-def mismatches(settings: Configured, containers: Sequence[Container]) -> Iterator[Mismatch]:
+def find_preset_mismatches(
+    settings: PresetSettings, containers: Sequence[Container]
+) -> Iterator[Mismatch]:
     """Yield each conflict between a preset's settings and the containers of one task definition."""
     if settings.server in _SENTINEL_SERVERS:
         yield from _find_sentinel_mismatches(settings, containers)
@@ -101,7 +103,7 @@ def _collect_variables(containers: Sequence[Container]) -> dict[str, str]:
 
 
 def _find_sentinel_mismatches(
-    settings: Configured, containers: Sequence[Container]
+    settings: PresetSettings, containers: Sequence[Container]
 ) -> Iterator[Mismatch]:
     """Yield a mismatch if Redis or Valkey runs in cluster mode, or if no container appears to run
     Sentinel, whose port is ``peer_port``."""
@@ -121,7 +123,7 @@ def _find_sentinel_mismatches(
 
 
 def _find_keycloak_mismatches(
-    settings: Configured, containers: Sequence[Container]
+    settings: PresetSettings, containers: Sequence[Container]
 ) -> Iterator[Mismatch]:
     """Yield a mismatch if Keycloak's metrics are off, or if it uses a path prefix or TLS that the
     preset doesn't expect.
@@ -174,7 +176,7 @@ def _find_keycloak_mismatches(
 
 
 def _find_kafka_mismatches(
-    settings: Configured, containers: Sequence[Container]
+    settings: PresetSettings, containers: Sequence[Container]
 ) -> Iterator[Mismatch]:
     """Yield a mismatch for a controller-only node, a broker that uses ZooKeeper, a secured listener
     without client properties, or a stabilisation time that's too short."""

@@ -67,7 +67,7 @@ _UNCHECKED = {
 }
 
 
-def limits_of_preset(server: str) -> str:
+def describe_preset_limits(server: str) -> str:
     """Return what a preset doesn't check, or an empty string if nothing is known."""
     unchecked = _UNCHECKED.get(server)
     return f"the {server} preset doesn't check {unchecked}" if unchecked else ""

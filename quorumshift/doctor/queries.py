@@ -20,7 +20,7 @@ from quorumshift.adapters.aws.client import (
     Client,
     aws_error_code,
     aws_error_message,
-    missing_action,
+    find_denied_action,
 )
 from quorumshift.doctor.checks import QueryResult, Unknown
 from quorumshift.doctor.expected import Expected
@@ -201,7 +201,7 @@ def _refused(error: ClientError, absent: tuple[str, ...]) -> QueryResult[T]:
 
 def _refusal(error: ClientError) -> str:
     """Say why AWS refused a call, and name the IAM action if one is missing."""
-    if what := missing_action(error):
+    if what := find_denied_action(error):
         return f"not allowed: missing IAM permission {what}"
     first, *_ = aws_error_message(error).split(". ")
     return one_line(f"{error.operation_name}: {aws_error_code(error)}: {first}")

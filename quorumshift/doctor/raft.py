@@ -25,7 +25,7 @@ from quorumshift.doctor.deployment import read_active, read_functions
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.doctor.service import ServiceFacts, read_service
-from quorumshift.domain.cluster.health import Decision, assess
+from quorumshift.domain.cluster.health import Decision, assess_health
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -37,9 +37,14 @@ from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.appspec import SPOT
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.steps import PlanDecision
-from quorumshift.domain.recovery.gaps import MEMBERSHIP_UNKNOWN, QUORUM_LOST, as_deployed, find_gaps
-from quorumshift.domain.text import counted
-from quorumshift.report.forecast import Objective, imagine_green
+from quorumshift.domain.recovery.gaps import (
+    MEMBERSHIP_UNKNOWN,
+    QUORUM_LOST,
+    apply_deployed_lock_minutes,
+    find_gaps,
+)
+from quorumshift.domain.text import format_count
+from quorumshift.report.forecast import Objective, assume_green_tasks
 
 _RESPONSE_CHECK = "every node answers"
 _MEMBER_LIST_CHECK = "member list"
@@ -56,7 +61,7 @@ def _invoke_observe(aws: Aws) -> ClusterState | str:
     """Invoke Observe, and return the cluster's state, or the error message if Observe ran and
     failed."""
     try:
-        return aws.observe.look(aws[read_active].value or None)
+        return aws.observe.observe(aws[read_active].value or None)
     except ObservationFailed as error:
         if error.__cause__ is not None:  # AWS refused the call, or could not be reached
             raise
@@ -102,7 +107,7 @@ def read_scaling(aws: Aws) -> int | None:
     """Read the service's auto scaling minimum, or ``None`` if it doesn't use auto scaling."""
     cluster = aws.expected.names.cluster
     service = aws.expected.ecs_service
-    return ServiceScaling(aws("application-autoscaling"), cluster, service).fewest_tasks()
+    return ServiceScaling(aws("application-autoscaling"), cluster, service).read_min_capacity()
 
 
 @query("application-autoscaling:DescribeScheduledActions", per_service=True)
@@ -119,11 +124,11 @@ def read_scheduled(aws: Aws) -> Mapping[str, int]:
     return {
         str(action["ScheduledActionName"]): min(action["ScalableTargetAction"].values())
         for action in actions
-        if action.get("ScalableTargetAction") and not _is_over(action)
+        if action.get("ScalableTargetAction") and not _has_expired(action)
     }
 
 
-def _is_over(action: Mapping[str, Any]) -> bool:
+def _has_expired(action: Mapping[str, Any]) -> bool:
     """Whether a scheduled action will never run again. A one-time ``at(…)`` schedule is in local
     time, so it gets an extra day."""
     now = datetime.now(UTC)
@@ -196,7 +201,9 @@ def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: Pen
 def _check_protection_gaps(checks: Checklist, state: ClusterState, policy: Policy) -> None:
     """Add a FAIL for each gap in the quorum's protection, except those that the member list check
     already reports."""
-    for gap in find_gaps(state.cluster, as_deployed(policy, state), state.unguarded):
+    for gap in find_gaps(
+        state.cluster, apply_deployed_lock_minutes(policy, state), state.unguarded
+    ):
         if gap.code not in (QUORUM_LOST, MEMBERSHIP_UNKNOWN):
             checks.fail("guard", gap.cause, gap.advice)
 
@@ -205,7 +212,9 @@ def _check_snapshot_bucket(checks: Checklist, facts: Facts, pending_reason: str)
     """Check that the snapshot bucket exists and blocks public access."""
     name = "bucket for snapshots"
     missing = "S3 bucket not found"
-    is_private = checks.value(facts[read_snapshots], name, missing, checks.redeploy, pending_reason)
+    is_private = checks.require_value(
+        facts[read_snapshots], name, missing, checks.redeploy, pending_reason
+    )
     if is_private is not None:
         finding = (
             ("public access is blocked") if is_private else "public access is not fully blocked"
@@ -265,7 +274,7 @@ def check_healthy(
     checks: Checklist, cluster: ClusterObservation, dialect: Capabilities, policy: Policy
 ) -> None:
     """Check that the cluster is healthy enough for a deployment to start."""
-    verdict = assess(cluster, policy, dialect.limited_contract)
+    verdict = assess_health(cluster, policy, dialect.limited_contract)
     fix = (
         "resolve the problem above. If an election is in progress, run `quorumshift verify` to "
         "wait for it"
@@ -273,18 +282,18 @@ def check_healthy(
     checks.require(verdict.decision is Decision.PROCEED, _HEALTH_CHECK, verdict.sentence, fix)
 
 
-def check_health(
+def check_health_and_handover(
     checks: Checklist,
     cluster: ClusterObservation,
     dialect: Capabilities,
     policy: Policy,
     *,
-    path: bool = False,
+    list_steps: bool = False,
 ) -> None:
     """Check that a deployment could start, and that a handover to simulated green tasks can be
     planned. With ``list_steps``, the result includes the handover's steps."""
     check_healthy(checks, cluster, dialect, policy)
-    cluster_with_green, _ = imagine_green(cluster, Colour.GREEN)
+    cluster_with_green, _ = assume_green_tasks(cluster, Colour.GREEN)
     plan = Objective(Colour.GREEN, dialect, policy).plan(cluster_with_green)
     min_tolerance = min((row.tolerance for row in plan.path), default=None)
     step_count = len(plan.path) - 1  # the first row is the starting state
@@ -293,7 +302,7 @@ def check_health(
         f"possible in {step_count} step{'' if step_count == 1 else 's'}, with a minimum failure "
         f"tolerance of {min_tolerance}"
     )
-    if path:
+    if list_steps:
         summary += ": " + ", ".join(row.step.kind for row in plan.path if row.step)
     checks.require(
         possible,
@@ -362,7 +371,7 @@ def _check_voter_placement(checks: Checklist, facts: Facts, pending: PendingStac
         checks.require(
             not critical,
             "instances",
-            f"{len(voters)} voters on {counted(len(instances), 'instance')}",
+            f"{len(voters)} voters on {format_count(len(instances), 'instance')}",
             f"losing {join_sorted(critical)} would break the quorum. Add an instance, then move a "
             "voter to it with `quorumshift replace`. The distinctInstance placement constraint "
             "keeps a service's tasks on separate instances",

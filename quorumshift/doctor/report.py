@@ -12,10 +12,17 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.doctor.checks import DEFERRED, NOT_APPLICABLE, WARNING, Check, CheckState, Group
+from quorumshift.doctor.checks import (
+    DEFERRED_REASONS,
+    NOT_APPLICABLE,
+    WARNING,
+    Check,
+    CheckState,
+    Group,
+)
 from quorumshift.doctor.titles import title_of
 from quorumshift.domain.serialization import to_json
-from quorumshift.domain.text import counted, one_line
+from quorumshift.domain.text import format_count, one_line
 from quorumshift.report.wrapping import wrap_with_prefix
 
 _MARGIN = "(?:^|(?<=^  ))"
@@ -62,7 +69,7 @@ def as_text(groups: Sequence[Group], *, brief: bool = False) -> str:
     return "\n".join([*lines, *routine_summary, _format_totals(groups)])
 
 
-def troubles(groups: Sequence[Group]) -> str:
+def format_problems(groups: Sequence[Group]) -> str:
     """Format a short report with the totals, and only the checks that fail or warn."""
     checks = (check for group in groups for check in group.checks)
     problems = (
@@ -80,7 +87,9 @@ def _with_display_title(check: Check) -> Check:
 
 def _is_routine(check: Check) -> bool:
     """Whether a check was skipped only because there is nothing to check, or nothing yet."""
-    return check.state is CheckState.SKIP and check.seen.startswith((NOT_APPLICABLE, *DEFERRED))
+    return check.state is CheckState.SKIP and check.seen.startswith(
+        (NOT_APPLICABLE, *DEFERRED_REASONS)
+    )
 
 
 def _drop_routine_skips(groups: Sequence[Group]) -> list[Group]:
@@ -97,13 +106,15 @@ def _summarise_routine_skips(groups: Sequence[Group]) -> list[str]:
     don't apply."""
     reasons = Counter(check.seen for group in groups for check in filter(_is_routine, group.checks))
     notes = [
-        f"{counted(reasons[reason], 'check')} deferred, {reason}"
-        for reason in DEFERRED
+        f"{format_count(reasons[reason], 'check')} deferred, {reason}"
+        for reason in DEFERRED_REASONS
         if reasons[reason]
     ]
-    if inapplicable := sum(count for reason, count in reasons.items() if reason not in DEFERRED):
+    if inapplicable := sum(
+        count for reason, count in reasons.items() if reason not in DEFERRED_REASONS
+    ):
         notes.append(
-            f"{counted(inapplicable, 'check')} not applicable (use --all to list every check)"
+            f"{format_count(inapplicable, 'check')} not applicable (use --all to list every check)"
         )
     return [line for note in notes for line in wrap_with_prefix("", note)]
 

@@ -27,7 +27,7 @@ _BLOCKERS_BY_GROUP = {
 adds."""
 
 
-def name_of(check: Check) -> str:
+def get_base_name(check: Check) -> str:
     """Return a check's name without the list of services that may follow it in parentheses."""
     return check.name.partition(" (")[0]
 
@@ -39,8 +39,8 @@ def is_risk(group: str, name: str) -> bool:
     return group in _RISK_ONLY_GROUPS or name in _RISKS_BY_GROUP.get(group, ())
 
 
-def failures(
-    groups: Sequence[Group], skipped: Collection[str], *, observes: bool = False
+def classify_failures(
+    groups: Sequence[Group], skipped: Collection[str], *, observe_only: bool = False
 ) -> tuple[list[str], list[str]]:
     """Return the titles of the failed checks as (blockers, risks), except those whose name or title
     is in ``skipped``.
@@ -53,7 +53,7 @@ def failures(
     for group, name in dict.fromkeys(_find_failed_checks(groups)):
         if title_of(name) in ignored:
             continue
-        guard_works = is_risk(group, name) or (observes and group == "deployment")
+        guard_works = is_risk(group, name) or (observe_only and group == "deployment")
         if guard_works:
             risks.append(title_of(name))
         else:
@@ -79,5 +79,7 @@ def _find_failed_checks(groups: Sequence[Group]) -> Iterator[tuple[str, str]]:
     """Yield (group name, check name) for each failed check."""
     for group in groups:
         yield from (
-            (group.name, name_of(check)) for check in group.checks if check.state is CheckState.FAIL
+            (group.name, get_base_name(check))
+            for check in group.checks
+            if check.state is CheckState.FAIL
         )

@@ -31,7 +31,7 @@ from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, Identity, look_up, query_each, read_identity
 from quorumshift.doctor.service import Definition, read_definition
 from quorumshift.domain.arns import arn_suffix
-from quorumshift.domain.request.images import private_registry, repository_of
+from quorumshift.domain.request.images import parse_ecr_host, repository_of
 
 _ECS_TASKS_PRINCIPAL = "ecs-tasks.amazonaws.com"
 _SIMULATION_CHECK_NAMES = {
@@ -75,9 +75,9 @@ def read_roles(aws: Aws) -> Mapping[str, QueryResult[Role]]:
         "task": source.task_role,
         "execution": source.execution_role,
         "deployment": setup.role if setup else "",
-        **{kind: arn for kind, (arn, _) in hook_callers(aws.expected, setup).items()},
+        **{kind: arn for kind, (arn, _) in find_hook_roles(aws.expected, setup).items()},
     }
-    return aws.each(lambda _, kind: get_role(aws, arns[kind]), filter(arns.get, arns))
+    return aws.each(lambda _, kind: fetch_role(aws, arns[kind]), filter(arns.get, arns))
 
 
 @query_each("iam:SimulatePrincipalPolicy", per_service=True)
@@ -89,23 +89,26 @@ def read_denied(aws: Aws) -> Mapping[str, QueryResult[tuple[str, ...]]]:
     definition = aws[read_definition].value
     setup = aws[read_setup].value
     requirements: dict[str, tuple[str, Sequence[Permission]]] = {
-        kind: (arn, [to_invoke(identity, hooks)])
-        for kind, (arn, hooks) in hook_callers(expected, setup).items()
+        kind: (arn, [build_invoke_permission(identity, hooks)])
+        for kind, (arn, hooks) in find_hook_roles(expected, setup).items()
     }
     if definition is not None:
         requirements["execution"] = (
             definition.execution_role,
-            to_start_tasks(identity, expected, definition),
+            list_execution_permissions(identity, expected, definition),
         )
         if register_function := aws[read_functions][expected.registers].value:
-            requirements["register"] = register_function.role, to_pass_roles(definition)
+            requirements["register"] = (
+                register_function.role,
+                list_pass_role_permissions(definition),
+            )
         if setup is not None:
             requirements["deployment"] = setup.role, expected.engine.role_permissions(aws, setup)
     kinds = (kind for kind, (arn, permissions) in requirements.items() if arn and permissions)
-    return aws.each(lambda _, kind: simulate(aws, *requirements[kind]), kinds)
+    return aws.each(lambda _, kind: simulate_permissions(aws, *requirements[kind]), kinds)
 
 
-def hook_callers(
+def find_hook_roles(
     expected: Expected, setup: DeploymentSetup | None
 ) -> dict[str, tuple[str, list[str]]]:
     """Return (role ARN, hook function names) for each role that invokes quorumshift's hooks.
@@ -122,7 +125,7 @@ def hook_callers(
     return {f"hook {number}" if number > 1 else "hook": entry for number, entry in numbered}
 
 
-def get_role(aws: Aws, arn: str) -> QueryResult[Role]:
+def fetch_role(aws: Aws, arn: str) -> QueryResult[Role]:
 
     def read() -> Role:
         role = aws("iam").get_role(RoleName=arn_suffix(arn))["Role"]
@@ -138,21 +141,23 @@ def _parse_trusted_services(role: Mapping[str, Any]) -> frozenset[str]:
     if isinstance(document, str):
         document = json.loads(urllib.parse.unquote(document))
     services: set[str] = set()
-    for statement in _list(document.get("Statement")):
+    for statement in _as_list(document.get("Statement")):
         principal = statement.get("Principal") or {}
         if statement.get("Effect") == "Allow" and isinstance(principal, dict):
-            services |= set(_list(principal.get("Service")))
+            services |= set(_as_list(principal.get("Service")))
     return frozenset(services)
 
 
-def _list(value: Any) -> Iterable[Any]:
+def _as_list(value: Any) -> Iterable[Any]:
     """Normalise a policy element, which may be missing, a single value or a list."""
     if value is None:
         return []
     return value if isinstance(value, list) else [value]
 
 
-def simulate(aws: Aws, arn: str, needed: Sequence[Permission]) -> QueryResult[tuple[str, ...]]:
+def simulate_permissions(
+    aws: Aws, arn: str, needed: Sequence[Permission]
+) -> QueryResult[tuple[str, ...]]:
     """Describe each needed permission that the role's own policies deny. Resource policies and KMS
     key policies aren't simulated."""
     return look_up(
@@ -210,7 +215,7 @@ def _shorten_arn(arn: str) -> str:
     return arn.rpartition(":")[2] or arn
 
 
-def to_start_tasks(
+def list_execution_permissions(
     identity: Identity, expected: Expected, definition: Definition
 ) -> tuple[Permission, ...]:
     """List the permissions that the execution role needs to pull the images and read the
@@ -237,13 +242,13 @@ def to_start_tasks(
     return (*pulls, *reads)
 
 
-def to_invoke(identity: Identity, functions: Iterable[str]) -> Permission:
+def build_invoke_permission(identity: Identity, functions: Iterable[str]) -> Permission:
     """Return the permission to invoke the functions with these names."""
     arns = tuple(identity.arn_of("lambda", f"function:{name}") for name in functions)
     return Permission("lambda:InvokeFunction", arns)
 
 
-def to_pass_roles(definition: Definition) -> tuple[Permission, ...]:
+def list_pass_role_permissions(definition: Definition) -> tuple[Permission, ...]:
     """List what a role needs to pass the roles of a task definition to ECS."""
     role_arns = tuple(arn for arn in (definition.task_role, definition.execution_role) if arn)
     return (Permission("iam:PassRole", role_arns),) if role_arns else ()
@@ -253,7 +258,7 @@ def _build_repository_arn(identity: Identity, image: str) -> str:
     """Return the ARN of an image's private ECR repository, or an empty string if the image is
     hosted elsewhere."""
     host, _, name = repository_of(image).partition("/")
-    registry = private_registry(host)
+    registry = parse_ecr_host(host)
     if registry is None:
         return ""
     return replace(identity, account=registry.account, region=registry.region).arn_of(
@@ -280,7 +285,7 @@ def check_roles(
     An observe-only guard registers no task definitions, so its ``register`` role isn't checked.
     """
     adopted_arns = {"task": expected.adopt.task_role, "execution": expected.adopt.execution_role}
-    hook_roles = hook_callers(expected, facts[read_setup].value)
+    hook_roles = find_hook_roles(expected, facts[read_setup].value)
     engine_principals = dict.fromkeys(
         (*expected.engine.roles, *hook_roles), expected.engine.principal
     )
@@ -297,7 +302,7 @@ def check_roles(
             )
             continue
         fix = f"correct [adopt], or {checks.redeploy}"
-        role = checks.value(facts[read_roles][kind], name, "IAM role not found", fix)
+        role = checks.require_value(facts[read_roles][kind], name, "IAM role not found", fix)
         if role is not None:
             checks.require(
                 service in role.trusts,

@@ -24,17 +24,17 @@ from quorumshift.doctor.checks import (
     Unknown,
     because,
     check,
+    join_numbers,
     join_sorted,
-    numbers,
 )
 from quorumshift.doctor.expected import SECOND_SERVICE, Expected
 from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
-from quorumshift.domain.request.images import lacking
-from quorumshift.domain.text import counted
+from quorumshift.domain.request.images import list_missing_variables
+from quorumshift.domain.text import format_count
 
-NO_SERVICE = ("ClusterNotFoundException", "ServiceNotFoundException")
+SERVICE_NOT_FOUND_CODES = ("ClusterNotFoundException", "ServiceNotFoundException")
 _STEADY = "STEADY_STATE"
 _DEFAULT_CONTROLLER = "ECS"
 """The controller of a service that does not name one (Amazon ECS API Reference,
@@ -42,7 +42,7 @@ DeploymentController)."""
 _MIN_JSON_SECRET_PLATFORM = (1, 4)
 """The first platform version of Fargate that can read one key of a JSON secret (Amazon ECS
 Developer Guide, "Pass Secrets Manager secrets through Amazon ECS environment variables")."""
-FARGATE_SECONDS = 30
+DEFAULT_STOP_TIMEOUT_SECONDS = 30
 """The stop timeout of a container that names none (Amazon ECS API Reference,
 ContainerDefinition)."""
 _LONG_ARN_FIX = (
@@ -162,11 +162,11 @@ class Definition:
     described: Mapping[str, Any] = field(default_factory=dict, repr=False, compare=False)
 
     @property
-    def short(self) -> str:
+    def short_name(self) -> str:
         """The task definition's short name, ``family:revision``."""
         return arn_suffix(self.arn)
 
-    def deployed(self, expected: Expected) -> Container | None:
+    def find_deployed_container(self, expected: Expected) -> Container | None:
         """Find the container whose image deployments replace, trying each configured name in
         order."""
         matches = (
@@ -177,7 +177,7 @@ class Definition:
         )
         return next(matches, None)
 
-    def running_raft(self, ports: Iterable[int], fallback_name: str) -> Container | None:
+    def find_server_container(self, ports: Iterable[int], fallback_name: str) -> Container | None:
         """Find the container that maps one of the server's ports, trying them in order. Fall back
         to the container called ``fallback_name``."""
         by_port = (
@@ -192,7 +192,7 @@ class Definition:
         )
 
 
-@query("ecs:DescribeClusters", absent=NO_SERVICE)
+@query("ecs:DescribeClusters", absent=SERVICE_NOT_FOUND_CODES)
 def read_cluster(aws: Aws) -> ClusterFacts | None:
     """Read the cluster, if it is active."""
     for cluster in aws("ecs").describe_clusters(clusters=[aws.expected.names.cluster])["clusters"]:
@@ -201,7 +201,7 @@ def read_cluster(aws: Aws) -> ClusterFacts | None:
     return None
 
 
-@query("ecs:DescribeServices", absent=NO_SERVICE, per_service=True)
+@query("ecs:DescribeServices", absent=SERVICE_NOT_FOUND_CODES, per_service=True)
 def read_service(aws: Aws) -> ServiceFacts | None:
     """Read the service and its task sets, if it is active."""
     cluster = aws.expected.names.cluster
@@ -224,13 +224,13 @@ def read_instances(aws: Aws) -> Placement | None:
     if not (service and service.primary) or service.primary.placement.subnets:
         return None
     instances = EcsInstances(aws("ecs"), aws("ec2"), aws.expected.names.cluster)
-    hosts = instances.of_service(aws.expected.ecs_service)
+    hosts = instances.list_for_service(aws.expected.ecs_service)
     subnets = {host.subnet for host in hosts}
     groups = {group for host in hosts for group in host.groups}
     return Placement(tuple(sorted(subnets)), tuple(sorted(groups))) if hosts else None
 
 
-def placement_of(facts: Facts) -> Placement | None:
+def get_task_placement(facts: Facts) -> Placement | None:
     """Return the tasks' subnets and security groups, falling back to those of their EC2 instances.
     Return ``None`` if they are unknown."""
     service = facts[read_service].value
@@ -328,7 +328,7 @@ def _parse_container(container: Mapping[str, Any]) -> Container:
     return Container(
         name=str(container["name"]),
         image=str(container["image"]),
-        ports=mapped_ports(container),
+        ports=parse_mapped_ports(container),
         stop_timeout=None if timeout is None else int(timeout),
         environment={
             variable["name"]: variable.get("value", "")
@@ -341,7 +341,7 @@ def _parse_container(container: Mapping[str, Any]) -> Container:
     )
 
 
-def mapped_ports(container: Mapping[str, Any]) -> frozenset[int]:
+def parse_mapped_ports(container: Mapping[str, Any]) -> frozenset[int]:
     """Return every port that a container definition maps, with ranges expanded."""
     ports: set[int] = set()
     for mapping in container.get("portMappings") or ():
@@ -366,7 +366,7 @@ def check_service(
     fix = f"correct [names], or {checks.redeploy}"
     missing = f"ECS cluster {names.cluster} is missing or inactive"
     pending_reason = "" if adopt.cluster else pending.service
-    cluster = checks.value(facts[read_cluster], "cluster", missing, fix, pending_reason)
+    cluster = checks.require_value(facts[read_cluster], "cluster", missing, fix, pending_reason)
     if cluster is not None:
         checks.ok("cluster", f"{names.cluster} is {cluster.status}")
     name = expected.ecs_service
@@ -380,7 +380,7 @@ def check_service(
         pending.deployment if expected.configuration.created_for_ecs else pending.service
     )
     pending_reason = "" if adopt.service else service_pending_reason
-    service = checks.value(facts[read_service], "service", missing, fix, pending_reason)
+    service = checks.require_value(facts[read_service], "service", missing, fix, pending_reason)
     if service is None:
         checks.skip(because(f"ECS service {name} is missing or unreadable"), *_SERVICE_CHECKS)
     else:
@@ -392,7 +392,7 @@ def check_service(
                 _LONG_ARN_FIX,
             )
         _check_service_settings(checks, expected, service, cluster)
-    _definition(checks, expected, facts)
+    _check_task_definition(checks, expected, facts)
 
 
 def _check_service_settings(
@@ -426,7 +426,7 @@ def _check_service_settings(
     _check_steady_state(checks, service)
     _check_capacity_providers(checks, expected, service, cluster)
     platform = service.primary.platform if service.primary else ""
-    checks.advise(
+    checks.require_or_warn(
         _supports_json_secret_keys(platform),
         "platform version",
         platform or "LATEST",
@@ -445,7 +445,7 @@ def _check_desired_count(checks: Checklist, expected: Expected, service: Service
     checks.require(
         tasks >= 3 and (tasks % 2 == 1 or voters % 2 == 1),
         "desired count",
-        f"{counted(service.desired, 'task')} ({expected.service.desired_count} in the "
+        f"{format_count(service.desired, 'task')} ({expected.service.desired_count} in the "
         "configuration)"
         + (
             ""
@@ -543,7 +543,7 @@ def _supports_json_secret_keys(platform: str) -> bool:
     )
 
 
-def _definition(checks: Checklist, expected: Expected, facts: Facts) -> None:
+def _check_task_definition(checks: Checklist, expected: Expected, facts: Facts) -> None:
     """Check that the running revision is active and has the expected family, network mode and
     container. Then check that container's settings.
 
@@ -556,23 +556,23 @@ def _definition(checks: Checklist, expected: Expected, facts: Facts) -> None:
         return
     missing = "the running revision was deregistered or deleted"
     fix = "deploy an active revision"
-    definition = checks.value(facts[read_definition], name, missing, fix)
+    definition = checks.require_value(facts[read_definition], name, missing, fix)
     if definition is None:
         checks.skip(because("the task definition could not be read"), *_DEFINITION_CHECKS)
         return
-    actual_family = definition.short.partition(":")[0]
+    actual_family = definition.short_name.partition(":")[0]
     is_first_service = expected.ecs_service == expected.configuration.ecs_services[0]
     family = expected.names.family if is_first_service else actual_family
     modes = ("awsvpc", "host", "bridge") if expected.in_place else ("awsvpc",)
     checks.require(
         definition.network_mode in modes and actual_family == family,
         name,
-        f"{definition.short}, network mode {definition.network_mode}",
+        f"{definition.short_name}, network mode {definition.network_mode}",
         f"expected family {family} and network mode {' or '.join(modes)}. Correct names.family, "
         "or register and deploy a matching revision",
     )
     expected_name = expected.service.container
-    container = definition.deployed(expected)
+    container = definition.find_deployed_container(expected)
     container_names = join_sorted(candidate.name for candidate in definition.containers)
     checks.require(
         container is not None,
@@ -590,10 +590,10 @@ def _definition(checks: Checklist, expected: Expected, facts: Facts) -> None:
             *_CONTAINER_CHECKS,
         )
     else:
-        _container(checks, expected, facts, definition, container)
+        _check_containers(checks, expected, facts, definition, container)
 
 
-def _container(
+def _check_containers(
     checks: Checklist,
     expected: Expected,
     facts: Facts,
@@ -607,11 +607,13 @@ def _container(
     container.
     """
     _check_port_mappings(checks, expected, facts, definition)
-    server_container = definition.running_raft(expected.raft_ports, container.name) or container
+    server_container = (
+        definition.find_server_container(expected.raft_ports, container.name) or container
+    )
     container_note = "" if server_container is container else f" for {server_container.name}"
     _check_stop_timeout(checks, expected, server_container, container_note)
     if server_container.optional:
-        checks.advise(
+        checks.require_or_warn(
             False,
             "essential",
             f"container {server_container.name} isn't essential, so ECS won't replace the task if "
@@ -640,9 +642,9 @@ def _check_port_mappings(
     needed = {*traffic_ports, *expected.raft_ports}
     unmapped = needed - mapped
     listed_ports = mapped if len(mapped) <= _MAX_LISTED_PORTS else mapped & needed
-    finding = f"the task definition maps {numbers(listed_ports) or 'no ports'}"
+    finding = f"the task definition maps {join_numbers(listed_ports) or 'no ports'}"
     if unmapped:
-        finding += f" (missing {numbers(unmapped)})"
+        finding += f" (missing {join_numbers(unmapped)})"
     target_ports = primary.target_ports if primary and expected.has_load_balancer else ()
     if len(target_ports) > 1:
         checks.fail(
@@ -671,11 +673,13 @@ def _check_stop_timeout(
 ) -> None:
     """Check that the server has enough time between SIGTERM and SIGKILL to leave the cluster.
     ``container_note`` names the container in the result, and may be empty."""
-    timeout = FARGATE_SECONDS if container.stop_timeout is None else container.stop_timeout
+    timeout = (
+        DEFAULT_STOP_TIMEOUT_SECONDS if container.stop_timeout is None else container.stop_timeout
+    )
     min_timeout = (
         DEPARTURE_SECONDS if expected.adopt.service else expected.service.stop_timeout_seconds
     )
-    checks.advise(
+    checks.require_or_warn(
         timeout >= min_timeout,
         "stop timeout",
         f"{timeout} s{container_note} (a leader needs {DEPARTURE_SECONDS} s to transfer "
@@ -697,7 +701,7 @@ def _check_plain_text_secrets(
         if looks_secret(name, value) and name not in expected.service.not_secret
     ]
     destination = "the container's `secrets`" if expected.adopt.service else "[service.secrets]"
-    checks.advise(
+    checks.require_or_warn(
         not exposed_names,
         "secrets",
         f"{join_sorted(exposed_names)} in plain text"
@@ -713,7 +717,7 @@ def _check_plain_text_secrets(
 def _check_required_variables(checks: Checklist, expected: Expected, container: Container) -> None:
     """Check that the container sets the environment variables that the dialect requires."""
     required = expected.environment
-    mismatched = lacking(required, container.environment)
+    mismatched = list_missing_variables(required, container.environment)
     checks.require(
         not mismatched,
         "variables",

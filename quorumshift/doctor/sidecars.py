@@ -17,7 +17,7 @@ from quorumshift.config.raft import Raft
 from quorumshift.config.service import looks_secret
 from quorumshift.doctor.service import Container, Definition
 
-UNWRITTEN = "YOUR_COMMAND"
+PLACEHOLDER_COMMAND = "YOUR_COMMAND"
 """Stands in for a script that a recipe lacks. The health check fails until the operator replaces
 it."""
 _INHERITED_KEYS = ("image", "repositoryCredentials", "logConfiguration")
@@ -33,9 +33,9 @@ class Recipe:
     """The presets that use this recipe."""
     note: str = ""
     """What the operator must know before pasting."""
-    ready: str = UNWRITTEN
-    spare: str = UNWRITTEN
-    leader: str = UNWRITTEN
+    ready: str = PLACEHOLDER_COMMAND
+    spare: str = PLACEHOLDER_COMMAND
+    leader: str = PLACEHOLDER_COMMAND
     program: Sequence[str] = ("sleep", "infinity")
     """The container's main process."""
     check: str = "{question}"
@@ -60,7 +60,7 @@ class Sidecars:
     definition: Definition
     server: Container
 
-    def container(self, question: str, name: str) -> dict[str, Any]:
+    def build_container(self, question: str, name: str) -> dict[str, Any]:
         """Build the ECS definition of the sidecar ``name``, whose health check answers
         ``question``. The sidecar reuses the server's image, and the variables that the scripts
         need."""
@@ -77,7 +77,7 @@ class Sidecars:
             "environment": [
                 {"name": key, "value": value}
                 for key, value in environment.items()
-                if key not in self.withheld
+                if key not in self.withheld_variables
             ],
             "secrets": [{"name": key, "valueFrom": arn} for key, arn in secrets.items()],
             "links": sorted({*self._hosts.values()} - {"localhost"}),
@@ -104,7 +104,7 @@ class Sidecars:
         }
 
     @property
-    def withheld(self) -> list[str]:
+    def withheld_variables(self) -> list[str]:
         """The variables that aren't copied to the sidecars, because they look like plain-text
         secrets."""
         return [
@@ -129,7 +129,7 @@ class Sidecars:
         bridge mode, a task's containers don't share an address, so these are container names."""
         if self.definition.network_mode in ("awsvpc", "host"):
             return {"host": "localhost", "peer_host": "localhost"}
-        peer = self.definition.running_raft([self.raft.peer_port], "") or self.server
+        peer = self.definition.find_server_container([self.raft.peer_port], "") or self.server
         return {"host": self.server.name, "peer_host": peer.name}
 
     def _render_script(self, template: str, question: str, name: str) -> str:

@@ -10,11 +10,11 @@ from quorumshift.adapters.aws.client import paginate
 from quorumshift.adapters.aws.listeners import (
     catches_all,
     group_name,
+    parse_weights,
     select_rules,
     used_groups,
-    weights,
 )
-from quorumshift.config.load_balancer import GRPC_HEALTH_METHOD, passes_success, passes_success_only
+from quorumshift.config.load_balancer import GRPC_HEALTH_METHOD, accepts_any_2xx, accepts_only_2xx
 from quorumshift.doctor.checks import (
     REDEPLOY,
     Checklist,
@@ -194,7 +194,7 @@ def _read_listener(
     return Listener(
         arn=arn,
         port=int(found["Port"]),
-        weights=weights(actions),
+        weights=parse_weights(actions),
         sticky=any(map(_keeps_clients, forwards)),
         protocol=str(found.get("Protocol") or ""),
         ruled=frozenset(group for rule in others for group in used_groups(rule)),
@@ -241,7 +241,7 @@ def check_traffic(
 ) -> None:
     """Check that both listeners send all requests to one of two suitable target groups."""
     adopt, names = expected.adopt, expected.names
-    balancer = checks.value(
+    balancer = checks.require_value(
         facts[read_balancer],
         "load balancer",
         f"{adopt.load_balancer or names.balancer} not found",
@@ -259,7 +259,7 @@ def check_traffic(
         if not adopt.load_balancer:
             _scheme(checks, expected, balancer.scheme)
     blue, green = adopt.blue_target_group or names.blue, adopt.green_target_group or names.green
-    groups = checks.value(
+    groups = checks.require_value(
         facts[read_targets],
         "target groups",
         f"target group {blue} or {green} not found",
@@ -564,7 +564,7 @@ def _health_check(checks: Checklist, expected: Expected, group: TargetGroup) -> 
             return
         port, path, otherwise = expected.service.port, GRPC_HEALTH_METHOD, ""
     elif expected.adopt.blue_target_group and (
-        group.health_secured or not passes_success_only(group.health_codes)
+        group.health_secured or not accepts_only_2xx(group.health_codes)
     ):
         _foreign_health_check(checks, expected, group, int(has))
         return
@@ -591,7 +591,7 @@ def _foreign_health_check(
         how, fits = ("over HTTPS"), ours[0] != port
     else:
         how = f"expecting {group.health_codes}"
-        fits = passes_success(group.health_codes) or ours != (port, group.health_path)
+        fits = accepts_any_2xx(group.health_codes) or ours != (port, group.health_path)
     checks.require(
         fits,
         f"health check of {group.name}",

@@ -57,7 +57,7 @@ class Subnet:
 
 
 @dataclass(frozen=True, slots=True)
-class Surroundings:
+class VpcLayout:
     """The details of the whole VPC that are needed to suggest a fix for a subnet without internet
     access.
 
@@ -145,11 +145,11 @@ def read_subnets(aws: Aws) -> Mapping[str, Subnet] | None:
 @query(
     "ec2:DescribeVpcs", "ec2:DescribeSubnets", "ec2:DescribeRouteTables", absent=_NOT_FOUND_CODES
 )
-def read_surroundings(aws: Aws) -> Surroundings | None:
+def read_surroundings(aws: Aws) -> VpcLayout | None:
     """Read the VPC's address ranges and NAT subnets, but only if a subnet in use has no outbound
     route for private addresses."""
     used_subnets = (aws[read_subnets].value or {}).values()
-    if not (vpc_ids := {subnet.vpc for subnet in used_subnets if not leads_out(subnet)}):
+    if not (vpc_ids := {subnet.vpc for subnet in used_subnets if not has_outbound_route(subnet)}):
         return None
     vpc_descriptions = _describe_by_filter(aws, "describe_vpcs", "Vpcs", "vpc-id", vpc_ids)
     routes = _fetch_default_routes(aws, vpc_ids)
@@ -166,10 +166,10 @@ def read_surroundings(aws: Aws) -> Surroundings | None:
         for subnet in subnets
         if subnet.cidr and subnet.gateway.startswith("nat-")
     }
-    return Surroundings(tuple(sorted(ranges)), tuple(sorted(nat_subnet_by_zone.values())))
+    return VpcLayout(tuple(sorted(ranges)), tuple(sorted(nat_subnet_by_zone.values())))
 
 
-def leads_out(subnet: Subnet, *, public: bool = False) -> bool:
+def has_outbound_route(subnet: Subnet, *, public: bool = False) -> bool:
     """Whether the subnet has a usable default route. An internet gateway counts only if the client
     has a public IP address (``public``)."""
     return bool(subnet.gateway) and (

@@ -258,15 +258,15 @@ class _State:
         """Parse a state's input, using defaults for missing or malformed keys. Never raises."""
         return replace(from_partial_json(cls, data), data=data)
 
-    def section(self, kind: type[T], key: str) -> T:
+    def read_section(self, kind: type[T], key: str) -> T:
         """Parse the value at ``key`` strictly. Raises ``ValueError`` if it's missing or
         malformed."""
         return from_json(kind, self.data.get(key))
 
-    def optional(self, kind: type[T], key: str) -> T | None:
+    def read_optional_section(self, kind: type[T], key: str) -> T | None:
         """Like :meth:`read_section`, but return ``None`` if no state has written the section
         yet."""
-        return self.section(kind, key) if self.data.get(key) else None
+        return self.read_section(kind, key) if self.data.get(key) else None
 
 
 @dataclass(frozen=True)
@@ -303,7 +303,7 @@ class DeployState(_State):
         """The validated request. Raises ``ValueError`` if there is none."""
         from quorumshift.domain.request.request import Request  # the polls do not need it
 
-        return self.section(Request, "request")
+        return self.read_section(Request, "request")
 
     @property
     def known_request(self) -> Request | None:

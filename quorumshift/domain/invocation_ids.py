@@ -20,7 +20,7 @@ _PATHS = {
 }
 
 
-def invocation_ids(event: object) -> dict[str, str]:
+def find_invocation_ids(event: object) -> dict[str, str]:
     """Return the IDs that the event contains. Any event is accepted, even a malformed one."""
     return {
         name: arn_suffix(value)

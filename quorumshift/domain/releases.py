@@ -32,20 +32,20 @@ class StackRelease:
         """Whether a guard of this release stores its state in the log, and not in DynamoDB."""
         return self.version.startswith(("0.1.", "0.2.", "0.3."))
 
-    def lacks(self, feature: str) -> str:
+    def describe_missing_feature(self, feature: str) -> str:
         """Return the error message for a feature that these stacks are too old to support."""
         return (
             f"the stacks run quorumshift {self.version}, which does not support {feature} (this "
             f"CLI is {VERSION}); {UPGRADE}"
         )
 
-    def refusal(self, request: Mapping[str, Any]) -> str:
+    def explain_unsupported_keys(self, request: Mapping[str, Any]) -> str:
         """Return an error message if these stacks don't support all the request's keys, or else an
         empty string."""
         unknown = ", ".join(key for key in request if key not in self.request_keys)
         if not unknown:
             return ""
-        return f"{self.lacks(f'{unknown} in a request')}, or omit that option"
+        return f"{self.describe_missing_feature(f'{unknown} in a request')}, or omit that option"
 
 
 _FORMAT_1 = StackRelease(
@@ -63,11 +63,11 @@ _FORMAT_2 = StackRelease(
         *("ignoreAlarms", "irreversible", "approval", "overrideFreeze", "skipSnapshot"),
     ),
 )
-ALWAYS_KNOWN = frozenset(_FORMAT_1.request_keys)
+ALWAYS_SUPPORTED_KEYS = frozenset(_FORMAT_1.request_keys)
 """The keys of a request that the stacks of every release take."""
 
 
-def unnumbered(response: Mapping[str, Any]) -> StackRelease:
+def infer_early_release(response: Mapping[str, Any]) -> StackRelease:
     """Infer the release from an ``Observe`` response that's too old to include a version. Of the
     two such releases, only format 2 returns the ``overtaken`` key."""
     return _FORMAT_2 if "overtaken" in response else _FORMAT_1

@@ -31,13 +31,13 @@ _SCALAR_TYPE_SET = frozenset(_SCALAR_TYPES)
 class _TypeMismatch(Exception):
     """A JSON value doesn't match its type. ``path`` grows as the error propagates outwards."""
 
-    def __init__(self, said: str, place: str = "") -> None:
-        super().__init__(said)
-        self.said = said
-        self.place = place
+    def __init__(self, message: str, path: str = "") -> None:
+        super().__init__(message)
+        self.message = message
+        self.path = path
 
-    def within(self, parent_path: str) -> _TypeMismatch:
-        return _TypeMismatch(self.said, parent_path + self.place)
+    def with_parent(self, parent_path: str) -> _TypeMismatch:
+        return _TypeMismatch(self.message, parent_path + self.path)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -64,7 +64,7 @@ def stored_as(key: str) -> dict[str, Any]:
 
 def key_of(field: dataclasses.Field[Any]) -> str:
     """Return the JSON key of a field."""
-    return field.metadata.get("key") or camel(field.name)
+    return field.metadata.get("key") or to_camel_case(field.name)
 
 
 def also_written_as(key: str) -> dict[str, Any]:
@@ -101,7 +101,7 @@ def from_json(value_type: type[T], value: Any) -> T:
         read: Reader = _build_reader(typing.cast(Any, value_type))
         return typing.cast(T, read(value))
     except _TypeMismatch as mismatch:
-        raise ValueError(f"{value_type.__name__}{mismatch.place}: {mismatch.said}") from None
+        raise ValueError(f"{value_type.__name__}{mismatch.path}: {mismatch.message}") from None
 
 
 def from_partial_json(value_type: type[T], value: Any) -> T:
@@ -127,7 +127,9 @@ def from_partial_json(value_type: type[T], value: Any) -> T:
 def _build_writer(value_type: type) -> Callable[[Any], Any]:
     """Return a function that serializes this type, or raise ``TypeError`` if it's unsupported."""
     if dataclasses.is_dataclass(value_type):
-        return functools.partial(_write_dataclass, (*_keys(value_type), *aliases(value_type)))
+        return functools.partial(
+            _write_dataclass, (*_list_keys_and_names(value_type), *aliases(value_type))
+        )
     if issubclass(value_type, enum.Enum):
         return lambda value: value.value
     if issubclass(value_type, (set, frozenset)):
@@ -186,7 +188,7 @@ def _read_dataclass(value_type: type, value: Any) -> Any:
             try:
                 fields[name] = item if type(item) is hint else read(item)
             except _TypeMismatch as mismatch:
-                raise mismatch.within(f".{key}") from None
+                raise mismatch.with_parent(f".{key}") from None
     if len(fields) < len(value) and issubclass(value_type, KeepsUnknownKeys):
         known_keys = {key for key, *_ in _list_field_readers(typing.cast(Any, value_type))}
         fields["unknown_keys"] = tuple(pair for pair in value.items() if pair[0] not in known_keys)
@@ -194,7 +196,9 @@ def _read_dataclass(value_type: type, value: Any) -> Any:
         return value_type(**fields)
     except TypeError:
         missing = sorted(
-            {key for key, _ in _keys(value_type)} - set(value) - _find_optional_keys(value_type)
+            {key for key, _ in _list_keys_and_names(value_type)}
+            - set(value)
+            - _find_optional_keys(value_type)
         )
         raise _TypeMismatch(f"missing {', '.join(missing)}") from None
 
@@ -207,7 +211,7 @@ def _read_list(collection_type: Callable[[list[Any]], Any], read: Reader, value:
         for item in value:
             items.append(read(item))  # the count so far is the failing index
     except _TypeMismatch as mismatch:
-        raise mismatch.within(f"[{len(items)}]") from None
+        raise mismatch.with_parent(f"[{len(items)}]") from None
     return collection_type(items)
 
 
@@ -219,7 +223,7 @@ def _read_object(read: Reader, value: Any) -> Any:
         try:
             items[key] = read(item)
         except _TypeMismatch as mismatch:
-            raise mismatch.within(f".{key}") from None
+            raise mismatch.with_parent(f".{key}") from None
     return items
 
 
@@ -247,7 +251,7 @@ def _list_field_readers(value_type: Any) -> tuple[tuple[str, str, Reader, Any], 
     hints = typing.get_type_hints(value_type)
     stored = ((field.name, field.metadata.get("once")) for field in dataclasses.fields(value_type))
     legacy_readers = [(once[0], name, once[1], None) for name, once in stored if once]
-    keys = (*aliases(value_type), *_keys(value_type))
+    keys = (*aliases(value_type), *_list_keys_and_names(value_type))
     return (
         *legacy_readers,
         *((key, name, _build_reader(hints[name]), hints[name]) for key, name in keys),
@@ -255,7 +259,7 @@ def _list_field_readers(value_type: Any) -> tuple[tuple[str, str, Reader, Any], 
 
 
 @functools.cache
-def _keys(value_type: Any) -> tuple[tuple[str, str], ...]:
+def _list_keys_and_names(value_type: Any) -> tuple[tuple[str, str], ...]:
     return tuple((key_of(field), field.name) for field in stored_fields(value_type))
 
 
@@ -268,13 +272,13 @@ def _find_optional_keys(value_type: Any) -> set[str]:
     }
 
 
-def camel(name: str) -> str:
+def to_camel_case(name: str) -> str:
     """Convert a name to camelCase: ``locked_until`` → ``lockedUntil``."""
     head, *tail = name.split("_")
     return head + "".join(part.title() for part in tail)
 
 
-def key_at(name: str, at: float) -> str:
+def build_timestamped_key(name: str, at: float) -> str:
     """Return the tag key of a record made at ``at`` (epoch seconds), such as
     ``quorumshift:lock:1790000000000``.
 
@@ -284,7 +288,7 @@ def key_at(name: str, at: float) -> str:
     return f"{name}:{at * 1000:.0f}"
 
 
-def tags_named(name: str, tags: Iterable[Mapping[str, str]] | None) -> dict[str, str]:
+def select_record_tags(name: str, tags: Iterable[Mapping[str, str]] | None) -> dict[str, str]:
     """Return the ECS tags whose key is ``name``, with or without a timestamp."""
     return {
         tag["key"]: tag.get("value", "")

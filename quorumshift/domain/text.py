@@ -33,7 +33,7 @@ def escape_control_characters(text: str) -> str:
     return _UNSAFE.sub(_escape_character, text.replace("\r\n", "\n"))
 
 
-def coloured(text: str, colours: Mapping[str, str]) -> str:
+def escape_and_colour(text: str, colours: Mapping[str, str]) -> str:
     """Escape text and then colour it, so that only our own control codes reach the terminal.
     ``colours`` maps regular expressions to ECMA-48 SGR parameters, such as ``31`` for red."""
     escaped = escape_control_characters(text)
@@ -58,7 +58,7 @@ def as_json(document: Any, indent: int | None = 2) -> str:
     )
 
 
-def job_line(text: object) -> str:
+def escape_job_log_line(text: object) -> str:
     """Escape text as one log line that the GitHub Actions runner won't treat as a command.
 
     A command begins with ``::`` after optional whitespace (actions/runner,
@@ -67,7 +67,7 @@ def job_line(text: object) -> str:
     return _COMMAND.sub(r"\1: :", one_line(text).replace("##[", "# #["))
 
 
-def job_data(text: str, extra_characters: str = "") -> str:
+def escape_workflow_data(text: str, extra_characters: str = "") -> str:
     """Percent-encode text for a workflow command (GitHub Actions documentation, "Workflow
     commands"). ``extra_characters`` are any other delimiters to encode."""
     escaped = escape_control_characters(text)
@@ -76,7 +76,7 @@ def job_data(text: str, extra_characters: str = "") -> str:
     return escaped
 
 
-def markdown(text: object) -> str:
+def escape_markdown(text: object) -> str:
     """Escape text so that GitHub keeps it in its table cell, and renders no HTML, link or
     mention."""
     escaped = _MARKDOWN_SPECIAL.sub(r"\\\g<0>", one_line(text))
@@ -111,7 +111,7 @@ def and_list(names: Sequence[str]) -> str:
     return f"{', '.join(others)} and {last}" if others else last
 
 
-def counted(count: int, noun: str) -> str:
+def format_count(count: int, noun: str) -> str:
     """Return ``1 task`` or ``2 tasks``."""
     return f"1 {noun}" if count == 1 else f"{count} {noun}s"
 

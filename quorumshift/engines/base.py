@@ -26,7 +26,7 @@ if TYPE_CHECKING:
         Deployments,
         Evidence,
         HookAnswers,
-        NodeByNode,
+        RollingServices,
     )
     from quorumshift.ports.raft import RaftControl
     from quorumshift.ports.system import Clock, Notifier, Storage
@@ -138,7 +138,7 @@ class Engine(ABC):
         fail without them."""
         return NoAnswers()
 
-    def reader_class(self) -> Callable[..., NodeByNode] | None:
+    def reader_class(self) -> Callable[..., RollingServices] | None:
         """Return the class with which CLI commands inspect a rolling deployment, or ``None`` for
         other engines. Its constructor takes the deployments, executions and task definitions."""
         return None

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.handover.cluster_analysis import derive_facts
-from quorumshift.domain.recovery.retention import expired
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
+from quorumshift.domain.recovery.retention import list_expired_snapshots
 from quorumshift.guard.decisions.backups import (
     POSTPONED,
-    after_failure,
     file_name,
     is_due,
     next_backup,
+    record_failed_backup,
 )
 from quorumshift.guard.executor import Executor
 from quorumshift.guard.model.actions import Append, DeleteSnapshot, SaveSnapshot
@@ -33,18 +33,20 @@ def save_if_due(executor: Executor, seconds: float) -> None:
         )
         return
     identity = store.identity.read() or Identity()
-    analysis = derive_facts(ports.observer.observe(None), ports.dialect, executor.settings.policy)
+    analysis = analyse_cluster(
+        ports.observer.observe(None), ports.dialect, executor.settings.policy
+    )
     backup = next_backup(last_backup, analysis, identity)
     if not backup.error:
         file = file_name(backup)
         seconds_left = now + seconds - executor.clock.now()
         save = SaveSnapshot(file, seconds_left, why="The daily snapshot is due.", may_fail=True)
         if error := executor.execute(save).error:
-            backup = after_failure(last_backup, backup, str(error))
+            backup = record_failed_backup(last_backup, backup, str(error))
     executor.execute(Append(Journal.BACKUP, backup))
     if not backup.error:
         days = executor.settings.daily_snapshot_days
-        for snapshot in expired(ports.snapshots.store.newest_first(), days, now):
+        for snapshot in list_expired_snapshots(ports.snapshots.store.newest_first(), days, now):
             executor.execute(
                 DeleteSnapshot(snapshot.location, why="The snapshot has expired.", may_fail=True)
             )

@@ -9,35 +9,42 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.deployment.percentages import complaints
+from quorumshift.domain.deployment.percentages import list_percentage_problems
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.messages.execution import Execution
 from quorumshift.domain.request.request import PREVIOUS, Request
 from quorumshift.domain.text import and_list, one_line
-from quorumshift.guard.decisions.change.irreversible import why_no_way_back
-from quorumshift.guard.decisions.requests import FOLLOW, goes_back
-from quorumshift.guard.decisions.revisions import changing, previous, versions_beside
+from quorumshift.guard.decisions.change.irreversible import why_rollback_impossible
+from quorumshift.guard.decisions.requests import FOLLOW, is_rollback_request
+from quorumshift.guard.decisions.revisions import (
+    find_previous_revision,
+    find_rollback_versions,
+    list_services_to_roll_back,
+)
 from quorumshift.guard.deployments import RollingDeployments
 from quorumshift.guard.model.actions import Append, Overrule
 from quorumshift.guard.model.cache import Cache
 from quorumshift.guard.model.events import Stopped
 from quorumshift.guard.model.journals import Identity, Journal
-from quorumshift.guard.model.payload_compaction import last_cache
-from quorumshift.guard.model.record import DeploymentRecord, RecordStatus, id_for
+from quorumshift.guard.model.payload_compaction import unpack_last_cache
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus, derive_record_id
 from quorumshift.guard.model.services import (
     ServiceTasks,
+    describe_running_versions,
+    find_serving_revision,
     find_unfinished_deployments,
     primary_revisions,
-    running_text,
-    serving_revision,
     why_twins,
 )
 from quorumshift.guard.model.state import GuardState
-from quorumshift.guard.service_requirements import judge, without_guard
+from quorumshift.guard.service_requirements import (
+    check_service_requirements,
+    describe_risk_without_guard,
+)
 from quorumshift.ports.deployments import Hold
 from quorumshift.usecases.stopping import (
-    CREATION_SECONDS,
-    PAUSE,
+    CREATION_TIMEOUT_SECONDS,
+    POLL_PAUSE_SECONDS,
     DeploymentStopper,
     StopEffect,
     StopResult,
@@ -51,7 +58,7 @@ if TYPE_CHECKING:
 _MAX_EXECUTIONS_SEARCHED = 100
 
 
-def state_in_executions(executions: StepFunctionsExecutions, reason: str) -> GuardState:
+def read_state_from_executions(executions: StepFunctionsExecutions, reason: str) -> GuardState:
     """Rebuild the guard's state from the newest recent execution that carries a deployment record.
 
     Prints a warning with ``reason``, which says why DynamoDB can't be used.
@@ -63,13 +70,14 @@ def state_in_executions(executions: StepFunctionsExecutions, reason: str) -> Gua
         file=sys.stderr,
     )
     caches = (
-        last_cache(executions.place(execution.id).document) for execution in executions.newest(5)
+        unpack_last_cache(executions.read_position(execution.id).document)
+        for execution in executions.newest(5)
     )
-    return next((GuardState.of(cache.record) for cache in caches if cache), GuardState())
+    return next((GuardState.from_record(cache.record) for cache in caches if cache), GuardState())
 
 
 class FleetReader:
-    """Implements ``ports.NodeByNode``."""
+    """Implements ``ports.RollingServices``."""
 
     def __init__(
         self,
@@ -85,16 +93,16 @@ class FleetReader:
     def hold(self) -> Hold | None:
         """Describe the held deployment and how to end it, or return ``None`` unless a hold has left
         the services partly deployed."""
-        record = self._deployments.newest()
+        record = self._deployments.read_newest_record()
         if not record or record.status is not RecordStatus.HELD:
             return None
-        services = self._fleet.survey()
-        record = self._deployments.known(services).record or record
-        if not record.holds_mixed(services):
+        services = self._fleet.read_services_with_tasks()
+        record = self._deployments.read_full_state(services).record or record
+        if not record.is_held_partway(services):
             return None
         cause = record.message.rstrip(". ")
         previous_revision = record.before[services[0].name]
-        has_twins = self._deployments.situation(services).has_twins
+        has_twins = self._deployments.build_transition_context(services).has_twins
         twins_reason = why_twins(self.services()) if has_twins else ""
         options = record.explain_hold_options(twins=bool(twins_reason))
         irreversible = record.metadata.irreversible
@@ -110,22 +118,29 @@ class FleetReader:
         """Find the execution of a held deployment."""
         executions = self._executions.newest(_MAX_EXECUTIONS_SEARCHED)
         return next(
-            (execution for execution in executions if id_for(execution.id) == hold.deployment), None
+            (
+                execution
+                for execution in executions
+                if derive_record_id(execution.id) == hold.deployment
+            ),
+            None,
         )
 
     def previous(self) -> str:
         """Return the revision to which ``rollback`` goes."""
-        services = self._fleet.survey()
-        stored_revision = previous(self._deployments.known(services), services)
+        services = self._fleet.read_services_with_tasks()
+        stored_revision = find_previous_revision(
+            self._deployments.read_full_state(services), services
+        )
         return stored_revision or self._definitions.resolve(PREVIOUS)
 
-    def repairs(self, request: Request) -> bool:
+    def is_repair(self, request: Request) -> bool:
         """Return whether the request is a rollback, or replaces a version that failed after
         deploying."""
-        return goes_back(request) or self._deployments.state().has_failed_late
+        return is_rollback_request(request) or self._deployments.read_state().has_failed_late
 
     def is_deploying(self) -> bool:
-        return bool(find_unfinished_deployments(self._fleet.services()))
+        return bool(find_unfinished_deployments(self._fleet.read_services()))
 
     def given_up_since(self, at: float) -> str:
         """Return the event after ``at`` in which ECS gave up on a deployment, or an empty
@@ -136,71 +151,80 @@ class FleetReader:
         """Return each service's tasks, annotated from the deployment's record if one is in
         progress."""
         fleet = self._fleet
-        services = self._fleet.services()
-        listings = fleet.listings([service.name for service in services])
-        _, service_tasks = fleet.tasks(services, deploying=False, read=listings)
-        record = self._deployments.newest()
+        services = self._fleet.read_services()
+        listings = fleet.fetch_listings([service.name for service in services])
+        _, service_tasks = fleet.build_roster(services, deploying=False, listings=listings)
+        record = self._deployments.read_newest_record()
         if not (record and record.is_open):
             return service_tasks
         services = fleet.with_tasks(services, listings)
-        return (self._deployments.known(services).record or record).mark_tasks(
+        return (self._deployments.read_full_state(services).record or record).annotate_tasks(
             service_tasks, services
         )
 
     def serving(self, healthy: Collection[str] | None = None) -> tuple[str, str]:
         """Return the revision that serves, and a sentence about what runs."""
-        services = self._fleet.survey()
-        return serving_revision(services, healthy), running_text(services, healthy)
+        services = self._fleet.read_services_with_tasks()
+        return find_serving_revision(services, healthy), describe_running_versions(
+            services, healthy
+        )
 
     def risks(self) -> list[str]:
         """List warnings about unsafe settings in the ECS services."""
         settings = self._deployments.settings
-        services = self._fleet.services()
-        return complaints(
+        services = self._fleet.read_services()
+        return list_percentage_problems(
             {
                 service.name: finding
                 for service in services
-                for finding in judge(settings, service.described, None)
+                for finding in check_service_requirements(settings, service.described, None)
             }
         )
 
     def unguarded(self) -> str:
         """Say what ECS would do to the services without a guard."""
-        services = (service.described for service in self._fleet.services())
-        return without_guard(self._deployments.settings, services)
+        services = (service.described for service in self._fleet.read_services())
+        return describe_risk_without_guard(self._deployments.settings, services)
 
     def refusals(self, request: Request, revision: str, image: str) -> list[str]:
         """List why deploying ``revision`` to the first service would be rejected: unsuitable
         services, a rollback after the data was converted, or a missing image."""
-        services = self._fleet.survey()
+        services = self._fleet.read_services_with_tasks()
         deployments = self._deployments
         revisions = primary_revisions(services)
         revisions[services[0].name] = revision
-        reasons = deployments.why_unfit(services, revisions, image)
-        state = deployments.known(services)
+        reasons = deployments.list_unmet_requirements(services, revisions, image)
+        state = deployments.read_full_state(services)
         record = state.record
-        if record and record.converted and record.holds(services) and goes_back(request):
-            reason = why_no_way_back(record, deployments.situation(services))
+        if (
+            record
+            and record.converted
+            and record.is_still_held(services)
+            and is_rollback_request(request)
+        ):
+            reason = why_rollback_impossible(record, deployments.build_transition_context(services))
             reasons.append(f"{reason}. Next: {record.explain_hold_options()}")
-        if missing_image := deployments.pinner.why_gone(
-            versions_beside(state, services, request, revision)
+        if missing_image := deployments.pinner.explain_missing_image(
+            find_rollback_versions(state, services, request, revision)
         ):
             reasons.append(f"{missing_image}. Push it again, or deploy another version")
         return reasons
 
-    def others(self, request: Request, revision: str, *, same: bool) -> str:
+    def describe_other_services(self, request: Request, revision: str, *, same: bool) -> str:
         """Describe what the request will do to the services after the first, if there are any.
 
         If ``revision`` belongs to a stored good version, they return to that version too.
         Otherwise, they're redeployed unchanged (``same``) or get only the new image.
         """
-        services = self._fleet.survey()
+        services = self._fleet.read_services_with_tasks()
         if not (names := [service.name for service in services[1:]]):
             return ""
-        if stored_versions := versions_beside(
-            self._deployments.known(services), services, request, revision
+        if stored_versions := find_rollback_versions(
+            self._deployments.read_full_state(services), services, request, revision
         ):
-            changed = changing(services, stored_versions if goes_back(request) else {})
+            changed = list_services_to_roll_back(
+                services, stored_versions if is_rollback_request(request) else {}
+            )
             clauses = [
                 f"{name} returns to {stored_versions[name].revision.rpartition('/')[2]}"
                 for name in names
@@ -234,14 +258,14 @@ class RollingStopper(DeploymentStopper):
         """
         if execution.request.get(FOLLOW):
             execution = self._wait_for_record(execution)
-        record = self.deployments.newest()
-        if record is None or record.id != id_for(execution.id):
+        record = self.deployments.read_newest_record()
+        if record is None or record.id != derive_record_id(execution.id):
             return DeploymentStopper.stop(self, execution)
-        services = self.deployments.fleet.survey()
-        is_held = record.holds(services)
+        services = self.deployments.fleet.read_services_with_tasks()
+        is_held = record.is_still_held(services)
         if record.status is not RecordStatus.RUNNING and not is_held:
             return DeploymentStopper.stop(self, execution)
-        if record.rolls_back and not self.deployments.situation(services).has_twins:
+        if record.rolls_back and not self.deployments.build_transition_context(services).has_twins:
             advice = (
                 "Run `quorumshift resume` to continue it" if is_held else "Wait for it to finish"
             )
@@ -252,10 +276,10 @@ class RollingStopper(DeploymentStopper):
         if record.metadata.irreversible and not record.converted and self._has_no_old_voter(record):
             return build_too_late_result(record.id)
         stop = Stopped(record.id)
-        state = self.deployments.known(services)
-        if not (refusal := self.deployments.outcome(state, stop, services).refusal):
+        state = self.deployments.read_full_state(services)
+        if not (refusal := self.deployments.evaluate_event(state, stop, services).refusal):
             self._record_stop_request(record.id)
-            deployments = self.deployments.asked_by(self.request.by)
+            deployments = self.deployments.on_behalf_of(self.request.by)
             with deployments.executor.log.batch():
                 deployments.executor.execute(
                     Overrule("stop", node=record.id, why=self.request.reason)
@@ -274,10 +298,10 @@ class RollingStopper(DeploymentStopper):
     def _wait_for_record(self, execution: Execution) -> Execution:
         """Wait until the execution has stored its record. ECS is deploying already, so to stop only
         the execution would stop nothing."""
-        deadline = self.clock.now() + CREATION_SECONDS
+        deadline = self.clock.now() + CREATION_TIMEOUT_SECONDS
         notified = False
         while execution.running and self.clock.now() < deadline:
-            if self.deployments.find(id_for(execution.id)):
+            if self.deployments.find(derive_record_id(execution.id)):
                 break
             if not notified:
                 self.show_progress(
@@ -285,7 +309,7 @@ class RollingStopper(DeploymentStopper):
                     "stopped"
                 )
             notified = True
-            self.clock.sleep(PAUSE)
+            self.clock.sleep(POLL_PAUSE_SECONDS)
             execution = self.executions.describe(execution.id)
         return execution
 
@@ -293,7 +317,7 @@ class RollingStopper(DeploymentStopper):
         """Whether the last voter of the old version is known to have left. Until ECS shows the
         deployment, every task looks current."""
         primary_ids = {
-            service.name: service.primary.id for service in self.deployments.fleet.services()
+            service.name: service.primary.id for service in self.deployments.fleet.read_services()
         }
         if record.targets.keys() != primary_ids.keys() or any(
             primary_ids[name] != target.id for name, target in record.targets.items()

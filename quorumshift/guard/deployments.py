@@ -5,7 +5,8 @@ with ``advance``, saves it, and performs any resulting rollback or withdrawal. T
 deployment is to have ECS cancel it and keep the old tasks.
 
 A *record* is the stored data of one deployment. A rollback's ID is its deployment's ID plus
-``BACK``. A ``Cache`` is an execution's copy of its record, for use while DynamoDB is down.
+``ROLLBACK_ID_SUFFIX``. A ``Cache`` is an execution's copy of its record, for use while DynamoDB is
+down.
 """
 
 from __future__ import annotations
@@ -16,16 +17,16 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
-from quorumshift.domain.deployment.serving import Deployed
+from quorumshift.domain.deployment.serving import SuccessfulDeployment
 from quorumshift.domain.errors import DeploymentRefused, Transient
 from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.text import one_line
 from quorumshift.guard.aws.fleet import Fleet
 from quorumshift.guard.decisions import rollbacks
-from quorumshift.guard.decisions.change.transitions import advance
+from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.executor import Executor
 from quorumshift.guard.model.actions import Abandon, Deploy, Machine
-from quorumshift.guard.model.cache import Applied, Cache
+from quorumshift.guard.model.cache import AppliedChange, Cache
 from quorumshift.guard.model.duty_result import Save
 from quorumshift.guard.model.events import (
     Event,
@@ -36,17 +37,27 @@ from quorumshift.guard.model.events import (
     Updated,
 )
 from quorumshift.guard.model.journals import Identity
-from quorumshift.guard.model.record import BACK, DeploymentRecord, RecordStatus, id_for
+from quorumshift.guard.model.record import (
+    ROLLBACK_ID_SUFFIX,
+    DeploymentRecord,
+    RecordStatus,
+    derive_record_id,
+)
 from quorumshift.guard.model.services import (
-    UNFOLLOWED,
+    UNFOLLOWED_ID_PREFIX,
     EcsDeploymentRef,
     Services,
-    primaries,
-    select,
+    list_primary_ids,
+    select_services,
 )
 from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.versions import Version, Versions
-from quorumshift.guard.service_requirements import READY, judge, limits_of, safer_percentages
+from quorumshift.guard.service_requirements import (
+    READY,
+    build_guard_settings,
+    build_percentage_correction,
+    check_service_requirements,
+)
 from quorumshift.ports.deployments import OwnDeployment
 from quorumshift.ports.system import Clock
 
@@ -73,10 +84,10 @@ class RollingDeployments:
     pinner: Pinner
     clock: Clock
     executor: Executor
-    last_resort: Callable[[str], GuardState] | None = None
+    read_fallback_state: Callable[[str], GuardState] | None = None
     """Takes DynamoDB's error, and reads the state from elsewhere. Only CLI commands set this."""
 
-    def asked_by(self, by: str, execution: str = "") -> RollingDeployments:
+    def on_behalf_of(self, by: str, execution: str = "") -> RollingDeployments:
         """Return a copy whose action log attributes the actions to this requester and execution."""
         log = replace(self.executor.log, by=by, execution=execution)
         return replace(self, executor=replace(self.executor, log=log))
@@ -87,28 +98,28 @@ class RollingDeployments:
 
     # Read
 
-    def state(self) -> GuardState:
+    def read_state(self) -> GuardState:
         """Read the state, for a caller that will not change it. Raises ``Transient``."""
         try:
             return self.store.load()
         except Transient as error:
-            if self.last_resort is None:
+            if self.read_fallback_state is None:
                 raise
-            return self.last_resort(str(error))
+            return self.read_fallback_state(str(error))
 
-    def known(self, services: Services) -> GuardState:
+    def read_full_state(self, services: Services) -> GuardState:
         """Read the state, and fill in its versions' images. ``services`` must include their
         tasks."""
-        return self.resolved(self.state()).with_good_versions(services)
+        return self.complete_versions(self.read_state()).with_good_versions(services)
 
-    def resolved(self, state: GuardState) -> GuardState:
+    def complete_versions(self, state: GuardState) -> GuardState:
         """Return the state with the images and settings that earlier releases didn't store, which
         are read from each version's task definition."""
 
         def read(version: Version) -> Version:
             if version.settings:
                 return version
-            full_version = self.fleet.planned(version.revision)
+            full_version = self.fleet.read_version(version.revision)
             if version.images and full_version.images:  # only the first digest was stored
                 first = replace(full_version.images[0], digest=version.images[0].digest)
                 full_version = replace(full_version, images=(first, *full_version.images[1:]))
@@ -123,30 +134,34 @@ class RollingDeployments:
         )
         return replace(state, record=record, good=read_all(state.good), earlier=earlier)
 
-    def unlock_now(self) -> Unlock | None:
+    def read_active_unlock(self) -> Unlock | None:
         """Return the ``quorumshift unlock`` in effect, from the state or the service tags, if
         any."""
         now = self.clock.now()
-        return self.state().with_unlock_tags(self.fleet.services(), now).unlocked(now)
+        return (
+            self.read_state()
+            .with_unlock_tags(self.fleet.read_services(), now)
+            .get_active_unlock(now)
+        )
 
-    def newest(self) -> DeploymentRecord | None:
-        return self.state().record
+    def read_newest_record(self) -> DeploymentRecord | None:
+        return self.read_state().record
 
     def find(self, deployment: str) -> DeploymentRecord | None:
         """Return the record for a deployment's or rollback's ID, or ``None``."""
-        record_id = deployment.removesuffix(BACK)
-        newest = self.newest()
+        record_id = deployment.removesuffix(ROLLBACK_ID_SUFFIX)
+        newest = self.read_newest_record()
         return (
             newest if newest is None or newest.id == record_id else self.store.archived(record_id)
         )
 
     def describe(self, deployment: str) -> Deployment:
         """Return a deployment or rollback by its id. One that has no record yet is running."""
-        record = None if deployment.startswith(UNFOLLOWED) else self.find(deployment)
+        record = None if deployment.startswith(UNFOLLOWED_ID_PREFIX) else self.find(deployment)
         if record is None:
             return Deployment(deployment, DeploymentStatus.RUNNING)
-        if not deployment.endswith(BACK):
-            return record.deployment()
+        if not deployment.endswith(ROLLBACK_ID_SUFFIX):
+            return record.to_deployment()
         rollback_statuses = {
             RecordStatus.ROLLING_BACK: DeploymentStatus.RUNNING,
             RecordStatus.ROLLED_BACK: DeploymentStatus.SUCCEEDED,
@@ -157,7 +172,7 @@ class RollingDeployments:
             undoes=record.id,
         )
 
-    brief = describe
+    describe_briefly = describe
 
     def active(self) -> str | None:
         """Return the ID of the unfinished deployment or rollback, or ``None``.
@@ -165,52 +180,54 @@ class RollingDeployments:
         That includes a hold that left the services partly deployed, and an ECS deployment that no
         execution tracks yet. Tasks are listed only if a service has left its good ECS deployment.
         """
-        services = self.fleet.services()
-        state = self.state()
+        services = self.fleet.read_services()
+        state = self.read_state()
         record = state.record
         if record and record.is_open:
-            return record.id + (BACK if record.status is RecordStatus.ROLLING_BACK else "")
+            return record.id + (
+                ROLLBACK_ID_SUFFIX if record.status is RecordStatus.ROLLING_BACK else ""
+            )
         good_deployment_ids = tuple(
             state.good[service.name].deployment
             for service in services
             if service.name in state.good
         )
-        if good_deployment_ids != primaries(services):
-            services = self.fleet.survey()
-        state = self.resolved(state).with_good_versions(services)
-        if state.record and state.record.holds(services):
-            return state.record.id if state.record.holds_mixed(services) else None
-        changed = state.changed(services)
+        if good_deployment_ids != list_primary_ids(services):
+            services = self.fleet.read_services_with_tasks()
+        state = self.complete_versions(state).with_good_versions(services)
+        if state.record and state.record.is_still_held(services):
+            return state.record.id if state.record.is_held_partway(services) else None
+        changed = state.find_deployments_to_follow(services)
         return min(changed.values(), key=lambda target: target.at).name if changed else None
 
-    def of_execution(self, execution: str, since: str) -> str | None:
+    def find_by_execution(self, execution: str, since: str) -> str | None:
         """Return the deployment of this execution, even if it has ended."""
-        record = self.find(id_for(execution))
+        record = self.find(derive_record_id(execution))
         return record.id if record else None
 
     def newest_of_ours(self, since: str) -> OwnDeployment | None:
         """None: a rolling deployment that has ended leaves nothing to clean up."""
         return None
 
-    def ended_well(self) -> Iterator[Deployed]:
+    def list_successful(self) -> Iterator[SuccessfulDeployment]:
         """Yield the successful deployments, whoever started them, newest first."""
-        for record in self.store.records(self.state()):
+        for record in self.store.records(self.read_state()):
             if record.status is RecordStatus.SUCCEEDED:
                 metadata = record.metadata
-                yield Deployed(
+                yield SuccessfulDeployment(
                     metadata.revision,
                     metadata.previous_revision,
                     metadata.irreversible,
                     metadata.previous_digest,
                 )
 
-    def execution_of(self, record: DeploymentRecord) -> LastExecution:
+    def find_execution(self, record: DeploymentRecord) -> LastExecution:
         """Find the execution of a deployment."""
         return self.executor.ports.sequence(Machine.DEPLOY).find(
-            lambda arn: id_for(arn) == record.id
+            lambda arn: derive_record_id(arn) == record.id
         )
 
-    def why_unfit(
+    def list_unmet_requirements(
         self,
         services: Services,
         revisions: Mapping[str, str],
@@ -226,7 +243,7 @@ class RollingDeployments:
         A declared server's ``READY`` finding is ignored for containers that were in a good version,
         so that it can't block a rollback.
         """
-        last = last or (self.newest() if revisions else None)
+        last = last or (self.read_newest_record() if revisions else None)
         previous_revisions = last.before if last and not last.is_finished else {}
         reasons: list[str] = []
         for service in services:
@@ -237,13 +254,15 @@ class RollingDeployments:
                 if image and service is services[0]:
                     definition = self.definitions(revision).contents(revision, image)
                 serving = self.fleet.definition(
-                    previous_revisions.get(service.name, service.serving)
+                    previous_revisions.get(service.name, service.baseline_revision)
                 )
             reasons += (
                 f"service {service.name} cannot be deployed one node at a time ({finding.name}: "
                 f"{finding.seen}): {finding.fix}"
-                for finding in judge(self.settings, service.described, definition, serving)
-                if finding.refuses
+                for finding in check_service_requirements(
+                    self.settings, service.described, definition, serving
+                )
+                if finding.blocks_deployment
                 and not (finding.name == READY and self._was_good(service.name, definition))
             )
         return reasons
@@ -252,21 +271,25 @@ class RollingDeployments:
         """Whether a service had these containers in an earlier good version."""
         return definition is not None and any(
             self.fleet.has_containers_of(version.revision, definition)
-            for earlier in self.state().earlier
+            for earlier in self.read_state().earlier
             if (version := earlier.versions.get(service))
         )
 
     # Change
 
-    def situation(self, services: Services, image_gone: str = "") -> TransitionContext:
+    def build_transition_context(
+        self, services: Services, image_gone: str = ""
+    ) -> TransitionContext:
         """Collect the services, the time and the settings that ``advance`` needs."""
-        return limits_of(self.settings).situation(services, self.clock.now(), image_gone)
+        return build_guard_settings(self.settings).build_transition_context(
+            services, self.clock.now(), image_gone
+        )
 
     def stop(self, deployment: str) -> None:
         """Roll the deployment back for the operator. It's not an error if it has already ended."""
-        self.apply(Stopped(deployment.removesuffix(BACK)))
+        self.apply(Stopped(deployment.removesuffix(ROLLBACK_ID_SUFFIX)))
 
-    def apply(self, event: Event, cache: Cache | None = None) -> Applied:
+    def apply(self, event: Event, cache: Cache | None = None) -> AppliedChange:
         """Apply an event to the stored state, retrying on conflicts, and perform any resulting
         rollback or withdrawal.
 
@@ -275,17 +298,23 @@ class RollingDeployments:
         """
         for _ in range(_MAX_SAVE_ATTEMPTS):
             stored = self._load_state(cache)
-            state = self.resolved(cache.over(stored) if cache else stored or GuardState())
-            services = self.fleet.survey()
-            outcome = self.outcome(state, event, services)
-            if applied := self.executor.save(Save(outcome.state, over=stored), must=cache is None):
+            state = self.complete_versions(
+                cache.merge_into(stored) if cache else stored or GuardState()
+            )
+            services = self.fleet.read_services_with_tasks()
+            outcome = self.evaluate_event(state, event, services)
+            if applied := self.executor.save(
+                Save(outcome.state, over=stored), required=cache is None
+            ):
                 break
         else:
             raise Transient("too many concurrent updates to the guard's state; try again")
         with self.executor.log.batch():
             return self._carry_out(outcome, applied, services)
 
-    def _carry_out(self, outcome: Outcome, applied: Applied, services: Services) -> Applied:
+    def _carry_out(
+        self, outcome: Outcome, applied: AppliedChange, services: Services
+    ) -> AppliedChange:
         """Execute the rollback or the withdrawals of an outcome that has been saved."""
         if outcome.rolls_back and (record := applied.state.record):
             return self._roll_back(applied, record, services)._replace(rolls_back=True)
@@ -295,34 +324,36 @@ class RollingDeployments:
     def _withdraw(self, outcome: Outcome) -> tuple[str, ...]:
         """Cancel the deployments, and return the services in which ECS is seen to keep the old
         tasks. It may accept the call, but then roll back with a new deployment."""
-        for action in rollbacks.withdrawals(outcome):
+        for action in rollbacks.plan_withdrawals(outcome):
             self.executor.execute(action)
         return tuple(
             service.name
-            for service in select(self.fleet.services(), outcome.withdraws)
+            for service in select_services(self.fleet.read_services(), outcome.withdraws)
             if service.primary.id == outcome.state.good[service.name].deployment
         )
 
-    def outcome(self, state: GuardState, event: Event, services: Services) -> Outcome:
+    def evaluate_event(self, state: GuardState, event: Event, services: Services) -> Outcome:
         """Compute an event's outcome without saving it.
 
         ECR is consulted in only two cases: a request that seems to repeat the last bad version
         counts as new if a tag has moved, and a rollback needs its images to still exist.
         """
-        outcome = advance(state, event, self.situation(services))
+        outcome = apply_event(state, event, self.build_transition_context(services))
         record = outcome.state.record
         rejected = state.rejected
         repeats_bad_version = (
             isinstance(event, Requested) and record and (record.repeats or record.failed_in)
         )
-        if repeats_bad_version and rejected and self.pinner.has_moved(rejected.versions):
-            return advance(replace(state, rejected=None), event, self.situation(services))
+        if repeats_bad_version and rejected and self.pinner.has_tag_moved(rejected.versions):
+            return apply_event(
+                replace(state, rejected=None), event, self.build_transition_context(services)
+            )
         if (
             outcome.rolls_back
             and record
-            and (missing_image := self.pinner.why_gone(record.versions))
+            and (missing_image := self.pinner.explain_missing_image(record.versions))
         ):
-            return advance(state, event, self.situation(services, missing_image))
+            return apply_event(state, event, self.build_transition_context(services, missing_image))
         return outcome
 
     def _load_state(self, cache: Cache | None) -> GuardState | None:
@@ -349,14 +380,18 @@ class RollingDeployments:
         Returns the action's value and the omitted settings. Raises ``DeploymentRefused``.
         """
         refusals = []
-        for attempt, omitted in rollbacks.attempts(action, restores_revision=restores_revision):
+        for attempt, omitted in rollbacks.list_rollback_attempts(
+            action, restores_revision=restores_revision
+        ):
             try:
                 return self.executor.execute(attempt).value, omitted
             except DeploymentRefused as refusal:
                 refusals.append(refusal)
         raise refusals[0]
 
-    def _roll_back(self, applied: Applied, record: DeploymentRecord, services: Services) -> Applied:
+    def _roll_back(
+        self, applied: AppliedChange, record: DeploymentRecord, services: Services
+    ) -> AppliedChange:
         """Return each changed service to its good version, and record the new ECS deployments.
 
         This is idempotent. If ECS refuses one service, the others roll back before the error is
@@ -365,15 +400,17 @@ class RollingDeployments:
         targets = {}
         omitted: dict[str, tuple[str, ...]] = {}
         refusals = []
-        has_twins = self.situation(services).has_twins
+        has_twins = self.build_transition_context(services).has_twins
         for service in services:
-            percentages = safer_percentages(self.settings, service.described)
+            percentages = build_percentage_correction(self.settings, service.described)
             action = rollbacks.send_back(
                 applied.state, record, service, percentages, has_twins=has_twins
             )
             if action is None:
                 continue
-            revision_differs = record.good(service.name).differs(replace(service.version, setup=""))
+            revision_differs = record.get_good_version(service.name).differs(
+                replace(service.version, setup="")
+            )
             try:
                 target, omitted[service.name] = self.restore(
                     action, restores_revision=revision_differs

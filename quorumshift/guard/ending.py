@@ -15,14 +15,19 @@ from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions import endings
-from quorumshift.guard.decisions.endings import Left
+from quorumshift.guard.decisions.endings import FailureOutcome
 from quorumshift.guard.deployments import RollingDeployments
 from quorumshift.guard.model.actions import StopBuild
-from quorumshift.guard.model.payload_compaction import last_cache, pack
+from quorumshift.guard.model.payload_compaction import pack_cache, unpack_last_cache
 from quorumshift.guard.model.poll_state import PollState
-from quorumshift.guard.model.record import DeploymentRecord, RecordStatus, id_for
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus, derive_record_id
 from quorumshift.guard.starting import record_request
-from quorumshift.guard.views.messages import GuardMessages, left_text, nodes_text, sender_of
+from quorumshift.guard.views.messages import (
+    GuardMessages,
+    build_sender,
+    describe_end_state,
+    describe_nodes,
+)
 from quorumshift.usecases.retries import send_final_notification
 
 _STOPPED = {"wasRunning": False, "progress": "stopped"}
@@ -35,10 +40,10 @@ def stop_deployment(deployments: RollingDeployments, data: DeployState) -> dict[
     is held instead of rolled back.
     """
     deployment_id = data.deployment.id
-    poll = data.optional(PollState, "observation")
+    poll = data.read_optional_section(PollState, "observation")
     if poll and poll.deployment.replaced_by:
         return dict(_STOPPED)
-    cache = last_cache(data.data)
+    cache = unpack_last_cache(data.data)
     applied = deployments.apply(endings.event_after_polls(data, poll), cache)
     if (record := applied.state.record) is None:
         raise DeploymentHeld(f"cannot read the record for deployment {deployment_id}")
@@ -53,72 +58,77 @@ def stop_deployment(deployments: RollingDeployments, data: DeployState) -> dict[
         raise DeploymentHeld(
             f"Deployment {deployment_id} cannot continue: {record.message}{withdrawn_note}"
         )
-    cache = cache and replace(applied.kept_in(cache), tasks={}, counts={})
+    cache = cache and replace(applied.update_cache(cache), tasks={}, counts={})
     had_ended = (poll and poll.deployment.undone_by) or record.status is RecordStatus.SUCCEEDED
     return {
         "wasRunning": not had_ended,
-        "progress": record.deployment().progress.value,
+        "progress": record.to_deployment().progress.value,
         "nothingToUndo": record.has_nothing_to_undo,
-        **(pack(cache, data.data, "stop") if cache else {}),
+        **(pack_cache(cache, data.data, "stop") if cache else {}),
     }
 
 
 def hold_if_stuck(deployments: RollingDeployments, poll: PollState) -> None:
     """Hold a rollback that cannot go on, and raise ``DeploymentHeld`` or ``RollbackFailed``."""
-    if end := endings.end_of_rollback(poll):
+    if end := endings.find_rollback_failure(poll):
         event, error = end
         deployments.apply(event, poll.cache)
         raise error
 
 
-def leave_safe(
+def roll_back_or_hold(
     deployments: RollingDeployments, data: DeployState
-) -> tuple[Left, DeploymentRecord | None]:
+) -> tuple[FailureOutcome, DeploymentRecord | None]:
     """Roll back or hold a failed execution's deployment, first recording it if necessary.
 
     Returns the condition in which the services are left, and the record if there is one.
     """
-    deployment_id = id_for(data.execution.id)
+    deployment_id = derive_record_id(data.execution.id)
     if endings.has_been_held(data):
         with contextlib.suppress(Transient):
             if (record := deployments.find(deployment_id)) and record.status is RecordStatus.HELD:
-                return Left.HELD, record
-        return Left.HELD, None
-    cache = last_cache(data.data)
-    if not cache and ((newest := deployments.newest()) is None or newest.id != deployment_id):
-        if end_state := endings.left_without_record(data, newest):
+                return FailureOutcome.HELD, record
+        return FailureOutcome.HELD, None
+    cache = unpack_last_cache(data.data)
+    if not cache and (
+        (newest := deployments.read_newest_record()) is None or newest.id != deployment_id
+    ):
+        if end_state := endings.find_outcome_without_record(data, newest):
             return end_state, None
         record_request(deployments, data)
     record = deployments.apply(endings.event_after_failure(data), cache).state.record
-    return endings.left_by(record, deployment_id), record
+    return endings.get_recorded_outcome(record, deployment_id), record
 
 
 def end_failed_execution(deployments: RollingDeployments, data: DeployState) -> dict[str, Any]:
     """Roll back or hold a failed execution's deployment, and send the final notification. Never
     raises."""
-    end_state = Left.LOCKED
+    end_state = FailureOutcome.LOCKED
     record = None
     try:
-        end_state, record = leave_safe(deployments, data)
-        if end_state is Left.UNTOUCHED:
-            text = _stop_build(deployments, data) + left_text(end_state, record)
+        end_state, record = roll_back_or_hold(deployments, data)
+        if end_state is FailureOutcome.UNTOUCHED:
+            text = _stop_build(deployments, data) + describe_end_state(end_state, record)
         else:
-            text = f"{left_text(end_state, record)}. {nodes_text(data, deployments.fleet.survey())}"
+            text = (
+                f"{describe_end_state(end_state, record)}. "
+                f"{describe_nodes(data, deployments.fleet.read_services_with_tasks())}"
+            )
     except Exception as error:  # noqa: BLE001 # the execution must still reach its end
-        end_state = end_state if end_state is Left.HELD else Left.LOCKED
+        end_state = end_state if end_state is FailureOutcome.HELD else FailureOutcome.LOCKED
         text = f"The voters remain locked. Cleanup failed: {error}"
     text = " ".join(text.split())
-    messages = GuardMessages(sender_of(deployments.settings))
-    is_touched = end_state is not Left.UNTOUCHED
-    if end_state is Left.HELD:
-        hold_options = endings.ways_out_of_hold(
+    messages = GuardMessages(build_sender(deployments.settings))
+    is_touched = end_state is not FailureOutcome.UNTOUCHED
+    if end_state is FailureOutcome.HELD:
+        hold_options = endings.describe_hold_options(
             data, record, managed=deployments.settings.manages_members
         )
         outcome = messages.held(data, text, hold_options)
     else:
         outcome = messages.failed(data, text, is_touched)
     outcome = send_final_notification(outcome, deployments.executor, deployments.clock)
-    return {**to_json(outcome), "touched": is_touched, "held": end_state is Left.HELD}
+    return {**to_json(outcome), "touched": is_touched, "held": end_state is FailureOutcome.HELD}
 
 
 def _stop_build(deployments: RollingDeployments, data: DeployState) -> str:

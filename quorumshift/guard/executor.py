@@ -16,7 +16,7 @@ from quorumshift.domain.observe_only_text import REFUSAL
 from quorumshift.domain.recovery.bootstrap import BootstrapRecord
 from quorumshift.guard.aws import alerts
 from quorumshift.guard.aws.action_log import ActionLog
-from quorumshift.guard.aws.fleet import Fleet, is_full
+from quorumshift.guard.aws.fleet import Fleet, is_deployment_limit_error
 from quorumshift.guard.aws.images import Pinner
 from quorumshift.guard.aws.store import Store
 from quorumshift.guard.model.actions import (
@@ -49,7 +49,7 @@ from quorumshift.guard.model.actions import (
     Tag,
     TakeStep,
 )
-from quorumshift.guard.model.cache import Applied
+from quorumshift.guard.model.cache import AppliedChange
 from quorumshift.guard.model.duty_result import Save
 from quorumshift.guard.model.journals import Journal
 from quorumshift.guard.model.notifications import Notify, Publish, UnlockChanged
@@ -74,7 +74,7 @@ class Executor:
     ports: Ports
     log: ActionLog
 
-    def save(self, change: Save, *, must: bool = False) -> Applied | None:
+    def save(self, change: Save, *, required: bool = False) -> AppliedChange | None:
         """Save a new state, or return ``None`` if another writer has changed the stored one.
 
         The result is marked ``unsaved`` if the stored state couldn't be read. Unless the save is
@@ -83,16 +83,16 @@ class Executor:
         """
         state = change.state
         stored = change.over
-        if stored is None or (stored.record is None and state.record and not must):
-            return Applied(state, unsaved=True)
+        if stored is None or (stored.record is None and state.record and not required):
+            return AppliedChange(state, unsaved=True)
         try:
             if not self.store.save(stored, state):
                 return None
         except Transient:
-            if must:
+            if required:
                 raise
-            return Applied(state, unsaved=True)
-        return Applied(state if state == stored else replace(state, serial=stored.serial + 1))
+            return AppliedChange(state, unsaved=True)
+        return AppliedChange(state if state == stored else replace(state, serial=stored.serial + 1))
 
     def execute(self, action: Action, observation: Observation | None = None) -> Result:
         """Perform and log an action, followed by its fallback action if that's needed.
@@ -105,7 +105,11 @@ class Executor:
             return Result(self.clock.now())
         result = self._attempt(action)
         self.log.add(action, result)
-        if isinstance(action, Deploy) and action.if_full and is_full(result.error):
+        if (
+            isinstance(action, Deploy)
+            and action.if_full
+            and is_deployment_limit_error(result.error)
+        ):
             return self.execute(action.if_full)
         if result.error and not (action.may_fail and _is_expected_error(action, result.error)):
             raise result.error
@@ -117,14 +121,14 @@ class Executor:
         """Send a message that is already worded."""
         self.execute(Publish(notification, can_wait, why=notification.subject))
 
-    def revision(self, revision: str | Register) -> str:
+    def resolve_revision(self, revision: str | Register) -> str:
         """Return the ARN of a revision, and register it first if it is an action."""
         return revision if isinstance(revision, str) else str(self.execute(revision).value)
 
     def _attempt(self, action: Action) -> Result:
         """Do an action once, and return its value or its error."""
         try:
-            value = self._do(action)
+            value = self._dispatch(action)
         except Exception as error:  # noqa: BLE001 # ``execute`` raises it
             return Result(self.clock.now(), error=error)
         return Result(self.clock.now(), value)
@@ -135,7 +139,7 @@ class Executor:
         change = BootstrapChanged(why=f"The bootstrap state changed to {record.state}.")
         self.log.add(change, Result(self.clock.now(), nodes))
 
-    def _do(self, action: Action) -> object:
+    def _dispatch(self, action: Action) -> object:
         """Call the adapter that performs this type of action, and return its result, if any."""
         ports = self.ports
         match action:
@@ -154,16 +158,20 @@ class Executor:
                 return ports.observer.compare(cluster)
             case CheckNode(address, deployment, passed) if ports.own_checks:
                 url = f"http://{address}:{self.settings.port}"
-                return replace(ports.own_checks, test_url=url).ask(deployment, passed)
+                return replace(ports.own_checks, test_url=url).run_checks(deployment, passed)
             case Bootstrap(observed) if ports.bootstrapper:
                 bootstrapper = replace(ports.bootstrapper, on_change=self._log_bootstrap)
-                return bootstrapper.report_loss(observed) if observed else bootstrapper.ensure()
+                return (
+                    bootstrapper.report_loss(observed)
+                    if observed
+                    else bootstrapper.ensure_bootstrapped()
+                )
             case ForgetBootstrap() if ports.bootstrapper:
-                replace(ports.bootstrapper, on_change=self._log_bootstrap).forget()
+                replace(ports.bootstrapper, on_change=self._log_bootstrap).reset_record()
             case RegisterVersion(version):
-                return self.pinner.revision_for(version)
+                return self.pinner.ensure_revision(version)
             case RegisterUnpinned(revision):
-                return self.pinner.unpinned(revision)
+                return self.pinner.ensure_unpinned_revision(revision)
             case RegisterWithImage(revision, image_of):
                 image = self.pinner.definitions(image_of).image(image_of)
                 return self.pinner.definitions(revision).with_image(image, revision)[0]
@@ -171,7 +179,7 @@ class Executor:
                 return self.pinner.definitions(revision).with_contents(revision, contents)
             case Deploy():
                 return self.fleet.deploy(
-                    action.node, self.revision(action.revision), action.parameters
+                    action.node, self.resolve_revision(action.revision), action.parameters
                 )
             case Abandon():
                 return self.fleet.abandon(action.node) and not self._has_newer_deployment(action)
@@ -227,13 +235,15 @@ class Executor:
         """Whether ECS has rolled back with a newer deployment than the action allows."""
         if action.no_newer_than is None:
             return False
-        service = next(service for service in self.fleet.services() if service.name == action.node)
+        service = next(
+            service for service in self.fleet.read_services() if service.name == action.node
+        )
         return service.primary.at > action.no_newer_than
 
     def _compose_and_send(self, action: Notify, observation: Observation | None) -> None:
         """Compose and send a notification, unless its deduplication key (``once``) was already
         used."""
-        from quorumshift.guard.views.messages import word
+        from quorumshift.guard.views.messages import compose_for_action
 
         sent_messages = self.store.sent
         if action.once and sent_messages.was_sent(action.once):
@@ -243,7 +253,9 @@ class Executor:
             if not sent_messages.claim(f"{action.once}-{self.clock.now() // 60:.0f}"):
                 return
             self.execute(Append(Journal.UNLOCKS, action.unlock))
-        self.notify(word(action, self.settings, observation), can_wait=action.can_wait)
+        self.notify(
+            compose_for_action(action, self.settings, observation), can_wait=action.can_wait
+        )
         if action.once:
             sent_messages.claim(action.once)  # only now, so that a message that fails is sent again
 

@@ -34,13 +34,13 @@ class Loop:
     """Runs the routine of one invocation."""
 
     def __init__(
-        self, observer: Observer, deployments: RollingDeployments, known: LoopContext
+        self, observer: Observer, deployments: RollingDeployments, context: LoopContext
     ) -> None:
         self._observer = observer
         self._deployments = deployments
         self._executor = deployments.executor
         self._clock = deployments.clock
-        self._context = known
+        self._context = context
 
     def run(self, routine: Routine) -> LoopContext:
         """Run rounds until the routine ends, and return the final context.
@@ -83,7 +83,7 @@ class Loop:
         result = self._observe_and_decide(duty)
         if result is None:
             return LoopControl.NEXT_DUTY
-        self._context = result.known
+        self._context = result.context
         if result.change:
             self._save(result.change)
         self._execute(result.actions)
@@ -111,7 +111,7 @@ class Loop:
                 return duty(self._context)
             except InputNotLoaded as missing_input:
                 name = missing_input.name
-            self._context = self._observer.read(name, self._context)
+            self._context = self._observer.load_input(name, self._context)
 
     def _save(self, change: Save | Event) -> None:
         """Store a state, or apply an event to the one that is stored."""
@@ -119,7 +119,7 @@ class Loop:
             self._context = replace(self._context, applied=self._executor.save(change))
         else:
             applied = self._deployments.apply(change, self._context.poll.cache)
-            self._context = results.after_event(self._context, applied)
+            self._context = results.record_event_result(self._context, applied)
 
     def _execute(self, actions: Sequence[Action]) -> None:
         """Execute the actions and add their results to the context, stopping at the first
@@ -127,7 +127,7 @@ class Loop:
         observation = self._context.inputs.get(LoopContext.observation.name)
         for action in actions:
             result = self._executor.execute(action, observation)
-            self._context = results.after_action(self._context, action, result)
+            self._context = results.record_action_result(self._context, action, result)
             if result.error:
                 return
 
@@ -137,7 +137,7 @@ class Loop:
         Afterwards, restore the original context, keeping only whether the locks were renewed.
         """
         original = self._context
-        self._context = routines.without_table(original, allowed)
+        self._context = routines.build_context_without_table(original, allowed)
         try:
             with contextlib.suppress(Transient):
                 self._run_round(routines.WITHOUT_TABLE.duties)

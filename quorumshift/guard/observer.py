@@ -15,10 +15,10 @@ from dataclasses import replace
 from botocore.exceptions import ClientError
 
 from quorumshift import registry
-from quorumshift.domain.cluster.matching import wait_after_scale_in
+from quorumshift.domain.cluster.matching import delay_votes_after_scale_in
 from quorumshift.domain.deployment.progress import Alarm, HookResult
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.maintenance.plan import DuePlan
 from quorumshift.domain.recovery.periodic import RENEW_BELOW
@@ -27,20 +27,24 @@ from quorumshift.domain.rules import Phase, Rule
 from quorumshift.guard.aws import alerts, older_commands
 from quorumshift.guard.aws.fleet import Listings
 from quorumshift.guard.decisions import pacing, replacements
-from quorumshift.guard.decisions.identity import outsiders, recognised, sparing
-from quorumshift.guard.decisions.revisions import newly_updated
+from quorumshift.guard.decisions.identity import (
+    block_changes_if_unguarded,
+    check_identity,
+    find_unguarded_voters,
+)
+from quorumshift.guard.decisions.revisions import list_newly_updated
 from quorumshift.guard.decisions.rules import row_of
 from quorumshift.guard.deployments import RollingDeployments
 from quorumshift.guard.model.actions import Machine
 from quorumshift.guard.model.alerts import OpenAlert
 from quorumshift.guard.model.cache import Cache
-from quorumshift.guard.model.journals import Backup, Identity, Journal, Reported, SentAlert
+from quorumshift.guard.model.journals import Backup, Identity, Journal, ReportedHealth, SentAlert
 from quorumshift.guard.model.loop_context import (
     InputNotLoaded,
     Invocation,
     LoopContext,
     OldLocks,
-    Polled,
+    PollInputs,
 )
 from quorumshift.guard.model.observation import Observation
 from quorumshift.guard.model.observe_only_state import ObserveOnlyState
@@ -49,7 +53,7 @@ from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.services import Services, find_unfinished_deployments
 from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.ports import Ports
-from quorumshift.guard.service_requirements import limits_of, read_storage
+from quorumshift.guard.service_requirements import build_guard_settings, read_storage
 from quorumshift.ports.tasks import Roster
 
 
@@ -67,19 +71,19 @@ class Observer:
         self._listings: Listings = {}
         self._alarms_at = 0.0
 
-    def begin(self, invocation: Invocation) -> LoopContext:
+    def build_context(self, invocation: Invocation) -> LoopContext:
         """Build the loop's initial context, with no inputs loaded."""
         ports = self._ports
-        settings = limits_of(
+        settings = build_guard_settings(
             self._settings,
             compares=ports.observer.compares,
             promotes=ports.dialect.automatic_promotion,
         )
         return LoopContext(
-            settings, self._settings.policy, invocation, invocation.began, invocation.first
+            settings, self._settings.policy, invocation, invocation.began, invocation.initial_poll
         )
 
-    def read(self, name: str, context: LoopContext) -> LoopContext:
+    def load_input(self, name: str, context: LoopContext) -> LoopContext:
         """Return the context with the named input loaded, along with any inputs that it depends
         on."""
         while True:
@@ -87,7 +91,7 @@ class Observer:
                 return context.with_input(getattr(LoopContext, name), getattr(self, name)(context))
             except InputNotLoaded as missing_input:
                 dependency = missing_input.name
-            context = self.read(dependency, context)
+            context = self.load_input(dependency, context)
 
     # The table
 
@@ -100,17 +104,17 @@ class Observer:
     def state(self, context: LoopContext) -> GuardState:
         """Return the stored state, with incomplete versions filled in from their task
         definitions."""
-        return self._deployments.resolved(context.stored)
+        return self._deployments.complete_versions(context.stored)
 
     def newest_state(self, context: LoopContext) -> GuardState:
         """Reread the state, to see changes made since ``stored`` was loaded."""
-        return self._deployments.resolved(self._store.load())
+        return self._deployments.complete_versions(self._store.load())
 
     def identity(self, context: LoopContext) -> Identity | None:
         """Read which cluster is guarded."""
         return self._store.identity.read()
 
-    def reported_health(self, context: LoopContext) -> Reported | None:
+    def reported_health(self, context: LoopContext) -> ReportedHealth | None:
         """Read the cluster health that the last scheduled run observed and reported."""
         return self._store.named(Journal.HEALTH).read()
 
@@ -124,7 +128,7 @@ class Observer:
 
     def troubles(self, context: LoopContext) -> tuple[OpenAlert, ...]:
         """Read the alerts that were sent and haven't been reported as resolved."""
-        return alerts.open_troubles(self._store)
+        return alerts.read_open_alerts(self._store)
 
     def done_after(self, context: LoopContext) -> str | None:
         """Read the key of the last deployment ending after which the nodes got the ``done``
@@ -169,7 +173,7 @@ class Observer:
     def owner(self, context: LoopContext) -> LastExecution:
         """Read the execution of the newest deployment."""
         record = context.observation.record
-        return self._deployments.execution_of(record) if record else LastExecution()
+        return self._deployments.find_execution(record) if record else LastExecution()
 
     def last_repair(self, context: LoopContext) -> LastExecution:
         """Read the newest execution that repairs or watches the cluster."""
@@ -183,10 +187,10 @@ class Observer:
         """Read which nodes AWS is going to stop, and the execution that a restart would follow."""
         observation = context.observation
         return self._ports.maintainer.plan(
-            observation.facts,
+            observation.analysis,
             busy=bool(find_unfinished_deployments(observation.services))
             or observation.state.has_open_deployment,
-            held=observation.held is not None,
+            held=observation.held_record is not None,
             failing=observation.state.has_failed_late,
         )
 
@@ -198,7 +202,7 @@ class Observer:
 
     def services(self, context: LoopContext) -> Services:
         """Read the services and their tasks from ECS, without contacting the nodes."""
-        return self._fleet.survey()
+        return self._fleet.read_services_with_tasks()
 
     def old_locks(self, context: LoopContext) -> OldLocks:
         """Find the locks that are due for renewal. An error in one service doesn't block the
@@ -208,7 +212,7 @@ class Observer:
         seconds = context.policy.lock_minutes * 60 * RENEW_BELOW
         for service in self._settings.ecs_services:
             try:
-                if due := self._ports.protection.ending_within(service, seconds):
+                if due := self._ports.protection.list_expiring_locks(service, seconds):
                     tasks[service] = due
             except (ClientError, Transient) as error:
                 errors.append(str(error))
@@ -218,15 +222,15 @@ class Observer:
         """Return a message if an image that a rollback needs is missing from ECR, or an empty
         string."""
         record = context.observation.record
-        return self._deployments.pinner.why_gone(record.versions) if record else ""
+        return self._deployments.pinner.explain_missing_image(record.versions) if record else ""
 
     def observation(self, context: LoopContext) -> Observation:
         """Observe the state, the services and the nodes, for a decision outside a deployment's
         poll."""
         state = context.state
         identity = context.identity  # before the nodes are asked, or their log could look shorter
-        services, missing = self._fleet.present()
-        listings = self._fleet.listings([service.name for service in services])
+        services, missing = self._fleet.read_active_services()
+        listings = self._fleet.fetch_listings([service.name for service in services])
         return self._build_observation(
             context, state, identity or Identity(), services, listings, missing=missing
         )
@@ -253,30 +257,38 @@ class Observer:
         weren't found, and ``follows`` is set when an execution is tracking a deployment.
         """
         settings = self._settings
-        roster, tasks = self._fleet.tasks(services, deploying=follows, read=listings)
+        roster, tasks = self._fleet.build_roster(services, deploying=follows, listings=listings)
         if registry.server_kind(settings.dialect).checks_replacements(settings):
             roster = self._mark_tasks(roster, self._fleet.with_tasks(services, listings), state)
         cluster = self._ports.observer.of_roster(roster)
         state = state.with_unlock_tags(services, cluster.at)
-        if unlock := state.unlocked(cluster.at):
-            tasks = unlock.mark_tasks(tasks)
-        if context.limits.is_scaled_to_zero(services, missing):
+        if unlock := state.get_active_unlock(cluster.at):
+            tasks = unlock.annotate_tasks(tasks)
+        if context.settings.is_scaled_to_zero(services, missing):
             tasks = tuple(replace(service, unlocked=service.tasks) for service in tasks)
         if not (follows or any(service.outdated for service in tasks)):
-            cluster = wait_after_scale_in(cluster, roster.scaled_in, settings.policy)
+            cluster = delay_votes_after_scale_in(cluster, roster.scaled_in, settings.policy)
         services = self._fleet.with_tasks(services, listings)
-        external_members = outsiders(cluster, identity, services, managed=settings.manages_members)
-        analysis = derive_facts(
-            sparing(cluster, external_members), self._ports.dialect, settings.policy
+        external_members = find_unguarded_voters(
+            cluster, identity, services, managed=settings.manages_members
+        )
+        analysis = analyse_cluster(
+            block_changes_if_unguarded(cluster, external_members),
+            self._ports.dialect,
+            settings.policy,
         )
         static_tasks = () if settings.manages_members else tasks
         return Observation(
-            facts=replace(analysis, observation=recognised(analysis, identity, static_tasks)),
+            analysis=replace(
+                analysis, observation=check_identity(analysis, identity, static_tasks)
+            ),
             services=services,
             tasks=tasks,
             state=state.with_good_versions(services),
-            missing=missing,
-            frozen=why_frozen(settings.freezes, settings.freeze_time_zone, self._clock.now()),
+            missing_services=missing,
+            freeze_reason=why_frozen(
+                settings.freezes, settings.freeze_time_zone, self._clock.now()
+            ),
             outsiders=external_members,
         )
 
@@ -285,14 +297,14 @@ class Observer:
         storage = {
             revision: read_storage(self._settings, self._fleet.definition(revision))
             for revision in replacements.list_revisions(services, state)
-            if self._fleet.planned(revision).settings
+            if self._fleet.read_version(revision).settings
         }
         tasks = replacements.mark_tasks(roster.tasks, services, state, storage)
         return replace(roster, tasks=tasks)
 
     # A poll
 
-    def polled(self, context: LoopContext) -> Polled:
+    def polled(self, context: LoopContext) -> PollInputs:
         """Observe the cluster for one poll of a deployment, reusing cached data where possible.
 
         Tasks are listed again in a thorough poll. Otherwise, the cached tasks are only described,
@@ -300,40 +312,48 @@ class Observer:
         the stored state, this poll uses its own cached record instead.
         """
         last_poll = context.poll
-        services = self._fleet.services()
-        cached_arns = last_poll.cache.unchanged(services, context.now) if last_poll.cache else {}
+        services = self._fleet.read_services()
+        cached_arns = (
+            last_poll.cache.find_reusable_tasks(services, context.now) if last_poll.cache else {}
+        )
         is_thorough = pacing.needs_thorough_read(context) or len(cached_arns) < len(services)
         stored, cache, checks = self._read_table(context, is_thorough=is_thorough)
-        if self._clock.now() - context.now > pacing.FRESH:  # the table took long
-            services = self._fleet.services()
+        if (
+            self._clock.now() - context.now > pacing.MAX_OBSERVATION_AGE_SECONDS
+        ):  # the table took long
+            services = self._fleet.read_services()
             cached_arns = {}
             is_thorough = True
         if is_thorough or not last_poll.cluster:
-            self._listings = self._fleet.listings(
+            self._listings = self._fleet.fetch_listings(
                 [service.name for service in services], cached_arns
             )
             arns = {name: listing.arns for name, listing in self._listings.items()}
             cache = cache.after_listing(services, arns, context.now)
         elif not (self._listings and row_of(last_poll.rule).tasks_rest):
             running = [node.task for node in last_poll.cluster.nodes if node.task]
-            self._listings = self._fleet.described(cached_arns, running)
+            self._listings = self._fleet.refresh_listings(cached_arns, running)
 
-        state = self._deployments.resolved(cache.over(stored))
+        state = self._deployments.complete_versions(cache.merge_into(stored))
         superseded_by = (
             state.record.id if state.record and state.record.id != cache.record.id else ""
         )
         if superseded_by:
             stored = None
-            state = GuardState.of(cache.record)
+            state = GuardState.from_record(cache.record)
         alarms = self._read_alarms(last_poll, cache.record, is_thorough=is_thorough)
         unguardable_reason = self._explain_unguardable(last_poll, cache.record, services)
         observation = self._build_observation(
             context, state, cache.identity, services, self._listings, follows=True
         )
         observation = replace(
-            observation, later=superseded_by, alarms=alarms, checks=checks, unfit=unguardable_reason
+            observation,
+            later_record_id=superseded_by,
+            alarms=alarms,
+            checks=checks,
+            unguardable_reason=unguardable_reason,
         )
-        return Polled(observation, stored, state, cache, is_thorough)
+        return PollInputs(observation, stored, state, cache, is_thorough)
 
     def _read_table(
         self, context: LoopContext, *, is_thorough: bool
@@ -345,7 +365,7 @@ class Observer:
         """
         last_poll = context.poll
         cache = last_poll.cache
-        if cache and self._clock.now() < cache.read_at and not context.must_ask_table:
+        if cache and self._clock.now() < cache.read_at and not context.must_read_table:
             return None, cache, ()
         try:
             stored = self.stored(context)
@@ -357,13 +377,13 @@ class Observer:
                 cache = replace(cache, identity=self.identity(context) or Identity())
             return (
                 stored,
-                replace(cache, read_at=0.0) if context.must_ask_table else cache,
+                replace(cache, read_at=0.0) if context.must_read_table else cache,
                 self._read_check_results(last_poll, is_thorough=is_thorough),
             )
         except Transient:
             if cache is None:
                 raise
-            return None, pacing.without_table(cache, self._clock.now()), ()
+            return None, pacing.postpone_table_reads(cache, self._clock.now()), ()
 
     def _read_record(self, deployment: str) -> DeploymentRecord:
         """Read the record of a deployment. Raises ``Transient``."""
@@ -401,6 +421,8 @@ class Observer:
     ) -> str:
         """Return why a newly updated service can't be deployed one node at a time, or an empty
         string."""
-        updated = newly_updated(last_poll, record, services)
+        updated = list_newly_updated(last_poll, record, services)
         revisions = {service.name: service.primary.revision for service in updated}
-        return next(iter(self._deployments.why_unfit(updated, revisions, last=record)), "")
+        return next(
+            iter(self._deployments.list_unmet_requirements(updated, revisions, last=record)), ""
+        )

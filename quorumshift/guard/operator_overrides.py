@@ -22,7 +22,7 @@ from quorumshift.guard.model import unlocking
 from quorumshift.guard.model.actions import ReleaseLocks, Tag
 from quorumshift.guard.model.events import Paused, Skipping, Unlocked
 from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
-from quorumshift.guard.model.services import RanTask, Services, ServiceState
+from quorumshift.guard.model.services import ListedTask, Services, ServiceState
 from quorumshift.guard.model.unlocking import ID_LENGTH, Unlock
 
 if TYPE_CHECKING:
@@ -37,18 +37,18 @@ _TOO_OLD = (
 
 
 @dataclass(frozen=True, slots=True)
-class Overruler:
+class OperatorOverrides:
     """Applies an operator's overrides. ``reconciler`` names the Lambda function that picks them
     up."""
 
     deployments: RollingDeployments
     lambdas: Any
     reconciler: str
-    tell: Callable[[str], None]
+    warn: Callable[[str], None]
 
     # Unlock
 
-    def planned(
+    def plan_unlock(
         self, names: Sequence[str], seconds: int, by: str, reason: str
     ) -> tuple[Unlock, str]:
         """Build an unlock for the named nodes, or for all if none is named, and describe its risks.
@@ -56,7 +56,7 @@ class Overruler:
         Any active unlock is merged in. No node is contacted. Raises ``InvalidRequest``.
         """
         fleet = self.deployments.fleet
-        services = fleet.with_listed_tasks(fleet.services())
+        services = fleet.with_listed_tasks(fleet.read_services())
         now = float(int(self.deployments.clock.now()))
         unlock = Unlock(
             now,
@@ -66,9 +66,9 @@ class Overruler:
             reason,
         )
         for name in names:
-            unlock = replace(unlock, tasks=_resolve_node_name(name, services)).after(unlock)
-        if earlier := self.deployments.unlock_now():
-            unlock = unlock.after(earlier)
+            unlock = replace(unlock, tasks=_resolve_node_name(name, services)).merge_with(unlock)
+        if earlier := self.deployments.read_active_unlock():
+            unlock = unlock.merge_with(earlier)
         return unlock, _describe_unlock_risks(
             unlock, services, static=not self.deployments.settings.manages_members
         )
@@ -77,11 +77,11 @@ class Overruler:
         """Record the unlock, release its locks, and return the tasks' ARNs. Raises
         ``ChangeRefused``."""
         fleet = self.deployments.fleet
-        services = _list_unlocked_services(unlock, fleet.survey())
+        services = _list_unlocked_services(unlock, fleet.read_services_with_tasks())
         for service in services:  # first, or the guard would lock them again
-            self.deployments.executor.execute(Tag(service, unlock.tags(service.name)))
+            self.deployments.executor.execute(Tag(service, unlock.build_tags(service.name)))
         tasks = [task.arn for _, task in _list_unlocked_tasks(unlock, services)]
-        executor = self.deployments.asked_by(unlock.by).executor
+        executor = self.deployments.on_behalf_of(unlock.by).executor
         with executor.log.batch():
             executor.execute(ReleaseLocks(tuple(tasks), node=unlock.nodes, why=unlock.reason))
             self._store_and_invoke_guard(unlock)
@@ -91,7 +91,7 @@ class Overruler:
         """End an unlock early, so that the guard locks the voters again. Raises
         ``ChangeRefused``."""
         fleet = self.deployments.fleet
-        for service in _list_unlocked_services(unlock, fleet.services()):
+        for service in _list_unlocked_services(unlock, fleet.read_services()):
             self.deployments.executor.execute(Tag(service, {unlocking.TAG: unlocking.ENDED}))
         self._store_and_invoke_guard(replace(unlock, until=self.deployments.clock.now()))
 
@@ -102,7 +102,7 @@ class Overruler:
         The stack releases any remaining locks after its Lambda functions are deleted.
         """
         try:
-            unlock, _ = self.planned((), _REMOVAL_SECONDS, by, "the guard is being removed")
+            unlock, _ = self.plan_unlock((), _REMOVAL_SECONDS, by, "the guard is being removed")
             return (
                 f"Released {len(self.unlock(unlock))} locks. Deployments are no longer protected."
             )
@@ -112,13 +112,13 @@ class Overruler:
                 "Lambda functions are deleted."
             )
 
-    def forget(self) -> None:
+    def remove_unlock_tags(self) -> None:
         """Remove the unlock tags after the guard's removal, so that a new guard doesn't obey them.
         Failures are ignored, because the unlock expires anyway."""
         fleet = self.deployments.fleet
         keys = (unlocking.TAG, unlocking.WHO_TAG)
         with contextlib.suppress(*_AWS_ERRORS):
-            for service in fleet.present()[0]:
+            for service in fleet.read_active_services()[0]:
                 if unlocking.tags_of(service).keys() & keys:
                     self.deployments.executor.execute(Tag(service, without=keys))
 
@@ -126,7 +126,7 @@ class Overruler:
         """Store an unlock, and invoke the reconciler. The tags alone are enough, so nothing here
         fails the command."""
         if not self.deployments.store.has_table:
-            self.tell(
+            self.warn(
                 "CAUTION: the guard's DynamoDB table does not exist. The guard may be an older "
                 "version, which will lock the nodes again. Run `quorumshift install` first."
             )
@@ -134,7 +134,7 @@ class Overruler:
         try:
             self.deployments.apply(Unlocked(unlock))
         except _AWS_ERRORS as error:
-            self.tell(
+            self.warn(
                 f"Could not update the DynamoDB table ({error}). The change is recorded only in "
                 "the service tags, and will be undone if a tool removes them."
             )
@@ -142,18 +142,18 @@ class Overruler:
             event = json.dumps({"source": "quorumshift"}).encode()
             self.lambdas.invoke(FunctionName=self.reconciler, InvocationType="Event", Payload=event)
         except _AWS_ERRORS as error:
-            self.tell(
+            self.warn(
                 f"Could not invoke the guard ({error}). It will pick up the change within ten "
                 "minutes."
             )
 
     # Pause, and skip
 
-    def unfinished(self) -> DeploymentRecord | None:
+    def find_unfinished_deployment(self) -> DeploymentRecord | None:
         """Return the deployment that runs, is being rolled back, or is held."""
-        record = self.deployments.newest()
-        services = self.deployments.fleet.services()
-        return record if record and (record.is_open or record.holds(services)) else None
+        record = self.deployments.read_newest_record()
+        services = self.deployments.fleet.read_services()
+        return record if record and (record.is_open or record.is_still_held(services)) else None
 
     def pause(self, record: DeploymentRecord, by: str) -> bool:
         """Pause the deployment before its next node, or resume it if ``by`` is empty. Return
@@ -174,7 +174,7 @@ class Overruler:
         return record
 
 
-def _list_running_tasks(service: ServiceState) -> list[RanTask]:
+def _list_running_tasks(service: ServiceState) -> list[ListedTask]:
     """List the tasks that ECS isn't stopping and hasn't stopped."""
     return [task for task in service.tasks if task.wanted]
 
@@ -183,7 +183,9 @@ def _list_unlocked_services(unlock: Unlock, services: Services) -> list[ServiceS
     return [service for service in services if service.name in unlock.tasks]
 
 
-def _list_unlocked_tasks(unlock: Unlock, services: Services) -> list[tuple[ServiceState, RanTask]]:
+def _list_unlocked_tasks(
+    unlock: Unlock, services: Services
+) -> list[tuple[ServiceState, ListedTask]]:
     return [
         (service, task)
         for service in services
@@ -192,7 +194,7 @@ def _list_unlocked_tasks(unlock: Unlock, services: Services) -> list[tuple[Servi
     ]
 
 
-def _shorten_task_id(task: RanTask, service: ServiceState) -> str:
+def _shorten_task_id(task: ListedTask, service: ServiceState) -> str:
     """Return the start of a task's id, or all of it if that is ambiguous."""
     prefix = arn_suffix(task.arn)[:ID_LENGTH]
     matches = sum(arn_suffix(task.arn).startswith(prefix) for task in service.tasks)
@@ -227,7 +229,7 @@ def _describe_unlock_risks(unlock: Unlock, services: Services, *, static: bool) 
     """Say what an unlock means for the tasks, the quorum and the data."""
     covered = _list_unlocked_tasks(unlock, services)
     size = sum(int(service.described["desiredCount"]) for service in services)
-    outdated = sum(task not in service.current for service, task in covered)
+    outdated = sum(task not in service.primary_tasks for service, task in covered)
     if outdated:
         timing = (
             f"A deployment is pending, so ECS will immediately stop {outdated} of the {size} nodes."

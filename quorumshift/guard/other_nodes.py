@@ -10,10 +10,10 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.domain.errors import DeploymentRefused
-from quorumshift.domain.request.preview import changes
+from quorumshift.domain.request.preview import diff_revisions
 from quorumshift.domain.text import and_list
 from quorumshift.guard.aws.images import without_pins
-from quorumshift.guard.decisions.edits import Definition, OwnSetting, merged
+from quorumshift.guard.decisions.edits import Definition, OwnSetting, merge_edit
 from quorumshift.guard.model.actions import RegisterContents
 from quorumshift.guard.model.services import Services, primary_revisions
 from quorumshift.guard.model.state import GuardState
@@ -40,7 +40,7 @@ class OtherNodes:
         new: Definition,
     ) -> None:
         self._revisions = primary_revisions(services)
-        for name in state.changed(services).keys() & state.good.keys():
+        for name in state.find_deployments_to_follow(services).keys() & state.good.keys():
             self._revisions[name] = state.good[name].revision
         self._contents = {
             name: without_pins(definitions(arn).contents(arn))
@@ -50,7 +50,7 @@ class OtherNodes:
         self._find_container = definitions(self._revisions[self._first]).find_container
         self._new = new
 
-    def registrations(self) -> dict[str, RegisterContents]:
+    def plan_registrations(self) -> dict[str, RegisterContents]:
         """Return the action that registers each other service's edited revision. Raises
         ``DeploymentRefused``."""
         return {
@@ -58,7 +58,7 @@ class OtherNodes:
             for name in self._others
         }
 
-    def warnings(self, *, every_node: bool) -> list[str]:
+    def list_warnings(self, *, every_node: bool) -> list[str]:
         """Warn about settings that only the first service will have.
 
         With ``every_node``, the edit is copied, and this raises ``DeploymentRefused`` if it can't
@@ -107,7 +107,7 @@ class OtherNodes:
         contents = self._contents[name]
         old = self._copy_container_keys(self._contents[self._first], contents)
         try:
-            edited = merged(old, self._copy_container_keys(self._new, contents), contents)
+            edited = merge_edit(old, self._copy_container_keys(self._new, contents), contents)
         except OwnSetting as setting:
             raise DeploymentRefused(
                 f"{setting} is node-specific and cannot be copied from {self._first} to {name}. To "
@@ -122,7 +122,7 @@ class OtherNodes:
             self._copy_container_keys(without_pins(contents), self._new)
             for contents in (first, second)
         )
-        return {change.what for change in changes(*settings)}
+        return {change.what for change in diff_revisions(*settings)}
 
     def _copy_container_keys(
         self, contents: Definition, other: Definition, keys: Sequence[str] = ("name", "image")

@@ -11,12 +11,12 @@ if TYPE_CHECKING:
     from quorumshift.ports.deployments import AlarmReader, ExecutionSequence
     from quorumshift.ports.system import Topic
     from quorumshift.usecases.bootstrap import Bootstrapper
-    from quorumshift.usecases.custom_checks import OwnChecks
+    from quorumshift.usecases.custom_checks import CustomCheckRunner
     from quorumshift.usecases.handover import Handover
     from quorumshift.usecases.maintenance import Maintainer
     from quorumshift.usecases.observer import Observer
     from quorumshift.usecases.reconciling import NodeReplacer
-    from quorumshift.usecases.recovering import Snapshots
+    from quorumshift.usecases.recovering import SnapshotSaver
 
 
 class Ports(Protocol):
@@ -29,10 +29,10 @@ class Ports(Protocol):
     handover: Handover
     maintainer: Maintainer
     observer: Observer
-    own_checks: OwnChecks | None
+    own_checks: CustomCheckRunner | None
     protection: EcsTaskProtection
     replacer: NodeReplacer
-    snapshots: Snapshots
+    snapshots: SnapshotSaver
     topic: Topic
 
     def sequence(self, machine: str) -> ExecutionSequence:

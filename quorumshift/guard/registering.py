@@ -15,7 +15,7 @@ from quorumshift.domain.errors import DeploymentRefused
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.request.request import PREVIOUS, Request
 from quorumshift.guard.decisions import revisions
-from quorumshift.guard.decisions.requests import FOLLOW, goes_back, is_automatic
+from quorumshift.guard.decisions.requests import FOLLOW, is_automatic, is_rollback_request
 from quorumshift.guard.deployments import RollingDeployments
 from quorumshift.guard.model.actions import RegisterVersion
 from quorumshift.guard.model.services import Services, primary_revisions
@@ -32,10 +32,10 @@ class Registrar:
         self._deployments = deployments
         self._definitions = definitions
         self._executor = deployments.executor
-        self._services = deployments.fleet.survey()
-        self._state = deployments.known(self._services)
+        self._services = deployments.fleet.read_services_with_tasks()
+        self._state = deployments.read_full_state(self._services)
 
-    def revision_for(self, data: DeployState, register: Callable[[Json], Json]) -> Json:
+    def prepare_change(self, data: DeployState, register: Callable[[Json], Json]) -> Json:
         """Register the revisions that the request needs, and return the change.
 
         ``register`` is the step that all engines share, which handles the first service. Raises
@@ -50,7 +50,7 @@ class Registrar:
         request = dict(data.data["request"])
         requested_revision = data.request.task_definition or ""
         if requested_revision == PREVIOUS and (
-            earlier := revisions.previous(self._state, services)
+            earlier := revisions.find_previous_revision(self._state, services)
         ):
             requested_revision = earlier
             request |= {"taskDefinition": earlier, "asServed": True}
@@ -71,11 +71,13 @@ class Registrar:
         new = self._definitions.contents(change["to"])
         others = OtherNodes(self._deployments.definitions, self._state, self._services, new)
         additions: Json = {}
-        if warnings := others.warnings(every_node=every_node):
+        if warnings := others.list_warnings(every_node=every_node):
             additions["warnings"] = [*change.get("warnings", ()), *warnings]
         if every_node:
-            actions = others.registrations()
-            additions["beside"] = {name: self._executor.revision(actions[name]) for name in actions}
+            actions = others.plan_registrations()
+            additions["beside"] = {
+                name: self._executor.resolve_revision(actions[name]) for name in actions
+            }
         return additions
 
     def _prepare_restart(self, name: str) -> Json:
@@ -83,14 +85,14 @@ class Registrar:
         moved."""
         service = next(service for service in self._services if service.name == name)
         self._require_deployable([service], primary_revisions([service]))
-        if missing_image := self._deployments.pinner.why_gone({name: service.version}):
+        if missing_image := self._deployments.pinner.explain_missing_image({name: service.version}):
             raise DeploymentRefused(
                 f"{missing_image}, so a replacement task could not start. Push the image again, "
                 "or deploy another version"
             )
         old = service.primary.revision
-        new = self._executor.revision(RegisterVersion(service.version))
-        return self._change(old, new) | ({"copies": [new]} if new != old else {})
+        new = self._executor.resolve_revision(RegisterVersion(service.version))
+        return self._build_change(old, new) | ({"copies": [new]} if new != old else {})
 
     def _prepare_external_change(self, *, automatic: bool) -> Json:
         """Return the change for a deployment that another tool started.
@@ -98,10 +100,10 @@ class Registrar:
         It's too late to reject it, so an unsuitable one gets ``"unfit"`` and counts as a bad
         version.
         """
-        updated = revisions.updated_by_tool(self._state, self._services)
-        reasons = self._deployments.why_unfit(updated, primary_revisions(updated))
-        old, new = revisions.followed_change(self._state, self._services, automatic=automatic)
-        return self._change(old, self._executor.revision(new)) | (
+        updated = revisions.list_externally_updated(self._state, self._services)
+        reasons = self._deployments.list_unmet_requirements(updated, primary_revisions(updated))
+        old, new = revisions.find_followed_change(self._state, self._services, automatic=automatic)
+        return self._build_change(old, self._executor.resolve_revision(new)) | (
             {"unfit": reasons[0]} if reasons else {}
         )
 
@@ -112,19 +114,22 @@ class Registrar:
         A rollback also restores all of the first service's images, and the service settings.
         """
         first, *others = self._services
-        if not (versions := revisions.versions_beside(self._state, self._services, request, base)):
+        if not (
+            versions := revisions.find_rollback_versions(self._state, self._services, request, base)
+        ):
             return {}
-        if missing_image := self._deployments.pinner.why_gone(versions):
+        if missing_image := self._deployments.pinner.explain_missing_image(versions):
             raise DeploymentRefused(f"{missing_image}. Push it again, or deploy another version")
         other_revisions = {
-            service.name: self._executor.revision(RegisterVersion(versions[service.name]))
+            service.name: self._executor.resolve_revision(RegisterVersion(versions[service.name]))
             for service in others
         }
         change: Json = {"beside": other_revisions} if other_revisions else {}
-        if goes_back(request):
-            base = self._executor.revision(RegisterVersion(versions[first.name]))
+        if is_rollback_request(request):
+            base = self._executor.resolve_revision(RegisterVersion(versions[first.name]))
             setups = {
-                name: versions[name].setup for name in revisions.changing(self._services, versions)
+                name: versions[name].setup
+                for name in revisions.list_services_to_roll_back(self._services, versions)
             }
             change |= {"to": base, "image": self._definitions.image(base), "setups": setups}
         copies = {*other_revisions.values(), base} - {
@@ -134,9 +139,9 @@ class Registrar:
 
     def _require_deployable(self, services: Services, arns: Mapping[str, str]) -> None:
         """Raise ``DeploymentRefused`` unless ECS can deploy these revisions one node at a time."""
-        if reasons := self._deployments.why_unfit(services, arns):
+        if reasons := self._deployments.list_unmet_requirements(services, arns):
             raise DeploymentRefused(reasons[0])
 
-    def _change(self, old: str, new: str) -> Json:
+    def _build_change(self, old: str, new: str) -> Json:
         """Describe the change from one revision (ARN) to the other."""
         return {"from": old, "to": new, "image": self._definitions.image(new), "registered": False}

@@ -15,8 +15,8 @@ from quorumshift.adapters.aws.ecs.instances import host_ports
 from quorumshift.config.keys import STATIC
 from quorumshift.domain.cluster.policy import Finding
 from quorumshift.domain.cluster.storage import Storage
-from quorumshift.domain.deployment.percentages import Percentages, unguarded_text
-from quorumshift.domain.request.images import lacking, repository_of
+from quorumshift.domain.deployment.percentages import Percentages, describe_unguarded_deployment
+from quorumshift.domain.request.images import list_missing_variables, repository_of
 from quorumshift.guard.model.observation import GuardSettings
 
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ _SHARED_STORAGE = {
 with the task (Amazon ECS Developer Guide, "Use Amazon EBS volumes with Amazon ECS")."""
 
 
-def limits_of(
+def build_guard_settings(
     settings: Settings, *, compares: bool = False, promotes: bool = False
 ) -> GuardSettings:
     """Collect the settings that the guard's decisions need.
@@ -53,19 +53,19 @@ def limits_of(
         settings.node_bake_seconds,
         settings.roll_back_others,
         compares,
-        kind.requests(settings),
-        kind.one_way(settings),
+        kind.list_restart_steps(settings),
+        kind.find_irreversible_upgrades(settings),
         recovers=bool(settings.recovery_port),
-        votes_by_itself=settings.manages_members and promotes,
+        promotes_automatically=settings.manages_members and promotes,
         may_scale_to_zero=settings.may_scale_to_zero,
         bootstraps=bool(settings.bootstrap_port),
         saves_daily=bool(settings.daily_snapshot_days),
         has_checks=bool(settings.checks),
-        services=len(settings.ecs_services),
+        service_count=len(settings.ecs_services),
     )
 
 
-def judge(
+def check_service_requirements(
     settings: Settings, service: Json, definition: Json | None, serving: Json | None = None
 ) -> tuple[Finding, ...]:
     """Check a service's desired count, percentages, storage, ports and container.
@@ -86,17 +86,19 @@ def judge(
     }
     # Without the variables that make it wait to be added, a new node may vote on its own.
     votes_by_itself = kind.full_capabilities.automatic_promotion or bool(
-        node and lacking(kind.environment(settings.raft_waits_with), variables)
+        node and list_missing_variables(kind.environment(settings.raft_waits_with), variables)
     )
-    findings = [_build_percentages(settings, service, votes_by_itself).judge()] if desired else []
+    findings = (
+        [_build_percentages(settings, service, votes_by_itself).check_safety()] if desired else []
+    )
     if definition and settings.membership == STATIC:
         findings.append(_check_disk(kind, kind.may_lose_disk(settings), definition, node))
-        findings += kind.judge_task(settings, definition)
-        findings += kind.judge_node(settings, node, find_volumes(settings, definition))
+        findings += kind.check_task_definition(settings, definition)
+        findings += kind.check_static_node(settings, node, find_volumes(settings, definition))
     if definition and (definition.get("networkMode") or "bridge") != "awsvpc":
         findings += _check_host_ports(settings, service, definition)
     if node:
-        findings += kind.judge_container(
+        findings += kind.check_container(
             node, _find_node_container(settings, serving or {}) or node
         )
     return tuple(findings)
@@ -107,7 +109,7 @@ def _find_obstacles(service: Json, definition: Json | None) -> Iterator[Finding]
     controller = (service.get("deploymentController") or {}).get("type") or "ECS"
     strategy = (service.get("deploymentConfiguration") or {}).get("strategy") or "ROLLING"
     if controller != "ECS":
-        yield Finding(CONTROLLER, controller, controller_fix(controller))
+        yield Finding(CONTROLLER, controller, suggest_controller_fix(controller))
     elif strategy != "ROLLING":
         fix = (
             'this strategy shifts traffic, so set deployment.engine = "ecs" '
@@ -165,7 +167,7 @@ def _check_host_ports(settings: Settings, service: Json, definition: Json) -> It
         yield Finding(name, problem, fix, unsure=True)
 
 
-def controller_fix(controller: str) -> str:
+def suggest_controller_fix(controller: str) -> str:
     """Return the advice for a service whose deployment controller isn't ECS."""
     engine = registry.engine_of_controller(controller)
     advice = f'set deployment.engine = "{engine}"' if engine else _SECOND_SERVICE
@@ -191,7 +193,7 @@ def _find_node_container(settings: Settings, definition: Json) -> Json:
     )
 
 
-def safer_percentages(settings: Settings, service: Json) -> dict[str, Any]:
+def build_percentage_correction(settings: Settings, service: Json) -> dict[str, Any]:
     """Return the UpdateService parameters that fix unsafe deployment percentages, if there are any.
 
     The percentages must stay safe when a desired count that's too low is raised again.
@@ -199,12 +201,12 @@ def safer_percentages(settings: Settings, service: Json) -> dict[str, Any]:
     automatic = registry.server_kind(settings.dialect).full_capabilities.automatic_promotion
     if settings.manages_members and not settings.services:
         service = {**service, "desiredCount": max(int(service["desiredCount"]), _MIN_NODES)}
-    return _build_percentages(settings, service, automatic).correction()
+    return _build_percentages(settings, service, automatic).build_correction()
 
 
-def without_guard(settings: Settings, services: Iterable[Json]) -> str:
+def describe_risk_without_guard(settings: Settings, services: Iterable[Json]) -> str:
     """Describe what ECS would do in these services' next deployment if there were no guard."""
-    return unguarded_text(
+    return describe_unguarded_deployment(
         [_build_percentages(settings, service, votes_by_itself=False) for service in services]
     )
 

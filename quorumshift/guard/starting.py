@@ -17,16 +17,16 @@ from quorumshift.guard.aws.fleet import NamedAlarms
 from quorumshift.guard.decisions import endings, requests, revisions, snapshots
 from quorumshift.guard.deployments import RollingDeployments
 from quorumshift.guard.model.actions import AddEvidence, Deploy, RegisterVersion
-from quorumshift.guard.model.cache import Applied, Cache
+from quorumshift.guard.model.cache import AppliedChange, Cache
 from quorumshift.guard.model.events import Orphaned, Stopped, Updated
 from quorumshift.guard.model.journals import Identity
-from quorumshift.guard.model.payload_compaction import pack
-from quorumshift.guard.model.record import DeploymentRecord, id_for
+from quorumshift.guard.model.payload_compaction import pack_cache
+from quorumshift.guard.model.record import DeploymentRecord, derive_record_id
 from quorumshift.guard.model.services import EcsDeploymentRef, Services, primary_revisions
 from quorumshift.usecases.starting import Preemption, PreemptionDecision
 
 
-def make_room(deployments: RollingDeployments, data: DeployState) -> Preemption:
+def preempt_open_deployment(deployments: RollingDeployments, data: DeployState) -> Preemption:
     """Roll back the deployment in progress to make way for this one, and return the progress so
     far.
 
@@ -34,8 +34,10 @@ def make_room(deployments: RollingDeployments, data: DeployState) -> Preemption:
     execution or can't roll back is held, and then superseded. Raises ``DeploymentActive`` on
     timeout.
     """
-    preemption = data.optional(Preemption, "room") or Preemption(PreemptionDecision.WAIT)
-    other = deployments.newest()
+    preemption = data.read_optional_section(Preemption, "room") or Preemption(
+        PreemptionDecision.WAIT
+    )
+    other = deployments.read_newest_record()
     if other is None or not other.is_open or preemption.deployment not in ("", other.id):
         return replace(preemption, decision=PreemptionDecision.FREE)
     if preemption.waited >= PREEMPTION_TIMEOUT_SECONDS:
@@ -47,7 +49,9 @@ def make_room(deployments: RollingDeployments, data: DeployState) -> Preemption:
     preemption = replace(preemption, waited=preemption.waited + data.timing.poll_seconds)
     event = _choose_preemption_event(deployments, other)
     if isinstance(event, Stopped):
-        evidence = preempted_by(data.execution.name, data.request.initiator, data.request.what())
+        evidence = preempted_by(
+            data.execution.name, data.request.initiator, data.request.describe()
+        )
         deployments.executor.execute(AddEvidence(other.id, evidence))
     if event:
         deployments.apply(event)
@@ -64,7 +68,7 @@ def _choose_preemption_event(
     """Return the event that ends an open deployment: ``Orphaned`` if no execution tracks it,
     ``Stopped`` to roll it back, or ``None`` to wait."""
     return endings.event_to_preempt(
-        record, deployments.execution_of(record), deployments.clock.now()
+        record, deployments.find_execution(record), deployments.clock.now()
     )
 
 
@@ -72,7 +76,7 @@ def is_repair(deployments: RollingDeployments, data: DeployState) -> bool:
     """Return whether the deployment is a repair, which may start on an unhealthy cluster. The guard
     still checks each lock release separately."""
     return requests.is_repair_by_request(data) or requests.awaits_fix(
-        deployments.state(), deployments.fleet.services()
+        deployments.read_state(), deployments.fleet.read_services()
     )
 
 
@@ -82,9 +86,9 @@ def save_snapshot(
     """Save a snapshot by ``until`` (epoch seconds), and return its location or error as JSON. The
     location is empty if an earlier deployment's snapshot should be kept instead."""
     if not data.saved:
-        services = deployments.fleet.survey()
+        services = deployments.fleet.read_services_with_tasks()
         if snapshots.keeps_earlier_snapshot(
-            data, deployments.known(services), services, deployments.clock.now()
+            data, deployments.read_full_state(services), services, deployments.clock.now()
         ):
             return {"location": ""}
     result = deployments.executor.execute(
@@ -97,11 +101,11 @@ def save_snapshot(
     return {"location": location, "bytes": size, "at": result.at}
 
 
-def record_request(deployments: RollingDeployments, data: DeployState) -> Applied:
+def record_request(deployments: RollingDeployments, data: DeployState) -> AppliedChange:
     """Store that the execution's deployment has begun, with the alarms that fire now."""
     alarms = cast(NamedAlarms, deployments.executor.ports.alarms)
     firing = {} if data.request.ignore_alarms else alarms.firing_since()
-    return deployments.apply(requests.requested(data, firing))
+    return deployments.apply(requests.build_requested_event(data, firing))
 
 
 def _update_services(
@@ -128,7 +132,7 @@ def _update_services(
             )
         else:
             targets[name] = deployments.executor.execute(deployment).value
-    return Updated(id_for(data.execution.id), targets, omitted=omitted)
+    return Updated(derive_record_id(data.execution.id), targets, omitted=omitted)
 
 
 def create_deployment(deployments: RollingDeployments, data: DeployState) -> dict[str, Any]:
@@ -138,26 +142,28 @@ def create_deployment(deployments: RollingDeployments, data: DeployState) -> dic
     ``DeploymentRefused``.
     """
     executor = deployments.executor
-    deployment_id = id_for(data.execution.id)
-    newest = deployments.newest()
+    deployment_id = derive_record_id(data.execution.id)
+    newest = deployments.read_newest_record()
     is_retry = newest is not None and newest.id == deployment_id
     if newest and newest.is_open and not (is_retry or data.request.restart):
         event = _choose_preemption_event(deployments, newest)
         if isinstance(event, Orphaned):
             deployments.apply(event)
 
-    services = deployments.fleet.services()
+    services = deployments.fleet.read_services()
     target_revisions = revisions.wanted_revisions(data, services)
-    arns = {name: executor.revision(revision) for name, revision in target_revisions.items()}
+    arns = {
+        name: executor.resolve_revision(revision) for name, revision in target_revisions.items()
+    }
     applied = record_request(deployments, data)
     if applied.refusal or not applied.state.record:
         raise DeploymentActive(applied.refusal)
     if not is_retry:
-        for overrule in requests.overrules(data):
+        for overrule in requests.list_overrules(data):
             executor.execute(overrule)
     for name, version in applied.state.record.withdrawn.items():
-        arns[name] = executor.revision(RegisterVersion(version))
-    if planned := revisions.first_deployments(
+        arns[name] = executor.resolve_revision(RegisterVersion(version))
+    if planned := revisions.plan_first_deployments(
         data, applied.state, services, arns, is_retry=is_retry
     ):
         applied = deployments.apply(_update_services(deployments, data, services, planned))
@@ -172,8 +178,10 @@ def create_deployment(deployments: RollingDeployments, data: DeployState) -> dic
         **({"ignoredAlarms": ignored} if data.request.ignore_firing_alarms else {}),
         "adopted": is_retry,
         "scalingSuspended": False,
-        **requests.promises(record, deployments.situation(applied.services)),
-        **pack(
+        **requests.build_start_details(
+            record, deployments.build_transition_context(applied.services)
+        ),
+        **pack_cache(
             Cache(record, deployments.store.identity.read() or Identity()), data.data, "deployment"
         ),
     }

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from quorumshift.config import Configuration
 from quorumshift.config.settings import bootstrap_table, evidence_group, guard_table
-from quorumshift.function_specs import specs_of
+from quorumshift.function_specs import build_configured_specs
 from quorumshift.names import KEEP, RECONCILE, SLACK
 
 _STACK_PREFIX_LENGTH = 24
@@ -30,9 +30,9 @@ class GuardArns:
         _, self._partition, _, self._region, self._account, *_ = prefix.split(":")
         self._configuration = configuration
         self._names = configuration.names
-        self._specs = specs_of(configuration)
+        self._specs = build_configured_specs(configuration)
 
-    def of(self, service: str, template: str, *names: str) -> list[str]:
+    def build(self, service: str, template: str, *names: str) -> list[str]:
         """Return an ARN for each name. ``template`` is the resource part, with ``{}`` for the
         name."""
         is_global = service in ("iam", "s3") or template.startswith("dashboard/")
@@ -43,23 +43,25 @@ class GuardArns:
 
     def generated_roles(self, stack: str) -> list[str]:
         """Return the pattern of the roles that CloudFormation names for a stack."""
-        return self.of("iam", "role/{}", f"{_build_generated_name_pattern(stack)}{_RANDOM_SUFFIX}")
+        return self.build(
+            "iam", "role/{}", f"{_build_generated_name_pattern(stack)}{_RANDOM_SUFFIX}"
+        )
 
     def roles(self) -> list[str]:
         """Return the roles of the guard's stack."""
         roles = self.generated_roles(self._names.stack)
         if self._configuration.github.repository:
-            roles += self.of("iam", "role/{}", self._names.github_role(self._region))
+            roles += self.build("iam", "role/{}", self._names.github_role(self._region))
         return roles
 
     def functions(self, *names: str) -> list[str]:
         """Return the ARNs of the named Lambda functions, or of all of them by default."""
-        return self.of("lambda", "function:{}", *map(self._names.function, names or self._specs))
+        return self.build("lambda", "function:{}", *map(self._names.function, names or self._specs))
 
-    def versions(self) -> list[str]:
+    def layer_and_versions(self) -> list[str]:
         """Return the ARNs of the Lambda layer, its versions, and the versions of the functions that
         have settings for asynchronous invocation."""
-        (layer,) = self.of("lambda", "layer:{}-libraries", self._names.root)
+        (layer,) = self.build("lambda", "layer:{}-libraries", self._names.root)
         event_handlers = self.functions(
             *(name for name in (RECONCILE, KEEP, SLACK) if name in self._specs)
         )
@@ -72,19 +74,19 @@ class GuardArns:
         groups += [evidence_group(names.store), f"/aws/vendedlogs/states/{names.root}"]
         if self._configuration.build.repository:
             groups.append(names.build_log_group)
-        return self.of("logs", "log-group:{}", *groups)
+        return self.build("logs", "log-group:{}", *groups)
 
-    def machines(self) -> list[str]:
+    def state_machines(self) -> list[str]:
         names = self._names
-        return self.of("states", "stateMachine:{}", names.deploy, names.handover, names.pings)
+        return self.build("states", "stateMachine:{}", names.deploy, names.handover, names.pings)
 
     def executions(self) -> list[str]:
         """Return the executions that commands read."""
-        return self.of("states", "execution:{}:*", self._names.deploy, self._names.handover)
+        return self.build("states", "execution:{}:*", self._names.deploy, self._names.handover)
 
     def rules(self) -> list[str]:
         """Return the ARNs of the EventBridge rules."""
-        return self.of("events", "rule/{}", *(f"{self._names.root}-{rule}" for rule in _RULES))
+        return self.build("events", "rule/{}", *(f"{self._names.root}-{rule}" for rule in _RULES))
 
     def schedules(self) -> list[str]:
         """Return the ARNs of the EventBridge Scheduler schedules."""
@@ -93,46 +95,50 @@ class GuardArns:
             names.append(self._names.canary)
         if self._configuration.raft.snapshot_days:  # even if not daily, to allow its removal
             names.append(self._names.backup)
-        return self.of("scheduler", "schedule/default/{}", *names)
+        return self.build("scheduler", "schedule/default/{}", *names)
 
     def tables(self) -> list[str]:
         """Return the ARNs of the DynamoDB tables."""
         names = [guard_table(self._names.store)]
         if self._configuration.raft.bootstrap_port:
             names.append(bootstrap_table(self._names.store))
-        return self.of("dynamodb", "table/{}", *names)
+        return self.build("dynamodb", "table/{}", *names)
 
     def alarms(self) -> list[str]:
         names = self._names
         state_machine_alarms = (f"{names.root}-{alarm}" for alarm in _ALARMS)
-        return self.of(
+        return self.build(
             "cloudwatch", "alarm:{}", *state_machine_alarms, names.undelivered, names.unguarded
         )
 
     def dashboard(self) -> list[str]:
-        return self.of("cloudwatch", "dashboard/{}", self._names.dashboard(self._region))
+        return self.build("cloudwatch", "dashboard/{}", self._names.dashboard(self._region))
 
     def project(self) -> list[str]:
         """Return the build project, if there is one."""
         if not self._configuration.build.repository:
             return []
-        return self.of("codebuild", "project/{}", self._names.project)
+        return self.build("codebuild", "project/{}", self._names.project)
 
-    def snapshots(self) -> list[str]:
+    def snapshot_bucket(self) -> list[str]:
         """Return the pattern of the bucket for snapshots, if there is one."""
         if not self._configuration.raft.snapshot_days:
             return []
-        return self.of("s3", "{}snapshotbucket*", _build_generated_name_pattern(self._names.stack))
+        return self.build(
+            "s3", "{}snapshotbucket*", _build_generated_name_pattern(self._names.stack)
+        )
 
-    def packages(self, template: str = "{}") -> list[str]:
+    def package_bucket(self, template: str = "{}") -> list[str]:
         """Return the ARN of the bucket that ``install`` uploads to, or with ``{}/*`` its
         objects."""
-        return self.of("s3", template, f"{self._names.root}-guard-{self._account}-{self._region}")
+        return self.build(
+            "s3", template, f"{self._names.root}-guard-{self._account}-{self._region}"
+        )
 
     def services(self, template: str = "service/{}") -> list[str]:
         """Return the ARNs of the ECS services, or with another ``template`` their deployments."""
         services = self._configuration.ecs_services
-        return self.of("ecs", template, *(f"{self._names.cluster}/{name}" for name in services))
+        return self.build("ecs", template, *(f"{self._names.cluster}/{name}" for name in services))
 
 
 def _build_generated_name_pattern(stack: str) -> str:

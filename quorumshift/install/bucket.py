@@ -34,7 +34,7 @@ class PackageBucket:
         suffix = ".cn" if self._region.startswith("cn-") else ""
         return f"https://{self.name}.s3.{self._region}.amazonaws.com{suffix}/{key}"
 
-    def keys(self) -> set[str] | None:
+    def list_keys(self) -> set[str] | None:
         """Return the keys of all objects, or ``None`` if the bucket doesn't exist."""
         tokens = ("NextContinuationToken", "ContinuationToken")
         try:
@@ -47,12 +47,12 @@ class PackageBucket:
                 return None
             raise
 
-    def put(self, objects: Mapping[str, bytes]) -> None:
+    def upload_missing(self, objects: Mapping[str, bytes]) -> None:
         """Upload the objects that the bucket lacks, and create the bucket first if necessary.
 
         S3 makes a new bucket private and encrypted by default.
         """
-        if (existing_keys := self.keys()) is None:
+        if (existing_keys := self.list_keys()) is None:
             location = {"CreateBucketConfiguration": {"LocationConstraint": self._region}}
             if self._region == "us-east-1":  # S3 rejects its default region as a constraint
                 location = {}
@@ -67,7 +67,7 @@ class PackageBucket:
     def keep_only(self, keys: Collection[str] | None) -> None:
         """Delete every object that isn't in ``keys``. If ``keys`` is ``None``, delete the bucket
         too."""
-        if (existing_keys := self.keys()) is None:
+        if (existing_keys := self.list_keys()) is None:
             return
         for key in existing_keys.difference(keys or ()):
             self._s3.delete_object(Key=key, **self._bucket_and_owner)

@@ -64,7 +64,7 @@ class StackEnding(StrEnum):
     UNDONE = "undone"
 
 
-def changes_text(
+def format_stack_changes(
     changes: Sequence[ResourceChange], width: int, *, keeps_stack: bool = False
 ) -> str:
     """Format the changes by stack and action, with a count for each resource type.

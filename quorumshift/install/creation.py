@@ -81,7 +81,7 @@ def read_failed_creations(stacks: Stacks, installed: ServiceStacks) -> list[Fail
     return failed
 
 
-def check_names(
+def check_name_conflicts(
     account: Account, new_stacks: Sequence[Stack], failed: Sequence[FailedCreation]
 ) -> list[Obstacle]:
     """Return obstacles for the existing log groups and secrets whose names the new stacks need."""

@@ -14,7 +14,7 @@ from dataclasses import replace
 from quorumshift.install.assembly import Json, Stack, packed
 
 TYPE = "AWS::KMS::Key"
-MANAGE = (
+MANAGE_KEY_ACTIONS = (
     "kms:DescribeKey kms:GetKey* kms:ListResourceTags kms:EnableKeyRotation kms:PutKeyPolicy "
     "kms:TagResource kms:UntagResource kms:UpdateKeyDescription kms:ScheduleKeyDeletion"
 )
@@ -23,7 +23,7 @@ schema)."""
 _CREATOR_SID = "Creator"
 
 
-def for_creator(creator: str) -> list[Json]:
+def build_creator_statements(creator: str) -> list[Json]:
     """Return the key policy statements that let ``creator`` manage a new key.
 
     ``creator`` is the ARN of a user, role or session. It's matched in a condition, because a
@@ -38,7 +38,7 @@ def for_creator(creator: str) -> list[Json]:
         "Sid": _CREATOR_SID,
         "Effect": "Allow",
         "Principal": {"AWS": "*"},
-        "Action": MANAGE.split(),
+        "Action": MANAGE_KEY_ACTIONS.split(),
         "Resource": "*",
         "Condition": {
             "StringEquals": {"kms:CallerAccount": account},
@@ -48,7 +48,7 @@ def for_creator(creator: str) -> list[Json]:
     return [statement]
 
 
-def kept_from(template: Json) -> list[Json]:
+def find_creator_statements(template: Json) -> list[Json]:
     """Return an installed template's creator statements, so that an update leaves them
     unchanged."""
     return [

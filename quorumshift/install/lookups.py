@@ -16,7 +16,7 @@ from quorumshift.install import kms_key
 
 
 @dataclass(frozen=True, slots=True)
-class LookedUp:
+class DiscoveredResources:
     """Resource names read from the account. A field is empty if none exist or none were read.
 
     ``keys``: the ID of the guard's KMS key.
@@ -29,24 +29,24 @@ class LookedUp:
     streams: tuple[str, ...] = ()
 
 
-def of_stack(cloudformation: Any, stack: str) -> LookedUp:
+def read_stack_keys(cloudformation: Any, stack: str) -> DiscoveredResources:
     """Read the ID of the KMS key in a guard's stack, if the guard is installed."""
     listing = cloudformation.list_stack_resources
     try:
         resources = list(paginate(listing, "StackResourceSummaries", "NextToken", StackName=stack))
     except ClientError as error:
         if aws_error_code(error) == "ValidationError":  # the stack doesn't exist
-            return LookedUp()
+            return DiscoveredResources()
         raise
     ids = (
         resource.get("PhysicalResourceId")
         for resource in resources
         if resource["ResourceType"] == kms_key.TYPE
     )
-    return LookedUp(keys=tuple(filter(None, ids)))
+    return DiscoveredResources(keys=tuple(filter(None, ids)))
 
 
-def of_services(ecs: Any, configuration: Configuration) -> LookedUp:
+def read_service_resources(ecs: Any, configuration: Configuration) -> DiscoveredResources:
     """Read the ECS services' task definition families and log streams.
 
     Raises ``ObservationFailed`` if a service doesn't exist.
@@ -60,7 +60,7 @@ def of_services(ecs: Any, configuration: Configuration) -> LookedUp:
             options = container.get("logConfiguration", {}).get("options", {})
             if prefix := options.get("awslogs-stream-prefix"):
                 streams.add(f"{options['awslogs-group']}:log-stream:{prefix}/{container['name']}/*")
-    return LookedUp(families=tuple(sorted(families)), streams=tuple(sorted(streams)))
+    return DiscoveredResources(families=tuple(sorted(families)), streams=tuple(sorted(streams)))
 
 
 def _fetch_service_revisions(ecs: Any, configuration: Configuration) -> Iterator[str]:

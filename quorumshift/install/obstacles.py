@@ -13,7 +13,7 @@ from quorumshift.domain.errors import Transient
 from quorumshift.names import Names
 
 
-def obstacles(
+def find_guard_conflicts(
     configuration: Configuration, existing: InstalledGuard | None, guards: Iterable[InstalledGuard]
 ) -> Iterator[str]:
     """Yield a message for each conflict between the configuration and the installed ``guards``.
@@ -47,7 +47,7 @@ def obstacles(
             )
 
 
-def taken_dashboard(cloudwatch: Any, names: Names, region: str) -> str:
+def explain_dashboard_conflict(cloudwatch: Any, names: Names, region: str) -> str:
     """Return a message if a new guard's dashboard name is taken, or an empty string.
 
     Errors from CloudWatch are ignored, because creating the stack would reveal a conflict anyway.

@@ -8,13 +8,13 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.domain.errors import Transient
-from quorumshift.install.policies import Creation, Policies
+from quorumshift.install.policies import Policies, ResourcePermissions
 
-NAME = "permissions"
+CHECK_NAME = "permissions"
 """The name of this check in ``--skip-check``."""
 
 
-def denied_actions(iam: Any, caller: str, policies: Policies) -> list[str]:
+def list_denied_actions(iam: Any, caller: str, policies: Policies) -> list[str]:
     """Return the create actions that IAM's policy simulator denies to CloudFormation.
 
     CloudFormation uses its configured role, or else the permissions of ``caller`` (an ARN).
@@ -25,8 +25,8 @@ def denied_actions(iam: Any, caller: str, policies: Policies) -> list[str]:
         principal = role or _resolve_principal(iam, caller)
         region = policies.prefix.split(":")[3]
         return [
-            creation.first
-            for creation in policies.creations()
+            creation.create_action
+            for creation in policies.list_resource_permissions()
             if _is_denied(iam, principal, creation, region)
         ]
     return []
@@ -42,7 +42,7 @@ def _resolve_principal(iam: Any, caller: str) -> str:
     return str(iam.get_role(RoleName=caller.split("/")[1])["Role"]["Arn"])
 
 
-def _is_denied(iam: Any, principal: str, creation: Creation, region: str) -> bool:
+def _is_denied(iam: Any, principal: str, creation: ResourcePermissions, region: str) -> bool:
     """Simulate creating one resource, with ``x`` in place of each wildcard in its ARN.
 
     A denial doesn't count if the simulation lacked context values, or if AWS Organizations caused
@@ -51,7 +51,7 @@ def _is_denied(iam: Any, principal: str, creation: Creation, region: str) -> boo
     region_key = {"ContextKeyName": "aws:RequestedRegion", "ContextKeyType": "string"}
     results = iam.simulate_principal_policy(
         PolicySourceArn=principal,
-        ActionNames=[creation.first],
+        ActionNames=[creation.create_action],
         ResourceArns=[creation.resources[0].replace("*", "x").replace("?", "x")],
         ContextEntries=[{**region_key, "ContextKeyValues": [region]}],
     )["EvaluationResults"]

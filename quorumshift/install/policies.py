@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 from quorumshift.config import Configuration
 from quorumshift.config.settings import evidence_group, guard_table
 from quorumshift.install.arns import GuardArns
-from quorumshift.install.kms_key import MANAGE
-from quorumshift.install.lookups import LookedUp
+from quorumshift.install.kms_key import MANAGE_KEY_ACTIONS
+from quorumshift.install.lookups import DiscoveredResources
 from quorumshift.names import KEEP, RECONCILE, Names
 from quorumshift.states import OBSERVE
 
@@ -22,14 +22,14 @@ _OUR_TAGS = {"ForAllValues:StringLike": {"aws:TagKeys": "quorumshift:*"}}
 _ANY = ["*"]
 
 
-class Creation(NamedTuple):
+class ResourcePermissions(NamedTuple):
     """The permissions that CloudFormation needs for one kind of resource.
 
     ``create_action``: the action that creates such a resource.
     ``actions``: all the actions that are needed on ``resources``.
     """
 
-    first: str
+    create_action: str
     actions: str
     resources: list[str]
 
@@ -44,59 +44,66 @@ class Policies:
     """
 
     def __init__(
-        self, configuration: Configuration, prefix: str, looked_up: LookedUp | None = None
+        self,
+        configuration: Configuration,
+        prefix: str,
+        looked_up: DiscoveredResources | None = None,
     ) -> None:
         self.configuration = configuration
         self.prefix = prefix
-        self._looked_up = looked_up or LookedUp()
+        self._looked_up = looked_up or DiscoveredResources()
         self._names = configuration.names
         self._arns = GuardArns(configuration, prefix)
 
-    def of(self, kind: str) -> Json:
+    def build_document(self, kind: str) -> Json:
         """Return the policy for ``INSTALL``, ``ON_CALL`` or ``CLOUDFORMATION``."""
         builders = {
             INSTALL: self._allow_installing,
             ON_CALL: self._allow_on_call,
-            CLOUDFORMATION: self._stack,
+            CLOUDFORMATION: self._allow_managing_stack,
         }
         statements = [statement for statement in builders[kind]() if statement["Resource"]]
         return {"Version": "2012-10-17", "Statement": statements}
 
-    def creations(self) -> list[Creation]:
+    def list_resource_permissions(self) -> list[ResourcePermissions]:
         """Return the permissions that CloudFormation needs for each kind of named resource."""
         names, arns = self._names, self._arns
         logs = [group + suffix for group in arns.log_groups() for suffix in (":*", "")]
         # Always our own topic, never an adopted one: the update that adopts one must delete ours.
         guard_topic = Names(names.root, topic=self.configuration.given_names.topic).topic
-        topic = arns.of("sns", "{}", guard_topic, f"{guard_topic}:*")
+        topic = arns.build("sns", "{}", guard_topic, f"{guard_topic}:*")
         return [
-            Creation("iam:CreateRole", "iam:*Role*", arns.roles()),
-            Creation("lambda:CreateFunction", "lambda:*", arns.functions() + arns.versions()),
-            Creation("logs:CreateLogGroup", "logs:*", logs),
-            Creation("states:CreateStateMachine", "states:*", arns.machines()),
-            Creation("events:PutRule", "events:*", arns.rules()),
-            Creation("scheduler:CreateSchedule", "scheduler:*", arns.schedules()),
-            Creation("sqs:CreateQueue", "sqs:*", arns.of("sqs", "{}", names.undelivered)),
-            Creation("sns:CreateTopic", "sns:*", topic),
-            Creation("dynamodb:CreateTable", "dynamodb:*", arns.tables()),
-            Creation("cloudwatch:PutMetricAlarm", "cloudwatch:*", arns.alarms()),
-            Creation("cloudwatch:PutDashboard", "cloudwatch:*", arns.dashboard()),
+            ResourcePermissions("iam:CreateRole", "iam:*Role*", arns.roles()),
+            ResourcePermissions(
+                "lambda:CreateFunction", "lambda:*", arns.functions() + arns.layer_and_versions()
+            ),
+            ResourcePermissions("logs:CreateLogGroup", "logs:*", logs),
+            ResourcePermissions("states:CreateStateMachine", "states:*", arns.state_machines()),
+            ResourcePermissions("events:PutRule", "events:*", arns.rules()),
+            ResourcePermissions("scheduler:CreateSchedule", "scheduler:*", arns.schedules()),
+            ResourcePermissions(
+                "sqs:CreateQueue", "sqs:*", arns.build("sqs", "{}", names.undelivered)
+            ),
+            ResourcePermissions("sns:CreateTopic", "sns:*", topic),
+            ResourcePermissions("dynamodb:CreateTable", "dynamodb:*", arns.tables()),
+            ResourcePermissions("cloudwatch:PutMetricAlarm", "cloudwatch:*", arns.alarms()),
+            ResourcePermissions("cloudwatch:PutDashboard", "cloudwatch:*", arns.dashboard()),
         ]
 
-    def _stack(self) -> Iterator[Json]:
+    def _allow_managing_stack(self) -> Iterator[Json]:
         """Yield the statements for creating, updating and deleting the stack's resources."""
-        arns, permissions = self._arns, self.creations()
+        arns, permissions = self._arns, self.list_resource_permissions()
         yield allow(
             " ".join(permission.actions for permission in permissions),
             [arn for permission in permissions for arn in permission.resources],
         )
-        yield allow("s3:GetObject", arns.packages("{}/*"))
-        yield allow("s3:*", arns.snapshots())
+        yield allow("s3:GetObject", arns.package_bucket("{}/*"))
+        yield allow("s3:*", arns.snapshot_bucket())
         yield allow("codebuild:*", arns.project())
         if (build := self.configuration.build).connection:
             yield allow(" ".join(build.connection_actions), [build.connection])
         yield from self._allow_upload_key("kms:Decrypt")
-        yield allow(MANAGE, arns.of("kms", "key/{}", *self._looked_up.keys))
+        yield allow(MANAGE_KEY_ACTIONS, arns.build("kms", "key/{}", *self._looked_up.keys))
         yield from self._allow_security_groups()
         yield allow(
             "kms:CreateKey TagResource DescribeKey ec2:DescribeSecurityGroup* DescribeSubnets "
@@ -111,7 +118,7 @@ class Policies:
         The key may protect other data too. S3's encryption context names the object or its bucket.
         """
         if key := self.configuration.environment.upload_key:
-            bucket_arns = self._arns.packages() + self._arns.packages("{}/*")
+            bucket_arns = self._arns.package_bucket() + self._arns.package_bucket("{}/*")
             yield allow(
                 actions, [key], {"StringLike": {"kms:EncryptionContext:aws:s3:arn": bucket_arns}}
             )
@@ -128,9 +135,9 @@ class Policies:
             adopt.functions_security_group or not self.configuration.reaches_nodes
         ):
             return
-        groups = arns.of("ec2", "security-group/{}", "*")
+        groups = arns.build("ec2", "security-group/{}", "*")
         # Each of these calls must be allowed on its group too.
-        vpc_and_rules = arns.of("ec2", "{}", f"vpc/{adopt.vpc or '*'}", "security-group-rule/*")
+        vpc_and_rules = arns.build("ec2", "{}", f"vpc/{adopt.vpc or '*'}", "security-group-rule/*")
         yield allow("ec2:CreateSecurityGroup AuthorizeSecurityGroup*", vpc_and_rules)
         yield allow("ec2:CreateSecurityGroup CreateTags", groups)
         only_our_stacks = {
@@ -138,7 +145,9 @@ class Policies:
         }
         yield allow("ec2:*SecurityGroup* DeleteTags", groups, only_our_stacks)
         task_groups = filter(None, (adopt.tasks_security_group, *adopt.other_security_groups))
-        yield allow("ec2:*SecurityGroupIngress", arns.of("ec2", "security-group/{}", *task_groups))
+        yield allow(
+            "ec2:*SecurityGroupIngress", arns.build("ec2", "security-group/{}", *task_groups)
+        )
 
     @property
     def _stack_names(self) -> list[str]:
@@ -156,13 +165,15 @@ class Policies:
             yield allow("cloudwatch:GetDashboard", arns.dashboard())
             yield from self._allow_using_guard(KEEP)
         else:
-            yield from self._stack()
+            yield from self._allow_managing_stack()
         yield from self._allow_upload_key("kms:GenerateDataKey Decrypt")
-        yield allow("cloudformation:*", arns.of("cloudformation", "stack/{}/*", *self._stack_names))
+        yield allow(
+            "cloudformation:*", arns.build("cloudformation", "stack/{}/*", *self._stack_names)
+        )
         yield allow(
             "s3:CreateBucket PutBucketTagging ListBucket PutObject GetObject DeleteObject "
             "DeleteBucket",
-            arns.packages() + arns.packages("{}/*"),
+            arns.package_bucket() + arns.package_bucket("{}/*"),
         )
         yield from self._allow_reading()
         yield self._allow_on_tasks("ecs:UpdateTaskProtection")
@@ -183,14 +194,14 @@ class Policies:
             [
                 *arns.services(),
                 *arns.services("service-deployment/{}/*"),
-                *arns.of("states", "stateMachine:{}", names.deploy, names.handover),
+                *arns.build("states", "stateMachine:{}", names.deploy, names.handover),
                 *arns.executions(),
-                *arns.of("cloudformation", "stack/{}/*", names.stack),
-                *arns.of("ecr", "repository/{}", names.repository),
-                *arns.of("logs", "log-group:{}", *self._looked_up.streams),
+                *arns.build("cloudformation", "stack/{}/*", names.stack),
+                *arns.build("ecr", "repository/{}", names.repository),
+                *arns.build("logs", "log-group:{}", *self._looked_up.streams),
             ],
         )
-        families = arns.of("ecs", "task-definition/{}:*", *(self._looked_up.families or _ANY))
+        families = arns.build("ecs", "task-definition/{}:*", *(self._looked_up.families or _ANY))
         yield allow("ecs:RegisterTaskDefinition TagResource", families)
         roles = [*filter(None, (adopt.task_role, adopt.execution_role, *adopt.other_roles))]
         if not adopt.service:
@@ -223,16 +234,16 @@ class Policies:
             "servicequotas:GetServiceQuota elasticloadbalancing:Describe*",
             _ANY,
         )
-        functions = arns.of("lambda", "function:{}", "*-observe")
+        functions = arns.build("lambda", "function:{}", "*-observe")
         for name in self.configuration.functions_of_checks:
             functions += (
-                [name] if name.startswith("arn:") else arns.of("lambda", "function:{}", name)
+                [name] if name.startswith("arn:") else arns.build("lambda", "function:{}", name)
             )
         yield allow(
             "lambda:GetFunction ssm:GetParameter states:DescribeExecution GetExecutionHistory",
             [
                 *functions,
-                *arns.of("ssm", "parameter/{}", "cdk-bootstrap/*"),
+                *arns.build("ssm", "parameter/{}", "cdk-bootstrap/*"),
                 *arns.executions(),
             ],
         )
@@ -251,13 +262,13 @@ class Policies:
             "s3:GetBucketPublicAccessBlock ListBucket",
             [
                 *arns.functions(),
-                *arns.machines(),
-                *arns.of("dynamodb", "table/{}", guard_table(names.store)),
-                *arns.of("logs", "log-group:{}:*", evidence_group(names.store)),
-                *arns.of("sns", "{}", names.topic),
-                *arns.of("scheduler", "schedule/default/{}", names.canary),
+                *arns.state_machines(),
+                *arns.build("dynamodb", "table/{}", guard_table(names.store)),
+                *arns.build("logs", "log-group:{}:*", evidence_group(names.store)),
+                *arns.build("sns", "{}", names.topic),
+                *arns.build("scheduler", "schedule/default/{}", names.canary),
                 *arns.project(),
-                *arns.snapshots(),
+                *arns.snapshot_bucket(),
             ],
         )
 
@@ -268,16 +279,16 @@ class Policies:
         tag.
         """
         service_tag = {"aws:ResourceTag/aws:ecs:serviceName": list(self.configuration.ecs_services)}
-        return allow(actions, self._tasks, {"StringEqualsIfExists": service_tag})
+        return allow(actions, self._task_arns, {"StringEqualsIfExists": service_tag})
 
     def _allow_tagging(self) -> Json:
         return allow(
-            "ecs:TagResource UntagResource", self._arns.services() + self._tasks, _OUR_TAGS
+            "ecs:TagResource UntagResource", self._arns.services() + self._task_arns, _OUR_TAGS
         )
 
     @property
-    def _tasks(self) -> list[str]:
-        return self._arns.of("ecs", "task/{}/*", self._names.cluster)
+    def _task_arns(self) -> list[str]:
+        return self._arns.build("ecs", "task/{}/*", self._names.cluster)
 
 
 def _allow_passing_roles(roles: list[str], service: str) -> Json:

@@ -6,18 +6,18 @@ import json
 from typing import Any
 
 Json = dict[str, Any]
-MANAGED = 6144
+MAX_MANAGED_CHARACTERS = 6144
 """IAM's quota for one managed policy."""
-INLINE = 10240
+MAX_INLINE_CHARACTERS = 10240
 """IAM's quota for all of a role's inline policies together."""
 
 
-def size(policy: Json) -> int:
+def count_policy_characters(policy: Json) -> int:
     """Count characters as IAM does: without white space."""
     return len(json.dumps(policy, separators=(",", ":")))
 
 
-def parts_of(policy: Json) -> list[Json]:
+def split_policy(policy: Json) -> list[Json]:
     """Split a policy into managed policies that together grant the same permissions.
 
     A statement that is too large on its own is split by halving its list of resources.
@@ -28,9 +28,16 @@ def parts_of(policy: Json) -> list[Json]:
         statement = pending.pop(0)
         resources = statement["Resource"]
         half = len(resources) // 2
-        if size(policy | {"Statement": [*parts[-1], statement]}) <= MANAGED:
+        if (
+            count_policy_characters(policy | {"Statement": [*parts[-1], statement]})
+            <= MAX_MANAGED_CHARACTERS
+        ):
             parts[-1].append(statement)
-        elif half and size(policy | {"Statement": [statement]}) > MANAGED:
+        elif (
+            half
+            and count_policy_characters(policy | {"Statement": [statement]})
+            > MAX_MANAGED_CHARACTERS
+        ):
             halves = (resources[:half], resources[half:])
             pending = [statement | {"Resource": subset} for subset in halves] + pending
         else:

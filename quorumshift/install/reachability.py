@@ -13,10 +13,10 @@ from quorumshift.ports.system import Clock
 REACH_SECONDS = 60.0
 """How long a node may be unreachable after an update, while new rules and roles take effect."""
 _PAUSE_SECONDS = 2.0
-Look = Callable[[], ClusterObservation]
+ObserveCluster = Callable[[], ClusterObservation]
 
 
-def reached(observe: Look) -> set[str]:
+def list_reachable_tasks(observe: ObserveCluster) -> set[str]:
     """Return the tasks whose nodes respond to the guard.
 
     A broken guard gives an empty set instead of an error, because the update may be its fix.
@@ -26,7 +26,7 @@ def reached(observe: Look) -> set[str]:
     return set()
 
 
-def why_unreached(observe: Look, tasks: Collection[str], clock: Clock) -> str:
+def wait_until_reachable(observe: ObserveCluster, tasks: Collection[str], clock: Clock) -> str:
     """Wait for the guard to reach these tasks. Return why it still can't, or an empty string."""
     deadline = clock.now() + REACH_SECONDS
     while (problem := _explain_unreachable(observe, tasks)) and clock.now() < deadline:
@@ -34,7 +34,7 @@ def why_unreached(observe: Look, tasks: Collection[str], clock: Clock) -> str:
     return problem
 
 
-def _explain_unreachable(observe: Look, tasks: Collection[str]) -> str:
+def _explain_unreachable(observe: ObserveCluster, tasks: Collection[str]) -> str:
     """Return a message if any of these tasks is running but can't be reached, or an empty
     string."""
     try:

@@ -10,7 +10,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.adapters.aws.ecs import service as ecs_service
-from quorumshift.adapters.aws.guards import guard_in
+from quorumshift.adapters.aws.guards import parse_guard_template
 from quorumshift.config import Configuration
 from quorumshift.config.effects import read_checked_keys
 from quorumshift.install.assembly import Json
@@ -60,7 +60,7 @@ class InstalledStack:
         that construct's path into the logical IDs of security group rules and permissions."""
         if self.summary.bucket:  # `install` deployed it, not the CDK
             return False
-        if pipeline := guard_in(self.template, service_name):
+        if pipeline := parse_guard_template(self.template, service_name):
             return pipeline.in_own_app
         nested = re.compile(rf"from\w+{service_name.replace('-', '')}network")
         return any(map(nested.search, self.template["Resources"]))
@@ -111,7 +111,7 @@ class ServiceStacks:
         """The resource names, with the ECS cluster and service that the stacks were made for."""
         names = self.written.names
         for stack in reversed(self.stacks):
-            if pipeline := guard_in(stack.template, names.root):
+            if pipeline := parse_guard_template(stack.template, names.root):
                 return replace(names, cluster=pipeline.cluster, service=pipeline.services[0])
             if deployed := stack.checked_keys:
                 return deployed.names

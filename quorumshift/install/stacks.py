@@ -255,7 +255,7 @@ class Stacks:
 
     def _uploaded(self, stack: Stack) -> Json:
         """Upload the stack's objects, and return the parameters of a call that uses them."""
-        self._bucket.put(stack.objects)
+        self._bucket.upload_missing(stack.objects)
         ours = [{"ParameterKey": BUCKET, "ParameterValue": self._bucket.name}]
         return {
             "StackName": stack.name,

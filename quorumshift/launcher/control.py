@@ -37,7 +37,7 @@ class Bootstrap:
     nodes: Mapping[str, str]
 
 
-class Controlled(Protocol):
+class ControlledMember(Protocol):
     """The task's Raft member, as the control port sees it for any server kind."""
 
     @property
@@ -61,7 +61,7 @@ class Controlled(Protocol):
 class ControlPort:
     """Answers ``POST`` of ``/member``, ``/bootstrap``, ``/restart-alone`` and ``/restore``."""
 
-    def __init__(self, task: Task, member: Controlled) -> None:
+    def __init__(self, task: Task, member: ControlledMember) -> None:
         self._task = task
         self._member = member
         self._accepted_clusters: set[str] = set()

@@ -160,7 +160,7 @@ async def spawn(command: Sequence[str], **streams: Any) -> asyncio.subprocess.Pr
         ) from None
 
 
-async def output(*command: str) -> str:
+async def run_tool(*command: str) -> str:
     """Run a command, and return its combined stdout and stderr.
 
     Raises :class:`LaunchError` with the last line of output if the command fails.
@@ -170,11 +170,13 @@ async def output(*command: str) -> str:
     printed = stdout.decode(errors="replace").strip()
     if tool.returncode:
         last_line = printed.rpartition("\n")[2] or "no output"
-        raise LaunchError(f"`{' '.join(command[:2])}` {ending(tool.returncode)}: {last_line}")
+        raise LaunchError(
+            f"`{' '.join(command[:2])}` {describe_exit(tool.returncode)}: {last_line}"
+        )
     return printed
 
 
-async def stop(process: asyncio.subprocess.Process, seconds: float) -> None:
+async def stop_process(process: asyncio.subprocess.Process, seconds: float) -> None:
     """Stop a process and wait for it: SIGTERM, then SIGKILL after ``seconds`` (0: at once)."""
     with contextlib.suppress(ProcessLookupError):
         if seconds:
@@ -185,7 +187,7 @@ async def stop(process: asyncio.subprocess.Process, seconds: float) -> None:
     await process.wait()
 
 
-def ending(code: int) -> str:
+def describe_exit(code: int) -> str:
     """Describe a process's return code, as a phrase that follows the program's name."""
     return f"was killed by signal {-code}" if code < 0 else f"exited with code {code}"
 
@@ -209,7 +211,9 @@ class Certificate:
     certificate: Path
     key: Path
 
-    def client(self, protocol: str = "http/1.1", *, anonymous: bool = False) -> ssl.SSLContext:
+    def build_client_context(
+        self, protocol: str = "http/1.1", *, anonymous: bool = False
+    ) -> ssl.SSLContext:
         """Build the TLS context for connections to other tasks. With ``anonymous``, omit this
         task's certificate, so that a forwarded request doesn't gain the task's permissions."""
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -220,7 +224,9 @@ class Certificate:
         return context
 
 
-async def issue(task: Task, environment: Mapping[str, str] = os.environ) -> Certificate | None:
+async def issue_certificate(
+    task: Task, environment: Mapping[str, str] = os.environ
+) -> Certificate | None:
     """Issue the task's certificate, or return ``None`` if no CA is configured. Raises
     :class:`LaunchError`."""
     missing = [name for name in (CA, CA_KEY) if not environment.get(name)]
@@ -235,7 +241,7 @@ async def issue(task: Task, environment: Mapping[str, str] = os.environ) -> Cert
     files.authority.write_text(environment[CA])
     ca_key_file.write_text(environment[CA_KEY])
     try:
-        await output(
+        await run_tool(
             *(
                 "openssl",
                 "req",

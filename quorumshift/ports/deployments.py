@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import Colour
     from quorumshift.domain.deployment.metadata import DeploymentMetadata
     from quorumshift.domain.deployment.progress import Alarm, Deployment, HookResult, TrafficStep
-    from quorumshift.domain.deployment.serving import Deployed
+    from quorumshift.domain.deployment.serving import SuccessfulDeployment
     from quorumshift.domain.last_execution import LastExecution
     from quorumshift.domain.messages.execution import Execution, Position
     from quorumshift.domain.recovery.rollback import ReverseHandovers
@@ -29,13 +29,13 @@ class DeploymentReader(Protocol):
     def describe(self, deployment: str) -> Deployment:
         """Read one deployment. Raises ``MissingResource``."""
 
-    def brief(self, deployment: str) -> Deployment:
+    def describe_briefly(self, deployment: str) -> Deployment:
         """Like :meth:`describe`, without stages and traffic, which may save an API call."""
 
     def active(self) -> str | None:
         """Return the ID of the running deployment, if any, whoever started it."""
 
-    def of_execution(self, execution: str, since: str) -> str | None:
+    def find_by_execution(self, execution: str, since: str) -> str | None:
         """The deployment that this execution started after ``since`` (ISO 8601), even if it has
         ended."""
 
@@ -58,7 +58,7 @@ class Deployments(DeploymentReader, Protocol):
     def newest_of_ours(self, since: str) -> OwnDeployment | None:
         """The last deployment that one of our executions started after ``since`` (ISO 8601)."""
 
-    def ended_well(self) -> Iterable[Deployed]:
+    def list_successful(self) -> Iterable[SuccessfulDeployment]:
         """The successful deployments of our executions, newest first."""
 
 
@@ -134,7 +134,7 @@ class Hold:
         return f"deployment {self.deployment} is held: {self.cause}. Next: {self.ways}"
 
 
-class NodeByNode(Protocol):
+class RollingServices(Protocol):
     """The commands' view of services that use rolling deployments. If each node has its own
     service, a ``Request`` describes the first service."""
 
@@ -156,7 +156,7 @@ class NodeByNode(Protocol):
         ``InvalidRequest``.
         """
 
-    def repairs(self, request: Request) -> bool:
+    def is_repair(self, request: Request) -> bool:
         """Whether the request may run on an unhealthy cluster, because it rolls back or replaces a
         version that failed just after its deployment."""
 
@@ -185,7 +185,7 @@ class NodeByNode(Protocol):
         """List the reasons why ECS couldn't deploy this revision (ARN) one node at a time. A
         non-empty ``image`` overrides the revision's image."""
 
-    def others(self, request: Request, revision: str, *, same: bool) -> str:
+    def describe_other_services(self, request: Request, revision: str, *, same: bool) -> str:
         """Describe what the request deploys to the other services, or return an empty string if
         there are none.
 
@@ -204,10 +204,10 @@ class ExecutionSequence(Protocol):
         """The newest execution whose name begins with ``kind``, among those that have not ended
         before ``since``."""
 
-    def find(self, is_it: Callable[[str], bool]) -> LastExecution:
+    def find(self, matches_arn: Callable[[str], bool]) -> LastExecution:
         """The execution whose ARN passes the test, among the newest hundred."""
 
-    def start_after(self, last: str, kind: str, given: str) -> str:
+    def start_after(self, last: str, kind: str, execution_input: str) -> str:
         """Start the successor of the execution named ``last``, unless another caller has. Return
         its name, which begins with ``kind``."""
 
@@ -242,7 +242,7 @@ class Executions(Protocol):
     def describe(self, arn: str) -> Execution:
         """Describe one execution."""
 
-    def place(self, arn: str) -> Position:
+    def read_position(self, arn: str) -> Position:
         """Read the execution's current state and its latest data."""
 
     def stop(self, arn: str, cause: str) -> None:
@@ -282,7 +282,7 @@ class Handovers(Protocol):
         """Whether the deployment's handover succeeded, so that blue may stop. Return ``None`` if
         it's running, or was stopped after ``by`` (epoch seconds) and may be resumed."""
 
-    def unanswered(self, deployment: str, by: float) -> str:
+    def find_unanswered_hook(self, deployment: str, by: float) -> str:
         """Return the hook invocation left incomplete by a handover that failed no later than ``by``
         (epoch seconds), or an empty string."""
 

@@ -10,7 +10,7 @@ from quorumshift.domain.cluster.observation import Replacement, Task
 
 if TYPE_CHECKING:
     from quorumshift.domain.deployment.progress import TaskFailure
-    from quorumshift.domain.deployment.serving import Deployed
+    from quorumshift.domain.deployment.serving import SuccessfulDeployment
     from quorumshift.domain.maintenance.plan import Placement
     from quorumshift.domain.request.builds import BuildStatus
     from quorumshift.domain.request.provenance import TaggedRevision
@@ -164,7 +164,7 @@ class TaskDefinitions(Protocol):
     def newer_than(self, task_definition: str) -> list[str]:
         """ARNs of the active revisions that were registered later, newest first."""
 
-    def history(self) -> list[Deployed]:
+    def history(self) -> list[SuccessfulDeployment]:
         """The successful deployments, newest first."""
 
     def recorded_numbers(self) -> Iterator[int]:
@@ -184,7 +184,7 @@ class TaskDefinitions(Protocol):
         """Return the digest that the live revision's tasks run, or an empty string if the revision
         pins one."""
 
-    def served_digest(self, task_definition: str) -> str:
+    def find_rollback_digest(self, task_definition: str) -> str:
         """Return the digest for a rollback to a revision that uses a tag, or an empty string if
         unknown."""
 
@@ -192,7 +192,7 @@ class TaskDefinitions(Protocol):
         """Return a revision's registrable fields. ``image`` overrides the service container's
         image."""
 
-    def why_not_back(self, task_definition: str, digest: str = "") -> str:
+    def why_rollback_is_unsafe(self, task_definition: str, digest: str = "") -> str:
         """Explain why an irreversible deployment forbids a rollback to this revision and image
         ``digest``, or return an empty string."""
 
@@ -224,11 +224,11 @@ class ImageResolver(Protocol):
     def check(self, image: str) -> None:
         """Raises ``InvalidRequest`` if this image of a task definition may not be deployed."""
 
-    def runs(self, image: str, digest: str) -> bool:
+    def matches_digest(self, image: str, digest: str) -> bool:
         """Whether a task's ``digest`` (empty if unknown) matches its task definition's
         ``image``."""
 
-    def can_move(self, image: str) -> bool:
+    def has_mutable_tag(self, image: str) -> bool:
         """Whether a push can move the tag of this image."""
 
 

@@ -22,7 +22,7 @@ class Reply:
 
 
 @dataclass(frozen=True, slots=True)
-class StatusSeen:
+class StatusProbeResult:
     """An HTTP status ``code`` (0 without a response), and ``text`` that describes it to the
     operator."""
 
@@ -31,7 +31,7 @@ class StatusSeen:
 
 
 @dataclass(frozen=True, slots=True)
-class LoadSeen:
+class LoadProbeResult:
     """The result of sending ``total`` requests at a steady rate.
 
     ``failed``: the reason for each failed request.
@@ -49,10 +49,10 @@ class Probe(Protocol):
     def get(self, url: str) -> Reply:
         """Whether ``GET url`` is answered with 200 to 299."""
 
-    def status(self, url: str, seconds: float) -> StatusSeen:
+    def status(self, url: str, seconds: float) -> StatusProbeResult:
         """Send ``GET url``, and return its status. The timeout is approximate."""
 
-    def load(self, url: str, requests: int, seconds: int) -> LoadSeen:
+    def load(self, url: str, requests: int, seconds: int) -> LoadProbeResult:
         """Send ``GET url`` this many times, at a steady rate over ``seconds``."""
 
     def websocket(self, url: str) -> Reply:
@@ -62,7 +62,7 @@ class Probe(Protocol):
 class ProductionRoute(Protocol):
     """The listener that users connect to."""
 
-    def leads_to(self) -> tuple[ForwardedGroup, ...]:
+    def read_target_groups(self) -> tuple[ForwardedGroup, ...]:
         """Return the target groups that the listener forwards to, with their weights and healthy
         targets."""
 

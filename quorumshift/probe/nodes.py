@@ -13,7 +13,7 @@ from urllib.parse import SplitResult, urlsplit
 
 from quorumshift.adapters.connection import LOCALHOST, url_host
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.servers.statuses import ip_address
+from quorumshift.servers.statuses import normalize_ip
 
 _DEFAULT_PORTS = {"http": 80, "https": 443}
 
@@ -39,7 +39,7 @@ class Nodes:
     name: str
 
 
-def read_nodes(urls: Sequence[str], spare: str) -> Nodes:
+def parse_nodes(urls: Sequence[str], spare: str) -> Nodes:
     """Parse the nodes' URLs. The spare node defaults to the first node's scheme and port. Raises
     ``InvalidRequest``."""
     parsed_urls = [_parse_url(text, "http") for text in urls]
@@ -49,7 +49,7 @@ def read_nodes(urls: Sequence[str], spare: str) -> Nodes:
     scheme = parsed_urls[0].scheme
     _, port = endpoints[0]
     if spare:
-        parsed_urls.append(_parse_url(url_host(spare) if ip_address(spare) else spare, scheme))
+        parsed_urls.append(_parse_url(url_host(spare) if normalize_ip(spare) else spare, scheme))
         # A member is added by its address alone, so the default port must be the spare node's.
         port = parsed_urls[-1].port or port
         endpoints.append((_parse_ip_address(parsed_urls[-1]), port))
@@ -90,7 +90,7 @@ def _parse_url(text: str, default_scheme: str) -> SplitResult:
 
 def _parse_ip_address(url: SplitResult) -> str:
     """Return the URL's IP address in its short form, which is how member lists show it."""
-    host = LOCALHOST if url.hostname == "localhost" else ip_address(url.hostname or "")
+    host = LOCALHOST if url.hostname == "localhost" else normalize_ip(url.hostname or "")
     if host is None:
         raise InvalidRequest(
             f"{url.geturl()!r}: the host must be localhost or an IP address, such as 10.0.0.1"

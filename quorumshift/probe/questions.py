@@ -37,7 +37,7 @@ class Question:
     matters: str
     answers: tuple[Meaning, ...]
 
-    def means(self, value: str) -> str:
+    def explain_answer(self, value: str) -> str:
         """Return what an answer means for the cluster, or an empty string if it isn't listed."""
         return next((answer.means for answer in self.answers if answer.value == value), "")
 
@@ -367,7 +367,7 @@ _FINAL_STATUSES = (SUCCESSFUL, "STOPPED", ROLLED_BACK, "ROLLBACK_FAILED")
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
+class SandboxState:
     """One observation of a deployment of the sandbox, the ECS service that a probe creates.
 
     ``status``, ``stage``: the deployment's ECS status and lifecycle stage. ``stage`` may be empty.
@@ -380,26 +380,33 @@ class Seen:
 
     status: str
     stage: str
-    old: int
-    new: int
-    share: int | None
+    old_count: int
+    new_count: int
+    new_traffic_percent: int | None
     reason: str = ""
 
     @property
-    def over(self) -> bool:
+    def has_ended(self) -> bool:
         """Whether the deployment and any rollback of it have ended."""
         return self.status in _FINAL_STATUSES
 
     @property
-    def turned(self) -> bool:
+    def is_aborted(self) -> bool:
         """Whether the deployment was stopped, has failed or is rolling back."""
         return self.status not in (*_RUNNING_STATUSES, SUCCESSFUL)
 
     def __str__(self) -> str:
         stage = f" at {self.stage}" if self.stage else ""
         reason = f" ({self.reason})" if self.reason else ""
-        share = "" if self.share is None else f", {self.share}% of traffic on new tasks"
-        return f"{self.status}{stage}: old tasks {self.old}, new tasks {self.new}{share}{reason}"
+        share = (
+            ""
+            if self.new_traffic_percent is None
+            else f", {self.new_traffic_percent}% of traffic on new tasks"
+        )
+        return (
+            f"{self.status}{stage}: old tasks {self.old_count}, "
+            f"new tasks {self.new_count}{share}{reason}"
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -444,12 +451,12 @@ class Finding:
     evidence: tuple[Evidence, ...]
 
 
-def order_of_rollback(state: Seen) -> str:
+def infer_rollback_order(state: SandboxState) -> str:
     """Infer the order of a rollback's steps from its ``state`` while the hook is pending.
 
     The steps are calling the hook (*ask*), shifting the traffic back (*move*) and stopping the new
     tasks (*end*). Any step that has already happened comes before the hook.
     """
-    if not state.new:
+    if not state.new_count:
         return "move-end-ask"
-    return "ask-move-end" if state.share else "move-ask-end"
+    return "ask-move-end" if state.new_traffic_percent else "move-ask-end"

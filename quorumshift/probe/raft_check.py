@@ -6,8 +6,8 @@ import re
 from collections.abc import Callable, Sequence
 
 from quorumshift.doctor.checks import Checklist, Group, because, join_sorted
-from quorumshift.doctor.raft import check_health, check_healthy, check_nodes
-from quorumshift.domain.cluster.matching import combine
+from quorumshift.doctor.raft import check_health_and_handover, check_healthy, check_nodes
+from quorumshift.domain.cluster.matching import build_cluster_observation
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -96,7 +96,7 @@ class RaftCheck:
         replicas = {one.address for one in view.members if one.replica}
         ours = [one for one in self._addresses if one not in replicas]
         tasks = [Task(one, one, Colour.BLUE, ready=True) for one in ours]
-        found = combine(
+        found = build_cluster_observation(
             at=self._clock.now(),
             tasks=tasks,
             desired=len(tasks),
@@ -105,7 +105,9 @@ class RaftCheck:
         )
         check_nodes(checks, found, self._api.manual)
         if self._api.blue_green:
-            check_health(checks, found, self._raft.dialect, self._policy, path=True)
+            check_health_and_handover(
+                checks, found, self._raft.dialect, self._policy, list_steps=True
+            )
         else:
             check_healthy(checks, found, self._raft.dialect, self._policy)
         self._check_copies(checks, found)
@@ -120,7 +122,7 @@ class RaftCheck:
             checks.skip(because(copies.what), _COPIES)
         else:
             fix = f"resolve the problem above, then run the check again; see {self._api.manual}"
-            checks.require(copies.allows, _COPIES, copies.sentence, fix)
+            checks.require(copies.allows_any_removal, _COPIES, copies.sentence, fix)
 
     def changes(self, spare: str) -> Group:
         """Try every change, and undo it. ``spare``: the address of a node that is no member, to be

@@ -8,7 +8,7 @@ from quorumshift.probe.questions import Finding, LeftoverResource, Question
 from quorumshift.report.wrapping import wrap_with_prefix
 
 
-def questions_as_text(questions: Iterable[Question]) -> str:
+def format_questions(questions: Iterable[Question]) -> str:
     """Render each probe, why it matters, and what each result would mean."""
     sections = []
     for question in questions:
@@ -23,7 +23,7 @@ def questions_as_text(questions: Iterable[Question]) -> str:
     return "\n\n".join(sections)
 
 
-def finding_as_text(finding: Finding) -> str:
+def format_finding(finding: Finding) -> str:
     """Render a probe's result, its meaning, and the evidence."""
     answer = finding.answer or "inconclusive"
     meaning = (
@@ -40,7 +40,7 @@ def finding_as_text(finding: Finding) -> str:
     )
 
 
-def left_as_text(leftovers: Sequence[LeftoverResource]) -> str:
+def format_leftovers(leftovers: Sequence[LeftoverResource]) -> str:
     """List the resources that the operator must delete, each with a one-line command to copy."""
     lines = [
         "Some resources could not be deleted. Run these commands in order, in the same region:"

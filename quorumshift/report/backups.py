@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from quorumshift.domain.recovery.quorum_recovery import ManualRestore, SavedSnapshot
-from quorumshift.domain.recovery.retention import DAY_SECONDS, last_before_losses, series_of
+from quorumshift.domain.recovery.retention import DAY_SECONDS, find_last_before_losses, parse_series
 from quorumshift.report.wrapping import wrap_with_prefix
 
 _MAX_LISTED_SNAPSHOTS = 3
@@ -29,7 +29,7 @@ class SnapshotStatus:
     """The snapshots that don't expire, because the cluster may have lost data after them."""
 
 
-def status_text(status: SnapshotStatus) -> str:
+def format_snapshot_status(status: SnapshotStatus) -> str:
     """Format the ``snapshot`` line of ``quorumshift status``."""
     age = "none yet"
     if status.age_seconds is not None:
@@ -53,20 +53,24 @@ def _format_age(seconds: int) -> str:
     return f"{seconds // 3600} h" if seconds >= 3600 else f"{seconds // 60} min"
 
 
-def best_of(snapshots: Sequence[SavedSnapshot], *, daily: bool) -> SavedSnapshot:
+def choose_snapshot(snapshots: Sequence[SavedSnapshot], *, daily: bool) -> SavedSnapshot:
     """Choose the snapshot to restore, which is the newest by default.
 
     With ``daily``, prefer the newest daily snapshot (only those have a series), because no other
     kind is known to come from the guarded cluster.
     """
     newest = snapshots[0]
-    return next(filter(series_of, snapshots), newest) if daily else newest
+    return next(filter(parse_series, snapshots), newest) if daily else newest
 
 
-def cautions(chosen: SavedSnapshot, snapshots: Sequence[SavedSnapshot]) -> tuple[str, ...]:
+def list_restore_cautions(
+    chosen: SavedSnapshot, snapshots: Sequence[SavedSnapshot]
+) -> tuple[str, ...]:
     """List the reasons why an older or newer snapshot may be better to restore than ``chosen``."""
     older = snapshots[snapshots.index(chosen) + 1 :]
-    before_losses = [snapshot for snapshot in last_before_losses(snapshots) if snapshot in older]
+    before_losses = [
+        snapshot for snapshot in find_last_before_losses(snapshots) if snapshot in older
+    ]
     sentences = [
         "This snapshot may have been taken after data was lost. The cluster was recreated, or "
         f"its data shrank by more than half, after {_describe_alternative(snapshot)}"
@@ -77,10 +81,12 @@ def cautions(chosen: SavedSnapshot, snapshots: Sequence[SavedSnapshot]) -> tuple
             f"{len(unlisted_older)} more from before a possible data loss are available. "
             f"The oldest is {_describe_alternative(unlisted_older[-1])}"
         )
-    if not series_of(chosen):
+    if not parse_series(chosen):
         text = "If this snapshot was taken after the data loss, it does not contain the lost data."
         if older:
-            text += f" An earlier option is {_describe_alternative(best_of(older, daily=True))}"
+            text += (
+                f" An earlier option is {_describe_alternative(choose_snapshot(older, daily=True))}"
+            )
         sentences.append(text)
     newer = snapshots[: snapshots.index(chosen)]
     sentences += (
@@ -103,7 +109,7 @@ def _describe_alternative(snapshot: SavedSnapshot) -> str:
     )
 
 
-def restore_page(restore: ManualRestore) -> str:
+def format_restore_page(restore: ManualRestore) -> str:
     """Format the instructions for restoring a snapshot. Commands are never wrapped."""
     snapshot = restore.snapshot
     lines = [

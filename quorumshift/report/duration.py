@@ -15,7 +15,7 @@ TASK_MINUTES = 2
 
 
 @dataclass(frozen=True, slots=True)
-class Estimate:
+class DurationEstimate:
     """How long a rolling deployment is expected to take.
 
     ``minutes``: the duration if the new version is healthy.
@@ -26,12 +26,12 @@ class Estimate:
 
     minutes: int
     timeout_minutes: int
-    asks: bool
+    needs_approval: bool
 
     @property
     def text(self) -> str:
         """The estimate and the timeout advice, worded to follow the label "takes"."""
-        approval = ", plus the time needed for approval" if self.asks else ""
+        approval = ", plus the time needed for approval" if self.needs_approval else ""
         return (
             f"about {self.minutes} minutes, assuming {TASK_MINUTES} minutes per task replacement. "
             f"To leave time for a rollback, set your pipeline's timeout to {self.timeout_minutes} "
@@ -39,7 +39,7 @@ class Estimate:
         )
 
 
-def estimate(settings: Settings, services: Services) -> Estimate:
+def estimate_duration(settings: Settings, services: Services) -> DurationEstimate:
     """Estimate how long it takes to deploy to all of ``services``.
 
     With managed membership, new tasks start in batches as large as ``maximumPercent`` allows. With
@@ -53,8 +53,8 @@ def estimate(settings: Settings, services: Services) -> Estimate:
         settings.node_bake_seconds + node_count * settings.policy.stabilisation_seconds
     ) / 60
     start_batches = math.ceil(node_count / max(1, spare_tasks))
-    return Estimate(
+    return DurationEstimate(
         minutes=math.ceil(wait_minutes + start_batches * TASK_MINUTES),
         timeout_minutes=2 * math.ceil(wait_minutes + node_count * TASK_MINUTES),
-        asks=bool(settings.approve),
+        needs_approval=bool(settings.approve),
     )

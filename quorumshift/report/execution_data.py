@@ -20,7 +20,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from quorumshift.domain.cluster.observation import MemberListSource
-from quorumshift.domain.deployment.approval import Approval, ApprovalPoint, approval_of
+from quorumshift.domain.deployment.approval import Approval, ApprovalPoint, find_approval
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.deployment.stop_records import StopRequest, find_stop
 from quorumshift.domain.rules import Phase
@@ -30,7 +30,7 @@ from quorumshift.domain.text import nodes_are
 Document = Mapping[str, Any]
 
 
-def steps(document: Document) -> list[Document]:
+def list_completed_steps(document: Document) -> list[Document]:
     """List the completed steps of a rolling deployment, followed by those of its rollback.
 
     Each has ``kind``, ``address``, ``reason``, ``at``, and ``back``, which is true in the rollback.
@@ -45,7 +45,7 @@ def steps(document: Document) -> list[Document]:
     ]
 
 
-def last_poll(document: Document) -> Document:
+def get_last_poll(document: Document) -> Document:
     """Return the latest poll of a rolling deployment or its rollback.
 
     The result is empty if the deployment has stopped and the rollback hasn't been polled yet.
@@ -54,7 +54,7 @@ def last_poll(document: Document) -> Document:
     return get_mapping(get_mapping(document, "rollback"), "poll") or deployment_poll
 
 
-def phase(document: Document) -> str:
+def get_phase(document: Document) -> str:
     """Return the phase of a running rolling deployment, inferring it if none is stored, as with
     earlier releases."""
     if "stop" in document or get_mapping(document, "deployment").get("restores"):
@@ -63,12 +63,12 @@ def phase(document: Document) -> str:
     return str(get_mapping(document, "observation").get("phase") or default_phase.value)
 
 
-def phase_text(name: object) -> str:
+def format_phase(name: object) -> str:
     """Convert a phase's name to words: ``rollingBack`` → ``rolling back``."""
     return re.sub("[A-Z]", lambda capital: f" {capital[0].lower()}", str(name or ""))
 
 
-def ruled(poll: Document) -> str:
+def format_wait_with_rule(poll: Document) -> str:
     """Format a poll's or record's reason for waiting, prefixed with the name of any rule that
     blocks the next node."""
     rule = poll.get("rule")
@@ -76,7 +76,7 @@ def ruled(poll: Document) -> str:
     return f"{rule}: {text}" if rule and text else text
 
 
-def waits_for(document: Document) -> str:
+def explain_wait(document: Document) -> str:
     """Return what a rolling deployment is waiting for, or an empty string if it has ended or is
     being stopped."""
     observation = get_mapping(document, "observation")
@@ -86,7 +86,7 @@ def waits_for(document: Document) -> str:
     return str(observation.get("waitsFor") or "") if is_in_progress else ""
 
 
-def traffic(document: Document) -> Document:
+def get_traffic_split(document: Document) -> Document:
     """Return the last measured traffic percentages, ``{"blue", "green"}``, or an empty mapping."""
     rollouts = (
         get_mapping(get_mapping(document, key), "rollout") for key in ("rollback", "observation")
@@ -95,17 +95,17 @@ def traffic(document: Document) -> Document:
     return next((split for split in splits if _is_traffic_split(split)), {})
 
 
-def rollout(document: Document) -> Document:
+def get_rollout(document: Document) -> Document:
     """Return the deployment's status as the engine last reported it, or an empty mapping."""
     return get_mapping(get_mapping(document, "observation"), "rollout")
 
 
-def stages(document: Document) -> list[Document]:
+def list_stages(document: Document) -> list[Document]:
     """List the deployment's stages in order, each with ``name``, ``status`` and ``message``."""
-    return _get_valid_rows(rollout(document), "stages", "name", "status")
+    return _get_valid_rows(get_rollout(document), "stages", "name", "status")
 
 
-def checks(document: Document) -> list[Document]:
+def list_check_results(document: Document) -> list[Document]:
     """List the hook and check results from the final outcome, or else from the latest poll."""
     sections = (get_mapping(document, key) for key in ("outcome", "observation"))
     candidates = (
@@ -114,35 +114,36 @@ def checks(document: Document) -> list[Document]:
     return next(filter(None, candidates), [])
 
 
-def alarms(document: Document) -> list[Document]:
+def list_alarms(document: Document) -> list[Document]:
     """List the deployment's alarms, each with ``name``, ``ringing`` (in ALARM state), ``reason``
     and ``off`` (disabled in the deployment group)."""
     return _get_valid_rows(get_mapping(document, "observation"), "alarms", "name", "ringing")
 
 
-def alarms_ignored(document: Document) -> bool:
+def ignores_all_alarms(document: Document) -> bool:
     """Whether the request asked that no alarm should stop the deployment."""
-    return rollout(document).get("ignoresAlarms") is True
+    return get_rollout(document).get("ignoresAlarms") is True
 
 
-def alarm_remark(document: Document, name: str) -> str:
+def format_ignored_alarm_suffix(document: Document, name: str) -> str:
     """Return the clause to print after a firing alarm that the request has overridden."""
-    if alarms_ignored(document):
+    if ignores_all_alarms(document):
         return " (all alarms are ignored)"
-    ignored_names = texts(get_mapping(document, "verification"), "ignoredAlarms")
+    ignored_names = get_strings(get_mapping(document, "verification"), "ignoredAlarms")
     return " (ignored)" if name in ignored_names else ""
 
 
-def approval(document: Document, point: ApprovalPoint | None = None) -> Approval:
+def get_approval(document: Document, point: ApprovalPoint | None = None) -> Approval:
     """Return the state of the approval at ``point``, or of the latest approval by default."""
-    return approval_of(map(_parse_hook_result, checks(document)), point)
+    return find_approval(map(_parse_hook_result, list_check_results(document)), point)
 
 
-def stop_request(document: Document) -> StopRequest | None:
+def find_stop_request(document: Document) -> StopRequest | None:
     """Find who stopped the deployment and why, in an execution's data or in its record."""
     record_checks = _get_valid_rows(document, "checks", "name", "passed", "reason")
     return find_stop(
-        map(_parse_hook_result, record_checks or checks(document)), str(document.get("cause") or "")
+        map(_parse_hook_result, record_checks or list_check_results(document)),
+        str(document.get("cause") or ""),
     )
 
 
@@ -151,12 +152,12 @@ def _parse_hook_result(check: Document) -> HookResult:
     return HookResult(check["name"], check["passed"], check["reason"], evidence)
 
 
-def failures(document: Document) -> list[Document]:
+def list_failed_tasks(document: Document) -> list[Document]:
     """List the new tasks that failed, each with ``task``, ``reason`` and ``exitCode``."""
     return _get_valid_rows(get_mapping(document, "observation"), "failures", "task", "reason")
 
 
-def nodes(document: Document) -> list[Document]:
+def list_observed_nodes(document: Document) -> list[Document]:
     """List the nodes as last observed, with ``address``, ``colour`` and ``standing`` (its role)."""
     clusters = (
         get_mapping(get_mapping(document, key), "cluster") for key in ("rollback", "observation")
@@ -167,7 +168,7 @@ def nodes(document: Document) -> list[Document]:
     return next(filter(None, candidates), [])
 
 
-def verdict(document: Document) -> Document:
+def get_health_verdict(document: Document) -> Document:
     """Return the latest verdict on the cluster's health, with ``decision``, ``reasons`` and
     ``evidence``. The result is empty during a rollback, which has no verdict."""
     if final_verdict := get_mapping(get_mapping(document, "outcome"), "cluster"):
@@ -177,14 +178,14 @@ def verdict(document: Document) -> Document:
     return get_mapping(get_mapping(document, "observation"), "verdict")
 
 
-def build_line(document: Document) -> str:
+def describe_build(document: Document) -> str:
     """Describe the image build's status, or return an empty string if there's no build."""
     build = get_mapping(document, "build")
     phase = f", phase {build['phase']}" if build.get("phase") else ""
     return f"{build['id']} {build.get('status') or 'running'}{phase}" if build.get("id") else ""
 
 
-def texts(document: Document, key: str) -> list[str]:
+def get_strings(document: Document, key: str) -> list[str]:
     """Return the list under ``key`` as strings, or an empty list if the value isn't a list."""
     values = document.get(key)
     return [str(value) for value in values] if isinstance(values, list) else []
@@ -196,9 +197,11 @@ def is_declared(evidence: Document) -> bool:
     return evidence.get("membership") == MemberListSource.DECLARED
 
 
-def cluster_line(evidence: Document) -> str:
+def format_cluster_line(evidence: Document) -> str:
     """Summarize a verdict's evidence in one line: the members, the leader and their health."""
-    voters, learners, healthy = (texts(evidence, key) for key in ("voters", "learners", "healthy"))
+    voters, learners, healthy = (
+        get_strings(evidence, key) for key in ("voters", "learners", "healthy")
+    )
     if is_declared(evidence):
         leader_clause = f"; leader {evidence['leader']}" if evidence.get("leader") else ""
         return f"nodes {', '.join(voters) or 'none'}{leader_clause}; {len(healthy)} ready"
@@ -210,13 +213,13 @@ def cluster_line(evidence: Document) -> str:
     )
 
 
-def tolerance_line(evidence: Document) -> str:
+def format_healthy_count(evidence: Document) -> str:
     """Report how many voters are healthy and how many the quorum requires.
 
     This replaces a verdict's reasons during a rolling deployment, because they would advise
     bringing back a voter that was stopped on purpose.
     """
-    healthy, voters = (len(texts(evidence, key)) for key in ("healthy", "voters"))
+    healthy, voters = (len(get_strings(evidence, key)) for key in ("healthy", "voters"))
     if is_declared(evidence):
         return f"{nodes_are(healthy)} ready"
     tolerance = evidence.get("tolerance")
@@ -226,8 +229,8 @@ def tolerance_line(evidence: Document) -> str:
     return f"{healthy} of {voters} voters healthy ({requirement})"
 
 
-def sentence(health_verdict: Document) -> str:
-    return " ".join(texts(health_verdict, "reasons"))
+def join_verdict_reasons(health_verdict: Document) -> str:
+    return " ".join(get_strings(health_verdict, "reasons"))
 
 
 def _get_valid_rows(document: Document, key: str, *required_keys: str) -> list[Document]:

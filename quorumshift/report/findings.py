@@ -17,24 +17,24 @@ from quorumshift.domain.serialization import get_mapping
 from quorumshift.domain.text import pass_or_fail
 from quorumshift.report.execution_data import (
     Document,
-    alarm_remark,
-    alarms,
-    build_line,
-    checks,
-    cluster_line,
-    failures,
+    describe_build,
+    explain_wait,
+    format_cluster_line,
+    format_ignored_alarm_suffix,
+    format_phase,
+    format_wait_with_rule,
+    get_last_poll,
+    get_phase,
+    get_strings,
     is_declared,
-    last_poll,
-    phase,
-    phase_text,
-    ruled,
-    sentence,
-    stages,
-    steps,
-    texts,
-    waits_for,
+    join_verdict_reasons,
+    list_alarms,
+    list_check_results,
+    list_completed_steps,
+    list_failed_tasks,
+    list_stages,
 )
-from quorumshift.report.views import view_of
+from quorumshift.report.views import choose_view
 
 _STARTED_STATUSES = ("running", "done", "failed")
 
@@ -51,41 +51,43 @@ class Finding:
     """
 
     kind: str
-    about: str
+    subject: str
     text: str
     data: dict[str, Any] = field(default_factory=dict)
     quiet_at_first: bool = False
 
 
-def findings(document: Document) -> tuple[Finding, ...]:
+def list_findings(document: Document) -> tuple[Finding, ...]:
     """Return one finding for each subject. If a subject has several, the last one wins."""
-    by_subject = {finding.about: finding for finding in _report_all(document) if finding.text}
+    by_subject = {finding.subject: finding for finding in _report_all(document) if finding.text}
     return tuple(by_subject.values())
 
 
 def _report_all(document: Document) -> Iterator[Finding]:
     """Yield every finding, from the request to the outcome, including those with empty text."""
-    view = view_of(document)
+    view = choose_view(document)
     yield from _report_preparation(document)
-    for step in steps(document):
+    for step in list_completed_steps(document):
         text = f"{step['kind']} {step.get('node') or step['address']}: {step['reason']}"
         yield Finding("step", f"step {step['at']} {text}", text, dict(step))
     yield from _report_stages(document)
-    if weights := view.traffic():
+    if weights := view.get_traffic():
         text = f"blue {weights['blue']:g}%, green {weights['green']:g}%"
         yield Finding("traffic", "traffic", text, dict(weights))
-    for check in checks(document):
+    for check in list_check_results(document):
         text = f"{check['name']}: {pass_or_fail(check['passed'])}. {check['reason']}"
-        yield Finding(view.check, f"hook {check['name']}", text, dict(check))
+        yield Finding(view.check_noun, f"hook {check['name']}", text, dict(check))
     poll = get_mapping(document, "observation")
     metrics_wait = get_mapping(poll, "analysis").get("waits")
     yield Finding("metrics", "analysis", str(metrics_wait or ""))
     yield from _report_alarms(document)
     yield from _report_failed_tasks(document)
     yield from _report_cluster(document)
-    if last_poll(document).get("phase") and "outcome" not in document:
-        yield Finding("phase", "phase", phase_text(phase(document)), {"phase": phase(document)})
-    yield Finding("waits", "waits", ruled(poll) if waits_for(document) else "")
+    if get_last_poll(document).get("phase") and "outcome" not in document:
+        yield Finding(
+            "phase", "phase", format_phase(get_phase(document)), {"phase": get_phase(document)}
+        )
+    yield Finding("waits", "waits", format_wait_with_rule(poll) if explain_wait(document) else "")
     aws_error = str(poll.get("unseen") or "")
     yield Finding("error", "unseen", f"Could not query AWS: {aws_error}" if aws_error else "")
     yield from _report_assessment_error(get_mapping(poll, "meaning"))
@@ -99,7 +101,7 @@ def _report_preparation(document: Document) -> Iterator[Finding]:
     That covers the request, any wait for another execution (``claim``), any deployment that was
     stopped to make way (``room``), the build, the revision, the health check and pre-deploy steps.
     """
-    request = view_of(document).request()
+    request = choose_view(document).get_request_options()
     yield Finding(
         "request", "request", "; ".join(map(_format_request_item, request.items())), request
     )
@@ -120,7 +122,7 @@ def _report_preparation(document: Document) -> Iterator[Finding]:
     if preemption.get("deployment"):
         yield Finding("deployment", "room", str(preemption.get("reason") or ""), dict(preemption))
     build = get_mapping(document, "build")
-    yield Finding("build", "build", build_line(document), dict(build))
+    yield Finding("build", "build", describe_build(document), dict(build))
     if build.get("log"):
         yield Finding("build", "build's log", f"log: {build['log']}")
     revision = get_mapping(document, "revision")
@@ -131,11 +133,13 @@ def _report_preparation(document: Document) -> Iterator[Finding]:
             origin = " (registered)" if newly_registered else " (already registered)"
         text = f"{arn_suffix(revision.get('from'))} → {arn_suffix(revision['to'])}{origin}"
         yield Finding("revision", "revision", f"{text}, {revision.get('image')}", dict(revision))
-    for text in texts(revision, "warnings"):
+    for text in get_strings(revision, "warnings"):
         yield Finding("revision", f"warning {text}", f"CAUTION: {text}")
     verification = get_mapping(document, "verification")
     data = {"decision": verification.get("decision")}
-    yield Finding("raft", "verification", view_of(document).first_verdict(verification), data)
+    yield Finding(
+        "raft", "verification", choose_view(document).describe_initial_health(verification), data
+    )
     for name, reason in get_mapping(document, "preDeployResults").items():
         text = f"pre-deploy step {name}: {pass_or_fail(passed=True)}. {reason}"
         yield Finding("check", f"pre-deploy {name}", text, {"name": name, "passed": True})
@@ -149,7 +153,7 @@ def _report_preparation(document: Document) -> Iterator[Finding]:
         origin = "created by an earlier attempt" if deployment.get("adopted") else "created"
         if request.get("follow"):
             origin = "tracks an ECS deployment"
-        services = ", ".join(texts(deployment, "services"))
+        services = ", ".join(get_strings(deployment, "services"))
         text = f"{deployment['id']} {origin}" + (f" in {services}" if services else "")
         yield Finding("deployment", "deployment", text, dict(deployment))
 
@@ -165,7 +169,7 @@ def _format_request_item(item: tuple[str, Any]) -> str:
 
 
 def _report_stages(document: Document) -> Iterator[Finding]:
-    for stage in stages(document):
+    for stage in list_stages(document):
         if stage["status"] in _STARTED_STATUSES:
             message = f": {stage['message']}" if stage.get("message") else ""
             text = f"{stage['name']} {stage['status']}{message}"
@@ -173,8 +177,8 @@ def _report_stages(document: Document) -> Iterator[Finding]:
 
 
 def _report_alarms(document: Document) -> Iterator[Finding]:
-    for alarm in alarms(document):
-        firing_text = f"is in ALARM state{alarm_remark(document, alarm['name'])}"
+    for alarm in list_alarms(document):
+        firing_text = f"is in ALARM state{format_ignored_alarm_suffix(document, alarm['name'])}"
         quiet_text = (
             "is disabled in the deployment group" if alarm.get("off") else "is not in ALARM state"
         )
@@ -186,22 +190,22 @@ def _report_alarms(document: Document) -> Iterator[Finding]:
 
 
 def _report_failed_tasks(document: Document) -> Iterator[Finding]:
-    for failure in failures(document):
+    for failure in list_failed_tasks(document):
         code = failure.get("exitCode")
         exit_code = f", exit code {code}" if code is not None else ""
-        task = view_of(document).new_task(str(failure["task"]))
+        task = choose_view(document).describe_new_task(str(failure["task"]))
         text = f"{task} stopped: {failure['reason']}{exit_code}"
         yield Finding("task", f"task {failure['task']}", text, dict(failure))
 
 
 def _report_cluster(document: Document) -> Iterator[Finding]:
     """Yield the number of voters of each colour, and a summary of the cluster's health."""
-    view = view_of(document)
+    view = choose_view(document)
     voter_colours = [
         str(node["colour"]) for node in view.observed_nodes() if node["standing"] == "voter"
     ]
     counts = {colour: voter_colours.count(colour) for colour in sorted(set(voter_colours))}
-    colour_labels = view.sides() | {"none": view.without_task}
+    colour_labels = view.get_colour_labels() | {"none": view.missing_task_label}
     text = ", ".join(
         f"{count} {colour_labels.get(colour, colour)}" for colour, count in counts.items()
     )
@@ -209,9 +213,14 @@ def _report_cluster(document: Document) -> Iterator[Finding]:
     kind = "nodes" if is_declared(get_mapping(verdict, "evidence")) else "votes"
     yield Finding(kind, "votes", text, dict(counts))
     if evidence := get_mapping(verdict, "evidence"):
-        reasons = "" if view.expects(verdict) else f". {sentence(verdict)}"
+        reasons = "" if view.is_expected_verdict(verdict) else f". {join_verdict_reasons(verdict)}"
         data = {"decision": verdict.get("decision"), **evidence}
-        yield Finding("raft", "cluster", view.named(f"{cluster_line(evidence)}{reasons}"), data)
+        yield Finding(
+            "raft",
+            "cluster",
+            view.insert_node_names(f"{format_cluster_line(evidence)}{reasons}"),
+            data,
+        )
 
 
 def _report_assessment_error(assessment: Document) -> Iterator[Finding]:
@@ -234,7 +243,7 @@ def _report_rollback(document: Document) -> Iterator[Finding]:
         else:
             stop_result = "was stopped" if stop.get("wasRunning") else "had already ended"
         yield Finding("stop", "stop", f"the deployment {stop_result}", dict(stop))
-    if rollback_id := view_of(document).undone_by(rollback.get("undo")):
+    if rollback_id := choose_view(document).get_visible_rollback_id(rollback.get("undo")):
         yield Finding(
             "rollback", "undo", f"rolling back with deployment {rollback_id}", {"undo": rollback_id}
         )
@@ -246,6 +255,6 @@ def _report_outcome(document: Document) -> Iterator[Finding]:
     """Yield the cluster's final health and the reason for the execution's result."""
     outcome = get_mapping(document, "outcome")
     verdict = get_mapping(outcome, "cluster")
-    text = view_of(document).named(sentence(verdict))
+    text = choose_view(document).insert_node_names(join_verdict_reasons(verdict))
     yield Finding("raft", "cluster after", text, dict(verdict))
     yield Finding("outcome", "outcome", str(outcome.get("cause") or ""))

@@ -16,10 +16,10 @@ from typing import Protocol
 
 from quorumshift.domain.cluster.health import (
     Verdict,
-    fully_capable,
-    health_of,
-    membership_problems,
-    termination_guard,
+    assess_termination,
+    evaluate_health,
+    find_fully_capable_nodes,
+    list_membership_problems,
 )
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
@@ -30,15 +30,15 @@ from quorumshift.domain.cluster.observation import (
     RaftRole,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.goal import (
     awaits_tasks,
     goal_for,
     last_removal_impossible,
     last_resort_policy,
 )
-from quorumshift.domain.handover.locks import has_external_protection, is_locked, locked
-from quorumshift.domain.handover.planner import fallback_goal, plan
+from quorumshift.domain.handover.locks import has_external_protection, is_locked, list_locked_nodes
+from quorumshift.domain.handover.planner import choose_fallback_goal, plan_handover
 from quorumshift.domain.handover.steps import OF_ECS, Goal, PathRow, Plan, PlanDecision, StepKind
 from quorumshift.domain.rules import DueNode
 from quorumshift.domain.serialization import also_written_as, stored_as
@@ -90,7 +90,7 @@ class Objective:
     """What the service's Raft can do."""
     policy: Policy
     """The team's policy for the cluster."""
-    least: int = 0
+    min_voters: int = 0
     """The minimum number of voters of that colour, even if the service wants fewer tasks."""
 
     def plan(self, observation: ClusterObservation) -> Plan:
@@ -100,7 +100,9 @@ class Objective:
         the handover. Simulate each such step, and plan again.
         """
         for _ in range(len(observation.nodes) + 1):
-            next_plan = plan(observation, self.voters(observation), self.dialect, self.policy)
+            next_plan = plan_handover(
+                observation, self.choose_goal(observation), self.dialect, self.policy
+            )
             step = next_plan.step
             if step is None or step.kind not in (StepKind.LOCK, StepKind.RELEASE):
                 return next_plan
@@ -114,26 +116,28 @@ class Objective:
             observation = _simulate_locks(observation, step.tasks, locked_until)
         return next_plan
 
-    def voters(self, observation: ClusterObservation) -> Goal:
+    def choose_goal(self, observation: ClusterObservation) -> Goal:
         """Choose the nodes that should be voters when the handover ends."""
-        return goal_for(observation, self.goal, least=self.least)
+        return goal_for(observation, self.goal, least=self.min_voters)
 
-    def back(self) -> Objective:
+    def reverse(self) -> Objective:
         """Return the objective of the reverse handover: blue voters, under the same policy."""
         return Objective(Colour.BLUE, self.dialect, self.policy)
 
 
-def forecast(
+def predict_task_losses(
     observation: ClusterObservation, path: Sequence[PathRow], objective: Objective
 ) -> tuple[TaskLosses, ...]:
     """Predict the effect of losing each task at each row of ``path``, in node order."""
     return tuple(
-        _predict_losses_at_row(reached(observation, caught_up(row), objective), row, objective)
+        _predict_losses_at_row(
+            simulate_observation(observation, assume_caught_up(row), objective), row, objective
+        )
         for row in path
     )
 
 
-def caught_up(row: PathRow) -> PathRow:
+def assume_caught_up(row: PathRow) -> PathRow:
     """If the row's step admits a member, return the row with that member counted as healthy."""
     if row.step is None or row.step.kind is not StepKind.ADMIT:
         return row
@@ -142,7 +146,7 @@ def caught_up(row: PathRow) -> PathRow:
     )
 
 
-def reached(
+def simulate_observation(
     observation: ClusterObservation, row: PathRow, objective: Objective
 ) -> ClusterObservation:
     """Simulate what would be observed once the handover has reached ``row``.
@@ -152,15 +156,15 @@ def reached(
     """
     if row.step is None:
         return observation
-    health = health_of(observation, objective.policy)
+    health = evaluate_health(observation, objective.policy)
     if health.leader is None or health.leader.report is None:
         raise ValueError("cannot plan a handover without a leader: " + health.why_leaderless)
     leader = observation.node(row.leader)
     healthy_report = replace(
         health.leader.report, leader=_get_raft_id(leader) if leader else None, voters=None
     )
-    capable = fully_capable(observation)
-    planned_voters = objective.voters(observation).voters
+    capable = find_fully_capable_nodes(observation)
+    planned_voters = objective.choose_goal(observation).voters
     locked_until = observation.at + objective.policy.lock_minutes * 60
     stopped_address = row.step.address if row.step.kind is StepKind.END else None
 
@@ -187,34 +191,34 @@ def reached(
     return replace(observation, nodes=tuple(simulate_node(node) for node in observation.nodes))
 
 
-def outlook(observation: ClusterObservation, objective: Objective) -> PredictedOutcome:
+def predict_outcome(observation: ClusterObservation, objective: Objective) -> PredictedOutcome:
     """Predict how a handover would continue from this observation."""
     next_plan = objective.plan(observation)
     if _can_proceed(next_plan):
         return PredictedOutcome.GOES_ON
     if (
-        membership_problems(observation, objective.policy)
-        or health_of(observation, objective.policy).leader is None
+        list_membership_problems(observation, objective.policy)
+        or evaluate_health(observation, objective.policy).leader is None
     ):
         return PredictedOutcome.WAITS
     if next_plan.path and next_plan.path[0].tolerance < 0:
         return PredictedOutcome.QUORUM_LOST
     waits = next_plan.decision is PlanDecision.WAIT
-    if waits and (len(next_plan.path) > 1 or lacks_tasks(observation, objective)):
+    if waits and (len(next_plan.path) > 1 or expects_more_tasks(observation, objective)):
         return PredictedOutcome.WAITS
     return _predict_reversal(observation, objective)
 
 
-def lacks_tasks(observation: ClusterObservation, objective: Objective) -> bool:
+def expects_more_tasks(observation: ClusterObservation, objective: Objective) -> bool:
     """Whether ECS has yet to start some tasks of the colour that should vote."""
-    return awaits_tasks(observation, objective.voters(observation))
+    return awaits_tasks(observation, objective.choose_goal(observation))
 
 
 def _predict_losses_at_row(
     observation: ClusterObservation, row: PathRow, objective: Objective
 ) -> TaskLosses:
     """Predict the effect of losing each task, given the observation simulated for ``row``."""
-    planned_voters = objective.voters(observation).voters
+    planned_voters = objective.choose_goal(observation).voters
     outcome_cache: dict[object, PredictedOutcome] = {}
     losses = []
     for node in observation.nodes:
@@ -262,7 +266,7 @@ def _predict_with_replacement(
     If the handover would wait, simulate the replacement task from ECS, under a placeholder address
     that ends in ``+``. The outcome is ``WAITS`` if that task lets the handover continue.
     """
-    if objective.plan(observation).decision is PlanDecision.WAIT or lacks_tasks(
+    if objective.plan(observation).decision is PlanDecision.WAIT or expects_more_tasks(
         observation, objective
     ):
         replacement = Node(
@@ -275,8 +279,8 @@ def _predict_with_replacement(
         with_replacement = replace(observation, nodes=(*observation.nodes, replacement))
         if _can_proceed(objective.plan(with_replacement)):
             return PredictedOutcome.WAITS
-        return outlook(with_replacement, objective)
-    return outlook(observation, objective)
+        return predict_outcome(with_replacement, objective)
+    return predict_outcome(observation, objective)
 
 
 def _predict_reversal(observation: ClusterObservation, objective: Objective) -> PredictedOutcome:
@@ -285,20 +289,22 @@ def _predict_reversal(observation: ClusterObservation, objective: Objective) -> 
     Try the normal policy, then the relaxed *last resort* policy for a reverse handover that has
     been stuck too long. If the goal is already blue, success counts as ``GOES_ON``.
     """
-    reverse = objective.back()
-    goal = objective.voters(observation)
-    fallback = fallback_goal(derive_facts(observation, objective.dialect, objective.policy), goal)
+    reverse = objective.reverse()
+    goal = objective.choose_goal(observation)
+    fallback = choose_fallback_goal(
+        analyse_cluster(observation, objective.dialect, objective.policy), goal
+    )
     if fallback == goal and objective.goal is not Colour.BLUE:
         return PredictedOutcome.STUCK
-    if last_removal_impossible(observation, reverse.voters(observation)):
+    if last_removal_impossible(observation, reverse.choose_goal(observation)):
         return PredictedOutcome.STUCK
     min_voters = reverse.policy.minimum_voters
-    unhealthy_voters = health_of(observation, reverse.policy).complaints
+    unhealthy_voters = evaluate_health(observation, reverse.policy).complaints
     unreachable = any(node.task and node.address in unhealthy_voters for node in observation.voters)
     last_resort = replace(
         reverse,
         policy=last_resort_policy(reverse.policy, unreachable=unreachable),
-        least=min_voters,
+        min_voters=min_voters,
     )
     if any(_can_proceed(attempt.plan(observation)) for attempt in (reverse, last_resort)):
         return (
@@ -321,7 +327,7 @@ def _simulate_elections(
     One winner is simulated for each combination of colour and capabilities. Healthy nodes stay
     healthy even if the winner's log is shorter, because they adopt that log.
     """
-    health = health_of(before_loss, objective.policy)
+    health = evaluate_health(before_loss, objective.policy)
     healthy = {node.address for node in health.healthy}
     simulated_kinds = set()
     for node in health.healthy:
@@ -477,13 +483,13 @@ _LOG_AND_NOTIFY = Change(
 )
 
 
-def changes(
+def list_deployment_changes(
     path: tuple[PathRow, ...],
     engine: EngineCalls,
     *,
-    builds: bool,
-    saves: bool,
-    asks: bool,
+    has_build: bool,
+    saves_snapshots: bool,
+    has_lambda_checks: bool,
     runs_commands: bool = False,
 ) -> tuple[Change, ...]:
     """List every mutating call of a successful deployment whose handover follows ``path``.
@@ -496,15 +502,15 @@ def changes(
     hook_calls = ["lambda:InvokeFunction"] if engine.has_async_hooks else []
     return (
         _CLAIM,
-        *([_BUILD] if builds else []),
+        *([_BUILD] if has_build else []),
         _REGISTER,
-        *([_SNAPSHOT] if saves else []),
+        *([_SNAPSHOT] if saves_snapshots else []),
         *([_RUN_COMMANDS] if runs_commands else []),
         _SCALING,
         Change(
             f"uses {engine.title} to start green, shift traffic and stop blue", engine.start_calls
         ),
-        *([_INVOKE_CHECKS] if asks else []),
+        *([_INVOKE_CHECKS] if has_lambda_checks else []),
         _LOCKS,
         Change("moves the votes", ("states:StartExecution", *raft_calls)),
         *([_STOP_LEADER] if StepKind.END in step_kinds else []),
@@ -584,9 +590,9 @@ def preview_handover(
 
     This is a pure function, and no observed state makes it raise.
     """
-    cluster, assumed = imagine_green(observation, colour)
+    cluster, assumed = assume_green_tasks(observation, colour)
     objective = Objective(colour, dialect, policy)
-    next_plan = plan(cluster, goal_for(cluster, colour), dialect, policy)
+    next_plan = plan_handover(cluster, goal_for(cluster, colour), dialect, policy)
     if next_plan.decision is PlanDecision.STEP and not next_plan.path:
         # The next step only maintains locks, so show the path that follows it.
         next_plan = replace(
@@ -600,10 +606,12 @@ def preview_handover(
         safe=is_safe(next_plan, cluster, objective),
         imagined=assumed,
         plan=next_plan,
-        outlook=outlook(cluster, objective),
-        forecast=forecast(cluster, rows, objective),
-        ending=termination_guard(
-            reached(cluster, caught_up(rows[-1]), objective), other_colour, policy
+        outlook=predict_outcome(cluster, objective),
+        forecast=predict_task_losses(cluster, rows, objective),
+        ending=assess_termination(
+            simulate_observation(cluster, assume_caught_up(rows[-1]), objective),
+            other_colour,
+            policy,
         )
         if reaches_goal
         else None,
@@ -617,11 +625,11 @@ def _restore_current_locks(
     path: tuple[PathRow, ...], observation: ClusterObservation
 ) -> tuple[PathRow, ...]:
     """Show the real locks in the first row of a path that was planned with simulated locks."""
-    locked_addresses = tuple(sorted(node.address for node in locked(observation)))
+    locked_addresses = tuple(sorted(node.address for node in list_locked_nodes(observation)))
     return tuple(replace(row, locked=locked_addresses) if row.step is None else row for row in path)
 
 
-def imagine_green(
+def assume_green_tasks(
     observation: ClusterObservation, goal: Colour
 ) -> tuple[ClusterObservation, tuple[str, ...]]:
     """Add the desired number of ready placeholder tasks if green should vote but has no tasks yet.
@@ -647,5 +655,7 @@ def is_safe(next_plan: Plan, observation: ClusterObservation, objective: Objecti
         return next_plan.decision is not PlanDecision.BLOCKED
     if next_plan.path and next_plan.path[0].tolerance < 0:
         return False
-    can_wait_for_tasks = bool(next_plan.path) or not objective.voters(observation).voters
-    return len(next_plan.path) > 1 or (can_wait_for_tasks and lacks_tasks(observation, objective))
+    can_wait_for_tasks = bool(next_plan.path) or not objective.choose_goal(observation).voters
+    return len(next_plan.path) > 1 or (
+        can_wait_for_tasks and expects_more_tasks(observation, objective)
+    )

@@ -12,11 +12,24 @@ from itertools import pairwise
 from typing import TextIO
 
 from quorumshift.domain.messages.execution import ExecutionResult
-from quorumshift.domain.text import as_json, escape_control_characters, job_data, job_line, markdown
+from quorumshift.domain.text import (
+    as_json,
+    escape_control_characters,
+    escape_job_log_line,
+    escape_markdown,
+    escape_workflow_data,
+)
 from quorumshift.report.execution_data import Document
-from quorumshift.report.record import facts, line, shown_cause, titled, word, worth_a_line
+from quorumshift.report.record import (
+    describe_record_fields,
+    format_cause,
+    format_entry,
+    format_full_title,
+    get_entry_label,
+    select_notable_entries,
+)
 from quorumshift.report.timeline import Timeline, TimelineEntry, Visit
-from quorumshift.report.views import view_of
+from quorumshift.report.views import choose_view
 
 
 class JobLog:
@@ -26,33 +39,39 @@ class JobLog:
         self._stream = stream
         self._chapter = ""
 
-    def show(self, told: Iterable[TimelineEntry], chapter: str) -> None:
+    def show(self, entries: Iterable[TimelineEntry], chapter: str) -> None:
         """Write the notable entries under their chapters, then open the group for ``chapter``."""
-        for entry in worth_a_line(told):
+        for entry in select_notable_entries(entries):
             self._open_group(entry.chapter)
             at = datetime.fromtimestamp(entry.at, UTC)
-            self._write(f"{at:%H:%M:%S}  {job_line(line(entry))}")
+            self._write(f"{at:%H:%M:%S}  {escape_job_log_line(format_entry(entry))}")
         self._open_group(chapter)
 
-    def say(self, text: str) -> None:
+    def write_line(self, text: str) -> None:
         """Write one line outside any group."""
         self.close()
-        self._write(job_line(text))
+        self._write(escape_job_log_line(text))
 
     def error(self, title: str, text: str) -> None:
         """Annotate the run with an error."""
         self.close()
-        self._write(f"::error title={job_data(title, ':,')}::{job_data(text)}")
+        self._write(
+            f"::error title={escape_workflow_data(title, ':,')}::{escape_workflow_data(text)}"
+        )
 
     def warning(self, title: str, text: str) -> None:
         """Annotate the run with a warning."""
         self.close()
-        self._write(f"::warning title={job_data(title, ':,')}::{job_data(text)}")
+        self._write(
+            f"::warning title={escape_workflow_data(title, ':,')}::{escape_workflow_data(text)}"
+        )
 
     def notice(self, title: str, text: str) -> None:
         """Annotate the run with a notice."""
         self.close()
-        self._write(f"::notice title={job_data(title, ':,')}::{job_data(text)}")
+        self._write(
+            f"::notice title={escape_workflow_data(title, ':,')}::{escape_workflow_data(text)}"
+        )
 
     def close(self) -> None:
         """End the open group."""
@@ -66,14 +85,14 @@ class JobLog:
             return
         self.close()
         if chapter:
-            self._write(f"::group::{job_data(chapter)}")
+            self._write(f"::group::{escape_workflow_data(chapter)}")
         self._chapter = chapter
 
     def _write(self, text: str) -> None:
         print(escape_control_characters(text), file=self._stream, flush=True)
 
 
-LONGEST = 1_000_000
+MAX_SUMMARY_CHARACTERS = 1_000_000
 """A longer summary is truncated, because GitHub accepts 1 MiB for each step."""
 _RESULT_ICONS = {
     ExecutionResult.DEPLOYED: "✅",
@@ -89,7 +108,7 @@ _COLOURS = {
 _MAX_EVIDENCE_CHARACTERS = 4000
 
 
-def as_markdown(
+def format_job_summary(
     record: Document, timeline: Timeline, console_url: str = "", footer: str = ""
 ) -> str:
     """Format the job summary in Markdown: the result, the checks, the states and the timeline.
@@ -98,19 +117,23 @@ def as_markdown(
     """
     result = ExecutionResult(record["ending"])
     parts = [
-        f"## {_RESULT_ICONS.get(result, '❌')} {markdown(titled(record))}",
-        markdown(shown_cause(record, record["cause"])),
+        f"## {_RESULT_ICONS.get(result, '❌')} {escape_markdown(format_full_title(record))}",
+        escape_markdown(format_cause(record, record["cause"])),
         _format_details_table(record, console_url),
-        _format_checks(record["checks"], view_of(record).check),
-        "### States\n\n" + picture(timeline.visits, _COLOURS.get(result, "#cf222e")),
-        _format_timeline(worth_a_line(timeline.entries)),
+        _format_checks(record["checks"], choose_view(record).check_noun),
+        "### States\n\n" + draw_state_diagram(timeline.visits, _COLOURS.get(result, "#cf222e")),
+        _format_timeline(select_notable_entries(timeline.entries)),
         footer,
     ]
     page = "\n\n".join(part for part in parts if part) + "\n"
-    return page if len(page) <= LONGEST else page[:LONGEST] + "\n\n… truncated\n"
+    return (
+        page
+        if len(page) <= MAX_SUMMARY_CHARACTERS
+        else page[:MAX_SUMMARY_CHARACTERS] + "\n\n… truncated\n"
+    )
 
 
-def picture(visits: Sequence[Visit], last_state_colour: str) -> str:
+def draw_state_diagram(visits: Sequence[Visit], last_state_colour: str) -> str:
     """Draw the visited states as a Mermaid diagram, outlining those that had a failed attempt."""
     transitions = Counter(pairwise(visit.state for visit in visits))
     lines = ["```mermaid", "flowchart TD"]
@@ -127,9 +150,12 @@ def picture(visits: Sequence[Visit], last_state_colour: str) -> str:
 
 
 def _format_details_table(record: Document, console_url: str) -> str:
-    name = markdown(record["execution"])
+    name = escape_markdown(record["execution"])
     execution = f"[{name}]({console_url})" if console_url else name
-    rows = [f"| {name} | {markdown(text)} |" for name, text in facts(record).items()]
+    rows = [
+        f"| {name} | {escape_markdown(text)} |"
+        for name, text in describe_record_fields(record).items()
+    ]
     return "\n".join(["| | |", "| --- | --- |", *rows, f"| execution | {execution} |"])
 
 
@@ -139,7 +165,7 @@ def _format_checks(checks: Sequence[Document], kind: str) -> str:
         return ""
     rows = []
     for check in checks:
-        name, reason = markdown(check["name"]), markdown(check["reason"])
+        name, reason = escape_markdown(check["name"]), escape_markdown(check["reason"])
         rows.append(f"| {name} | {'pass' if check['passed'] else '**FAIL**'} | {reason} |")
     evidence_blocks = [_format_evidence(check) for check in checks if check.get("evidence")]
     header = [f"### {kind.title()}s", "", f"| {kind} | result | reason |", "| --- | --- | --- |"]
@@ -152,7 +178,7 @@ def _format_evidence(check: Document) -> str:
     escaped = text.replace("```", "` ` `")
     return (
         "<details><summary>Evidence for "
-        f"{markdown(check['name'])}</summary>\n\n```json\n{escaped}\n```\n\n</details>"
+        f"{escape_markdown(check['name'])}</summary>\n\n```json\n{escaped}\n```\n\n</details>"
     )
 
 
@@ -175,7 +201,9 @@ def _format_timeline_rows(entries: Sequence[TimelineEntry]) -> Iterator[str]:
     for entry in entries:
         days = (_get_utc_time(entry).date() - first_date).days
         timestamp = f"{_get_utc_time(entry):%H:%M:%S}" + (f" +{days} d" if days else "")
-        cells = " | ".join(map(markdown, (entry.chapter, word(entry), entry.text)))
+        cells = " | ".join(
+            map(escape_markdown, (entry.chapter, get_entry_label(entry), entry.text))
+        )
         yield f"| {timestamp} | {cells} |"
 
 

@@ -13,8 +13,8 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 
-from quorumshift.domain.cluster.health import health_of
-from quorumshift.domain.cluster.naming import replace_addresses_with_names, stable_names
+from quorumshift.domain.cluster.health import evaluate_health
+from quorumshift.domain.cluster.naming import build_node_names, replace_addresses_with_names
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -24,15 +24,15 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis, derive_facts
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis, analyse_cluster
 from quorumshift.domain.handover.locks import has_external_protection, is_locked
 from quorumshift.domain.handover.steps import PathRow, Plan, PlanDecision, Step, StepKind
 from quorumshift.domain.rules import Gate, Rule
-from quorumshift.domain.text import and_list, counted
-from quorumshift.guard.decisions.nodes import may_lead_first, next_move
+from quorumshift.domain.text import and_list, format_count
+from quorumshift.guard.decisions.nodes import can_canary_lead, next_move
 from quorumshift.guard.decisions.rules import GATES
 from quorumshift.guard.model.services import ServiceTasks
-from quorumshift.report.execution_data import Document, last_poll, ruled
+from quorumshift.report.execution_data import Document, format_wait_with_rule, get_last_poll
 from quorumshift.report.forecast import (
     NodeTurn,
     PlanPreview,
@@ -40,20 +40,27 @@ from quorumshift.report.forecast import (
     TaskLoss,
     TaskLosses,
 )
-from quorumshift.report.nodes import NamedNodes, NodeRow, Nodes, as_shown, node_rows, node_table
+from quorumshift.report.nodes import (
+    NodeNames,
+    NodeRow,
+    StableNodeNames,
+    apply_stable_names,
+    build_node_rows,
+    format_node_table,
+)
 from quorumshift.report.plan import (
-    HEADS,
-    LEGEND,
-    MEANINGS,
-    columns,
-    grid,
-    labelled,
-    row_cells,
-    step_text,
+    DECISION_HEADINGS,
+    LOSS_LEGEND,
+    NODE_LEGEND,
+    align_columns,
+    format_loss_grid,
+    format_path_cells,
+    format_step,
+    wrap_with_label,
 )
 from quorumshift.report.wrapping import wrap_with_prefix
 
-RELEASED = "the task is being replaced, or has only just become a voter"
+RELEASED_REASON = "the task is being replaced, or has only just become a voter"
 """Why a healthy voter has no lock during a deployment."""
 _MAX_MOVES_PER_NODE = 20
 """More than any replacement needs. The limit ends a simulation that makes no progress."""
@@ -61,14 +68,14 @@ _WAITING_FOR_TASK = "ECS starts a new task first."
 _LOSS_GRID_TITLE = (
     "If a node fails at a given step: how many more can fail, and what the deployment does"
 )
-_ROLLING_LOSS_LEGEND = MEANINGS | {
+_ROLLING_LOSS_LEGEND = LOSS_LEGEND | {
     "wait": "waits up to deployment.node_minutes for ECS to replace the node",
     ".": "not a member at that step",
 }
 _COLUMNS = ("#", "step", "voters", "learners", "leader", "quorum", "tolerance")
 
 
-def outdating(
+def simulate_deployment(
     services: Sequence[ServiceTasks], deployed_names: Collection[str]
 ) -> list[ServiceTasks]:
     """Return the services with every task of the named ones marked as outdated and replaceable."""
@@ -80,7 +87,7 @@ def outdating(
     ]
 
 
-def preview_nodes(
+def preview_rolling_deployment(
     observation: ClusterObservation,
     services: Sequence[ServiceTasks],
     dialect: Capabilities,
@@ -98,7 +105,7 @@ def preview_nodes(
     """
     simulation = _Simulation(observation, services, dialect, policy, managed)
     present = simulation.observation
-    first_move = next_move(simulation.facts, services, None, managed=managed)
+    first_move = next_move(simulation.analysis, services, None, managed=managed)
     blocked_reason = simulation.run(under_way, bakes=bool(bake_seconds))
     step = first_move.step
     if blocked_reason:
@@ -110,7 +117,7 @@ def preview_nodes(
     else:
         decision, reason = PlanDecision.DONE, "All voters are up to date."
     path = () if observation.declared else tuple(simulation.path)  # quorum unknown if declared
-    needs_green = not observation.declared and derive_facts(present, dialect, policy).needs_green
+    needs_green = not observation.declared and analyse_cluster(present, dialect, policy).needs_green
     assumed_nodes = (replace(node, role=RaftRole.NON_MEMBER) for node in simulation.assumed_nodes)
     task_addresses = [
         node.address for node in (*present.nodes, *simulation.assumed_nodes) if node.task
@@ -132,17 +139,19 @@ def preview_nodes(
     )
 
 
-def held_back(preview: PlanPreview, document: Document) -> PlanPreview:
+def apply_active_gate(preview: PlanPreview, document: Document) -> PlanPreview:
     """Change a safe preview to "wait" if the execution's latest poll was blocked by a slow gate.
 
     Only the execution's data (``document``) reveals a wait for a bake, a snapshot, an approval or a
     freeze.
     """
-    poll = last_poll(document)
+    poll = get_last_poll(document)
     slow_gates = [rule for rule, gate in GATES.items() if gate.is_slow]
     if not preview.safe or poll.get("rule") not in slow_gates:
         return preview
-    waiting = replace(preview.plan, decision=PlanDecision.WAIT, step=None, reason=ruled(poll))
+    waiting = replace(
+        preview.plan, decision=PlanDecision.WAIT, step=None, reason=format_wait_with_rule(poll)
+    )
     due = tuple(replace(node, rule=Rule(poll["rule"])) for node in preview.due)
     return replace(preview, plan=waiting, due=due)
 
@@ -174,7 +183,7 @@ class _Simulation:
 
     def __init__(
         self,
-        seen: ClusterObservation,
+        observation: ClusterObservation,
         services: Sequence[ServiceTasks],
         dialect: Capabilities,
         policy: Policy,
@@ -189,11 +198,11 @@ class _Simulation:
             replace(node, colour=Colour.BLUE if node.task in outdated else Colour.GREEN)
             if node.task
             else node
-            for node in seen.nodes
+            for node in observation.nodes
         )
-        self.observation = replace(seen, nodes=tuple(coloured))
+        self.observation = replace(observation, nodes=tuple(coloured))
         # A stopping task leaves the observation incomplete. Assume that it finishes stopping.
-        if seen.declared and self.facts.health.healthy:
+        if observation.declared and self.analysis.health.healthy:
             self.observation = replace(self.observation, incomplete=())
         self.path: list[PathRow] = []
         self.order: list[NodeTurn] = []
@@ -202,19 +211,21 @@ class _Simulation:
         self._new_addresses = {
             node.address
             for service in services
-            for node in seen.nodes
+            for node in observation.nodes
             if node.task in service.current and service.outdated
         }
-        health = health_of(seen, policy)
+        health = evaluate_health(observation, policy)
         self._leader = health.leader.address if health.leader else ""
         self._report_template = next(
             (node.report for node in (health.leader, *health.healthy) if node), None
         )
-        self._unhealthy = {node.address for node in seen.voters if node not in health.healthy}
+        self._unhealthy = {
+            node.address for node in observation.voters if node not in health.healthy
+        }
 
     @property
-    def facts(self) -> ClusterAnalysis:
-        return derive_facts(self.observation, self._dialect, self._policy)
+    def analysis(self) -> ClusterAnalysis:
+        return analyse_cluster(self.observation, self._dialect, self._policy)
 
     def run(self, under_way: bool, *, bakes: bool) -> str:
         """Simulate until the deployment ends. Return why it would be blocked, or an empty string.
@@ -222,14 +233,14 @@ class _Simulation:
         Each round applies the planner's step. Without a step, it ends the bake once all voters are
         healthy (``move.whole``), lets a starting task become healthy, or lets ECS act.
         """
-        if self.facts.known:  # the member list and any required leader are known
+        if self.analysis.is_plannable:  # the member list and any required leader are known
             self._add_row(None)
         for _ in range(_MAX_MOVES_PER_NODE * (len(self.observation.nodes) + 1)):
-            analysis = self.facts
+            analysis = self.analysis
             services = list(self._services.values())
             gate = self._find_bake_gate(analysis) if bakes else None
             move = next_move(analysis, services, gate, managed=self._managed)
-            if not analysis.known:
+            if not analysis.is_plannable:
                 return " ".join(analysis.problems) or analysis.health.why_leaderless
             if move.step:
                 self._apply_step(move.step)
@@ -251,7 +262,7 @@ class _Simulation:
         )
         if (canary := next(new_voters, None)) is None:
             return None
-        return Gate(Rule.BAKING, "", canary.address if may_lead_first(analysis) else "")
+        return Gate(Rule.BAKING, "", canary.address if can_canary_lead(analysis) else "")
 
     def _apply_step(self, step: Step) -> None:
         """Apply a step to the nodes, and stop any task that it ends or frees for ECS to stop."""
@@ -259,12 +270,12 @@ class _Simulation:
             self._leader = step.address
         for node in self.observation.nodes:
             if node.task in step.tasks or node.address == step.address:
-                self._put(node, self._apply_to_node(step.kind, node))
+                self._replace_node(node, self._apply_to_node(step.kind, node))
         for node in self.observation.nodes:
             released = step.kind is StepKind.RELEASE and node.task in step.tasks
             ended = step.kind is StepKind.END and node.address == step.address
             if ended or (released and self._can_ecs_stop(node)):
-                self._stop(node)
+                self._stop_task(node)
         self._refresh_reports()
 
     def _apply_to_node(self, kind: StepKind, node: Node) -> Node | None:
@@ -296,12 +307,12 @@ class _Simulation:
         for service in self._services.values():
             has_room = service.surges or len(service.tasks) < service.desired
             if has_room and len(service.tasks - service.outdated) < service.desired:
-                self._start(service)
+                self._start_task(service)
                 self._refresh_reports()
                 return True
         for node in self.observation.nodes:
             if self._can_ecs_stop(node):
-                self._stop(node)
+                self._stop_task(node)
                 self._refresh_reports()
                 return True
         return False
@@ -324,7 +335,7 @@ class _Simulation:
             ):
                 self._finished_starting.add(node.address)
                 self._unhealthy.discard(node.address)
-                self._put(node, None)
+                self._replace_node(node, None)
                 self._add_node(replace(node, ready=True))
                 self._refresh_reports()
                 return True
@@ -335,7 +346,7 @@ class _Simulation:
         protected = is_locked(node, now) or has_external_protection(node, now)
         return node.task is not None and node.colour is Colour.BLUE and not protected
 
-    def _start(self, service: ServiceTasks) -> None:
+    def _start_task(self, service: ServiceTasks) -> None:
         """Add a ready placeholder task (``new-1``, ``new-2``, …) to the service."""
         name = f"new-{len(self.assumed_nodes) + 1}"
         node = Node(name, Colour.GREEN, RaftRole.NON_MEMBER, name, ready=True)
@@ -354,13 +365,13 @@ class _Simulation:
         if self.observation.declared:
             node = replace(node, role=RaftRole.VOTER, raft_id=node.address)
         if vacant_member and not self._managed and node.role is RaftRole.NON_MEMBER:
-            self._put(
+            self._replace_node(
                 vacant_member, replace(node, role=vacant_member.role, raft_id=vacant_member.raft_id)
             )
         else:
             self.observation = replace(self.observation, nodes=(*self.observation.nodes, node))
 
-    def _stop(self, node: Node) -> None:
+    def _stop_task(self, node: Node) -> None:
         """Stop a node's task, and record the node in the replacement order.
 
         A member stays listed without a task, except for a declared server, which has no member
@@ -379,7 +390,7 @@ class _Simulation:
         self.order.append(NodeTurn(node.address, service.name, restarts, leads))
         self._unhealthy.add(node.address)
         dead = Node(node.address, Colour.NONE, node.role, raft_id=node.raft_id)
-        self._put(node, dead if is_member and not self.observation.declared else None)
+        self._replace_node(node, dead if is_member and not self.observation.declared else None)
         if leads:
             healthy = (
                 voter for voter in self.observation.voters if voter.address not in self._unhealthy
@@ -387,7 +398,7 @@ class _Simulation:
             winner = max(healthy, key=lambda voter: voter.colour is Colour.GREEN, default=node)
             self._leader = winner.address
 
-    def _put(self, old: Node, new: Node | None) -> None:
+    def _replace_node(self, old: Node, new: Node | None) -> None:
         """Replace ``old`` in the observation, or remove it if ``new`` is ``None``."""
         nodes = (new if node.address == old.address else node for node in self.observation.nodes)
         self.observation = replace(self.observation, nodes=tuple(filter(None, nodes)))
@@ -459,13 +470,15 @@ class _Simulation:
         )
 
 
-def summary(preview: PlanPreview) -> str:
+def summarize_replacement_order(preview: PlanPreview) -> str:
     """Describe the replacement order and its risks. Empty for a blocked or empty plan."""
     if not preview.safe or not preview.order:
         return ""
     services = [turn.service for turn in preview.order]
     has_service_per_node = len({*services}) == len(services) > 1
-    task_names = stable_names({node.address: node.task for node in preview.observation.nodes}, {})
+    task_names = build_node_names(
+        {node.address: node.task for node in preview.observation.nodes}, {}
+    )
     names = [
         turn.service if has_service_per_node else task_names[turn.address] for turn in preview.order
     ]
@@ -480,7 +493,7 @@ def summary(preview: PlanPreview) -> str:
     return text
 
 
-def as_text(
+def format_rolling_plan(
     preview: PlanPreview, heading: str, rows: Sequence[NodeRow], width: int, duration_text: str = ""
 ) -> str:
     """Format the output of ``quorumshift plan`` for a rolling deployment.
@@ -488,11 +501,11 @@ def as_text(
     ``heading`` identifies the deployment, and ``rows`` comes from :func:`build_plan_node_rows`.
     """
     plan = preview.plan
-    names = {row.address: row.name for row in as_shown(rows)}
-    nodes = NamedNodes(preview.observation, names)
-    step_prefix = f"{step_text(plan.step, nodes)}. " if plan.step else ""
+    names = {row.address: row.name for row in apply_stable_names(rows)}
+    nodes = StableNodeNames(preview.observation, names)
+    step_prefix = f"{format_step(plan.step, nodes)}. " if plan.step else ""
     reason = replace_addresses_with_names(plan.sentence, names)
-    intro = [heading, f"{HEADS[plan.decision]}: {step_prefix}{reason}"]
+    intro = [heading, f"{DECISION_HEADINGS[plan.decision]}: {step_prefix}{reason}"]
     if not preview.safe:
         intro.append("No more nodes will be unlocked until this is resolved.")
     if preview.irreversible:
@@ -503,7 +516,7 @@ def as_text(
         "next is replaced"
     )
     details = {
-        "order": summary(preview),
+        "order": summarize_replacement_order(preview),
         "baking": bake_text if preview.bake_seconds else "",
         "takes": duration_text,
         "waits": ", ".join(
@@ -512,27 +525,27 @@ def as_text(
         "restart": f"{and_list(restarted)}: each is down while ECS replaces its task"
         if restarted
         else "",
-        "assumes": counted(len(preview.imagined), "new task") if preview.imagined else "",
+        "assumes": format_count(len(preview.imagined), "new task") if preview.imagined else "",
     }
     parts = [
         [line for text in intro for line in wrap_with_prefix("", text, width)],
-        [line for name, text in details.items() for line in labelled(name, text, width)],
+        [line for name, text in details.items() for line in wrap_with_label(name, text, width)],
         [
             line
             for problem, fix in preview.observation.warnings.items()
-            for line in labelled("warning", f"{problem}; {fix}", width)
+            for line in wrap_with_label("warning", f"{problem}; {fix}", width)
         ],
-        node_table(rows, preview.imagined, width),
+        format_node_table(rows, preview.imagined, width),
     ]
     if len(plan.path) > 1:
-        losses = grid(
+        losses = format_loss_grid(
             plan.path, preview.forecast, nodes, width, _LOSS_GRID_TITLE, _ROLLING_LOSS_LEGEND
         )
         parts += [_format_steps_table(plan.path, nodes, width), losses]
     return "\n\n".join("\n".join(lines) for lines in parts if lines)
 
 
-def guarded_text(bake_seconds: int, *, rolls_back: bool) -> str:
+def describe_guard_behaviour(bake_seconds: int, *, rolls_back: bool) -> str:
     """Describe in general terms what the guard does during a deployment."""
     bake = (
         f" The first new node must stay healthy for {bake_seconds} s before the next is replaced."
@@ -544,7 +557,7 @@ def guarded_text(bake_seconds: int, *, rolls_back: bool) -> str:
     )
 
 
-def uninstalled_page(plan: Document, width: int) -> str:
+def format_unguarded_plan(plan: Document, width: int) -> str:
     """Format the plan for services that have no guard yet, showing what a guard would change."""
     rows = [
         ("today", plan["unguarded"]),
@@ -554,26 +567,28 @@ def uninstalled_page(plan: Document, width: int) -> str:
         ("next", "run `quorumshift install`"),
     ]
     heading = "No guard is installed. This is what the next deployment would do."
-    lines = (line for name, text in rows for line in labelled(name, text, width))
+    lines = (line for name, text in rows for line in wrap_with_label(name, text, width))
     return "\n".join([*wrap_with_prefix("", heading, width), "", *lines])
 
 
-def rows_of(preview: PlanPreview) -> tuple[NodeRow, ...]:
+def build_plan_node_rows(preview: PlanPreview) -> tuple[NodeRow, ...]:
     """Build the node table's rows for a plan, including the assumed new tasks."""
-    return node_rows(preview.observation, preview.policy, deploying=True, why_released=RELEASED)
+    return build_node_rows(
+        preview.observation, preview.policy, deploying=True, why_released=RELEASED_REASON
+    )
 
 
-def _format_steps_table(path: Sequence[PathRow], nodes: Nodes, width: int) -> list[str]:
+def _format_steps_table(path: Sequence[PathRow], nodes: NodeNames, width: int) -> list[str]:
     """Format a row for each step, dropping the learners and then the voters to fit ``width``."""
-    rows = [_COLUMNS, *(row_cells(index, row, nodes) for index, row in enumerate(path))]
+    rows = [_COLUMNS, *(format_path_cells(index, row, nodes) for index, row in enumerate(path))]
     for omitted in ((), ("learners",), ("learners", "voters")):
         column_indexes = [index for index, name in enumerate(_COLUMNS) if name not in omitted]
-        lines = columns([[row[index] for index in column_indexes] for row in rows], 2)
+        lines = align_columns([[row[index] for index in column_indexes] for row in rows], 2)
         if max(map(len, lines)) <= width:
             break
     legend = [
         f"{symbol} {meaning}"
-        for symbol, meaning in LEGEND.items()
+        for symbol, meaning in NODE_LEGEND.items()
         if any(symbol in line for line in lines)
     ]
     return [*lines, "   ".join(legend)] if legend else lines

@@ -18,7 +18,12 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.deployment.approval import ApprovalPoint
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.handover.locks import is_locked
-from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position, ending
+from quorumshift.domain.messages.execution import (
+    Execution,
+    ExecutionResult,
+    Position,
+    classify_execution,
+)
 from quorumshift.domain.messages.rollback import VersionNames
 from quorumshift.domain.rules import Phase
 from quorumshift.domain.serialization import get_mapping
@@ -26,29 +31,29 @@ from quorumshift.guard.views.messages import GuardMessages
 from quorumshift.guard.views.version_names import version_names
 from quorumshift.report.execution_data import (
     Document,
-    last_poll,
-    phase,
-    rollout,
-    stages,
-    steps,
-    waits_for,
+    explain_wait,
+    get_last_poll,
+    get_phase,
+    get_rollout,
+    list_completed_steps,
+    list_stages,
 )
-from quorumshift.report.nodes import Nodes
+from quorumshift.report.nodes import NodeNames
 from quorumshift.report.view import View
 from quorumshift.states import ROLLING_COMMENTS
 
-MARK = "nodeByNode"
+ROLLING_KEY = "nodeByNode"
 """The JSON key that identifies the executions and records of rolling deployments."""
 
 
 class GuardView(View):
     messages = GuardMessages
-    check = "check"
-    stages = "nodes"
-    new = "new"
-    without_task = "missing"
+    check_noun = "check"
+    stages_label = "nodes"
+    new_task_adjective = "new"
+    missing_task_label = "missing"
 
-    def sides(self) -> dict[str, str]:
+    def get_colour_labels(self) -> dict[str, str]:
         """Map each colour to the label for its tasks.
 
         When a deployment is rolled back, the good version is blue. When the whole execution is a
@@ -60,18 +65,22 @@ class GuardView(View):
             return {"blue": "to replace", "green": "restored"}
         return {"blue": "old", "green": "new"}
 
-    def request(self) -> dict[str, Any]:
+    def get_request_options(self) -> dict[str, Any]:
         """Return the request's options without the unused traffic-shifting strategy."""
-        return {key: value for key, value in super().request().items() if key != "deploymentConfig"}
+        return {
+            key: value
+            for key, value in super().get_request_options().items()
+            if key != "deploymentConfig"
+        }
 
-    def traffic(self) -> Document:
+    def get_traffic(self) -> Document:
         """Return no traffic split, because a rolling deployment doesn't shift traffic."""
         return {}
 
     def _is_at(self, pause: ApprovalPoint) -> bool:
         """Whether the deployment is waiting. Its approvals aren't tied to a stage, so any wait
         counts."""
-        return bool(waits_for(self.document))
+        return bool(explain_wait(self.document))
 
     @cached_property
     def _labels(self) -> Document:
@@ -85,65 +94,69 @@ class GuardView(View):
         )
         return {key: label for poll in polls for key, label in get_mapping(poll, "labels").items()}
 
-    def new_task(self, arn: str) -> str:
+    def describe_new_task(self, arn: str) -> str:
         """Describe a new task by its node's name, or by its ID if the node has no other name."""
         label = get_mapping(self._labels, arn)
         if label.get("name", "") == label.get("task", ""):
             return f"{label.get('name') or arn_suffix(arn)}, a new task,"
         return f"a new task for {label['name']}"
 
-    def named(self, text: str) -> str:
+    def insert_node_names(self, text: str) -> str:
         """Replace the node addresses in ``text`` with the nodes' names."""
         names = {key: str(get_mapping(self._labels, key).get("name", key)) for key in self._labels}
         return replace_addresses_with_names(text, names)
 
-    def first_verdict(self, verdict: Document) -> str:
+    def describe_initial_health(self, verdict: Document) -> str:
         """Describe the cluster's health before the deployment, writing "one leader" in place of the
         leader's address because no poll has named the nodes yet."""
         leader = str(get_mapping(verdict, "evidence").get("leader") or "")
-        text = super().first_verdict(verdict).replace(f"(leader {leader},", "(one leader,")
+        text = (
+            super().describe_initial_health(verdict).replace(f"(leader {leader},", "(one leader,")
+        )
         return replace_addresses_with_names(text, {leader: "one leader"})
 
-    def failed_task(self, arn: str) -> dict[str, str]:
+    def get_failed_task_details(self, arn: str) -> dict[str, str]:
         """Return a failed task's ``node`` and ``revision``, where they're known."""
         label = get_mapping(self._labels, arn)
         details = {"node": label.get("name"), "revision": label.get("revision")}
-        return super().failed_task(arn) | {
+        return super().get_failed_task_details(arn) | {
             key: str(value) for key, value in details.items() if value
         }
 
-    def label(self, address: str, number: str) -> dict[str, Any]:
+    def build_node_label(self, address: str, short_name: str) -> dict[str, Any]:
         """Return a node's stored label for the web page.
 
         Earlier releases stored none, so the name defaults to the address, and a node counts as new
         if it has a green short name such as ``g1``.
         """
         stored_label = get_mapping(self._labels, address)
-        return {"name": address, "new": number.startswith("g"), **stored_label}
+        return {"name": address, "new": short_name.startswith("g"), **stored_label}
 
-    def expects(self, verdict: Document) -> bool:
+    def is_expected_verdict(self, verdict: Document) -> bool:
         """Treat every health verdict as normal, because the deployment stops voters on purpose."""
         return True
 
-    def undone_by(self, rollback: object) -> object:
+    def get_visible_rollback_id(self, rollback_id: object) -> object:
         """Hide the rollback's ID, because it isn't a deployment that the operator can look up."""
         return None
 
-    def versions(self, state: DeployState) -> VersionNames:
+    def get_version_names(self, state: DeployState) -> VersionNames:
         return version_names(state)
 
-    def handovers_of(self) -> str:
+    def get_handover_deployment_id(self) -> str:
         """Return no ID, because a rolling deployment has no handover executions."""
         return ""
 
-    def progress(self, execution: Execution, place: Position) -> dict[str, Any]:
-        return {MARK: _summarize_progress(execution, place)}
+    def build_record_extras(self, execution: Execution, position: Position) -> dict[str, Any]:
+        return {ROLLING_KEY: _summarize_progress(execution, position)}
 
-    def page(self) -> dict[str, Any]:
+    def build_page_extras(self) -> dict[str, Any]:
         """Tell the web page that this is a rolling deployment."""
-        return {MARK: True}
+        return {ROLLING_KEY: True}
 
-    def button(self, does: str, pause: ApprovalPoint | None, *, approves: bool = False) -> str:
+    def describe_button(
+        self, default_text: str, pause: ApprovalPoint | None, *, approves: bool = False
+    ) -> str:
         """Describe the live page's approve or reject button, or its stop button if ``pause`` is
         ``None``."""
         if pause is None:
@@ -155,30 +168,30 @@ class GuardView(View):
             else "Do not deploy this version to any more nodes."
         )
 
-    def comment(self, state: str) -> str:
-        return ROLLING_COMMENTS.get(state) or super().comment(state)
+    def describe_state(self, state: str) -> str:
+        return ROLLING_COMMENTS.get(state) or super().describe_state(state)
 
-    def approval_ends(self, asked_at: float) -> float:
+    def get_approval_deadline(self, asked_at: float) -> float:
         """Return the deployment's own deadline in epoch seconds, which also limits approvals."""
         history = get_mapping(get_mapping(self.document, "observation"), "memory")
         began = history.get("began", asked_at)
         return float(began + get_mapping(self.document, "timing").get("deadlineSeconds", 0))
 
-    def frame(self) -> dict[str, Any]:
+    def build_frame_extras(self) -> dict[str, Any]:
         """Build the rolling deployment's keys for the web page's current frame.
 
         They hold each colour's heading, whether a node is baking, the verdict on the new version,
         the completed steps, and the step count at which any rollback began (``turns``).
         """
-        headings = {colour: word.capitalize() for colour, word in self.sides().items()}
+        headings = {colour: word.capitalize() for colour, word in self.get_colour_labels().items()}
         assessment = get_mapping(get_mapping(self.document, "observation"), "meaning")
         verdict = {"wait": "", "succeeded": "good"}.get(assessment.get("decision", "wait"))
         extras = {
             "sides": headings,
-            "bakes": last_poll(self.document).get("phase") == Phase.BAKING,
+            "bakes": get_last_poll(self.document).get("phase") == Phase.BAKING,
             "verdict": str(assessment.get("error") or "bad") if verdict is None else verdict,
         }
-        if not (completed := steps(self.document)):
+        if not (completed := list_completed_steps(self.document)):
             return extras
         forward_count = sum(not step["back"] for step in completed)
         turn = {"done": forward_count, "goal": "blue", "why": assessment.get("cause") or ""}
@@ -191,12 +204,14 @@ class GuardView(View):
                 for step in completed
             ],
             "votes": {"done": len(completed)},
-            "turns": [turn] if self._has_turned() else [],
+            "turns": [turn] if self._has_rollback_started() else [],
         }
 
-    def names(self, seen: ClusterObservation, before: Nodes | None) -> Nodes:
+    def assign_short_names(
+        self, observation: ClusterObservation, before: NodeNames | None
+    ) -> NodeNames:
         """Give the nodes short names that follow their tasks, since a task's colour can change."""
-        return Nodes(seen, before, by_task=True)
+        return NodeNames(observation, before, by_task=True)
 
     def observed_nodes(self) -> list[Document]:
         """Return the nodes as last observed, with the old version's tasks in blue.
@@ -205,7 +220,7 @@ class GuardView(View):
         services that haven't been updated yet, so correct those, except during a rollback.
         """
         nodes = super().observed_nodes()
-        is_rollback = self.sides()["green"] != self.new
+        is_rollback = self.get_colour_labels()["green"] != self.new_task_adjective
         if is_rollback:
             return nodes
         old = {key for key in self._labels if get_mapping(self._labels, key).get("new") is False}
@@ -216,7 +231,7 @@ class GuardView(View):
             for node in nodes
         ]
 
-    def old_tasks(self, first: ClusterObservation) -> set[str]:
+    def find_old_tasks(self, first_observation: ClusterObservation) -> set[str]:
         """Find the old version's tasks if only some of the services have been updated so far.
 
         A tool may update one service at a time, and the other services' tasks look current (green)
@@ -228,25 +243,32 @@ class GuardView(View):
         # "targets" has an entry for each updated service, and "before" for every service.
         if len(get_mapping(record, "targets")) >= len(get_mapping(record, "before")):
             return set()
-        return {voter.task for voter in first.voters if voter.task and is_locked(voter, first.at)}
+        return {
+            voter.task
+            for voter in first_observation.voters
+            if voter.task and is_locked(voter, first_observation.at)
+        }
 
-    def coloured(self, seen: ClusterObservation, old: Collection[str]) -> ClusterObservation:
+    def recolour_old_tasks(
+        self, observation: ClusterObservation, old_tasks: Collection[str]
+    ) -> ClusterObservation:
         """Colour ``old_tasks`` blue for the web page, unless the rollback has started."""
-        if self._has_turned():
-            return seen
+        if self._has_rollback_started():
+            return observation
         nodes = (
-            replace(node, colour=Colour.BLUE) if node.task in old else node for node in seen.nodes
+            replace(node, colour=Colour.BLUE) if node.task in old_tasks else node
+            for node in observation.nodes
         )
-        return replace(seen, nodes=tuple(nodes))
+        return replace(observation, nodes=tuple(nodes))
 
-    def _has_turned(self) -> bool:
+    def _has_rollback_started(self) -> bool:
         return "poll" in get_mapping(self.document, "rollback")
 
 
 def is_outage(document: Document) -> bool:
     """Whether an execution's last poll found the cluster down or rejecting writes. A guard up to
     0.5.0 only records when an outage began."""
-    poll = last_poll(document)
+    poll = get_last_poll(document)
     return bool(poll.get("outage", get_mapping(poll, "memory").get("downSince")))
 
 
@@ -255,11 +277,11 @@ def _summarize_progress(execution: Execution, position: Position) -> dict[str, A
     document = position.document
     state = DeployState.read(document)
     rollback = get_mapping(document, "rollback")
-    node_statuses = [stage["status"] for stage in stages(document)]
-    wait_reason = waits_for(document) or str(rollback.get("reason") or "")
-    rollouts = (rollout(document), get_mapping(rollback, "rollout"))
+    node_statuses = [stage["status"] for stage in list_stages(document)]
+    wait_reason = explain_wait(document) or str(rollback.get("reason") or "")
+    rollouts = (get_rollout(document), get_mapping(rollback, "rollout"))
     superseded = any(engine_status.get("replacedBy") for engine_status in rollouts)
-    poll = last_poll(document) if execution.running else {}
+    poll = get_last_poll(document) if execution.running else {}
     return {
         "services": list(state.deployment.services),
         "nodes": len(node_statuses),
@@ -269,7 +291,9 @@ def _summarize_progress(execution: Execution, position: Position) -> dict[str, A
         "adoptsLeftovers": state.deployment.adopts_leftovers,
         "superseded": superseded,
         "held": state.outcome.held,
-        "phase": _choose_phase(ending(execution.status, position), document, superseded=superseded),
+        "phase": _choose_phase(
+            classify_execution(execution.status, position), document, superseded=superseded
+        ),
         "rule": poll.get("rule"),
         "due": poll.get("due") or [],
         "unblock": poll.get("unblock", ""),
@@ -282,7 +306,7 @@ def _choose_phase(result: ExecutionResult, document: Document, *, superseded: bo
     if get_mapping(document, "outcome").get("held"):
         return Phase.HELD.value
     if result is ExecutionResult.RUNNING:
-        return phase(document)
+        return get_phase(document)
     after_rollback = Phase.SUPERSEDED if superseded else Phase.ROLLED_BACK
     after_success = Phase.ROLLED_BACK if DeployState.read(document).restores else Phase.DEPLOYED
     final_phases = {

@@ -13,18 +13,18 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
-from quorumshift.domain.cluster.health import health_of
+from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.locks import has_our_lock, is_locked, unlocked_votes
+from quorumshift.domain.handover.locks import explain_unlocked_voters, has_our_lock, is_locked
 from quorumshift.domain.text import and_list, comma_list, one_line
-from quorumshift.report.tables import stacked
-from quorumshift.report.wrapping import WIDTH, columns_of
+from quorumshift.report.tables import lay_out_rows
+from quorumshift.report.wrapping import DEFAULT_WIDTH, get_terminal_columns
 
 _LETTERS = {Colour.BLUE: "b", Colour.GREEN: "g", Colour.NONE: "x"}
 
 
-class Nodes:
+class NodeNames:
     """Maps addresses to short names, numbered within each colour in address order.
 
     Names from ``before``, an earlier observation, are kept even if the node's task has ended, and
@@ -33,7 +33,11 @@ class Nodes:
     """
 
     def __init__(
-        self, observation: ClusterObservation, before: Nodes | None = None, *, by_task: bool = False
+        self,
+        observation: ClusterObservation,
+        before: NodeNames | None = None,
+        *,
+        by_task: bool = False,
     ) -> None:
         self._names: dict[str, str] = dict(before._names) if before else {}
         self._address_by_task: dict[str, str] = dict(before._address_by_task) if before else {}
@@ -48,7 +52,7 @@ class Nodes:
             unnamed = [
                 address
                 for address in addresses
-                if address in used_addresses or not self._is_named(address, colour)
+                if address in used_addresses or not self._has_valid_name(address, colour)
             ]
             numbers = (int(name[1:]) for name in self._names.values() if name.startswith(letter))
             last_number = max(numbers, default=0)
@@ -62,7 +66,7 @@ class Nodes:
             node.task: node.address for node in observation.nodes if node.task
         }
 
-    def _is_named(self, address: str, colour: Colour) -> bool:
+    def _has_valid_name(self, address: str, colour: Colour) -> bool:
         """Whether the address already has a name that fits ``colour``. A new task of another colour
         may have reused the address, but a node that has lost its task keeps any name."""
         name = self._names.get(address, "")
@@ -76,13 +80,13 @@ class Nodes:
         """Return the node's short name, or its address if it was never observed."""
         return self._names.get(address, address)
 
-    def find(self, text: str) -> str | None:
-        return next((address for address, name in self._names.items() if name == text), None)
+    def find_address(self, short_name: str) -> str | None:
+        return next((address for address, name in self._names.items() if name == short_name), None)
 
-    def address(self, task: str) -> str:
-        return self._address_by_task[task]
+    def get_task_address(self, task_arn: str) -> str:
+        return self._address_by_task[task_arn]
 
-    def group(self, addresses: Collection[str], suffixes: dict[str, str]) -> str:
+    def format_group(self, addresses: Collection[str], suffixes: dict[str, str]) -> str:
         """List the nodes' short names, each with its entry in ``suffixes`` (keyed by address).
 
         Three or more consecutive names with the same suffix become a range: ``b1*-b5* b6 g1``.
@@ -90,25 +94,25 @@ class Nodes:
         ordered = [address for address in self.order if address in addresses]
         runs: list[list[str]] = []
         for address in ordered:
-            if runs and self._follows(runs[-1][-1], address, suffixes):
+            if runs and self._continues_run(runs[-1][-1], address, suffixes):
                 runs[-1].append(address)
             else:
                 runs.append([address])
-        return " ".join(text for run in runs for text in self._run(run, suffixes))
+        return " ".join(text for run in runs for text in self._format_run(run, suffixes))
 
-    def _run(self, run: list[str], suffixes: dict[str, str]) -> list[str]:
+    def _format_run(self, run: list[str], suffixes: dict[str, str]) -> list[str]:
         """Return the labels of consecutive nodes, or one range if there are three or more."""
         labels = [self._names[address] + suffixes.get(address, "") for address in run]
         return labels if len(run) < 3 else [f"{labels[0]}-{labels[-1]}"]
 
-    def _follows(self, one: str, other: str, marks: dict[str, str]) -> bool:
+    def _continues_run(self, previous: str, address: str, suffixes: dict[str, str]) -> bool:
         """Whether two nodes have consecutive names, such as b1 and b2, and the same suffix."""
-        first, second = self._names[one], self._names[other]
+        first, second = self._names[previous], self._names[address]
         is_consecutive = first[0] == second[0] and int(first[1:]) + 1 == int(second[1:])
-        return is_consecutive and marks.get(one, "") == marks.get(other, "")
+        return is_consecutive and suffixes.get(previous, "") == suffixes.get(address, "")
 
 
-class NamedNodes(Nodes):
+class StableNodeNames(NodeNames):
     """Uses the names and order of ``names``, which is keyed by address, in place of numbers."""
 
     def __init__(self, observation: ClusterObservation, names: Mapping[str, str]) -> None:
@@ -116,7 +120,7 @@ class NamedNodes(Nodes):
         self._names = dict(names)
         self.order = list(names)
 
-    def _follows(self, one: str, other: str, marks: dict[str, str]) -> bool:
+    def _continues_run(self, previous: str, address: str, suffixes: dict[str, str]) -> bool:
         return False  # these names form no range
 
 
@@ -174,7 +178,7 @@ class NodeRow:
     """For a declared server: ``ready`` or ``not ready``. The text shows it instead of the role."""
 
 
-def as_shown(rows: Sequence[NodeRow]) -> list[NodeRow]:
+def apply_stable_names(rows: Sequence[NodeRow]) -> list[NodeRow]:
     """Switch to stable names, if the rows have any, and sort by service and address.
 
     This is only for text output. JSON keeps the numbered names.
@@ -198,7 +202,7 @@ def _merge_duplicate_rows(rows: Sequence[NodeRow]) -> list[NodeRow]:
     With static membership, an unresponsive node is observed twice, as a task and as a member. Keep
     the task's row, and mark it unreachable.
     """
-    rows = as_shown(rows)
+    rows = apply_stable_names(rows)
     duplicate_names = {row.name for row in rows if row.task} & {
         row.name for row in rows if not row.task
     }
@@ -209,7 +213,7 @@ def _merge_duplicate_rows(rows: Sequence[NodeRow]) -> list[NodeRow]:
     ]
 
 
-def node_rows(
+def build_node_rows(
     observation: ClusterObservation, policy: Policy, *, deploying: bool, why_released: str = ""
 ) -> tuple[NodeRow, ...]:
     """Build a row for each node, ordered by short name.
@@ -217,9 +221,11 @@ def node_rows(
     The options only affect the explanation for an unlocked voter. ``why_released`` is the reason to
     give for a healthy voter while ``deploying``.
     """
-    names = Nodes(observation)
-    health = health_of(observation, policy)
-    reasons = unlocked_votes(observation, policy, deploying=deploying, why_released=why_released)
+    names = NodeNames(observation)
+    health = evaluate_health(observation, policy)
+    reasons = explain_unlocked_voters(
+        observation, policy, deploying=deploying, why_released=why_released
+    )
     by_address = {node.address: node for node in observation.nodes}
     ordered = {address: by_address[address] for address in names.order}
 
@@ -245,7 +251,7 @@ def node_rows(
     )
 
 
-def count_line(
+def format_task_counts(
     observation: ClusterObservation, assumed: Collection[str] = (), *, all_serve: bool = False
 ) -> str:
     """Summarize the tasks, as in ``4 tasks, 3 voting (target 3)``.
@@ -258,7 +264,7 @@ def count_line(
     desired_note = (
         f" ({observation.desired} desired)" if len(serving) != observation.desired else ""
     )
-    line = f"{_tasks(running)}{desired_note}"
+    line = f"{_format_task_count(running)}{desired_note}"
     if observation.declared:
         return line
     line += f", {len(observation.voters)} voting (target {observation.desired_voters})"
@@ -273,8 +279,8 @@ def count_line(
     )
 
 
-def node_table(
-    rows: Sequence[NodeRow], assumed: Collection[str] = (), width: int = WIDTH
+def format_node_table(
+    rows: Sequence[NodeRow], assumed: Collection[str] = (), width: int = DEFAULT_WIDTH
 ) -> list[str]:
     """Format the node table. ``assumed`` holds the addresses of tasks that don't exist yet.
 
@@ -292,12 +298,12 @@ def node_table(
     columns = [name for name in _HEADER if name not in optional or any(optional[name])]
     cells = [{name: one_line(line[_HEADER.index(name)]) for name in columns} for line in lines]
     for column, pattern in _ABBREVIATIONS:
-        if column in columns and len(aligned(cells, columns, width)) > len(cells):
+        if column in columns and len(format_table(cells, columns, width)) > len(cells):
             cells = [line | {column: re.sub(pattern, "", line[column])} for line in cells]
-    return aligned(cells, columns, width)
+    return format_table(cells, columns, width)
 
 
-def aligned(
+def format_table(
     cells: Sequence[Mapping[str, str]], columns: Sequence[str], width: int = 0
 ) -> list[str]:
     """Format the given ``columns`` of a table, where ``cells`` holds one mapping for each row.
@@ -305,11 +311,11 @@ def aligned(
     ``width`` defaults to the terminal's. In a pipe, the default is one line for each row.
     """
     rows = [[line[name] for name in columns] for line in cells]
-    width = width or columns_of(sys.stdout) or sys.maxsize
-    return [line for row in stacked(rows, width) for line in row]
+    width = width or get_terminal_columns(sys.stdout) or sys.maxsize
+    return [line for row in lay_out_rows(rows, width) for line in row]
 
 
-def lock_remarks(rows: Sequence[NodeRow]) -> list[str]:
+def describe_unusual_locks(rows: Sequence[NodeRow]) -> list[str]:
     """Report which voters are unlocked and why, and which tasks someone else protected."""
     rows = _merge_duplicate_rows(rows)
     names_by_reason: dict[str, list[str]] = {}
@@ -333,7 +339,7 @@ def _join_with_verb(names: Sequence[str]) -> str:
     return f"{comma_list(names)} {'is' if len(names) == 1 else 'are'}"
 
 
-def _tasks(running: Sequence[Node]) -> str:
+def _format_task_count(running: Sequence[Node]) -> str:
     return f"{len(running)} task{'' if len(running) == 1 else 's'}"
 
 
@@ -347,12 +353,12 @@ def _format_cells(row: NodeRow, assumed: bool) -> tuple[str, ...]:
         row.zone or "-",
         row.revision or "-",
         "leader" if row.leads else role,
-        "assumed" if assumed else _task(row),
+        "assumed" if assumed else _describe_task_state(row),
         row.waits_for or "-",
     )
 
 
-def _task(row: NodeRow) -> str:
+def _describe_task_state(row: NodeRow) -> str:
     if row.stopping:
         return "stopping"
     if row.task is None:

@@ -18,30 +18,35 @@ from quorumshift.domain.cluster.health import Decision, Verdict
 from quorumshift.domain.cluster.naming import replace_addresses_with_names
 from quorumshift.domain.deployment.approval import (
     HANDOVER,
-    HANDOVER_MINUTES,
+    HANDOVER_APPROVAL_MINUTES,
     TRAFFIC,
     ApprovalPoint,
 )
-from quorumshift.domain.deployment.metadata import unread_text
+from quorumshift.domain.deployment.metadata import describe_unknown_options
 from quorumshift.domain.deployment.progress import TrafficStep
-from quorumshift.domain.deployment.strategy import risk_of_baking
+from quorumshift.domain.deployment.strategy import describe_bake_risk
 from quorumshift.domain.logged_action import LoggedAction
 from quorumshift.domain.maintenance.plan import DUE, DuePlan
-from quorumshift.domain.messages.console import execution_page
+from quorumshift.domain.messages.console import link_to_execution
 from quorumshift.domain.messages.execution import ExecutionResult
-from quorumshift.domain.messages.notice import voter_lines
+from quorumshift.domain.messages.notice import describe_voters
 from quorumshift.domain.recovery.gaps import ProtectionGap
 from quorumshift.domain.recovery.quorum_recovery import RecoveryPlan
 from quorumshift.domain.request.preview import Change, Preview
 from quorumshift.domain.serialization import from_json, get_mapping, to_json
 from quorumshift.domain.text import one_line
-from quorumshift.report.backups import SnapshotStatus, status_text
-from quorumshift.report.execution_data import cluster_line, phase_text, ruled, stop_request
-from quorumshift.report.nodes import NodeRow, lock_remarks, node_table
-from quorumshift.report.record import clock, head, what
-from quorumshift.report.status_summary import answer_rows
-from quorumshift.report.tables import stacked
-from quorumshift.report.wrapping import WIDTH, length, wrap_with_prefix
+from quorumshift.report.backups import SnapshotStatus, format_snapshot_status
+from quorumshift.report.execution_data import (
+    find_stop_request,
+    format_cluster_line,
+    format_phase,
+    format_wait_with_rule,
+)
+from quorumshift.report.nodes import NodeRow, describe_unusual_locks, format_node_table
+from quorumshift.report.record import describe_request, describe_result, format_elapsed
+from quorumshift.report.status_summary import format_summary_rows
+from quorumshift.report.tables import lay_out_rows
+from quorumshift.report.wrapping import DEFAULT_WIDTH, measure_width, wrap_with_prefix
 
 _VERDICT_HEADINGS = {
     Decision.PROCEED: "Healthy",
@@ -50,7 +55,7 @@ _VERDICT_HEADINGS = {
 }
 
 
-def verdict_as_text(
+def format_verdict(
     verdict: Verdict,
     deployment_id: str = "",
     *,
@@ -70,7 +75,7 @@ def verdict_as_text(
     )
     lines += wrap_with_prefix(
         "  cluster    ",
-        replace_addresses_with_names(cluster_line(to_json(verdict.evidence)), names),
+        replace_addresses_with_names(format_cluster_line(to_json(verdict.evidence)), names),
     )
     if held:
         lines += wrap_with_prefix(
@@ -86,8 +91,8 @@ def verdict_as_text(
     return "\n".join(lines)
 
 
-def status_page(
-    status: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: int = WIDTH
+def format_status_page(
+    status: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: int = DEFAULT_WIDTH
 ) -> str:
     """Format ``quorumshift status``: the quorum summary, the node table, and then the details."""
     names = {row.address: row.stable_name for row in nodes if row.stable_name}
@@ -103,7 +108,7 @@ def status_page(
         ("approval", _describe_pending_approval(status["deployment"] or {})),
         ("traffic", _format_traffic(status["deployment"])),
         ("execution", _describe_execution(status["execution"])),
-        ("console", execution_page((status["execution"] or {}).get("executionArn", ""))),
+        ("console", link_to_execution((status["execution"] or {}).get("executionArn", ""))),
         ("last", "" if hides_last_deployment else _describe_last_deployment(status["last"])),
         ("cluster", replace_addresses_with_names(_describe_cluster_health(status), names)),
         *(
@@ -116,10 +121,10 @@ def status_page(
         ("due", replace_addresses_with_names(due, names)),
         ("pending", status.get("pendingSettings")),
         ("observed", status.get("observed")),
-        ("snapshot", snapshots and status_text(from_json(SnapshotStatus, snapshots))),
+        ("snapshot", snapshots and format_snapshot_status(from_json(SnapshotStatus, snapshots))),
         ("risk", status.get("risk")),
         ("nodes", status["tasks"]),
-        *(("locks", text) for text in lock_remarks(nodes)),
+        *(("locks", text) for text in describe_unusual_locks(nodes)),
     ]
     summary, details = (
         [
@@ -128,15 +133,17 @@ def status_page(
             if text
             for line in wrap_with_prefix(f"{name:<11}", str(text), width)
         ]
-        for part in (answer_rows(status), rows)
+        for part in (format_summary_rows(status), rows)
     )
-    parts = (summary, node_table(nodes, width=width) if nodes else [], details)
+    parts = (summary, format_node_table(nodes, width=width) if nodes else [], details)
     return "\n\n".join("\n".join(lines) for lines in parts if lines)
 
 
 def _build_blue_green_rows(status: Mapping[str, Any]) -> list[tuple[str, str]]:
     """Build the status rows that only blue/green has: the traffic routing and the stage."""
-    deployment = _deployment(status["deployment"], begun=status["execution"] is not None)
+    deployment = _describe_deployment(
+        status["deployment"], has_execution=status["execution"] is not None
+    )
     return [
         ("users", status["serving"]["users"]),
         ("misrouted", get_mapping(status, "misrouted").get("cause", "")),
@@ -158,7 +165,7 @@ def _build_rolling_rows(status: Mapping[str, Any]) -> list[tuple[str, str]]:
         text = f"{hold['deployment']} is HELD: {hold['cause']}. The voters stay locked."
         return [("deployment", text)]
     if deployment is None:
-        return [("deployment", _deployment(None, begun=execution is not None))]
+        return [("deployment", _describe_deployment(None, has_execution=execution is not None))]
     text = f"{deployment['id']} is in progress"
     if deployment["undoes"]:
         text = f"{deployment['undoes']} is being rolled back"
@@ -168,8 +175,8 @@ def _build_rolling_rows(status: Mapping[str, Any]) -> list[tuple[str, str]]:
         text += ". The guard has not picked it up yet, and ECS cannot stop the locked tasks"
     return [
         ("deployment", text),
-        ("phase", phase_text(progress.get("phase"))),
-        ("now", ruled(progress)),
+        ("phase", format_phase(progress.get("phase"))),
+        ("now", format_wait_with_rule(progress)),
     ]
 
 
@@ -180,16 +187,16 @@ def _describe_serving_revision(serving: Mapping[str, Any]) -> str:
     return ", ".join([arn_suffix(serving["taskDefinition"]), *tags, serving["image"]])
 
 
-def _deployment(deployment: Mapping[str, Any] | None, *, begun: bool) -> str:
+def _describe_deployment(deployment: Mapping[str, Any] | None, *, has_execution: bool) -> str:
     """Describe the running deployment and its stage, or report that there is none.
 
     An execution can be running while it has no deployment, so ``has_execution`` changes the
     wording.
     """
     if deployment is None:
-        return "none right now" if begun else "none in progress"
+        return "none right now" if has_execution else "none in progress"
     rollback_note = f", rolling back {deployment['undoes']}" if deployment["undoes"] else ""
-    unread_note = unread_text(deployment.get("unread", ()))
+    unread_note = describe_unknown_options(deployment.get("unread", ()))
     return f"{deployment['id']} at {deployment['stage'] or 'the start'}{rollback_note}{unread_note}"
 
 
@@ -203,11 +210,12 @@ def _describe_execution(execution: Mapping[str, Any] | None) -> str:
         return ""
     initiator = execution["request"].get("initiator")
     attribution = f", started by {initiator}" if initiator else ""
-    if stop := stop_request(execution):
-        attribution += f"; {stop.text()}"
+    if stop := find_stop_request(execution):
+        attribution += f"; {stop.describe()}"
     return (
         f"{execution['execution']} at {execution['state'] or 'the start'} for "
-        f"{clock(execution['seconds'])}: {what(execution['request'])}{attribution}; follow it with "
+        f"{format_elapsed(execution['seconds'])}: "
+        f"{describe_request(execution['request'])}{attribution}; follow it with "
         f"`quorumshift watch {execution['execution']}`"
     )
 
@@ -215,7 +223,7 @@ def _describe_execution(execution: Mapping[str, Any] | None) -> str:
 def _describe_last_deployment(record: Mapping[str, Any] | None) -> str:
     if record is None:
         return "nothing has been deployed yet"
-    result = head(record).lower()
+    result = describe_result(record).lower()
     return f"{record['execution']}, {record['started']}: {result}. {record['cause']}".strip()
 
 
@@ -244,7 +252,7 @@ _HISTORY_HEADER = ("started", "outcome", "revision", "took", "started by", "exec
 _MAX_REQUEST_CHARACTERS = 24
 
 
-def history_page(records: Sequence[Mapping[str, Any]], width: int = 0) -> str:
+def format_history_page(records: Sequence[Mapping[str, Any]], width: int = 0) -> str:
     """Format a table of executions, newest first, with any remarks below each row.
 
     Columns that don't fit in ``width`` continue on further lines. A width of 0 means no limit.
@@ -252,7 +260,7 @@ def history_page(records: Sequence[Mapping[str, Any]], width: int = 0) -> str:
     if not records:
         return "Nothing has been deployed yet. Start with: quorumshift deploy"
     width = width or sys.maxsize
-    lines, *rows = stacked([_HISTORY_HEADER, *map(_format_history_row, records)], width)
+    lines, *rows = lay_out_rows([_HISTORY_HEADER, *map(_format_history_row, records)], width)
     for row, record in zip(rows, records, strict=True):
         lines += row
         lines += [
@@ -263,7 +271,7 @@ def history_page(records: Sequence[Mapping[str, Any]], width: int = 0) -> str:
     return "\n".join(lines)
 
 
-def actions_page(actions: Sequence[LoggedAction], width: int = 0) -> str:
+def format_actions_page(actions: Sequence[LoggedAction], width: int = 0) -> str:
     """Format a table of the guard's actions, newest first, with the error below each failed one.
 
     A reason that's too long for even a line of its own is wrapped. A ``width`` of 0 means no limit.
@@ -272,11 +280,11 @@ def actions_page(actions: Sequence[LoggedAction], width: int = 0) -> str:
         return "The guard has not logged any actions yet."
     width = width or sys.maxsize
     header = ("time (UTC)", "action", "node", "by", "why")
-    lines, *rows = stacked([header, *map(_format_action_row, actions)], width)
+    lines, *rows = lay_out_rows([header, *map(_format_action_row, actions)], width)
     for row_lines, action in zip(rows, actions, strict=True):
         *leading_lines, last_line = row_lines
         lines += leading_lines
-        if length(last_line) > width:
+        if measure_width(last_line) > width:
             lines += wrap_with_prefix("  ", action.why, width)
         elif last_line:
             lines.append(last_line)
@@ -299,11 +307,13 @@ def _list_history_remarks(record: Mapping[str, Any]) -> list[str]:
     why, where those apply."""
     is_maintenance = str(record["execution"]).startswith(f"{DUE}-")
     maintenance_reason = record["request"].get("description") if is_maintenance else ""
-    stop = stop_request(record)
-    return [text for text in (str(maintenance_reason or ""), stop.text() if stop else "") if text]
+    stop = find_stop_request(record)
+    return [
+        text for text in (str(maintenance_reason or ""), stop.describe() if stop else "") if text
+    ]
 
 
-def last_rollback(records: Iterable[Mapping[str, Any]], image: str) -> str:
+def describe_previous_rollback(records: Iterable[Mapping[str, Any]], image: str) -> str:
     """Return a warning if the latest deployment of ``image`` was rolled back, or an empty string.
 
     ``records`` must be newest first. Being superseded by another deployment doesn't count.
@@ -329,12 +339,14 @@ def _format_start_minute(record: Mapping[str, Any]) -> str:
 
 def _format_history_row(record: Mapping[str, Any]) -> tuple[str, ...]:
     revision = record["revision"] or {}
-    target = arn_suffix(revision.get("to")) or _truncate_request(what(record["request"]))
+    target = arn_suffix(revision.get("to")) or _truncate_request(
+        describe_request(record["request"])
+    )
     return (
         str(record["started"]).replace("T", " ").removesuffix("Z"),
-        head(record),
+        describe_result(record),
         target,
-        clock(float(record["seconds"])),
+        format_elapsed(float(record["seconds"])),
         str(record["request"].get("initiator") or "-"),
         str(record["execution"]),
     )
@@ -356,7 +368,7 @@ _IRREVERSIBLE_WARNING = (
 _PREEMPTION_NOTE = "will be stopped and rolled back first, if that is still possible"
 
 
-def preview_page(preview: Preview, rollout_rows: Sequence[tuple[str, str]] = ()) -> str:
+def format_preview_page(preview: Preview, rollout_rows: Sequence[tuple[str, str]] = ()) -> str:
     """Format a deployment's preview: what changes, how it rolls out, and any warnings or refusals.
 
     A rolling deployment passes ``rollout_rows`` to replace the rows about traffic and the handover.
@@ -371,7 +383,7 @@ def preview_page(preview: Preview, rollout_rows: Sequence[tuple[str, str]] = ())
         *_build_change_rows(preview),
         *(rollout_rows or _build_traffic_and_handover_rows(preview, bake_minutes)),
         ("CAUTION", _IRREVERSIBLE_WARNING if preview.irreversible else ""),
-        ("CAUTION", risk_of_baking(bake_minutes) if bake_minutes else ""),
+        ("CAUTION", describe_bake_risk(bake_minutes) if bake_minutes else ""),
         *(("CAUTION", text) for text in preview.warnings),
         *(("note", text) for text in preview.notes),
         *(("REFUSED", text) for text in preview.refusals),
@@ -389,7 +401,10 @@ def _build_traffic_and_handover_rows(preview: Preview, bake_minutes: int) -> lis
         ("approval", _describe_required_approval(preview, TRAFFIC, "an hour")),
         ("traffic", f"{_describe_traffic_steps(preview.steps)} ({preview.config})"),
         ("blue", f"stops {preview.termination_minutes + bake_minutes} min after the last step"),
-        ("approval", _describe_required_approval(preview, HANDOVER, f"{HANDOVER_MINUTES} minutes")),
+        (
+            "approval",
+            _describe_required_approval(preview, HANDOVER, f"{HANDOVER_APPROVAL_MINUTES} minutes"),
+        ),
         ("votes", preview.handover),
     ]
 
@@ -436,10 +451,10 @@ def _describe_traffic_steps(steps: Sequence[TrafficStep]) -> str:
 def _describe_required_approval(preview: Preview, point: ApprovalPoint, time_limit: str) -> str:
     if point.name not in preview.approve:
         return ""
-    return f"run `quorumshift approve` within {time_limit}, before {point.then}"
+    return f"run `quorumshift approve` within {time_limit}, before {point.effect}"
 
 
-def recovery_page(plan: RecoveryPlan) -> str:
+def format_recovery_page(plan: RecoveryPlan) -> str:
     """Format the plan of ``quorumshift recover``: the surviving voters, what to do, and what may be
     lost."""
     lines = []
@@ -448,7 +463,7 @@ def recovery_page(plan: RecoveryPlan) -> str:
         lines += [
             f"The quorum is lost: {len(lost.answering)} of {lost.voters} voters responded "
             f"({lost.quorum} required).",
-            *(f"  {line}" for line in voter_lines(lost)),
+            *(f"  {line}" for line in describe_voters(lost)),
             "",
         ]
     lines += wrap_with_prefix("", plan.reason)

@@ -11,19 +11,26 @@ from collections.abc import Mapping, Sequence
 from itertools import pairwise
 
 from quorumshift.domain import text as text_format
-from quorumshift.domain.cluster.health import limited_nodes
+from quorumshift.domain.cluster.health import list_limited_nodes
 from quorumshift.domain.cluster.observation import Colour, RaftRole
-from quorumshift.domain.deployment.strategy import risk_of_baking
+from quorumshift.domain.deployment.strategy import describe_bake_risk
 from quorumshift.domain.handover.steps import LockCover, PathRow, PlanDecision, Step, StepKind
 from quorumshift.domain.serialization import to_json
-from quorumshift.domain.text import counted
+from quorumshift.domain.text import format_count
 from quorumshift.report.forecast import PlanPreview, PredictedOutcome, TaskLoss, TaskLosses
-from quorumshift.report.nodes import NodeRow, Nodes, count_line, lock_remarks, node_rows, node_table
-from quorumshift.report.wrapping import WIDTH, wrap_with_prefix
+from quorumshift.report.nodes import (
+    NodeNames,
+    NodeRow,
+    build_node_rows,
+    describe_unusual_locks,
+    format_node_table,
+    format_task_counts,
+)
+from quorumshift.report.wrapping import DEFAULT_WIDTH, wrap_with_prefix
 
 NEEDS_GREEN = "from here the quorum needs green; a rollback moves votes back first"
 BLUE_AGAIN = "from here blue alone has a quorum again"
-LEGEND = {"*": "locked by task scale-in protection", "!": "unhealthy voter"}
+NODE_LEGEND = {"*": "locked by task scale-in protection", "!": "unhealthy voter"}
 _BASE_COLUMNS = ("#", "step", "voters", "learners", "leader", "quorum", "tolerance")
 _WIDE_HEADER = ((*_BASE_COLUMNS, "green can stop", "blue can stop"),)
 _MEDIUM_HEADER = (
@@ -37,14 +44,14 @@ _NARROW_HEADER = (
 )
 
 
-def path_table(rows: Sequence[PathRow], nodes: Nodes, width: int) -> list[str]:
+def format_path_table(rows: Sequence[PathRow], nodes: NodeNames, width: int) -> list[str]:
     """Format the path as a table with a legend, in the widest layout that fits ``width``.
 
     A divider marks each step at which the quorum starts or stops needing green.
     """
-    cells = [row_cells(index, row, nodes) for index, row in enumerate(rows)]
+    cells = [format_path_cells(index, row, nodes) for index, row in enumerate(rows)]
     for header, gap in ((_WIDE_HEADER, 2), (_MEDIUM_HEADER, 2), (_NARROW_HEADER, 1)):
-        lines = columns([*header, *cells], gap)
+        lines = align_columns([*header, *cells], gap)
         table_width = max(map(len, lines))
         if table_width <= width:
             break
@@ -54,23 +61,26 @@ def path_table(rows: Sequence[PathRow], nodes: Nodes, width: int) -> list[str]:
             lines.insert(len(header) + index, f"── {divider} ".ljust(table_width, "─").rstrip())
     legend = [
         f"{symbol} {meaning}"
-        for symbol, meaning in LEGEND.items()
+        for symbol, meaning in NODE_LEGEND.items()
         if any(symbol in line for line in lines)
     ]
     return [*lines, "   ".join(legend)] if legend else lines
 
 
-def step_text(step: Step | None, nodes: Nodes) -> str:
+def format_step(step: Step | None, nodes: NodeNames) -> str:
     """Format a step like ``promote g1`` or ``lock b1 b2``. The path's first row has none, and is
     ``now``."""
     if step is None:
         return "now"
     if step.kind in (StepKind.LOCK, StepKind.RELEASE):
-        return f"{step.kind} {nodes.group([nodes.address(task) for task in step.tasks], {})}"
+        return (
+            f"{step.kind} "
+            f"{nodes.format_group([nodes.get_task_address(task) for task in step.tasks], {})}"
+        )
     return f"{step.kind} {nodes[step.address]}"
 
 
-def columns(rows: Sequence[Sequence[str]], gap: int) -> list[str]:
+def align_columns(rows: Sequence[Sequence[str]], gap: int) -> list[str]:
     """Align rows of cells with ``gap`` spaces between columns. The first column, the row number, is
     right-aligned."""
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
@@ -84,7 +94,7 @@ def columns(rows: Sequence[Sequence[str]], gap: int) -> list[str]:
     ]
 
 
-def row_cells(index: int, row: PathRow, nodes: Nodes) -> tuple[str, ...]:
+def format_path_cells(index: int, row: PathRow, nodes: NodeNames) -> tuple[str, ...]:
     """Format the cells of a path row, marking locked and unhealthy nodes as in the legend."""
     suffixes: dict[str, str] = {
         address: ("*" if address in row.locked else "") + ("!" if address in row.unhealthy else "")
@@ -92,9 +102,9 @@ def row_cells(index: int, row: PathRow, nodes: Nodes) -> tuple[str, ...]:
     }
     return (
         str(index),
-        step_text(row.step, nodes),
-        nodes.group(row.voters, suffixes),
-        nodes.group(row.learners, suffixes) or "-",
+        format_step(row.step, nodes),
+        nodes.format_group(row.voters, suffixes),
+        nodes.format_group(row.learners, suffixes) or "-",
         nodes[row.leader],
         f"{row.quorum} of {len(row.voters)}",
         str(row.tolerance),
@@ -103,15 +113,17 @@ def row_cells(index: int, row: PathRow, nodes: Nodes) -> tuple[str, ...]:
     )
 
 
-TITLE = "If a node fails at a given step: how many more can fail, and what the handover does"
-WORDS = {
+LOSS_GRID_TITLE = (
+    "If a node fails at a given step: how many more can fail, and what the handover does"
+)
+OUTCOME_LABELS = {
     PredictedOutcome.GOES_ON: "go",
     PredictedOutcome.WAITS: "wait",
     PredictedOutcome.TURNS_BACK: "back",
     PredictedOutcome.STUCK: "stuck",
     PredictedOutcome.QUORUM_LOST: "LOST",
 }
-MEANINGS = {
+LOSS_LEGEND = {
     "go": "continues",
     "wait": "waits for ECS to replace the node, and rolls back after the settle deadline if "
     "possible",
@@ -123,19 +135,21 @@ MEANINGS = {
 }
 
 
-def grid(
+def format_loss_grid(
     rows: Sequence[PathRow],
     forecast: Sequence[TaskLosses],
-    nodes: Nodes,
+    nodes: NodeNames,
     width: int,
-    title: str = TITLE,
-    meanings: Mapping[str, str] = MEANINGS,
+    title: str = LOSS_GRID_TITLE,
+    meanings: Mapping[str, str] = LOSS_LEGEND,
 ) -> list[str]:
     """Format the effect of losing each node (a column) at each step (a row), with a legend.
 
     Columns that don't fit in ``width`` continue in another block below.
     """
-    cells_by_step = [{loss.address: cell(loss) for loss in losses} for losses in forecast]
+    cells_by_step = [
+        {loss.address: format_loss_cell(loss) for loss in losses} for losses in forecast
+    ]
     node_columns = [
         [nodes[address], *(cells[address] for cells in cells_by_step)]
         for address in nodes.order
@@ -143,27 +157,27 @@ def grid(
     ]
     label_columns = [
         ["#", *(str(index) for index in range(len(rows)))],
-        ["step", *(step_text(row.step, nodes) for row in rows)],
+        ["step", *(format_step(row.step, nodes) for row in rows)],
     ]
     lines = wrap_with_prefix("", title, width)
     block_width = width - sum(map(_measure_column, label_columns)) - 1
     for index, block in enumerate(_split_into_blocks(node_columns, block_width)):
         if index > 0:
             lines.append("")
-        lines += columns(list(zip(*label_columns, *block, strict=True)), 2)
+        lines += align_columns(list(zip(*label_columns, *block, strict=True)), 2)
     used_cells = {text for _name, *column in node_columns for text in column}
     return lines + _format_loss_legend(used_cells, meanings, width)
 
 
-def cell(loss: TaskLoss) -> str:
+def format_loss_cell(loss: TaskLoss) -> str:
     """Format the remaining tolerance and the outcome, like ``1 go``, ``0 wait~`` or ``LOST``.
     ``LOSS_LEGEND`` explains the symbols."""
     if loss.role is RaftRole.NON_MEMBER and loss.outlook is PredictedOutcome.GOES_ON:
         return "."
     election = "~" if loss.election else ""
     if loss.outlook is PredictedOutcome.QUORUM_LOST:
-        return f"{WORDS[loss.outlook]}{election}"
-    return f"{loss.tolerance} {WORDS[loss.outlook]}{election}"
+        return f"{OUTCOME_LABELS[loss.outlook]}{election}"
+    return f"{loss.tolerance} {OUTCOME_LABELS[loss.outlook]}{election}"
 
 
 def _split_into_blocks(node_columns: list[list[str]], max_width: int) -> list[list[list[str]]]:
@@ -196,7 +210,7 @@ def _format_loss_legend(cells: set[str], meanings: Mapping[str, str], width: int
     ]
 
 
-HEADS = {
+DECISION_HEADINGS = {
     PlanDecision.STEP: "Next",
     PlanDecision.WAIT: "Wait",
     PlanDecision.DONE: "Done",
@@ -211,32 +225,43 @@ _LOCK_COVER_DESCRIPTIONS = {
 }
 
 
-def as_json(preview: PlanPreview) -> str:
+def format_plan_json(preview: PlanPreview) -> str:
     return text_format.as_json(to_json(preview))
 
 
-def as_text(preview: PlanPreview, width: int = WIDTH) -> str:
+def format_handover_plan(preview: PlanPreview, width: int = DEFAULT_WIDTH) -> str:
     """Format the whole plan, wrapping text to ``width``. Tables may be wider if they have to be."""
-    nodes = Nodes(preview.observation)
-    rows = _nodes(preview)
+    nodes = NodeNames(preview.observation)
+    rows = _build_preview_node_rows(preview)
     parts = [
-        [line for text in _head(preview, nodes) for line in wrap_with_prefix("", text, width)],
+        [
+            line
+            for text in _build_intro(preview, nodes)
+            for line in wrap_with_prefix("", text, width)
+        ],
         [
             line
             for name, text in _build_detail_rows(preview, nodes)
-            for line in labelled(name, text, width)
+            for line in wrap_with_label(name, text, width)
         ],
-        node_table(rows, preview.imagined, width),
-        [line for text in lock_remarks(rows) for line in wrap_with_prefix("", text, width)],
+        format_node_table(rows, preview.imagined, width),
+        [
+            line
+            for text in describe_unusual_locks(rows)
+            for line in wrap_with_prefix("", text, width)
+        ],
     ]
     path = preview.plan.path
     if path:
-        parts += [path_table(path, nodes, width), grid(path, preview.forecast, nodes, width)]
-        parts += [_format_changes(preview, width), _wrapped(preview, width)]
+        parts += [
+            format_path_table(path, nodes, width),
+            format_loss_grid(path, preview.forecast, nodes, width),
+        ]
+        parts += [_format_changes(preview, width), _format_conclusion(preview, width)]
     return "\n\n".join("\n".join(lines) for lines in parts if lines)
 
 
-def _head(preview: PlanPreview, nodes: Nodes) -> list[str]:
+def _build_intro(preview: PlanPreview, nodes: NodeNames) -> list[str]:
     """Build the opening sentences: the plan's assumptions, the next step, and any warnings."""
     plan = preview.plan
     lines = []
@@ -245,12 +270,13 @@ def _head(preview: PlanPreview, nodes: Nodes) -> list[str]:
     if preview.imagined:
         count = len(preview.imagined)
         lines.append(
-            f"{_explain_assumed_tasks(preview)}, so this plan assumes {counted(count, 'new task')}."
+            f"{_explain_assumed_tasks(preview)}, "
+            f"so this plan assumes {format_count(count, 'new task')}."
         )
     elif preview.busy:
         lines.append(f"{_describe_excluded_deployment(preview)}.")
-    step_prefix = f"{step_text(plan.step, nodes)}. " if plan.step else ""
-    lines.append(f"{HEADS[plan.decision]}: {step_prefix}{plan.sentence}")
+    step_prefix = f"{format_step(plan.step, nodes)}. " if plan.step else ""
+    lines.append(f"{DECISION_HEADINGS[plan.decision]}: {step_prefix}{plan.sentence}")
     if not preview.safe:
         lines.append(_describe_unsafe_plan(preview))
     if plan.needs_green and plan.decision is not PlanDecision.DONE:
@@ -258,7 +284,7 @@ def _head(preview: PlanPreview, nodes: Nodes) -> list[str]:
     if preview.irreversible and preview.goal is Colour.GREEN:
         lines.append(_describe_rollback_limit(preview))
     elif preview.bake_minutes and preview.goal is Colour.GREEN:
-        lines.append(risk_of_baking(preview.bake_minutes))
+        lines.append(describe_bake_risk(preview.bake_minutes))
     return lines
 
 
@@ -305,27 +331,28 @@ def _describe_unsafe_plan(preview: PlanPreview) -> str:
     return f"No step is safe until this is resolved. A running handover would wait{consequence}."
 
 
-def _nodes(preview: PlanPreview) -> tuple[NodeRow, ...]:
+def _build_preview_node_rows(preview: PlanPreview) -> tuple[NodeRow, ...]:
     observation = preview.observation
     has_green_tasks = not preview.imagined and any(
         node.colour is Colour.GREEN for node in observation.nodes
     )
     deploying = has_green_tasks or bool(preview.deployment or preview.busy)
-    return node_rows(observation, preview.policy, deploying=deploying)
+    return build_node_rows(observation, preview.policy, deploying=deploying)
 
 
-def _build_detail_rows(preview: PlanPreview, nodes: Nodes) -> list[tuple[str, str]]:
+def _build_detail_rows(preview: PlanPreview, nodes: NodeNames) -> list[tuple[str, str]]:
     """Build the (label, text) rows above the node table. Rows with empty text aren't printed."""
     plan = preview.plan
     policy = preview.policy
     return [
-        ("nodes", count_line(preview.observation, preview.imagined)),
+        ("nodes", format_task_counts(preview.observation, preview.imagined)),
         ("for", f"deployment {preview.deployment}" if preview.deployment else ""),
         ("limited", _describe_limited_nodes(preview, nodes)),
         ("goal", _describe_goal(preview, nodes)),
         (
             "policy",
-            f"tolerance {policy.tolerance}, at least {counted(policy.minimum_voters, 'voter')}; "
+            f"tolerance {policy.tolerance}, "
+            f"at least {format_count(policy.minimum_voters, 'voter')}; "
             f"{preview.dialect.name} dialect"
             + ("" if preview.dialect.learners_at_a_time else _NO_LEARNERS)
             + ("; pause before the quorum needs green" if policy.bake_before_majority else ""),
@@ -334,23 +361,24 @@ def _build_detail_rows(preview: PlanPreview, nodes: Nodes) -> list[tuple[str, st
     ]
 
 
-def goal_of(preview: PlanPreview) -> str:
+def summarize_handover(preview: PlanPreview) -> str:
     """Summarize in one sentence which colour gets the votes, in how many steps, and how safely."""
-    return _describe_goal(preview, Nodes(preview.observation))
+    return _describe_goal(preview, NodeNames(preview.observation))
 
 
-def _describe_limited_nodes(preview: PlanPreview, nodes: Nodes) -> str:
+def _describe_limited_nodes(preview: PlanPreview, nodes: NodeNames) -> str:
     """Describe the nodes that support only some membership changes, or return an empty string."""
-    addresses = limited_nodes(preview.observation)
+    addresses = list_limited_nodes(preview.observation)
     if not addresses:
         return ""
     return (
-        f"{nodes.group(addresses, {})} can add and promote members, but cannot remove them or "
+        f"{nodes.format_group(addresses, {})} can add and promote members, "
+        "but cannot remove them or "
         "transfer leadership"
     )
 
 
-def _describe_goal(preview: PlanPreview, nodes: Nodes) -> str:
+def _describe_goal(preview: PlanPreview, nodes: NodeNames) -> str:
     """Describe the handover's goal and, if it has steps, their number, the lowest tolerance and the
     leader changes."""
     rows = preview.plan.path
@@ -360,7 +388,9 @@ def _describe_goal(preview: PlanPreview, nodes: Nodes) -> str:
     observation = preview.observation
     goal_addresses = {node.address for node in observation.nodes if node.colour is preview.goal}
     if retained_voters := set(rows[-1].voters) - goal_addresses:
-        text += f" (keeping {nodes.group(retained_voters, {})}, which no other node can remove)"
+        text += (
+            f" (keeping {nodes.format_group(retained_voters, {})}, which no other node can remove)"
+        )
     leader_changes = sum(before.leader != after.leader for before, after in pairwise(rows))
     min_tolerance = min(row.tolerance for row in rows)
     wordings = {0: "no leader change", 1: "leadership moves once"}
@@ -371,7 +401,7 @@ def _describe_goal(preview: PlanPreview, nodes: Nodes) -> str:
                 f"leadership cannot be transferred, so step {index} stops the leader's task and "
                 "writes pause for one election"
             )
-    step_count = counted(len(rows) - 1, "step")
+    step_count = format_count(len(rows) - 1, "step")
     return f"{text} in {step_count}; minimum fault tolerance {min_tolerance}; {leader_note}"
 
 
@@ -380,11 +410,11 @@ def _format_changes(preview: PlanPreview, width: int) -> list[str]:
     for change in preview.changes:
         condition = f", if {change.only_if}" if change.only_if else ""
         lines.append(f"  {change.does}{condition}")
-        lines += labelled("", " ".join(change.calls), width)
+        lines += wrap_with_label("", " ".join(change.calls), width)
     return lines
 
 
-def _wrapped(preview: PlanPreview, width: int) -> list[str]:
+def _format_conclusion(preview: PlanPreview, width: int) -> list[str]:
     """Report whether a single failure could lose the quorum, and whether the other colour's tasks
     can stop after the handover."""
     risky_steps = [
@@ -410,6 +440,6 @@ def _format_step_numbers(indexes: Sequence[int]) -> str:
     return f"step{'' if len(indexes) == 1 else 's'} {numbers}"
 
 
-def labelled(name: str, text: str, width: int) -> list[str]:
+def wrap_with_label(name: str, text: str, width: int) -> list[str]:
     """Wrap ``text`` beside the label ``name``. Empty text gives no lines."""
     return wrap_with_prefix(f"{name:<8}", text, width)

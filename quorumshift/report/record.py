@@ -16,25 +16,36 @@ from typing import Any
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deployment.poll import REPLACED
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position, ending
+from quorumshift.domain.messages.execution import (
+    Execution,
+    ExecutionResult,
+    Position,
+    classify_execution,
+)
 from quorumshift.domain.messages.failure import (
     PRE_DEPLOY_REMAINS,
     STATUS,
     Command,
     Failure,
-    first_command,
+    suggest_first_command,
 )
 from quorumshift.domain.messages.rollback import shows_digest_of, without_repeated_digest
 from quorumshift.domain.request.request import AUTOMATIC_OVERRIDES, FOLLOWS
 from quorumshift.domain.serialization import from_json, get_mapping
 from quorumshift.domain.text import one_line, pass_or_fail
-from quorumshift.report.execution_data import Document, checks, phase_text, ruled, stop_request
+from quorumshift.report.execution_data import (
+    Document,
+    find_stop_request,
+    format_phase,
+    format_wait_with_rule,
+    list_check_results,
+)
 from quorumshift.report.timeline import TimelineEntry
-from quorumshift.report.views import view_of
-from quorumshift.report.wrapping import fold_with_log, wrap_with_prefix
+from quorumshift.report.views import choose_view
+from quorumshift.report.wrapping import wrap_with_prefix, wrap_with_quoted_log
 from quorumshift.states import SKIPPED, STATES
 
-HEADS = {
+RESULT_HEADINGS = {
     ExecutionResult.RUNNING: "In progress",
     ExecutionResult.DEPLOYED: "Deployed",
     ExecutionResult.ROLLED_BACK: "Rolled back",
@@ -53,50 +64,50 @@ _REMARKS = {
     ),
 }
 _KIND_LABELS = {"error": "ERROR"}
-_STATUS = {
+_STATUS_DESCRIPTIONS = {
     "ABORTED": "was stopped manually",
     "TIMED_OUT": "timed out",
     "FAILED": "failed without an error message",
 }
 
 
-def worth_a_line(entries: Iterable[TimelineEntry]) -> list[TimelineEntry]:
+def select_notable_entries(entries: Iterable[TimelineEntry]) -> list[TimelineEntry]:
     """Drop the entries for quiet states, and for the execution's end, which the record shows."""
     return [
         entry
         for entry in entries
-        if entry.kind != "end" and not (entry.kind == "state" and is_quiet(entry.text))
+        if entry.kind != "end" and not (entry.kind == "state" and is_quiet_state(entry.text))
     ]
 
 
-def is_quiet(state: str) -> bool:
+def is_quiet_state(state: str) -> bool:
     """Whether reports omit this state, as they do waits and branches. Unknown states, from another
     release, are shown."""
-    return state in STATES and STATES[state].quiet
+    return state in STATES and STATES[state].is_hidden_in_reports
 
 
-def line(entry: TimelineEntry) -> str:
+def format_entry(entry: TimelineEntry) -> str:
     """Render an entry as one line, without its time."""
-    return one_line(f"{word(entry):<11} {entry.text}")
+    return one_line(f"{get_entry_label(entry):<11} {entry.text}")
 
 
-def word(entry: TimelineEntry) -> str:
+def get_entry_label(entry: TimelineEntry) -> str:
     return _KIND_LABELS.get(entry.kind, entry.kind)
 
 
-def clock(seconds: float) -> str:
+def format_elapsed(seconds: float) -> str:
     """Format a duration like ``2:05`` or ``1:00:00``."""
     minutes, rest = divmod(max(0, round(seconds)), 60)
     hours, minutes = divmod(minutes, 60)
     return f"{hours}:{minutes:02}:{rest:02}" if hours else f"{minutes}:{rest:02}"
 
 
-def moment(at: float) -> str:
+def format_timestamp(at: float) -> str:
     """Format epoch seconds like ``2026-11-23T06:48:40Z``."""
     return datetime.fromtimestamp(int(at), UTC).isoformat().replace("+00:00", "Z")
 
 
-def title(document: Document, heading: str = "") -> str:
+def format_title(document: Document, heading: str = "") -> str:
     """Format the result as a heading, followed in parentheses by the error name and what the result
     means for the service.
 
@@ -112,11 +123,11 @@ def title(document: Document, heading: str = "") -> str:
     if get_mapping(document, "nodeByNode").get("held"):
         remark = "the voters stay locked"
     remarks = "; ".join(filter(None, (document.get("error"), remark)))
-    heading = heading or head(document)
+    heading = heading or describe_result(document)
     return f"{heading} ({remarks})" if remarks else heading
 
 
-def head(document: Document) -> str:
+def describe_result(document: Document) -> str:
     """Describe the result briefly. Only rolling deployments are restored, superseded or held."""
     result = ExecutionResult(document["ending"])
     rolling = get_mapping(document, "nodeByNode")
@@ -124,13 +135,17 @@ def head(document: Document) -> str:
         return "Restored"
     if result is ExecutionResult.ROLLED_BACK and rolling.get("superseded"):
         return "Superseded"
-    return "Held" if rolling.get("held") else HEADS[result]
+    return "Held" if rolling.get("held") else RESULT_HEADINGS[result]
 
 
-def titled(document: Document) -> str:
+def format_full_title(document: Document) -> str:
     """Return the title with what was deployed and, after a rollback, what is running again."""
-    target = arn_suffix(get_mapping(document, "revision").get("to")) or what(document["request"])
-    return title(document, document.get("summary") or f"{head(document)}: {target}")
+    target = arn_suffix(get_mapping(document, "revision").get("to")) or describe_request(
+        document["request"]
+    )
+    return format_title(
+        document, document.get("summary") or f"{describe_result(document)}: {target}"
+    )
 
 
 def _build_summary(document: Document, state: DeployState) -> str:
@@ -139,9 +154,9 @@ def _build_summary(document: Document, state: DeployState) -> str:
 
     Otherwise return an empty string, and the title shows the new revision.
     """
-    heading = head(document)
+    heading = describe_result(document)
     rolling = get_mapping(document, "nodeByNode")
-    names = view_of(state.data).versions(state)
+    names = choose_view(state.data).get_version_names(state)
     result = document["ending"]
     was_replaced = rolling.get("superseded") or REPLACED in (
         document["error"],
@@ -168,27 +183,31 @@ def _build_summary(document: Document, state: DeployState) -> str:
     return f"{heading}: {names.new}" if needs_image else ""
 
 
-def shown_cause(document: Document, cause: str) -> str:
+def format_cause(document: Document, cause: str) -> str:
     """Return the cause to print below the title. After a rollback, omit a repeated digest."""
-    is_rolled_back = head(document) == HEADS[ExecutionResult.ROLLED_BACK]
+    is_rolled_back = describe_result(document) == RESULT_HEADINGS[ExecutionResult.ROLLED_BACK]
     return without_repeated_digest(cause) if is_rolled_back else cause
 
 
-def as_text(document: Document) -> str:
+def format_record(document: Document) -> str:
     """Render a record for the terminal."""
-    lines = wrap_with_prefix("", titled(document)) if document.get("summary") else [title(document)]
-    cause = shown_cause(document, document["cause"])
-    rows = {"execution": document["execution"], "cause": cause, **facts(document)}
+    lines = (
+        wrap_with_prefix("", format_full_title(document))
+        if document.get("summary")
+        else [format_title(document)]
+    )
+    cause = format_cause(document, document["cause"])
+    rows = {"execution": document["execution"], "cause": cause, **describe_record_fields(document)}
     for name, text in rows.items():
         if text:
-            lines += fold_with_log(f"  {name:<11}", str(text))
+            lines += wrap_with_quoted_log(f"  {name:<11}", str(text))
     for check in document["checks"]:
         label = f"  {check['name']:<22} {pass_or_fail(check['passed']):<5}"
         lines += wrap_with_prefix(label, str(check["reason"]))
     return "\n".join(lines)
 
 
-def failure_of(execution: Execution, position: Position) -> Failure:
+def get_failure(execution: Execution, position: Position) -> Failure:
     """Return the failure that the execution stored. If it stored none (an earlier release ran it,
     or it was ended from outside), build one from what Step Functions reports."""
     with contextlib.suppress(ValueError):
@@ -196,21 +215,23 @@ def failure_of(execution: Execution, position: Position) -> Failure:
         if stored.text() == execution.cause:  # otherwise it was redriven, or failed again later
             return stored
     cause = execution.cause
-    if not cause and execution.status in _STATUS:
-        cause = f"the execution {_STATUS[execution.status]}"
+    if not cause and execution.status in _STATUS_DESCRIPTIONS:
+        cause = f"the execution {_STATUS_DESCRIPTIONS[execution.status]}"
     if position.state == SKIPPED:
         cause = str(position.document.get("skipped") or "another deployment was in progress")
-    command = first_command(execution.error, execution.name, DeployState.read(position.document))
+    command = suggest_first_command(
+        execution.error, execution.name, DeployState.read(position.document)
+    )
     return Failure(execution.error, cause, command=command)
 
 
-def next_command(execution: Execution, position: Position) -> Command:
+def suggest_next_command(execution: Execution, position: Position) -> Command:
     """Choose the command that the operator most likely needs next."""
-    result = ending(execution.status, position)
+    result = classify_execution(execution.status, position)
     state = DeployState.read(position.document)
-    view = view_of(position.document)
+    view = choose_view(position.document)
     if result is ExecutionResult.RUNNING:
-        if view.waits_for_approval():
+        if view.find_pending_approval():
             rejection_result = "held" if state.deployment.held_if_bad else "rolled back"
             return Command(
                 "quorumshift approve", f"if rejected, the deployment is {rejection_result}"
@@ -221,16 +242,16 @@ def next_command(execution: Execution, position: Position) -> Command:
         return Command(stop, "roll back; Ctrl-C only stops watching")
     if result is ExecutionResult.DEPLOYED:
         return STATUS
-    return failure_of(execution, position).command
+    return get_failure(execution, position).command
 
 
-def facts(document: Document) -> dict[str, str]:
+def describe_record_fields(document: Document) -> dict[str, str]:
     """Map a label to the display text of each detail in a record, omitting empty ones."""
     request = document["request"]
     revision = get_mapping(document, "revision")
     rolling = get_mapping(document, "nodeByNode")
     override_reason = request.get("overrideFreeze")
-    stop = stop_request(document)
+    stop = find_stop_request(document)
     # Up to 0.6.0, executions didn't record whether there was a freeze. Keep an operator's reason.
     overrode_freeze = document.get("overrodeFreeze", override_reason not in AUTOMATIC_OVERRIDES)
     image = str(revision.get("image") or "")
@@ -239,7 +260,7 @@ def facts(document: Document) -> dict[str, str]:
     is_running = document["ending"] == ExecutionResult.RUNNING
     ignored = ", ".join(document.get("ignoredAlarms") or ())
     rows = {
-        "request": what(request),
+        "request": describe_request(request),
         "started by": request.get("initiator"),
         "comment": request.get("description"),
         "stopped by": stop and stop.by,
@@ -250,56 +271,56 @@ def facts(document: Document) -> dict[str, str]:
         "from": arn_suffix(revision.get("from")),
         "to": arn_suffix(revision.get("to")),
         "image": "" if hides_image else image,
-        "traffic": view_of(document).request().get("deploymentConfig"),
+        "traffic": choose_view(document).get_request_options().get("deploymentConfig"),
         "deployment": document["deployment"],
         "rollback": document["rollback"],
         "state": document["state"] if is_running else "",
-        "phase": phase_text(rolling.get("phase")) if is_running else "",
-        "waits": ruled(rolling),
+        "phase": format_phase(rolling.get("phase")) if is_running else "",
+        "waits": format_wait_with_rule(rolling),
         "started": document["started"],
-        "took": clock(document["seconds"]),
+        "took": format_elapsed(document["seconds"]),
         "next": document.get("next") if document["cause"] else "",
     }
     return {name: str(text) for name, text in rows.items() if text}
 
 
-def record(execution: Execution, position: Position, now: float) -> dict[str, Any]:
+def build_execution_record(execution: Execution, position: Position, now: float) -> dict[str, Any]:
     """Summarize what an execution deploys and how far it got, as JSON values.
 
     ``now``, in epoch seconds, is used for the duration of an execution that's still running.
     """
     document = position.document
-    view = view_of(position.document)
+    view = choose_view(position.document)
     state = DeployState.read(document)
     end = now if execution.stopped is None else execution.stopped
     fields = {
         "execution": execution.name,
         "executionArn": execution.id,
-        "ending": ending(execution.status, position).value,
+        "ending": classify_execution(execution.status, position).value,
         "status": execution.status,
         "state": position.state,
         "error": execution.error,
-        "cause": failure_of(execution, position).text(),
+        "cause": get_failure(execution, position).text(),
         "request": dict(get_mapping(document, "request") or execution.request),
         "revision": dict(get_mapping(document, "revision")) or None,
         "replaces": state.preempted or None,
         "deployment": get_mapping(document, "deployment").get("id"),
         "rollback": get_mapping(document, "rollback").get("undo"),
-        "traffic": (dict(view.traffic()) or None) if execution.running else None,
-        "checks": [dict(check) for check in checks(document)],
-        "started": moment(execution.started),
+        "traffic": (dict(view.get_traffic()) or None) if execution.running else None,
+        "checks": [dict(check) for check in list_check_results(document)],
+        "started": format_timestamp(execution.started),
         "seconds": round(end - execution.started, 1),
-        "next": next_command(execution, position).line,
+        "next": suggest_next_command(execution, position).line,
         **({"ignoredAlarms": list(state.ignored_alarms)} if state.ignored_alarms else {}),
         **({"ranPreDeploy": True} if state.may_have_run_pre_deploy else {}),
         **({"overrodeFreeze": document["overrodeFreeze"]} if "overrodeFreeze" in document else {}),
-        **view.progress(execution, position),
+        **view.build_record_extras(execution, position),
     }
     summary = _build_summary(fields, state)
     return fields | {"summary": summary} if summary else fields
 
 
-def what(request: Document) -> str:
+def describe_request(request: Document) -> str:
     """Describe briefly what a request deploys. Accepts the raw input or the validated request."""
     if request.get("follow"):
         return FOLLOWS

@@ -24,7 +24,7 @@ from quorumshift.report.execution_data import is_declared
 Status = Mapping[str, Any]
 
 
-def answers(status: Status) -> dict[str, Any]:
+def summarize_status(status: Status) -> dict[str, Any]:
     """Compute the ``quorum``, ``tolerance``, ``next`` and ``nextCommand`` keys of a status.
 
     ``quorum`` is ``None`` if it's unknown. Advice that's already in ``status`` takes precedence.
@@ -43,20 +43,20 @@ def answers(status: Status) -> dict[str, Any]:
         "quorum": quorum,
         "tolerance": tolerance if quorum else None,
         "next": advice,
-        "nextCommand": status.get("nextCommand", command_in(advice)),
+        "nextCommand": status.get("nextCommand", find_first_command(advice)),
     }
 
 
-def command_in(advice: str) -> str | None:
+def find_first_command(advice: str) -> str | None:
     """Return the first ``quorumshift`` or ``aws elbv2`` command in backticks, if there is one."""
     match = re.search(r"`((?:quorumshift|aws elbv2) [^`]+)`", advice)
     return match[1] if match else None
 
 
-def answer_rows(status: Status) -> list[tuple[str, str]]:
+def format_summary_rows(status: Status) -> list[tuple[str, str]]:
     """Format the three answers as (label, text) rows, below any notice that the guard is unlocked,
     paused or only observing."""
-    summary = answers(status)
+    summary = summarize_status(status)
     evidence = get_mapping(get_mapping(status, "cluster"), "evidence")
     healthy, voters = (len(evidence.get(key) or ()) for key in ("healthy", "voters"))
     if is_declared(evidence):
@@ -84,7 +84,7 @@ def answer_rows(status: Status) -> list[tuple[str, str]]:
     return [("unlocked", unlock), *rows] if unlock else rows
 
 
-def advice_to_follow(status: Status) -> str:
+def advise_watching(status: Status) -> str:
     """Return the advice for a running execution that doesn't need a command from the operator."""
     return f"{_advise_while_deploying(status)}; follow the deployment with `quorumshift watch`"
 
@@ -126,7 +126,7 @@ def _choose_advice(status: Status, quorum: bool | None) -> str:
     if status.get("repair") and not status.get("gaps"):
         return str(status["repair"])
     if execution:
-        return advice_to_follow(status)
+        return advise_watching(status)
     if status.get("gaps"):
         return str(status["gaps"][0]["fix"])
     if deployment:

@@ -5,27 +5,28 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from quorumshift.domain.text import one_line
-from quorumshift.report.wrapping import length
+from quorumshift.report.wrapping import measure_width
 
 _GAP = "  "
 
 
-def stacked(rows: Sequence[Sequence[str]], width: int) -> list[list[str]]:
+def lay_out_rows(rows: Sequence[Sequence[str]], width: int) -> list[list[str]]:
     """Align the columns, and return a list of lines for each row. Columns that don't fit in
     ``width`` continue on indented lines."""
     escaped = [[one_line(cell) for cell in row] for row in rows]
-    column_widths = [max(map(length, column)) for column in zip(*escaped, strict=True)]
-    return [_lines(row, column_widths, width) for row in escaped]
+    column_widths = [max(map(measure_width, column)) for column in zip(*escaped, strict=True)]
+    return [_wrap_row(row, column_widths, width) for row in escaped]
 
 
-def _lines(row: Sequence[str], column_widths: Sequence[int], width: int) -> list[str]:
+def _wrap_row(row: Sequence[str], column_widths: Sequence[int], width: int) -> list[str]:
     """Pad a row's cells to their column widths, starting a new line when a cell doesn't fit."""
     first, *others = (
-        cell + " " * (size - length(cell)) for cell, size in zip(row, column_widths, strict=True)
+        cell + " " * (size - measure_width(cell))
+        for cell, size in zip(row, column_widths, strict=True)
     )
     lines = [first]
     for cell in others:
-        if length(lines[-1] + _GAP + cell) > width:
+        if measure_width(lines[-1] + _GAP + cell) > width:
             lines.append("")
         lines[-1] += _GAP + cell
     return [line.rstrip() for line in lines]

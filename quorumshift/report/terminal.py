@@ -14,12 +14,12 @@ from rich.text import Text
 
 from quorumshift.domain.text import escape_control_characters
 
-BAR = 40
+TRAFFIC_BAR_WIDTH = 40
 """The length of the traffic bar, in characters."""
 
 
 @dataclass(frozen=True, slots=True)
-class Shown:
+class EscapedRenderable:
     """Wraps a Rich renderable so that its text can't send commands to the terminal.
 
     Rich passes control characters in text through, so they're escaped here. Rich's own control
@@ -44,7 +44,7 @@ def can_draw(stream: TextIO) -> bool:
 
 
 @contextlib.contextmanager
-def canvas(
+def live_display(
     stream: TextIO, picture: Callable[[], RenderableType], *, screen: bool = False
 ) -> Iterator[Callable[[], None]]:
     """Redraw ``picture()`` in place four times a second, and whenever the yielded function is
@@ -54,7 +54,7 @@ def canvas(
     """
     console = Console(file=stream, markup=False, highlight=False, emoji=False)
     live = Live(
-        get_renderable=lambda: Shown(picture()),
+        get_renderable=lambda: EscapedRenderable(picture()),
         console=console,
         screen=screen,
         refresh_per_second=4,
@@ -67,14 +67,14 @@ def canvas(
     finally:
         live.stop()
         if screen:
-            console.print(Shown(picture()), crop=False)
+            console.print(EscapedRenderable(picture()), crop=False)
 
 
-def traffic_bar(green_percent: float) -> Text:
+def draw_traffic_bar(green_percent: float) -> Text:
     """Draw the traffic split as a bar that's readable even without colours."""
-    green_width = round(BAR * green_percent / 100)
+    green_width = round(TRAFFIC_BAR_WIDTH * green_percent / 100)
     return Text.assemble(
-        ("█" * (BAR - green_width), "blue"),
+        ("█" * (TRAFFIC_BAR_WIDTH - green_width), "blue"),
         ("▒" * green_width, "green"),
         f"  blue {100 - green_percent:g}%, green {green_percent:g}%",
     )

@@ -15,8 +15,8 @@ from quorumshift.domain.deployment.progress import StageStatus
 from quorumshift.domain.deployment.strategy import STAGES
 from quorumshift.domain.messages.execution import Event, EventType, Position
 from quorumshift.domain.serialization import get_mapping
-from quorumshift.report.execution_data import Document, approval, stages
-from quorumshift.report.findings import findings
+from quorumshift.report.execution_data import Document, get_approval, list_stages
+from quorumshift.report.findings import list_findings
 from quorumshift.states import DEPLOYMENT, STATES, WAITS
 
 
@@ -85,7 +85,7 @@ class Timeline:
         return self.visits[-1].state if self.visits else ""
 
     @property
-    def place(self) -> Position:
+    def position(self) -> Position:
         """The execution's current state and a copy of its data."""
         return Position(self.state, dict(self.document))
 
@@ -95,14 +95,14 @@ class Timeline:
         has_stage = self._base_chapter == DEPLOYMENT and self._stage
         return f"{DEPLOYMENT}: {self._stage}" if has_stage else self._base_chapter
 
-    def take(self, event: Event) -> list[TimelineEntry]:
+    def add_event(self, event: Event) -> list[TimelineEntry]:
         """Add one event, and return the new entries."""
         if event.type is EventType.FAILED and self.state in WAITS:
             return []  # the wait timed out or could not begin: the next poll follows anyway
-        self._visit(event)
+        self._update_visits(event)
         new_entries = [
             TimelineEntry(event.at, kind, " ".join(text.split()), data, self.chapter)
-            for kind, text, data in self._read(event)
+            for kind, text, data in self._process_event(event)
         ]
         # Steps have their own timestamps, from a clock that may differ from the history's. Clamp
         # each one between the previous entry and this event.
@@ -116,7 +116,7 @@ class Timeline:
         self.entries += new_entries
         return new_entries
 
-    def _visit(self, event: Event) -> None:
+    def _update_visits(self, event: Event) -> None:
         """Record that a state was entered, left or failed, and update the chapter."""
         # An unknown state, from another release, stays in the previous state's chapter.
         if event.type in (EventType.ENTERED, EventType.LEFT) and event.state in STATES:
@@ -134,7 +134,7 @@ class Timeline:
         if event.type is EventType.LEFT:
             self.visits[-1] = replace(self.visits[-1], left=event.at)
 
-    def _read(self, event: Event) -> Iterator[tuple[str, str, dict[str, Any]]]:
+    def _process_event(self, event: Event) -> Iterator[tuple[str, str, dict[str, Any]]]:
         """Yield (kind, text, data) for each entry from the event, and store any state output."""
         if event.type is EventType.ENTERED:
             yield "state", event.state, {"state": event.state}
@@ -148,16 +148,16 @@ class Timeline:
             yield "end", event.error, {"error": event.error, "cause": event.cause}
         if event.type is EventType.LEFT and event.document:
             self.document = event.document
-            yield from self._changes()
+            yield from self._collect_changed_findings()
 
-    def _changes(self) -> Iterator[tuple[str, str, dict[str, Any]]]:
+    def _collect_changed_findings(self) -> Iterator[tuple[str, str, dict[str, Any]]]:
         """Yield (kind, text, data) for each fact in the execution's data that is new or changed.
 
         Also remember the latest stage, which becomes part of the chapter's name.
         """
-        for finding in findings(self.document):
-            previous_text = self._text_by_subject.get(finding.about)
-            self._text_by_subject[finding.about] = finding.text
+        for finding in list_findings(self.document):
+            previous_text = self._text_by_subject.get(finding.subject)
+            self._text_by_subject[finding.subject] = finding.text
             if previous_text == finding.text or (previous_text is None and finding.quiet_at_first):
                 continue
             if finding.kind == "stage":
@@ -165,8 +165,8 @@ class Timeline:
             yield finding.kind, finding.text, finding.data
 
 
-ASKS = {"approval": TRAFFIC, "handover-approval": HANDOVER}
-POINTS = (*STAGES, *ASKS)
+APPROVAL_WAIT_POINTS = {"approval": TRAFFIC, "handover-approval": HANDOVER}
+WAIT_POINTS = (*STAGES, *APPROVAL_WAIT_POINTS)
 """What ``--wait-until`` accepts: the start of a stage, or a pending approval."""
 _HEALTHY_DECISIONS = (DeploymentDecision.WAIT, DeploymentDecision.SUCCEEDED)
 _STARTED_STATUSES = (StageStatus.RUNNING, StageStatus.DONE)
@@ -182,13 +182,13 @@ def has_reached(document: Document, point: str) -> bool:
     if "stop" in document or assessment.get("decision") not in _HEALTHY_DECISIONS:
         return False
     started_stages = {
-        stage["name"] for stage in stages(document) if stage["status"] in _STARTED_STATUSES
+        stage["name"] for stage in list_stages(document) if stage["status"] in _STARTED_STATUSES
     }
-    if point not in ASKS:
+    if point not in APPROVAL_WAIT_POINTS:
         return not started_stages.isdisjoint(STAGES[STAGES.index(point) :])
-    approval_state = approval(document, ASKS[point])
+    approval_state = get_approval(document, APPROVAL_WAIT_POINTS[point])
     finished_stages = [
-        stage["name"] for stage in stages(document) if stage["status"] == StageStatus.DONE
+        stage["name"] for stage in list_stages(document) if stage["status"] == StageStatus.DONE
     ]
     if approval_state.answer:
         return approval_state.answer.passed

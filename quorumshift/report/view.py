@@ -12,10 +12,17 @@ from quorumshift.domain.deployment.approval import HOOK_MINUTES, ApprovalPoint
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.domain.messages.outcome import Messages
-from quorumshift.domain.messages.rollback import VersionNames, revisions_of
+from quorumshift.domain.messages.rollback import VersionNames, name_versions_by_revision
 from quorumshift.domain.serialization import get_mapping
-from quorumshift.report.execution_data import Document, approval, nodes, sentence, stages, traffic
-from quorumshift.report.nodes import Nodes
+from quorumshift.report.execution_data import (
+    Document,
+    get_approval,
+    get_traffic_split,
+    join_verdict_reasons,
+    list_observed_nodes,
+    list_stages,
+)
+from quorumshift.report.nodes import NodeNames
 from quorumshift.states import STATES
 
 
@@ -23,123 +30,129 @@ class View:
     """Interprets ``document``, which is an execution's data or its record, for the reports."""
 
     messages = Messages
-    check = "hook"
+    check_noun = "hook"
     """What reports call a test that can fail the deployment."""
-    stages = "stages"
+    stages_label = "stages"
     """The label for the list of a deployment's parts."""
-    new = "green"
+    new_task_adjective = "green"
     """The adjective in a phrase such as "2 green tasks"."""
-    without_task = "none"
+    missing_task_label = "none"
     """The label in a vote count for the voters that have no task."""
-    stop_does = "roll it back"
+    stop_effect = "roll it back"
 
     def __init__(self, document: Document) -> None:
         self.document = document
 
-    def sides(self) -> dict[str, str]:
+    def get_colour_labels(self) -> dict[str, str]:
         """Map each colour to the label that reports use for its tasks."""
         return {"blue": "blue", "green": "green"}
 
-    def request(self) -> dict[str, Any]:
+    def get_request_options(self) -> dict[str, Any]:
         """Return the options that are set in the deployment request."""
         return {key: value for key, value in get_mapping(self.document, "request").items() if value}
 
-    def traffic(self) -> Document:
+    def get_traffic(self) -> Document:
         """Return the traffic percentages, ``{"blue", "green"}``, or an empty mapping if they're
         unknown. After a finished rollback, blue has all the traffic."""
         if get_mapping(self.document, "rollback").get("decision") == "done":
             return {"blue": 100.0, "green": 0.0}
-        return traffic(self.document)
+        return get_traffic_split(self.document)
 
-    def waits_for_approval(self) -> ApprovalPoint | None:
+    def find_pending_approval(self) -> ApprovalPoint | None:
         """Return the point at which the deployment is waiting for approval, or ``None``."""
-        latest = approval(self.document)
+        latest = get_approval(self.document)
         waits = latest.is_open and self._is_at(latest.pause) and "stop" not in self.document
         return latest.pause if waits else None
 
     def _is_at(self, pause: ApprovalPoint) -> bool:
         """Whether the stage that asks for this approval is running."""
-        running = (row["name"] for row in stages(self.document) if row["status"] == "running")
+        running = (row["name"] for row in list_stages(self.document) if row["status"] == "running")
         return pause.stage in running
 
-    def new_task(self, arn: str) -> str:
+    def describe_new_task(self, arn: str) -> str:
         """Describe a task of the new version, for use as the subject of a sentence."""
         return f"green task {arn_suffix(arn)}"
 
-    def named(self, text: str) -> str:
+    def insert_node_names(self, text: str) -> str:
         """Replace addresses in ``text`` with node names. Blue/green reports keep the addresses."""
         return text
 
-    def first_verdict(self, verdict: Document) -> str:
+    def describe_initial_health(self, verdict: Document) -> str:
         """Describe the verdict of the health check that runs before the deployment."""
-        return sentence(verdict)
+        return join_verdict_reasons(verdict)
 
-    def failed_task(self, arn: str) -> dict[str, str]:
+    def get_failed_task_details(self, arn: str) -> dict[str, str]:
         """Return a failed task's ``revision``, and its ``node`` if the engine names its nodes."""
         return {"revision": str(get_mapping(self.document, "revision").get("to") or "")}
 
-    def expects(self, verdict: Document) -> bool:
+    def is_expected_verdict(self, verdict: Document) -> bool:
         """Whether this health verdict is normal during a deployment, and needs no explanation."""
         return verdict.get("decision") == "proceed"
 
-    def undone_by(self, rollback: object) -> object:
+    def get_visible_rollback_id(self, rollback_id: object) -> object:
         """Return ``rollback_id`` if this engine's rollbacks are deployments that the operator can
         look up, as they are with blue/green."""
-        return rollback
+        return rollback_id
 
-    def versions(self, state: DeployState) -> VersionNames:
+    def get_version_names(self, state: DeployState) -> VersionNames:
         """Name the old and new versions for a title."""
-        return revisions_of(state)
+        return name_versions_by_revision(state)
 
-    def handovers_of(self) -> str:
+    def get_handover_deployment_id(self) -> str:
         """Return the deployment ID for looking up handover executions, or an empty string."""
         return str(get_mapping(self.document, "deployment").get("id") or "")
 
-    def progress(self, execution: Execution, place: Position) -> dict[str, Any]:
+    def build_record_extras(self, execution: Execution, position: Position) -> dict[str, Any]:
         """Build the engine-specific keys of the execution's record. Blue/green has none."""
         return {}
 
     # The remaining methods mainly serve the web page, which replays a deployment frame by frame.
 
-    def page(self) -> dict[str, Any]:
+    def build_page_extras(self) -> dict[str, Any]:
         """Build the engine-specific keys of the web page's data. Blue/green has none."""
         return {}
 
-    def button(self, does: str, pause: ApprovalPoint | None, *, approves: bool = False) -> str:
+    def describe_button(
+        self, default_text: str, pause: ApprovalPoint | None, *, approves: bool = False
+    ) -> str:
         """Describe what a live page button does. ``default_text`` is the blue/green wording.
 
         The button approves or rejects at ``pause``, or stops the deployment if that is ``None``.
         """
-        return does
+        return default_text
 
-    def comment(self, state: str) -> str:
+    def describe_state(self, state: str) -> str:
         """Describe what a state of the state machine does."""
         return STATES[state].comment
 
-    def approval_ends(self, asked_at: float) -> float:
+    def get_approval_deadline(self, asked_at: float) -> float:
         """Return the approval's deadline in epoch seconds, which defaults to the hook's timeout."""
-        return approval(self.document).until or asked_at + HOOK_MINUTES * 60
+        return get_approval(self.document).until or asked_at + HOOK_MINUTES * 60
 
-    def frame(self) -> dict[str, Any]:
+    def build_frame_extras(self) -> dict[str, Any]:
         """Build the engine-specific keys of the web page's current frame. Blue/green has none."""
         return {}
 
-    def names(self, seen: ClusterObservation, before: Nodes | None) -> Nodes:
+    def assign_short_names(
+        self, observation: ClusterObservation, before: NodeNames | None
+    ) -> NodeNames:
         """Give each node a short name such as ``b1``, keeping the names from ``before``."""
-        return Nodes(seen, before)
+        return NodeNames(observation, before)
 
-    def label(self, address: str, number: str) -> dict[str, Any]:
+    def build_node_label(self, address: str, short_name: str) -> dict[str, Any]:
         """Build a node's display ``name`` and any engine-specific keys for the web page."""
-        return {"name": number}
+        return {"name": short_name}
 
     def observed_nodes(self) -> list[Document]:
         """Return the nodes as last observed. :meth:`get_colour_labels` explains their colours."""
-        return nodes(self.document)
+        return list_observed_nodes(self.document)
 
-    def old_tasks(self, first: ClusterObservation) -> set[str]:
+    def find_old_tasks(self, first_observation: ClusterObservation) -> set[str]:
         """Find old-version tasks that may not be coloured blue. With blue/green there are none."""
         return set()
 
-    def coloured(self, seen: ClusterObservation, old: Collection[str]) -> ClusterObservation:
+    def recolour_old_tasks(
+        self, observation: ClusterObservation, old_tasks: Collection[str]
+    ) -> ClusterObservation:
         """Colour the tasks from :meth:`find_old_tasks` blue. Blue/green needs no correction."""
-        return seen
+        return observation

@@ -21,37 +21,37 @@ from rich.text import Text
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position
 from quorumshift.domain.serialization import get_mapping
-from quorumshift.domain.text import counted, one_line, pass_or_fail
+from quorumshift.domain.text import format_count, one_line, pass_or_fail
 from quorumshift.report.execution_data import (
     Document,
-    alarm_remark,
-    alarms,
-    build_line,
-    checks,
-    failures,
-    stages,
-    texts,
-    tolerance_line,
-    verdict,
-    waits_for,
+    describe_build,
+    explain_wait,
+    format_healthy_count,
+    format_ignored_alarm_suffix,
+    get_health_verdict,
+    get_strings,
+    list_alarms,
+    list_check_results,
+    list_failed_tasks,
+    list_stages,
 )
 from quorumshift.report.record import (
-    clock,
-    is_quiet,
-    line,
-    next_command,
-    record,
-    shown_cause,
-    title,
-    what,
-    worth_a_line,
+    build_execution_record,
+    describe_request,
+    format_cause,
+    format_elapsed,
+    format_entry,
+    format_title,
+    is_quiet_state,
+    select_notable_entries,
+    suggest_next_command,
 )
-from quorumshift.report.terminal import traffic_bar
+from quorumshift.report.terminal import draw_traffic_bar
 from quorumshift.report.timeline import Timeline, TimelineEntry, Visit
-from quorumshift.report.views import view_of
-from quorumshift.report.wrapping import shortened, wrap_with_prefix
+from quorumshift.report.views import choose_view
+from quorumshift.report.wrapping import truncate_words, wrap_with_prefix
 
-NEWS = 8
+MAX_RECENT_ENTRIES = 8
 """How many of the latest timeline entries are shown if there is room."""
 SILENCE_SECONDS = 10.0
 """How long AWS may go without responding before the display shows a note."""
@@ -83,18 +83,18 @@ class Scene:
     """
 
     execution: Execution
-    place: Position
+    position: Position
     visits: tuple[Visit, ...]
     entries: tuple[TimelineEntry, ...]
-    seen: float
+    polled_at: float
     note: str = ""
     page: str = ""
 
 
-def scene(execution: Execution, timeline: Timeline, polled_at: float) -> Scene:
+def build_scene(execution: Execution, timeline: Timeline, polled_at: float) -> Scene:
     """Copy the timeline's current state into an immutable scene for the drawing thread."""
-    recent_entries = tuple(worth_a_line(timeline.entries)[-NEWS:])
-    return Scene(execution, timeline.place, tuple(timeline.visits), recent_entries, polled_at)
+    recent_entries = tuple(select_notable_entries(timeline.entries)[-MAX_RECENT_ENTRIES:])
+    return Scene(execution, timeline.position, tuple(timeline.visits), recent_entries, polled_at)
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,10 +105,12 @@ class Picture:
     now: float
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
-        execution_record = record(self.scene.execution, self.scene.place, self.now)
+        execution_record = build_execution_record(
+            self.scene.execution, self.scene.position, self.now
+        )
         ending = ExecutionResult(execution_record["ending"])
-        result_title = title(execution_record)
-        elapsed = clock(execution_record["seconds"])
+        result_title = format_title(execution_record)
+        elapsed = format_elapsed(execution_record["seconds"])
         heading = Text(f"{result_title} · {execution_record['execution']} · {elapsed}")
         room = options.max_width - len("╭─  ─╮")
         if heading.cell_len > room:  # a truncated execution name would be useless
@@ -128,7 +130,7 @@ class Picture:
             no_wrap=not console.is_alt_screen,
         )
         drawn = console.render_lines(Group(panel, copyable), options.update(height=None))
-        spare_lines = max(0, min(NEWS, console.height - len(drawn)))
+        spare_lines = max(0, min(MAX_RECENT_ENTRIES, console.height - len(drawn)))
         yield Group(
             panel, copyable, *_draw_recent_entries(self.scene, spare_lines, options.max_width)
         )
@@ -147,7 +149,7 @@ class _WrappedText:
 
 def _format_copyable_lines(scene: Scene, width: int) -> list[str]:
     """Format the web page's URL, if there is one, and the suggested next command."""
-    command = next_command(scene.execution, scene.place)
+    command = suggest_next_command(scene.execution, scene.position)
     return [
         *wrap_with_prefix("  page  ", scene.page, width),
         *wrap_with_prefix("  next  ", f"{command.line}  ({command.does})", width),
@@ -156,9 +158,9 @@ def _format_copyable_lines(scene: Scene, width: int) -> list[str]:
 
 def _draw_recent_entries(scene: Scene, max_lines: int, width: int) -> Iterator[RenderableType]:
     for entry in scene.entries[-max_lines:] if max_lines else ():
-        elapsed = clock(entry.at - scene.execution.started)
+        elapsed = format_elapsed(entry.at - scene.execution.started)
         style = "red" if entry.is_failure else ""
-        text = shortened(f"{elapsed:>8}  {line(entry)}", width)
+        text = truncate_words(f"{elapsed:>8}  {format_entry(entry)}", width)
         yield Text(text, style=style, no_wrap=True, overflow="ellipsis")
 
 
@@ -176,27 +178,28 @@ def _build_panel_rows(
     scene: Scene, execution_record: Mapping[str, Any], now: float
 ) -> Iterator[tuple[str, RenderableType]]:
     """Yield a (label, content) row for each part of the deployment that has something to show."""
-    document = scene.place.document
-    view = view_of(scene.place.document)
+    document = scene.position.document
+    view = choose_view(scene.position.document)
     if execution_record["cause"] and execution_record.get("summary"):
         yield "result", _WrappedText(execution_record["summary"], style="bold")
     yield "deploys", _describe_deployment(execution_record)
     yield "states", _draw_recent_states(scene, now)
-    if build_line(document) and not execution_record["revision"]:
-        yield "build", build_line(document)
-    if stage_rows := stages(document):
-        yield view.stages, _draw_stages(stage_rows)
-    if scene.execution.running and (wait_reason := waits_for(document)):
+    if describe_build(document) and not execution_record["revision"]:
+        yield "build", describe_build(document)
+    if stage_rows := list_stages(document):
+        yield view.stages_label, _draw_stages(stage_rows)
+    if scene.execution.running and (wait_reason := explain_wait(document)):
         yield "now", wait_reason
-    if weights := view.traffic():
-        yield "traffic", traffic_bar(float(weights["green"]))
+    if weights := view.get_traffic():
+        yield "traffic", draw_traffic_bar(float(weights["green"]))
     if reason := get_mapping(document, "rollback").get("reason"):
         yield "rollback", str(reason)
     yield from _build_checks_row(document)
     yield from _build_alarms_row(document)
-    if failed := failures(document):
+    if failed := list_failed_tasks(document):
         text = (
-            f"{counted(len(failed), view.new + ' task')} stopped. Latest reason: "
+            f"{format_count(len(failed), view.new_task_adjective + ' task')} stopped. "
+            "Latest reason: "
             f"{failed[-1]['reason']}"
         )
         yield "tasks", _WrappedText(text, style="red")
@@ -204,15 +207,18 @@ def _build_panel_rows(
     if execution_record["cause"]:
         yield (
             "cause",
-            _WrappedText(shown_cause(execution_record, execution_record["cause"]), style="yellow"),
+            _WrappedText(format_cause(execution_record, execution_record["cause"]), style="yellow"),
         )
-    if scene.execution.running and (point := view.waits_for_approval()):
+    if scene.execution.running and (point := view.find_pending_approval()):
         text = f"waiting for `quorumshift approve` or `quorumshift reject` ({point.name})"
         yield "approval", _WrappedText(text, style="bold yellow")
     if scene.note:
         yield "note", _WrappedText(scene.note, style="yellow")
-    elif scene.execution.running and now - scene.seen > SILENCE_SECONDS:
-        text = f"No response from AWS for {clock(now - scene.seen)}. The deployment continues"
+    elif scene.execution.running and now - scene.polled_at > SILENCE_SECONDS:
+        text = (
+            f"No response from AWS for {format_elapsed(now - scene.polled_at)}. "
+            "The deployment continues"
+        )
         yield "note", Text(text, style="yellow")
 
 
@@ -223,9 +229,12 @@ def _describe_deployment(execution_record: Mapping[str, Any]) -> str:
         arn_suffix(revision[key]) for key in ("from", "to") if revision.get(key)
     )
     deployment = f", {execution_record['deployment']}" if execution_record["deployment"] else ""
-    rollback_id = view_of(execution_record).undone_by(execution_record["rollback"])
+    rollback_id = choose_view(execution_record).get_visible_rollback_id(
+        execution_record["rollback"]
+    )
     rollback_note = f", rolled back by {rollback_id}" if rollback_id else ""
-    return f"{revision_change or what(execution_record['request'])}{deployment}{rollback_note}"
+    change = revision_change or describe_request(execution_record["request"])
+    return f"{change}{deployment}{rollback_note}"
 
 
 def _draw_recent_states(scene: Scene, now: float) -> Text:
@@ -239,8 +248,10 @@ def _draw_recent_states(scene: Scene, now: float) -> Text:
     if not visits:
         return text
     current = visits[-1]
-    last_notable = next((visit for visit in reversed(visits) if not is_quiet(visit.state)), current)
-    entered = dict.fromkeys(visit.state for visit in visits if not is_quiet(visit.state))
+    last_notable = next(
+        (visit for visit in reversed(visits) if not is_quiet_state(visit.state)), current
+    )
+    entered = dict.fromkeys(visit.state for visit in visits if not is_quiet_state(visit.state))
     previous_states = [state for state in entered if state != current.state]
     ellipsis = ["…"] if len(previous_states) > _MAX_PREVIOUS_STATES else []
     text.append(" → ".join([*ellipsis, *previous_states[-_MAX_PREVIOUS_STATES:], ""]), style="dim")
@@ -251,7 +262,7 @@ def _draw_recent_states(scene: Scene, now: float) -> Text:
             if current is last_notable
             else last_notable.left or last_notable.entered
         )
-        text.append(f" for {clock(now - since)}")
+        text.append(f" for {format_elapsed(now - since)}")
     return text
 
 
@@ -270,7 +281,7 @@ def _draw_stages(stage_rows: list[Document]) -> RenderableType:
 
 def _build_checks_row(document: Document) -> Iterator[tuple[str, RenderableType]]:
     """Yield a row with each hook or check result and the reasons for failures, if any have run."""
-    if results := checks(document):
+    if results := list_check_results(document):
         outcomes = [
             (str(check["name"]), bool(check["passed"]), str(check["reason"])) for check in results
         ]
@@ -279,7 +290,7 @@ def _build_checks_row(document: Document) -> Iterator[tuple[str, RenderableType]
             for name, passed, _ in outcomes
         ]
         problems = [f"{name}: {reason}" for name, passed, reason in outcomes if not passed]
-        yield f"{view_of(document).check}s", _draw_labels_and_problems(labels, problems)
+        yield f"{choose_view(document).check_noun}s", _draw_labels_and_problems(labels, problems)
 
 
 def _draw_labels_and_problems(labels: list[Text], problems: list[str]) -> RenderableType:
@@ -291,9 +302,10 @@ def _draw_labels_and_problems(labels: list[Text], problems: list[str]) -> Render
 
 def _build_alarms_row(document: Document) -> Iterator[tuple[str, RenderableType]]:
     """Yield a row that lists the firing alarms, or else a count, if the deployment has alarms."""
-    all_alarms = alarms(document)
+    all_alarms = list_alarms(document)
     firing = [
-        f"{alarm['name']} in ALARM{alarm_remark(document, alarm['name'])}: {alarm.get('reason')}"
+        f"{alarm['name']} in ALARM{format_ignored_alarm_suffix(document, alarm['name'])}: "
+        f"{alarm.get('reason')}"
         for alarm in all_alarms
         if alarm["ringing"]
     ]
@@ -313,8 +325,8 @@ def _build_alarms_row(document: Document) -> Iterator[tuple[str, RenderableType]
 
 def _build_cluster_rows(document: Document) -> Iterator[tuple[str, RenderableType]]:
     """Yield a row of members for each colour, and a row for any health problem in the last poll."""
-    health = verdict(document)
-    view = view_of(document)
+    health = get_health_verdict(document)
+    view = choose_view(document)
     leader = get_mapping(health, "evidence").get("leader")
     members = [node for node in view.observed_nodes() if node["standing"] in ("voter", "learner")]
     # Within each colour, "learner" sorts before "voter".
@@ -325,13 +337,16 @@ def _build_cluster_rows(document: Document) -> Iterator[tuple[str, RenderableTyp
             for role, same_role in _group_by_role(same_colour)
         ]
         style = colour if colour in ("blue", "green") else ""
-        yield view.sides().get(colour, "others"), Text(view.named("; ".join(groups)), style=style)
+        yield (
+            view.get_colour_labels().get(colour, "others"),
+            Text(view.insert_node_names("; ".join(groups)), style=style),
+        )
     if health and health.get("decision") != "proceed":
-        problem = " ".join(texts(health, "reasons"))
-        if waits_for(document) or (view.expects(health) and stages(document)):
+        problem = " ".join(get_strings(health, "reasons"))
+        if explain_wait(document) or (view.is_expected_verdict(health) and list_stages(document)):
             # The reasons include advice that only applies before a deployment starts.
-            problem = tolerance_line(get_mapping(health, "evidence"))
-        yield "cluster", _WrappedText(view.named(problem), style="yellow")
+            problem = format_healthy_count(get_mapping(health, "evidence"))
+        yield "cluster", _WrappedText(view.insert_node_names(problem), style="yellow")
 
 
 def _group_by_role(sorted_nodes: Iterator[Document]) -> Iterator[tuple[str, Iterator[Document]]]:
@@ -345,7 +360,7 @@ def _format_role_group(role: str, nodes: list[Document], leader: object) -> str:
     return f"{len(nodes)} {role}{'' if len(nodes) == 1 else 's'}: {', '.join(names)}"
 
 
-class Drawn:
+class WatchScreen:
     """Holds the latest scene for the drawing thread.
 
     The caller sets ``redraw`` to a function that refreshes the terminal immediately.
@@ -354,11 +369,13 @@ class Drawn:
     def __init__(self, execution: Execution, page: str = "") -> None:
         self.redraw: Callable[[], None] = lambda: None
         self._page = page
-        self._scene = replace(scene(execution, Timeline(), time.time()), page=page)
+        self._scene = replace(build_scene(execution, Timeline(), time.time()), page=page)
 
-    def show(self, execution: Execution, timeline: Timeline, told: Sequence[TimelineEntry]) -> None:
+    def show(
+        self, execution: Execution, timeline: Timeline, entries: Sequence[TimelineEntry]
+    ) -> None:
         """Redraw from the updated timeline. It already includes the new entries."""
-        self._scene = replace(scene(execution, timeline, time.time()), page=self._page)
+        self._scene = replace(build_scene(execution, timeline, time.time()), page=self._page)
         self.redraw()
 
     def complain(self, text: str) -> None:
@@ -366,5 +383,5 @@ class Drawn:
         self._scene = replace(self._scene, note=text)
         self.redraw()
 
-    def picture(self) -> Picture:
+    def build_picture(self) -> Picture:
         return Picture(self._scene, time.time())

@@ -14,7 +14,7 @@ from typing import TextIO
 
 from quorumshift.domain.text import escape_control_characters, one_line
 
-WIDTH = 100
+DEFAULT_WIDTH = 100
 _MIN_WIDTH = 60
 _VERBS = "approve|deploy|init|reject|replace|rollback|status|stop|watch"
 _COMMAND = rf"(?:aws|pipx?|uv|quorumshift (?:{_VERBS}))(?![\w:])"
@@ -32,7 +32,7 @@ _WORD = re.compile(
 """Matches text that must stay on one line, with its leading whitespace."""
 
 
-def columns_of(stream: TextIO) -> int:
+def get_terminal_columns(stream: TextIO) -> int:
     """Return the terminal's width, or 0 if ``stream`` isn't a terminal or its size is unknown."""
     if not stream.isatty():
         return 0
@@ -44,15 +44,18 @@ def columns_of(stream: TextIO) -> int:
         return 0
 
 
-def width() -> int:
+def get_page_width() -> int:
     """Return the width for output: the terminal's (at least ``_MIN_WIDTH``), or else the default.
 
     When output is piped to ``tee`` or ``less``, only standard error is attached to the terminal.
     """
-    return max(columns_of(sys.stdout) or columns_of(sys.stderr) or WIDTH, _MIN_WIDTH)
+    return max(
+        get_terminal_columns(sys.stdout) or get_terminal_columns(sys.stderr) or DEFAULT_WIDTH,
+        _MIN_WIDTH,
+    )
 
 
-def length(text: str) -> int:
+def measure_width(text: str) -> int:
     """Count the terminal columns that ``text`` occupies. Wide characters, as in Chinese, take two,
     and combining accents take none (Unicode Annex 11)."""
     letters = (letter for letter in text if not unicodedata.combining(letter))
@@ -65,32 +68,36 @@ def wrap_with_prefix(prefix: str, text: str, columns: int = 0) -> list[str]:
     ``columns`` defaults to 100, or fewer in a narrow terminal. The text is escaped first, because
     escaping makes it longer.
     """
-    columns = columns or min(width(), WIDTH)
+    columns = columns or min(get_page_width(), DEFAULT_WIDTH)
     lines: list[str] = []
     for word in _WORD.findall(one_line(text).rstrip()):
         if not lines:
             lines.append(prefix + word)
-        elif length(lines[-1] + word) <= columns:
+        elif measure_width(lines[-1] + word) <= columns:
             lines[-1] += word
         else:
-            lines.append(" " * length(prefix) + word.lstrip())
+            lines.append(" " * measure_width(prefix) + word.lstrip())
     return lines
 
 
-def fold_with_log(prefix: str, text: str, columns: int = 0) -> list[str]:
+def wrap_with_quoted_log(prefix: str, text: str, columns: int = 0) -> list[str]:
     """Wrap like :func:`wrap_with_prefix`, but break before each quoted log line (``| …``)."""
     first, *others = re.split(r"\n(\| .*)", text)
-    indent = " " * length(prefix)
+    indent = " " * measure_width(prefix)
     indented = [
         line for part in others for line in wrap_with_prefix(indent, part.lstrip(), columns)
     ]
     return wrap_with_prefix(prefix, first, columns) + indented
 
 
-def shortened(text: str, columns: int) -> str:
+def truncate_words(text: str, columns: int) -> str:
     """Escape ``text`` and fit it on one line, replacing any excess words with an ellipsis."""
     line = one_line(text)
-    return line if length(line) <= columns else f"{wrap_with_prefix('', line, columns - 2)[0]} …"
+    return (
+        line
+        if measure_width(line) <= columns
+        else f"{wrap_with_prefix('', line, columns - 2)[0]} …"
+    )
 
 
 def wrap_for_terminal(text: str, stream: TextIO) -> str:
@@ -98,20 +105,20 @@ def wrap_for_terminal(text: str, stream: TextIO) -> str:
 
     A line with two consecutive spaces is already indented or in columns, so it isn't wrapped.
     """
-    columns = columns_of(stream)
+    columns = get_terminal_columns(stream)
     lines = []
     for line in escape_control_characters(text).split("\n"):
         is_sentence = "  " not in line
         lines += (
             wrap_with_prefix("", line, columns)
-            if is_sentence and 0 < columns < length(line)
+            if is_sentence and 0 < columns < measure_width(line)
             else [line]
         )
     return "\n".join(lines)
 
 
-def log_line(prefix: str, text: str, stream: TextIO) -> str:
+def format_log_line(prefix: str, text: str, stream: TextIO) -> str:
     """Format an escaped log entry, wrapping it only if ``stream`` is a narrow terminal."""
-    if columns := columns_of(stream):
+    if columns := get_terminal_columns(stream):
         return "\n".join(wrap_with_prefix(prefix, text, columns)) or prefix
     return prefix + one_line(text)

@@ -12,15 +12,15 @@ from collections.abc import Collection, Iterable, Sequence
 from itertools import groupby
 
 from quorumshift.domain.text import and_list
-from quorumshift.guard.model.record import LAG_SECONDS
+from quorumshift.guard.model.record import ECS_LAG_SECONDS
 from quorumshift.selftest.observation import Observation, Task, Version
 from quorumshift.selftest.result import Grade, SelftestVerdict, StepResult
 
 DEPLOYED, ROLLED_BACK = "deployed", "rolled back"
 """The titles of the notifications that the guard must send."""
-PROMPT_SECONDS = 120
+PROMPT_STOP_SECONDS = 120
 """A released task that stops later than this gets a warning."""
-ROLLBACK_SECONDS = LAG_SECONDS / 2
+ROLLBACK_SECONDS = ECS_LAG_SECONDS / 2
 """How long the guard waits for ECS's rollback before it redeploys the old version itself."""
 _EXPECTED_STOP_CODES = ("", "ServiceSchedulerInitiated")
 """The ``stopCode`` of a task that hasn't stopped, or that a deployment stopped."""
@@ -28,7 +28,7 @@ RUN_AGAIN = "The result is inconclusive, so run the test again."
 _FAILURE_ADVICE = "Don't rely on the guard in this account, and please send us the report."
 
 
-def verdict(steps: Sequence[StepResult], *, finished: bool) -> SelftestVerdict:
+def decide_verdict(steps: Sequence[StepResult], *, finished: bool) -> SelftestVerdict:
     """Combine the steps' grades into a verdict. A failure counts even if the test didn't finish."""
     grades = {step.grade for step in steps}
     if Grade.FAIL in grades:
@@ -38,7 +38,7 @@ def verdict(steps: Sequence[StepResult], *, finished: bool) -> SelftestVerdict:
     return SelftestVerdict.HOLDS
 
 
-def lock(while_locked: Observation, task_arn: str, stop_seconds: float | None) -> StepResult:
+def grade_lock(while_locked: Observation, task_arn: str, stop_seconds: float | None) -> StepResult:
     """Grade whether a lock kept a task running during a deployment.
 
     ``while_locked`` is the last observation before the release. ``stop_seconds`` is how long the
@@ -49,10 +49,10 @@ def lock(while_locked: Observation, task_arn: str, stop_seconds: float | None) -
     if disturbance := _find_disturbance("lock", [task]):
         return disturbance
     if task.stopping is not None:
-        seconds = task.stopping - service.deployed
+        seconds = task.stopping - service.deployed_at
         observed = f"ECS stopped the locked task {seconds:.0f} s into a deployment."
         return StepResult("lock", Grade.FAIL, observed, _FAILURE_ADVICE)
-    if len(while_locked.running(task.service)) > 1:
+    if len(while_locked.list_running_tasks(task.service)) > 1:
         observed = "ECS started a second task next to the locked one, despite maximumPercent 100."
         return StepResult(
             "lock",
@@ -60,7 +60,7 @@ def lock(while_locked: Observation, task_arn: str, stop_seconds: float | None) -
             observed,
             f"Each node would have two tasks running at once. {_FAILURE_ADVICE}",
         )
-    seconds = while_locked.at - service.deployed
+    seconds = while_locked.at - service.deployed_at
     observed = f"The deployment left the locked task running for the whole {seconds:.0f} s."
     if service.waits_for_lock or (stop_seconds is not None and stop_seconds < seconds):
         return StepResult("lock", Grade.OK, observed)
@@ -71,7 +71,7 @@ def lock(while_locked: Observation, task_arn: str, stop_seconds: float | None) -
     return StepResult("lock", Grade.UNKNOWN, observed, RUN_AGAIN)
 
 
-def renewal(refusal: str, gained_seconds: float) -> StepResult:
+def grade_renewal(refusal: str, gained_seconds: float) -> StepResult:
     """Grade a lock's renewal during a deployment, which extended its expiry by
     ``gained_seconds``."""
     if not refusal and gained_seconds > 0:
@@ -86,7 +86,7 @@ def renewal(refusal: str, gained_seconds: float) -> StepResult:
     )
 
 
-def release(stop_seconds: float | None, waited_seconds: float) -> StepResult:
+def grade_release(stop_seconds: float | None, waited_seconds: float) -> StepResult:
     """Grade how soon an unlocked task began to stop. ``stop_seconds`` is ``None`` if it never
     did."""
     if stop_seconds is None:
@@ -95,13 +95,13 @@ def release(stop_seconds: float | None, waited_seconds: float) -> StepResult:
             "release", Grade.FAIL, observed, f"Deployments would hang. {_FAILURE_ADVICE}"
         )
     observed = f"ECS began stopping the task {max(stop_seconds, 0):.0f} s after it was unlocked."
-    if stop_seconds <= PROMPT_SECONDS:
+    if stop_seconds <= PROMPT_STOP_SECONDS:
         return StepResult("release", Grade.OK, observed)
     advice = "This delay applies to every node, so allow for it in deployment.node_minutes."
     return StepResult("release", Grade.WARN, observed, advice)
 
 
-def overlap(old: Task, new: Task) -> StepResult:
+def grade_overlap(old: Task, new: Task) -> StepResult:
     """Grade whether ECS waited for a task to exit before it created the replacement.
 
     ``startedAt`` can't show that: a replacement that is created early may just be slow to start.
@@ -121,19 +121,19 @@ def overlap(old: Task, new: Task) -> StepResult:
     )
 
 
-def changed_both_ways(statuses: Iterable[str]) -> bool:
+def has_failed_and_recovered(statuses: Iterable[str]) -> bool:
     """Whether a container's health changed at least twice, and so in both directions."""
     definite_statuses = (status for status in statuses if status in ("HEALTHY", "UNHEALTHY"))
     return len(list(groupby(definite_statuses))) > 2
 
 
-def readiness(task: Task, statuses: Sequence[str]) -> StepResult:
+def grade_readiness(task: Task, statuses: Sequence[str]) -> StepResult:
     """Grade what ECS reported for a non-essential container whose health check alternates."""
     if disturbance := _find_disturbance("ready", [task]):
         return disturbance
-    if not task.runs:
+    if not task.is_running:
         observed = f"ECS stopped a task with a failing non-essential container: {task.stop_reason}"
-    elif changed_both_ways(statuses):
+    elif has_failed_and_recovered(statuses):
         observed = "ECS reported a non-essential container's failure and recovery."
         return StepResult("ready", Grade.OK, observed)
     else:
@@ -146,7 +146,7 @@ def readiness(task: Task, statuses: Sequence[str]) -> StepResult:
     return StepResult("ready", Grade.WARN, observed, advice)
 
 
-def rollback(task: Task, refusal: str, seconds: float, *, deregistered: bool) -> StepResult:
+def grade_rollback(task: Task, refusal: str, seconds: float, *, deregistered: bool) -> StepResult:
     """Grade whether ECS's own rollback was quick enough for the guard, and kept the old task.
 
     ``task``: the old task, after the rollback and the release of its lock.
@@ -158,7 +158,7 @@ def rollback(task: Task, refusal: str, seconds: float, *, deregistered: bool) ->
     if disturbance := _find_disturbance(name, [task]):
         return disturbance
     advice = "A rollback may therefore also restart the unchanged nodes, one at a time."
-    if task.runs and not refusal:
+    if task.is_running and not refusal:
         if seconds <= ROLLBACK_SECONDS:
             return StepResult(
                 name, Grade.OK, f"{subject} took {seconds:.0f} s and kept the old task."
@@ -171,13 +171,13 @@ def rollback(task: Task, refusal: str, seconds: float, *, deregistered: bool) ->
     return StepResult(name, Grade.WARN, observed, advice)
 
 
-def deletion(task: Task, refusal: str, waited_seconds: float) -> StepResult:
+def grade_deletion(task: Task, refusal: str, waited_seconds: float) -> StepResult:
     """Grade the deletion of a service whose task is locked."""
     advice = "Uninstall the guard before you delete its services."
     if refusal:
         observed = f"ECS refused to delete the service while its task was locked: {refusal}."
         return StepResult("deletion", Grade.WARN, observed, advice)
-    if task.runs:
+    if task.is_running:
         observed = f"The locked task was still running {waited_seconds:.0f} s after the deletion."
         return StepResult("deletion", Grade.WARN, observed, advice)
     observed = "ECS deleted the service and stopped its locked task."
@@ -186,7 +186,7 @@ def deletion(task: Task, refusal: str, waited_seconds: float) -> StepResult:
     )
 
 
-def most_down(before: Observation, after: Observation) -> int:
+def count_max_nodes_down(before: Observation, after: Observation) -> int:
     """Return the largest number of nodes that were down at once between two observations.
 
     A node is down from when its task begins to stop until a replacement has started. The count can
@@ -201,12 +201,12 @@ def most_down(before: Observation, after: Observation) -> int:
     return max_down
 
 
-def installation(before: Observation, after: Observation, lock_count: int) -> StepResult:
+def grade_install(before: Observation, after: Observation, lock_count: int) -> StepResult:
     """Grade whether ``install`` locked every node's task without restarting any."""
     return _grade_lock_count("install", before, after, lock_count, len(after.services))
 
 
-def uninstallation(before: Observation, after: Observation, lock_count: int) -> StepResult:
+def grade_uninstall(before: Observation, after: Observation, lock_count: int) -> StepResult:
     """Grade whether ``uninstall`` removed every lock without restarting a task."""
     return _grade_lock_count("uninstall", before, after, lock_count, 0)
 
@@ -224,40 +224,40 @@ def _grade_lock_count(
     return _fail_unless_disturbed(name, observed, before, after)
 
 
-def good_version(before: Observation, after: Observation) -> StepResult:
+def grade_good_version(before: Observation, after: Observation) -> StepResult:
     """Grade whether the guard deployed a working version to every node, one node at a time."""
     name = "good version"
-    if (nodes_down := most_down(before, after)) > 1:
+    if (nodes_down := count_max_nodes_down(before, after)) > 1:
         return _fail_unless_disturbed(
             name, f"{nodes_down} nodes were down at the same time.", before, after
         )
-    if not after.rests_on(Version.GOOD):
+    if not after.is_steady_on(Version.GOOD):
         observed = f"The good version hadn't reached every node after {after.at - before.at:.0f} s."
         return _grade_unfinished(name, observed, before, after)
     return StepResult(name, Grade.OK, "The good version reached every node, one node at a time.")
 
 
-def bad_version(before: Observation, after: Observation) -> StepResult:
+def grade_bad_version(before: Observation, after: Observation) -> StepResult:
     """Grade whether the guard confined a version that exits on startup to one node, and rolled it
     back."""
     name = "bad version"
-    if (nodes_down := most_down(before, after)) > 1:
+    if (nodes_down := count_max_nodes_down(before, after)) > 1:
         return _fail_unless_disturbed(
             name, f"{nodes_down} nodes were down at the same time.", before, after
         )
-    nodes_reached = len(after.reached_by(Version.BAD))
+    nodes_reached = len(after.find_services_that_ran(Version.BAD))
     if nodes_reached != 1:
         observed = f"The bad version reached {nodes_reached} nodes instead of one."
         if nodes_reached:
             return _fail_unless_disturbed(name, observed, before, after)
         return _grade_unfinished(name, observed, before, after)
-    if not after.rests_on(Version.GOOD):
+    if not after.is_steady_on(Version.GOOD):
         observed = f"The bad version was not rolled back within {after.at - before.at:.0f} s."
         return _grade_unfinished(name, observed, before, after)
     return StepResult(name, Grade.OK, "The bad version reached one node and was rolled back.")
 
 
-def messages(titles: Collection[str]) -> StepResult:
+def grade_notifications(titles: Collection[str]) -> StepResult:
     """Grade whether the guard's SNS topic delivered both of the expected notifications."""
     if missing := [f'"{title}"' for title in (DEPLOYED, ROLLED_BACK) if title not in titles]:
         observed = f"No notification arrived for {and_list(missing)}."
@@ -266,10 +266,10 @@ def messages(titles: Collection[str]) -> StepResult:
     return StepResult("messages", Grade.OK, observed)
 
 
-def unguarded(before: Observation, after: Observation) -> StepResult:
+def grade_unguarded(before: Observation, after: Observation) -> StepResult:
     """Grade the control experiment. Without the guard, a deployment must take several nodes down at
     once, or the guarded steps prove nothing."""
-    if (nodes_down := most_down(before, after)) > 1:
+    if (nodes_down := count_max_nodes_down(before, after)) > 1:
         observed = f"Without the guard, {nodes_down} nodes were down at the same time."
         return StepResult("unguarded", Grade.OK, observed)
     observed = "Even without the guard, no two nodes were down at the same time."
@@ -282,7 +282,7 @@ def _list_tasks_since(before: Observation, after: Observation) -> list[Task]:
     return [task for task in after.tasks if task.arn not in already_stopping]
 
 
-def unless_disturbed(step: StepResult, before: Observation, after: Observation) -> StepResult:
+def discount_if_disturbed(step: StepResult, before: Observation, after: Observation) -> StepResult:
     """Make a step inconclusive if something other than a deployment stopped a task meanwhile."""
     if disturbance := _find_disturbance(step.name, _list_tasks_since(before, after)):
         return StepResult(
@@ -294,14 +294,16 @@ def unless_disturbed(step: StepResult, before: Observation, after: Observation) 
 def _fail_unless_disturbed(
     name: str, observed: str, before: Observation, after: Observation
 ) -> StepResult:
-    return unless_disturbed(StepResult(name, Grade.FAIL, observed, _FAILURE_ADVICE), before, after)
+    return discount_if_disturbed(
+        StepResult(name, Grade.FAIL, observed, _FAILURE_ADVICE), before, after
+    )
 
 
 def _grade_unfinished(
     name: str, observed: str, before: Observation, after: Observation
 ) -> StepResult:
     """Fail a deployment that didn't finish, unless ECS lacked the capacity to finish it."""
-    if any(service.lacked_capacity >= before.at for service in after.services):
+    if any(service.lacked_capacity_at >= before.at for service in after.services):
         return StepResult(name, Grade.UNKNOWN, f"{observed} ECS couldn't place a task.", RUN_AGAIN)
     return _fail_unless_disturbed(name, observed, before, after)
 

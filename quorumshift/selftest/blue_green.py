@@ -9,7 +9,7 @@ from itertools import chain
 from quorumshift import registry
 from quorumshift.ports.system import Clock
 from quorumshift.probe.account import AccountProbes
-from quorumshift.probe.sandbox.codedeploy import sandbox_for
+from quorumshift.probe.sandbox.codedeploy import choose_sandbox_class
 from quorumshift.selftest import assertions, safeguards
 from quorumshift.selftest.diagnostics import Diagnostics
 from quorumshift.selftest.network import Network
@@ -26,16 +26,16 @@ class BlueGreenSteps:
     observer: Observer
     diagnostics: Diagnostics
     clock: Clock
-    tell: Callable[[str], None]
+    report_progress: Callable[[str], None]
 
-    def play(self, network: Network, image: str) -> Iterator[StepResult]:
+    def run_steps(self, network: Network, image: str) -> Iterator[StepResult]:
         """Create the service, run each probe once, and yield its result.
 
         The engine lists its probes in groups, and is safe if at least one in each group passes.
         """
         probe_groups = registry.engine(self.sandbox.names.engine).safety_probes
         first_probe = probe_groups[0][0]
-        service = self.sandbox.build_blue_green(sandbox_for(first_probe), network, image)
+        service = self.sandbox.build_blue_green(choose_sandbox_class(first_probe), network, image)
         probes = AccountProbes(service, self.clock, self._record_progress, timestamps=False)
         answers: dict[str, str] = {}
         for name in dict.fromkeys(chain(*probe_groups)):
@@ -43,14 +43,14 @@ class BlueGreenSteps:
                 f"running the {name} probe; pauses of up to ten minutes are normal"
             )
             before = self.observer.observe()
-            answers[name] = probes.ask(name).answer
+            answers[name] = probes.run_probe(name).answer
             after = self.observer.observe()  # raises if the time limit has scaled the service in
-            step = safeguards.grade(name, answers, probe_groups)
+            step = safeguards.grade_probe(name, answers, probe_groups)
             if step.grade is not Grade.OK:
-                step = assertions.unless_disturbed(step, before, after)
+                step = assertions.discount_if_disturbed(step, before, after)
             yield step
 
     def _record_progress(self, text: str) -> None:
         """Save a line of a probe's progress for the report, and show it to the user."""
-        self.diagnostics.note("Probe timeline", text)
-        self.tell(text)
+        self.diagnostics.record("Probe timeline", text)
+        self.report_progress(text)

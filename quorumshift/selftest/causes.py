@@ -27,7 +27,7 @@ _PATTERNS = {
 }
 
 
-def likely_causes(lines: Sequence[str]) -> tuple[Cause, ...]:
+def find_likely_causes(lines: Sequence[str]) -> tuple[Cause, ...]:
     """Return each kind of cause that appears, with the first line that shows it."""
     return tuple(
         Cause(kind, line)

@@ -58,7 +58,7 @@ class Diagnostics:
         self.has_guard = False
         self.inbox: Inbox | None = None
 
-    def note(self, source: str, text: str) -> None:
+    def record(self, source: str, text: str) -> None:
         """Record a line that the test itself produced."""
         self._lines.setdefault(source, {})[self._clock.now(), text] = None
 
@@ -69,11 +69,11 @@ class Diagnostics:
         if self.has_guard:
             self._collect_source("Lambda errors", self._read_function_errors)
             self._collect_source("Execution errors", self._read_execution_errors)
-            self._collect_source("Guard actions", self._actions)
+            self._collect_source("Guard actions", self._read_guard_actions)
         if self.inbox:
             self._collect_source("Guard notifications", self.inbox.drain)
 
-    def logs(self) -> tuple[DiagnosticLog, ...]:
+    def build_logs(self) -> tuple[DiagnosticLog, ...]:
         """Return what has been collected, oldest first, with repeated lines merged."""
         return tuple(
             DiagnosticLog(source, self._merge_lines(lines), self._errors.get(source, ""))
@@ -144,7 +144,7 @@ class Diagnostics:
             for execution in islice(executions, _MAX_EXECUTIONS):
                 yield from _read_history_errors(stepfunctions, execution["executionArn"])
 
-    def _actions(self) -> Iterator[Line]:
+    def _read_guard_actions(self) -> Iterator[Line]:
         """Yield the actions that the guard recorded in its evidence log, newest first."""
         logs = self._account.client("logs")
         log_group = evidence_group(self._names.root)

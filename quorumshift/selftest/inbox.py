@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from quorumshift.adapters.aws.stepfunctions.history import seconds
+from quorumshift.adapters.aws.stepfunctions.history import to_epoch_seconds
 from quorumshift.domain.errors import Transient
 
 _TITLE = re.compile(r"^\S+: ([a-z ]*[a-z])")
@@ -19,14 +19,14 @@ _TITLE = re.compile(r"^\S+: ([a-z ]*[a-z])")
 class Inbox:
     """Collects notifications from the queue. ``titles`` holds the titles received so far."""
 
-    def __init__(self, sqs: Any, url: str, tell: Callable[[str], None]) -> None:
+    def __init__(self, sqs: Any, url: str, report_progress: Callable[[str], None]) -> None:
         self._sqs = sqs
         self._url = url
-        self._report_progress = tell
+        self._report_progress = report_progress
         self.titles: set[str] = set()
         self._messages: list[tuple[float, str]] = []
 
-    def has(self, title: str) -> bool:
+    def has_received(self, title: str) -> bool:
         """Fetch new messages, and return whether one with this title has arrived."""
         with contextlib.suppress(Transient):  # the caller polls
             self._receive_batch()
@@ -49,6 +49,8 @@ class Inbox:
             subject = body.get("Subject") or ""
             self._report_progress(f"notification: {subject}")
             self.titles.update(_TITLE.findall(subject))
-            self._messages.append((seconds(body["Timestamp"]), f"{subject} | {body['Message']}"))
+            self._messages.append(
+                (to_epoch_seconds(body["Timestamp"]), f"{subject} | {body['Message']}")
+            )
             self._sqs.delete_message(QueueUrl=self._url, ReceiptHandle=message["ReceiptHandle"])
         return len(messages)

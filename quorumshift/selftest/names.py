@@ -34,12 +34,12 @@ class RunNames:
     engine: str = ""
 
     @classmethod
-    def new(cls, *, quick: bool, engine: str = "") -> RunNames:
+    def generate(cls, *, quick: bool, engine: str = "") -> RunNames:
         """Generate random names for a new run."""
         return cls(PREFIX + "".join(secrets.choice(_LETTERS) for _ in range(8)), quick, engine)
 
     @classmethod
-    def tagged(cls, root: str, kind: str) -> RunNames:
+    def from_tag(cls, root: str, kind: str) -> RunNames:
         """Return the names of an earlier run, given the value of its ``TAG``."""
         return cls(root, quick=kind == QUICK, engine="" if kind in (QUICK, FULL) else kind)
 

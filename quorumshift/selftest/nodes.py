@@ -11,7 +11,7 @@ from quorumshift.adapters.aws.client import aws_error_code, aws_error_message
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.ports.system import Clock
 from quorumshift.selftest.observation import Version
-from quorumshift.selftest.observer import answered_at
+from quorumshift.selftest.observer import parse_response_time
 from quorumshift.selftest.program import Program
 
 _REFUSAL_CODES = (
@@ -39,10 +39,10 @@ class Nodes:
         self._program = program
         self._clock = clock
 
-    def register(self, service: str, version: Version, *, toggle: bool = False) -> str:
+    def register_revision(self, service: str, version: Version, *, toggle: bool = False) -> str:
         """Register a revision that runs ``version``, and return its ARN. ``toggle`` adds a
         container whose health check alternates between passing and failing."""
-        definition = self._program.definition(service, version, toggle=toggle)
+        definition = self._program.build_task_definition(service, version, toggle=toggle)
         response = self._ecs.register_task_definition(**definition)
         return str(response["taskDefinition"]["taskDefinitionArn"])
 
@@ -54,7 +54,9 @@ class Nodes:
         self, services: Sequence[str], version: Version, *, toggle: bool = False
     ) -> list[str]:
         """Deploy ``version`` to all these services at once, and return the new revisions' ARNs."""
-        revisions = [self.register(service, version, toggle=toggle) for service in services]
+        revisions = [
+            self.register_revision(service, version, toggle=toggle) for service in services
+        ]
         for service, arn in zip(services, revisions, strict=True):
             self._ecs.update_service(cluster=self._cluster, service=service, taskDefinition=arn)
         return revisions
@@ -80,7 +82,7 @@ class Nodes:
             if failure["reason"] != "TASK_STOPPING_OR_STOPPED":
                 reason = failure["reason"]
                 raise ObservationFailed(f"ECS refused to unlock a task: {reason}")
-        return answered_at(response, self._clock)
+        return parse_response_time(response, self._clock)
 
     def count_locks(self, tasks: Sequence[str]) -> int:
         """Count how many of these tasks ECS reports as protected."""
@@ -89,14 +91,14 @@ class Nodes:
         response = self._ecs.get_task_protection(cluster=self._cluster, tasks=list(tasks))
         return sum(task["protectionEnabled"] for task in response["protectedTasks"])
 
-    def deployment_since(self, service: str, earlier_arns: Sequence[str]) -> str:
+    def find_new_deployment(self, service: str, earlier_arns: Sequence[str]) -> str:
         """Return the ARN of a running deployment that isn't in ``earlier_arns``, or an empty
         string."""
         return next(
-            (arn for arn in self.running_deployments(service) if arn not in earlier_arns), ""
+            (arn for arn in self.list_running_deployments(service) if arn not in earlier_arns), ""
         )
 
-    def running_deployments(self, service: str) -> list[str]:
+    def list_running_deployments(self, service: str) -> list[str]:
         """List the ARNs of a service's deployments that are in progress."""
         response = self._ecs.list_service_deployments(
             cluster=self._cluster, service=service, status=["IN_PROGRESS"]
@@ -108,7 +110,7 @@ class Nodes:
         stop = self._ecs.stop_service_deployment
         return _catch_refusal(lambda: stop(serviceDeploymentArn=deployment, stopType="ROLLBACK"))
 
-    def rollback_failure(self, deployment: str) -> str:
+    def explain_rollback_failure(self, deployment: str) -> str:
         """Return why a rollback failed after ECS had accepted it, or empty if it hasn't failed."""
         response = self._ecs.describe_service_deployments(serviceDeploymentArns=[deployment])
         for details in response["serviceDeployments"]:

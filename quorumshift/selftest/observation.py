@@ -42,7 +42,7 @@ class Task:
     health: Mapping[str, str] = field(default_factory=dict)
 
     @property
-    def runs(self) -> bool:
+    def is_running(self) -> bool:
         """Whether the task has started, and hasn't begun to stop."""
         return self.started is not None and self.stopping is None
 
@@ -66,11 +66,11 @@ class Service:
     name: str
     revision: str
     version: Version
-    deployed: float
+    deployed_at: float
     completed: bool
     waits_for_lock: bool = False
     last_event: str = ""
-    lacked_capacity: float = 0.0
+    lacked_capacity_at: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,20 +90,20 @@ class Observation:
         """Return the task with this ARN."""
         return next(task for task in self.tasks if task.arn == arn)
 
-    def running(self, service: str) -> list[Task]:
+    def list_running_tasks(self, service: str) -> list[Task]:
         """List the named service's tasks that have started and aren't stopping."""
-        return [task for task in self.tasks if task.service == service and task.runs]
+        return [task for task in self.tasks if task.service == service and task.is_running]
 
-    def reached_by(self, version: Version) -> set[str]:
+    def find_services_that_ran(self, version: Version) -> set[str]:
         """Return the services that have ever had a task of this version."""
         return {task.service for task in self.tasks if task.version is version}
 
-    def rests_on(self, version: Version) -> bool:
+    def is_steady_on(self, version: Version) -> bool:
         """Whether every service has finished deploying ``version``, and runs exactly one task of
         it."""
         return all(
             service.completed
             and service.version is version
-            and [task.version for task in self.running(service.name)] == [version]
+            and [task.version for task in self.list_running_tasks(service.name)] == [version]
             for service in self.services
         )

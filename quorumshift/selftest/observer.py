@@ -13,7 +13,7 @@ from quorumshift.ports.system import Clock
 from quorumshift.selftest.causes import NO_CAPACITY
 from quorumshift.selftest.names import RunNames
 from quorumshift.selftest.observation import Observation, Service, Task, Version
-from quorumshift.selftest.program import VARIABLE
+from quorumshift.selftest.program import VERSION_VARIABLE
 
 PAUSE_SECONDS = 5.0
 REST_SECONDS = 600.0
@@ -24,7 +24,7 @@ _MAX_OUTAGE_SECONDS = 120.0
 _REMINDER_SECONDS = 60.0
 
 
-def answered_at(response: Mapping[str, Any], clock: Clock) -> float:
+def parse_response_time(response: Mapping[str, Any], clock: Clock) -> float:
     """Return the time in an AWS response's Date header. The local clock is only a fallback, because
     it may be minutes off."""
     date = response["ResponseMetadata"]["HTTPHeaders"].get("date")
@@ -53,13 +53,18 @@ class Observer:
     """
 
     def __init__(
-        self, ecs: Any, names: RunNames, ends_at: float, clock: Clock, tell: Callable[[str], None]
+        self,
+        ecs: Any,
+        names: RunNames,
+        ends_at: float,
+        clock: Clock,
+        report_progress: Callable[[str], None],
     ) -> None:
         self._ecs = ecs
         self._names = names
         self._ends_at = ends_at
         self._clock = clock
-        self._report_progress = tell
+        self._report_progress = report_progress
         self._versions: dict[str, Version] = {}
         self.tasks: dict[str, Task] = {}
 
@@ -78,7 +83,7 @@ class Observer:
             "the test reached its time limit; run it again, and keep this machine awake"
         )
 
-    def until(self, condition: Callable[[Observation], bool], seconds: float) -> Observation:
+    def poll_until(self, condition: Callable[[Observation], bool], seconds: float) -> Observation:
         """Poll until ``condition`` is true or ``seconds`` have passed, and return the last
         observation."""
         last_reminder_at = self._clock.now()
@@ -92,7 +97,7 @@ class Observer:
             self._clock.sleep(PAUSE_SECONDS)
         return observation
 
-    def until_rest(
+    def wait_until_steady(
         self, extra_condition: Callable[[Observation], bool] = lambda _: True
     ) -> Observation:
         """Wait until every service is steady on the initial version, and ``extra_condition`` is
@@ -103,7 +108,7 @@ class Observer:
         earlier_arns = {task.arn for task in self.tasks.values() if task.started or task.stopping}
 
         def is_steady(observation: Observation) -> bool:
-            return observation.rests_on(Version.FIRST) and extra_condition(observation)
+            return observation.is_steady_on(Version.FIRST) and extra_condition(observation)
 
         def list_failed_tasks(observation: Observation) -> list[Task]:
             return [
@@ -111,7 +116,7 @@ class Observer:
             ]
 
         max_failures = _MAX_FAILED_STARTS_PER_SERVICE * len(self._names.services)
-        final_observation = self.until(
+        final_observation = self.poll_until(
             lambda latest: is_steady(latest) or len(list_failed_tasks(latest)) >= max_failures,
             REST_SECONDS,
         )
@@ -136,9 +141,11 @@ class Observer:
             raise Transient(f"ECS didn't return all services of the cluster {cluster}; try again")
         unfinished_arns = {task.arn for task in self.tasks.values() if task.exited is None}
         for details in describe_tasks(self._ecs, cluster, unfinished_arns):
-            self._record_task(self._task(details))
+            self._record_task(self._parse_task(details))
         services = tuple(map(self._parse_service, response["services"]))
-        return Observation(answered_at(response, self._clock), services, tuple(self.tasks.values()))
+        return Observation(
+            parse_response_time(response, self._clock), services, tuple(self.tasks.values())
+        )
 
     def _record_task(self, task: Task) -> None:
         """Store a task's latest state, and tell the user if it has started or begun to stop."""
@@ -154,7 +161,7 @@ class Observer:
         if task.stopping and not previous.stopping:
             self._report_progress(f"{node}: task stopping ({task.version} version)")
 
-    def _task(self, details: Mapping[str, Any]) -> Task:
+    def _parse_task(self, details: Mapping[str, Any]) -> Task:
         """Build a ``Task`` from an entry in a DescribeTasks response."""
 
         def earliest(*keys: str) -> float | None:
@@ -191,7 +198,7 @@ class Observer:
             name=details["serviceName"],
             revision=primary["taskDefinition"],
             version=self._fetch_version(primary["taskDefinition"]),
-            deployed=primary["createdAt"].timestamp(),
+            deployed_at=primary["createdAt"].timestamp(),
             completed=len(deployments) == 1 and primary.get("rolloutState") == "COMPLETED",
             waits_for_lock=any(
                 "under protection" in event["message"]
@@ -199,7 +206,7 @@ class Observer:
                 if event["createdAt"] >= primary["createdAt"]
             ),
             last_event=events[0]["message"] if events else "",
-            lacked_capacity=max(
+            lacked_capacity_at=max(
                 (event["createdAt"].timestamp() for event in capacity_events), default=0
             ),
         )
@@ -212,5 +219,5 @@ class Observer:
             response = self._ecs.describe_task_definition(taskDefinition=revision)
             variables = response["taskDefinition"]["containerDefinitions"][0]["environment"]
             values = {variable["name"]: variable["value"] for variable in variables}
-            self._versions[revision] = Version(values[VARIABLE])
+            self._versions[revision] = Version(values[VERSION_VARIABLE])
         return self._versions[revision]

@@ -1,6 +1,6 @@
 """Builds the IAM policy for ``selftest``, which covers installing a guard and the test's own calls.
 
-``allow`` takes space-separated actions that share the first one's service prefix. ``arns.of``
+``allow`` takes space-separated actions that share the first one's service prefix. ``arns.build``
 returns one ARN for each value, which it substitutes for ``{}`` in the pattern.
 """
 
@@ -21,11 +21,11 @@ from quorumshift.selftest.names import FULL, PREFIX, QUICK, TAG, RunNames
 _ANY_RUN = f"{PREFIX}*"
 
 
-def selftest_policy(prefix: str) -> Json:
+def build_selftest_policy(prefix: str) -> Json:
     """Return a policy that allows any self-test run. ``prefix`` is any ARN in the target account
     and region."""
     configuration = _build_example_config()
-    install_policy = Policies(configuration, prefix).of(INSTALL)
+    install_policy = Policies(configuration, prefix).build_document(INSTALL)
     statements = [
         statement | {"Resource": _widen_to_any_run(statement["Resource"])}
         for statement in install_policy["Statement"]
@@ -51,7 +51,7 @@ def _build_sandbox_statements(arns: GuardArns) -> Iterator[Json]:
         "ecs:CreateCluster DeleteCluster CreateService UpdateService DeleteService "
         "StopServiceDeployment StopTask UpdateTaskProtection RegisterTaskDefinition "
         "DeleteTaskDefinitions TagResource UntagResource",
-        arns.of("ecs", f"{{}}/{_ANY_RUN}", *resource_types),
+        arns.build("ecs", f"{{}}/{_ANY_RUN}", *resource_types),
     )
     yield allow("ecs:DeregisterTaskDefinition", ["*"])  # can't be limited to a resource
     linked_services = ["ecs.amazonaws.com", "elasticloadbalancing.amazonaws.com"]
@@ -60,15 +60,15 @@ def _build_sandbox_statements(arns: GuardArns) -> Iterator[Json]:
         ["*"],
         {"StringEquals": {"iam:AWSServiceName": linked_services}},
     )
-    groups = arns.of("ec2", "security-group/{}", "*")
-    yield allow("ec2:CreateSecurityGroup", groups + arns.of("ec2", "vpc/{}", "*"))
+    groups = arns.build("ec2", "security-group/{}", "*")
+    yield allow("ec2:CreateSecurityGroup", groups + arns.build("ec2", "vpc/{}", "*"))
     when_created = {"StringEquals": {"ec2:CreateAction": "CreateSecurityGroup"}}
     yield allow("ec2:CreateTags", groups, when_created)
     has_selftest_tag = {
         "StringEquals": {f"aws:ResourceTag/{TAG}": [QUICK, FULL, *registry.ENGINES]}
     }
     yield allow("ec2:DeleteSecurityGroup AuthorizeSecurityGroupIngress", groups, has_selftest_tag)
-    rules = arns.of("ec2", "security-group-rule/{}", "*")
+    rules = arns.build("ec2", "security-group-rule/{}", "*")
     yield allow("ec2:AuthorizeSecurityGroupIngress", rules)  # its group must be allowed too
     yield from _build_blue_green_statements(arns)
 
@@ -78,15 +78,17 @@ def _build_blue_green_statements(arns: GuardArns) -> Iterator[Json]:
     resource_types = ("loadbalancer/app", "listener/app", "targetgroup")
     yield allow(
         "elasticloadbalancing:Create* Delete* ModifyTargetGroupAttributes",
-        arns.of("elasticloadbalancing", f"{{}}/{_ANY_RUN}", *resource_types),
+        arns.build("elasticloadbalancing", f"{{}}/{_ANY_RUN}", *resource_types),
     )
     # Elastic Load Balancing makes these calls as the caller when it creates a load balancer.
     yield allow("ec2:DescribeAccountAttributes DescribeInternetGateways", ["*"])
-    codedeploy_arns = arns.of("codedeploy", f"{{}}:{_ANY_RUN}", "application", "deploymentgroup")
+    codedeploy_arns = arns.build("codedeploy", f"{{}}:{_ANY_RUN}", "application", "deploymentgroup")
     yield allow("codedeploy:*", codedeploy_arns)
     # IAM's reference lists no resource type for this action, although CodeDeploy's guide does.
     yield allow("codedeploy:StopDeployment", ["*"])
-    yield allow("codedeploy:GetDeploymentConfig", arns.of("codedeploy", "deploymentconfig:{}", "*"))
+    yield allow(
+        "codedeploy:GetDeploymentConfig", arns.build("codedeploy", "deploymentconfig:{}", "*")
+    )
 
 
 def _build_example_config() -> Configuration:

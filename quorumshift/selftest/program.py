@@ -7,8 +7,8 @@ from typing import Any
 
 from quorumshift.selftest.observation import Version
 
-VARIABLE = "SELFTEST_VERSION"
-_HEALTH_CHECK = f'test "${VARIABLE}" != {Version.BAD.value}'
+VERSION_VARIABLE = "SELFTEST_VERSION"
+_HEALTH_CHECK = f'test "${VERSION_VARIABLE}" != {Version.BAD.value}'
 """Fails only for the bad version. ``init`` doesn't accept a readiness check that can never fail."""
 SHUTDOWN_SECONDS = 20
 """How long a node takes to stop, like a real server. Without this delay, the test couldn't detect
@@ -32,7 +32,7 @@ class Program:
     exits_at: float
     execution_role: str = ""
 
-    def script(self, version: Version) -> str:
+    def build_script(self, version: Version) -> str:
         """Return a shell script that sleeps until ``exits_at``, or fails at once for the bad
         version.
 
@@ -46,7 +46,9 @@ class Program:
             '[ "$left" -gt 0 ] || exit 0; sleep "$left" & wait'
         )
 
-    def definition(self, family: str, version: Version, *, toggle: bool = False) -> dict[str, Any]:
+    def build_task_definition(
+        self, family: str, version: Version, *, toggle: bool = False
+    ) -> dict[str, Any]:
         """Return the parameters for RegisterTaskDefinition. ``toggle`` adds the ``TOGGLE``
         container."""
         container = {
@@ -54,8 +56,8 @@ class Program:
             "image": self.image,
             "essential": True,
             "entryPoint": ["sh", "-c"],
-            "command": [self.script(version)],
-            "environment": [{"name": VARIABLE, "value": version.value}],
+            "command": [self.build_script(version)],
+            "environment": [{"name": VERSION_VARIABLE, "value": version.value}],
             "healthCheck": {"command": ["CMD-SHELL", _HEALTH_CHECK], "interval": 5, "retries": 3},
             "stopTimeout": 120,
         }
@@ -83,7 +85,7 @@ class Program:
             # With no command, this also tests that entryPoint discards the image's CMD. If it
             # didn't, sleep would reject the extra argument and exit.
             "entryPoint": ["sleep", "86400"],
-            "environment": [{"name": VARIABLE, "value": version.value}],
+            "environment": [{"name": VERSION_VARIABLE, "value": version.value}],
             "healthCheck": {"command": ["CMD-SHELL", check], "interval": 5, "retries": 2},
             "stopTimeout": 2,
         }

@@ -27,7 +27,7 @@ _PLACEHOLDERS_BY_PATTERN = {
 }
 
 
-def redacted(result: SelftestResult, custom_image: str) -> SelftestResult:
+def redact_result(result: SelftestResult, custom_image: str) -> SelftestResult:
     """Return a copy of the result for a public issue, with placeholders for private details.
 
     ``custom_image`` is the value of ``--image``, or empty. Its registry and name are redacted too.

@@ -55,7 +55,7 @@ class Resource(NamedTuple):
     """A cleanup entry. ``delete`` may be called even if the resource doesn't exist."""
 
     layer: Layer
-    what: str
+    description: str
     delete: Callable[[], object]
 
 
@@ -64,7 +64,7 @@ def find_runs(ecs: Any) -> list[RunNames]:
     tag."""
     names = (arn_suffix(arn) for arn in paginate(ecs.list_clusters, "clusterArns"))
     return [
-        RunNames.tagged(cluster["clusterName"], tag["value"])
+        RunNames.from_tag(cluster["clusterName"], tag["value"])
         for batch in chunks(sorted(filter(PATTERN.fullmatch, names)), _MAX_CLUSTERS_PER_DESCRIBE)
         for cluster in ecs.describe_clusters(clusters=batch, include=["TAGS"])["clusters"]
         for tag in cluster.get("tags", ())
@@ -85,15 +85,15 @@ class Remover:
         names: RunNames,
         command: str,
         clock: Clock,
-        tell: Callable[[str], None],
+        report_progress: Callable[[str], None],
     ) -> None:
         self.names = names
         self.client = functools.cache(account.client)
         self._account = account
         self._command = command
         self._clock = clock
-        self._report_progress = tell
-        self._layers = {layer: Removals(clock, tell) for layer in Layer}
+        self._report_progress = report_progress
+        self._layers = {layer: Removals(clock, report_progress) for layer in Layer}
 
     @property
     def interrupted(self) -> bool:
@@ -101,7 +101,7 @@ class Remover:
         return any(removals.interrupted for removals in self._layers.values())
 
     @property
-    def of_probes(self) -> Removals:
+    def probe_removals(self) -> Removals:
         """The cleanup list in which a blue/green probe registers its service and supporting
         resources."""
         return self._layers[Layer.SERVICES]
@@ -109,22 +109,30 @@ class Remover:
     def create(self, resource: Resource, create: Callable[[], T]) -> T:
         """Register a resource for cleanup, then call ``create`` and return its result."""
         removals = self._layers[resource.layer]
-        return removals.made(resource.what, self._command, resource.delete, create)
+        return removals.create_and_track(
+            resource.description, self._command, resource.delete, create
+        )
 
-    def expect(self, *resources: Resource) -> None:
+    def track(self, *resources: Resource) -> None:
         """Register resources for cleanup that something else creates, or may have created."""
         for resource in resources:
             self.create(resource, lambda: None)
 
-    def expect_all(self) -> None:
+    def track_all(self) -> None:
         """Register every resource that this run could have created, for ``--clean``."""
         names = self.names
-        self.expect(self.cluster(), self.security_group(), self.tasks())
-        self.expect(self.role(names.execution_role), self.role(names.schedule_role))
+        self.track(self.cluster_resource(), self.security_group_resource(), self.tasks_resource())
+        self.track(
+            self.role_resource(names.execution_role), self.role_resource(names.schedule_role)
+        )
         for service in names.services:
-            self.expect(self.schedule(service), self.family(service), self.service(service))
+            self.track(
+                self.schedule_resource(service),
+                self.family_resource(service),
+                self.service_resource(service),
+            )
         if names.has_guard:
-            self.expect(self.guard(), self.queue())
+            self.track(self.guard_resource(), self.queue_resource())
         if names.engine:
             self._track_probe_resources(names.services[0])
 
@@ -144,12 +152,12 @@ class Remover:
             f"load balancer {name}": partial(delete_load_balancer, client("elbv2"), name),
             f"alarm {name}": partial(client("cloudwatch").delete_alarms, AlarmNames=[name]),
         }
-        self.expect(self.role(name))
+        self.track(self.role_resource(name))
         for description, delete in deletions.items():
-            self.expect(Resource(Layer.SURROUNDINGS, f"the {description}", delete))
+            self.track(Resource(Layer.SURROUNDINGS, f"the {description}", delete))
         if registry.engine(self.names.engine).controller:  # only set for CodeDeploy
             delete = partial(delete_application, client("codedeploy"), name)
-            self.expect(Resource(Layer.SERVICES, f"the CodeDeploy application {name}", delete))
+            self.track(Resource(Layer.SERVICES, f"the CodeDeploy application {name}", delete))
 
     def remove(self) -> tuple[LeftoverResource, ...]:
         """Delete the registered resources layer by layer, and return those that remain.
@@ -163,55 +171,57 @@ class Remover:
             else:
                 is_needed = bool(leftovers.get(Layer.SERVICES))
             if self.interrupted or is_needed:
-                leftovers[layer] = removals.remaining("the resources above must be removed first")
+                leftovers[layer] = removals.list_remaining(
+                    "the resources above must be removed first"
+                )
             else:
-                leftovers[layer] = removals.carry_out()
+                leftovers[layer] = removals.delete_all()
         return tuple(
             replace(resource, command=self._command)
             for resources in leftovers.values()
             for resource in resources
         )
 
-    def guard(self) -> Resource:
+    def guard_resource(self) -> Resource:
         """Return the guard's cleanup entry. It deletes the stack directly, because ``uninstall``
         would refuse during a deployment."""
         return Resource(Layer.GUARD, f"the guard {self.names.root}", self._delete_guard)
 
-    def service(self, name: str) -> Resource:
+    def service_resource(self, name: str) -> Resource:
         """Return the cleanup entry for an ECS service."""
         delete = partial(delete_service, self.client("ecs"), self.names.root, name)
         return Resource(Layer.SERVICES, f"the service {name}", delete)
 
-    def tasks(self) -> Resource:
+    def tasks_resource(self) -> Resource:
         """Return the cleanup entry that stops all tasks in the ECS cluster."""
         return Resource(Layer.TASKS, f"the tasks of {self.names.root}", self._stop_tasks)
 
-    def family(self, name: str) -> Resource:
+    def family_resource(self, name: str) -> Resource:
         """Return the cleanup entry for a task definition family, including the guard's
         revisions."""
         delete = partial(delete_family, self.client("ecs"), name)
         return Resource(Layer.SURROUNDINGS, f"the task definitions {name}", delete)
 
-    def schedule(self, name: str) -> Resource:
+    def schedule_resource(self, name: str) -> Resource:
         """Return the cleanup entry for the schedule that enforces a service's time limit."""
         delete = partial(self.client("scheduler").delete_schedule, Name=name)
         return Resource(Layer.SURROUNDINGS, f"the schedule {name}", delete)
 
-    def role(self, name: str) -> Resource:
+    def role_resource(self, name: str) -> Resource:
         """Return the cleanup entry for an IAM role and its inline policies."""
         delete = partial(delete_role, self.client("iam"), name)
         return Resource(Layer.SURROUNDINGS, f"the role {name}", delete)
 
-    def security_group(self) -> Resource:
+    def security_group_resource(self) -> Resource:
         """Return the cleanup entry for the tasks' security group."""
         delete = partial(delete_security_group, self.client("ec2"), self.names.root)
         return Resource(Layer.SURROUNDINGS, f"the security group {self.names.root}", delete)
 
-    def queue(self) -> Resource:
+    def queue_resource(self) -> Resource:
         """Return the cleanup entry for the SQS queue that receives the guard's notifications."""
         return Resource(Layer.SURROUNDINGS, f"the queue {self.names.queue}", self._delete_queue)
 
-    def cluster(self) -> Resource:
+    def cluster_resource(self) -> Resource:
         """Return the cleanup entry for the ECS cluster."""
         delete = partial(self.client("ecs").delete_cluster, cluster=self.names.root)
         return Resource(Layer.CLUSTER, f"the ECS cluster {self.names.root}", delete)

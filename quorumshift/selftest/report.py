@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from quorumshift.domain.text import and_list, counted, markdown, one_line
+from quorumshift.domain.text import and_list, escape_markdown, format_count, one_line
 from quorumshift.probe.questions import LeftoverResource
 from quorumshift.report.wrapping import wrap_with_prefix
 from quorumshift.selftest.names import RunNames
@@ -25,7 +25,7 @@ _CAUSES = {
 }
 
 
-def not_tested(names: RunNames) -> tuple[str, ...]:
+def list_untested(names: RunNames) -> tuple[str, ...]:
     """List what this kind of run (blue/green, quick or full) doesn't test."""
     common = ("real servers", "services with several tasks")
     if names.engine:
@@ -43,13 +43,13 @@ def not_tested(names: RunNames) -> tuple[str, ...]:
     )
 
 
-def stays(names: RunNames) -> tuple[str, ...]:
+def list_retained(names: RunNames) -> tuple[str, ...]:
     """List what AWS may keep after the cleanup."""
     common = ("service-linked roles", "records of deleted resources", "metrics")
     return (*common, "a disabled KMS key (for 30 days)") if names.has_guard else common
 
 
-def announcement(names: RunNames, network: Network, image: str, clean_command: str) -> str:
+def describe_planned_run(names: RunNames, network: Network, image: str, clean_command: str) -> str:
     """Describe what a run will create and cost, for the confirmation prompt."""
     estimate = "45 minutes and less than $0.25"
     if_killed = "The tasks stop automatically within two hours."
@@ -80,7 +80,7 @@ def announcement(names: RunNames, network: Network, image: str, clean_command: s
     )
 
 
-def as_text(result: SelftestResult) -> str:
+def format_text(result: SelftestResult) -> str:
     """Render a result for the terminal."""
     lines = []
     width = max((len(step.name) for step in result.steps), default=0)
@@ -91,11 +91,11 @@ def as_text(result: SelftestResult) -> str:
     for sentence in (_describe_verdict(result), *_describe_causes(result), *_list_remarks(result)):
         lines += wrap_with_prefix("", sentence)
     if result.left:
-        lines.append(left_as_text(result.left))
+        lines.append(format_leftovers(result.left))
     return "\n".join(lines).strip()
 
 
-def left_as_text(leftovers: Sequence[LeftoverResource]) -> str:
+def format_leftovers(leftovers: Sequence[LeftoverResource]) -> str:
     """List the resources that couldn't be removed, and the command that retries."""
     lines = ["These resources could not be removed:"]
     for resource in leftovers:
@@ -105,7 +105,7 @@ def left_as_text(leftovers: Sequence[LeftoverResource]) -> str:
     return "\n".join(lines)
 
 
-def as_markdown(result: SelftestResult) -> str:
+def format_markdown(result: SelftestResult) -> str:
     """Render a result for a GitHub issue. The caller must redact it first."""
     if result.engine:
         option = f" --engine {result.engine}"
@@ -115,8 +115,10 @@ def as_markdown(result: SelftestResult) -> str:
         option = ""
     paragraphs = [
         f"## quorumshift selftest{option}",
-        *map(markdown, (_describe_verdict(result), *_describe_causes(result))),
-        markdown(f"Release {result.release} in {result.region}. The test took {result.seconds} s."),
+        *map(escape_markdown, (_describe_verdict(result), *_describe_causes(result))),
+        escape_markdown(
+            f"Release {result.release} in {result.region}. The test took {result.seconds} s."
+        ),
     ]
     step_rows = [(step.name, step.grade.name, step.observed, step.follows) for step in result.steps]
     if step_rows:
@@ -139,9 +141,9 @@ def as_markdown(result: SelftestResult) -> str:
         headers = ("node", "version", "created", "started", "stopping", "exited", "stop code")
         paragraphs.append("ECS's task timestamps, in seconds since the first task started:")
         paragraphs.append(_format_markdown_table(headers, task_rows))
-    paragraphs += map(markdown, _list_remarks(result))
+    paragraphs += map(escape_markdown, _list_remarks(result))
     paragraphs += (
-        markdown(f"Not removed: {leftover.what}: {leftover.why}") for leftover in result.left
+        escape_markdown(f"Not removed: {leftover.what}: {leftover.why}") for leftover in result.left
     )
     if result.diagnostics:
         paragraphs.append(
@@ -204,7 +206,7 @@ def _format_log(log: DiagnosticLog) -> str:
         cut_index = len(lines) // 3
         size -= len(lines.pop(cut_index)) + 1
     if omitted := len(log.entries) - len(lines):
-        lines.insert(cut_index, f"({counted(omitted, 'line')} omitted)")
+        lines.insert(cut_index, f"({format_count(omitted, 'line')} omitted)")
     if log.error:
         lines.append(f"Could not read this log: {_truncate_to_line(log.error)}")
     return "\n".join((f"### {log.source}", "", "```text", *(lines or ["(none)"]), "```"))
@@ -216,5 +218,5 @@ def _truncate_to_line(text: str) -> str:
 
 
 def _format_markdown_table(headers: Sequence[str], rows: Sequence[Sequence[object]]) -> str:
-    cells = [["" if cell is None else markdown(cell) for cell in row] for row in rows]
+    cells = [["" if cell is None else escape_markdown(cell) for cell in row] for row in rows]
     return "\n".join(f"| {' | '.join(row)} |" for row in (headers, ["---"] * len(headers), *cells))

@@ -9,15 +9,15 @@ from urllib.parse import urlsplit
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.account import Account
-from quorumshift.adapters.aws.client import missing_action
+from quorumshift.adapters.aws.client import find_denied_action
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.domain.releases import VERSION
 from quorumshift.domain.text import one_line
-from quorumshift.logs import location_of
+from quorumshift.logs import format_error_location
 from quorumshift.ports.system import Clock
 from quorumshift.selftest import assertions, report
 from quorumshift.selftest.blue_green import BlueGreenSteps
-from quorumshift.selftest.causes import likely_causes
+from quorumshift.selftest.causes import find_likely_causes
 from quorumshift.selftest.diagnostics import Diagnostics
 from quorumshift.selftest.guarded import GuardSteps, RunCommand
 from quorumshift.selftest.locks import LockSteps
@@ -49,7 +49,7 @@ class Selftest:
     run_command: RunCommand
     policy_command: str
     clock: Clock
-    tell: Callable[[str], None]
+    report_progress: Callable[[str], None]
 
     def run(self, *, debug: bool = False) -> SelftestResult:
         """Run the steps until one fails or is inconclusive, and then delete the sandbox.
@@ -60,8 +60,8 @@ class Selftest:
         started_at = self.clock.now()
         names = self.remover.names
         ecs = self.remover.client("ecs")
-        sandbox = Sandbox(self.account, self.remover, self.clock, self.tell)
-        observer = Observer(ecs, names, sandbox.ends_at, self.clock, self.tell)
+        sandbox = Sandbox(self.account, self.remover, self.clock, self.report_progress)
+        observer = Observer(ecs, names, sandbox.ends_at, self.clock, self.report_progress)
         diagnostics = Diagnostics(self.account, names, self.clock)
         steps: list[StepResult] = []
         error = ""
@@ -69,31 +69,33 @@ class Selftest:
         try:
             for step in self._run_steps(sandbox, observer, diagnostics):
                 steps.append(step)
-                self.tell(f"{step.grade.name} {step.name}: {step.observed}")
+                self.report_progress(f"{step.grade.name} {step.name}: {step.observed}")
                 if step.grade in (Grade.FAIL, Grade.UNKNOWN):
                     break
         except KeyboardInterrupt:
             error = "the test was interrupted"
             interrupted = True
-            self.tell("interrupted; cleaning up (another Ctrl-C may leave resources behind)")
+            self.report_progress(
+                "interrupted; cleaning up (another Ctrl-C may leave resources behind)"
+            )
         except Exception as failure:
             if debug:
                 raise
             error = self._describe_error(failure)
-            self.tell(error)
+            self.report_progress(error)
         finally:
             has_problem = bool(error) or any(step.grade is not Grade.OK for step in steps)
             try:
                 if has_problem:
-                    self.tell("saving logs and events for the report")
+                    self.report_progress("saving logs and events for the report")
                     diagnostics.collect()
             except KeyboardInterrupt:
                 interrupted = True
             finally:
                 leftovers = self.remover.remove()
-        verdict = assertions.verdict(steps, finished=not error)
+        verdict = assertions.decide_verdict(steps, finished=not error)
         # A probe's timeline is its measurement, so it's worth reporting even after a pass.
-        logs = diagnostics.logs() if has_problem or names.engine else ()
+        logs = diagnostics.build_logs() if has_problem or names.engine else ()
         lines = [error, *(entry.text for log in logs for entry in log.entries)]
         host = urlsplit(ecs.meta.endpoint_url).hostname or ""
         return SelftestResult(
@@ -107,11 +109,11 @@ class Selftest:
             error=error,
             interrupted=interrupted or self.remover.interrupted,
             tasks=_build_task_timeline(observer.tasks.values(), names.services),
-            not_tested=report.not_tested(names),
-            stays=report.stays(names),
+            not_tested=report.list_untested(names),
+            stays=report.list_retained(names),
             left=leftovers,
             engine=names.engine,
-            causes=() if verdict is SelftestVerdict.HOLDS else likely_causes(lines),
+            causes=() if verdict is SelftestVerdict.HOLDS else find_likely_causes(lines),
             diagnostics=logs,
         )
 
@@ -120,37 +122,45 @@ class Selftest:
     ) -> Iterator[StepResult]:
         """Create the sandbox, and yield the result of each step of a blue/green, quick or full
         test."""
-        self.tell(f"creating the ECS cluster {sandbox.names.root} and starting its tasks")
+        self.report_progress(
+            f"creating the ECS cluster {sandbox.names.root} and starting its tasks"
+        )
         if sandbox.names.engine:
-            blue_green = BlueGreenSteps(sandbox, observer, diagnostics, self.clock, self.tell)
-            yield from blue_green.play(self.network, self.image)
+            blue_green = BlueGreenSteps(
+                sandbox, observer, diagnostics, self.clock, self.report_progress
+            )
+            yield from blue_green.run_steps(self.network, self.image)
             return
         nodes = sandbox.build(self.network, self.image)
-        observer.until_rest()
-        locks = LockSteps(sandbox.names.services[0], nodes, observer, self.tell)
-        yield from locks.deployment()
-        readiness = locks.readiness()
+        observer.wait_until_steady()
+        locks = LockSteps(sandbox.names.services[0], nodes, observer, self.report_progress)
+        yield from locks.check_deployment()
+        readiness = locks.check_readiness()
         yield readiness
         if sandbox.names.quick:
-            yield from locks.rollback(deregistered=False)
-            yield from locks.rollback(deregistered=True)
-            yield from locks.deletion()
+            yield from locks.check_rollback(deregistered=False)
+            yield from locks.check_rollback(deregistered=True)
+            yield from locks.check_deletion()
         else:
-            guard = GuardSteps(sandbox, nodes, observer, diagnostics, self.run_command, self.tell)
+            guard = GuardSteps(
+                sandbox, nodes, observer, diagnostics, self.run_command, self.report_progress
+            )
             # Use the sidecar's health check only if ECS tracks non-essential containers.
-            yield from guard.play(READY if readiness.grade is Grade.OK else NODE)
+            yield from guard.run_steps(READY if readiness.grade is Grade.OK else NODE)
 
     def _describe_error(self, failure: Exception) -> str:
         """Describe an error in one line. Add advice for a missing permission, or the source
         location for an unexpected exception."""
-        if isinstance(failure, ClientError) and (action := missing_action(failure)):
+        if isinstance(failure, ClientError) and (action := find_denied_action(failure)):
             return (
                 f"your credentials lack {action}; `{self.policy_command}` prints the required "
                 f"permissions. AWS reports: {one_line(failure)}"
             )
         if isinstance(failure, QuorumshiftError | ClientError):
             return one_line(failure)
-        return f"{type(failure).__name__}: {one_line(failure)} (at {location_of(failure)})"
+        return (
+            f"{type(failure).__name__}: {one_line(failure)} (at {format_error_location(failure)})"
+        )
 
 
 def _build_task_timeline(tasks: Iterable[Task], services: tuple[str, ...]) -> tuple[TaskTimes, ...]:

@@ -47,7 +47,9 @@ SAFEGUARDS = {
 }
 
 
-def grade(probe: str, answers: Mapping[str, str], groups: Sequence[Sequence[str]]) -> StepResult:
+def grade_probe(
+    probe: str, answers: Mapping[str, str], groups: Sequence[Sequence[str]]
+) -> StepResult:
     """Grade a probe, given all answers so far. The engine needs one working safeguard in each of
     ``groups``, so a missing one is only a warning until its whole group is missing."""
     if not answers[probe]:

@@ -9,9 +9,13 @@ from functools import partial
 from typing import Any
 
 from quorumshift.adapters.aws.account import Account
-from quorumshift.domain.request.images import private_registry, repository_of
+from quorumshift.domain.request.images import parse_ecr_host, repository_of
 from quorumshift.ports.system import Clock
-from quorumshift.probe.sandbox.infrastructure import Workload, allowing, once_role_is_known
+from quorumshift.probe.sandbox.infrastructure import (
+    Workload,
+    build_allow_policy,
+    retry_until_role_propagates,
+)
 from quorumshift.probe.sandbox.service import EcsSandbox
 from quorumshift.selftest.inbox import Inbox
 from quorumshift.selftest.names import TAG, RunNames
@@ -32,13 +36,17 @@ class Sandbox:
     """Creates one run's resources. ``ends_at`` is its time limit, in epoch seconds."""
 
     def __init__(
-        self, account: Account, remover: Remover, clock: Clock, tell: Callable[[str], None]
+        self,
+        account: Account,
+        remover: Remover,
+        clock: Clock,
+        report_progress: Callable[[str], None],
     ) -> None:
         self._account = account
         self._remover = remover
         self._client = remover.client
         self._clock = clock
-        self._report_progress = tell
+        self._report_progress = report_progress
         self.names: RunNames = remover.names
         self.ends_at = clock.now() + LIMIT_SECONDS
 
@@ -53,10 +61,10 @@ class Sandbox:
         program = Program(image, self.ends_at + EXIT_SECONDS, self._create_execution_role(image))
         self._create_time_limit()
         nodes = Nodes(self._client("ecs"), self.names.root, program, self._clock)
-        self._remover.expect(self._remover.tasks())
+        self._remover.track(self._remover.tasks_resource())
         for service in self.names.services:
-            register = partial(nodes.register, service, Version.FIRST)
-            revision = self._remover.create(self._remover.family(service), register)
+            register = partial(nodes.register_revision, service, Version.FIRST)
+            revision = self._remover.create(self._remover.family_resource(service), register)
             self._create_service(service, revision, network, security_group)
         return nodes
 
@@ -72,16 +80,16 @@ class Sandbox:
             self._client,
             names.root,
             names.services[0],
-            self._remover.of_probes,
+            self._remover.probe_removals,
             self._clock,
             workload=Workload(image, role, network.public, ((TAG, names.kind),)),
         )
         service.build(network.subnets)
         return service
 
-    def expect_guard(self) -> None:
+    def track_guard(self) -> None:
         """Register the guard for cleanup, before ``install`` creates it."""
-        self._remover.expect(self._remover.guard())
+        self._remover.track(self._remover.guard_resource())
 
     def subscribe(self) -> Inbox:
         """Create a queue, and subscribe it to the guard's topic."""
@@ -95,9 +103,9 @@ class Sandbox:
             "Resource": queue,
             "Condition": {"ArnEquals": {"aws:SourceArn": topic}},
         }
-        attributes = {"Policy": allowing(send_permission)}
+        attributes = {"Policy": build_allow_policy(send_permission)}
         create = partial(sqs.create_queue, QueueName=names.queue, Attributes=attributes)
-        url = self._remover.create(self._remover.queue(), create)["QueueUrl"]
+        url = self._remover.create(self._remover.queue_resource(), create)["QueueUrl"]
         self._client("sns").subscribe(TopicArn=topic, Protocol="sqs", Endpoint=queue)
         return Inbox(sqs, url, self._report_progress)
 
@@ -112,7 +120,7 @@ class Sandbox:
         )
         # An account's first cluster creates ECS's service-linked role, which has to propagate
         # (aws/containers-roadmap#2614).
-        self._remover.create(self._remover.cluster(), self._with_role_retries(create))
+        self._remover.create(self._remover.cluster_resource(), self._with_role_retries(create))
 
     def _create_security_group(self, vpc: str) -> str:
         """Create the tasks' security group, and return its ID."""
@@ -125,7 +133,7 @@ class Sandbox:
             TagSpecifications=[{"ResourceType": "security-group", "Tags": tags}],
         )
         security_group = str(
-            self._remover.create(self._remover.security_group(), create)["GroupId"]
+            self._remover.create(self._remover.security_group_resource(), create)["GroupId"]
         )
         if not self.names.quick:  # `doctor` expects that nodes can reach each other
             within_group = {"IpProtocol": "-1", "UserIdGroupPairs": [{"GroupId": security_group}]}
@@ -136,7 +144,7 @@ class Sandbox:
     def _create_execution_role(self, image: str) -> str:
         """Create a role that can pull ``image``, and return its ARN. Return an empty string if the
         image isn't in a private ECR registry, and so needs no role."""
-        if not (registry := private_registry(image.partition("/")[0])):
+        if not (registry := parse_ecr_host(image.partition("/")[0])):
             return ""
         repository = repository_of(image).partition("/")[2]
         arn_prefix = f"arn:{self._get_partition()}:ecr:{registry.region}:{registry.account}"
@@ -168,7 +176,9 @@ class Sandbox:
                 FlexibleTimeWindow={"Mode": "OFF"},
                 Target={"Arn": target, "RoleArn": role, "Input": json.dumps(request)},
             )
-            self._remover.create(self._remover.schedule(service), self._with_role_retries(create))
+            self._remover.create(
+                self._remover.schedule_resource(service), self._with_role_retries(create)
+            )
 
     def _create_role(self, name: str, trusted_service: str, *statements: dict[str, Any]) -> str:
         """Create a role that an AWS service can assume for this account, and return its ARN."""
@@ -178,9 +188,13 @@ class Sandbox:
             "Principal": {"Service": f"{trusted_service}.amazonaws.com"},
             "Condition": {"StringEquals": {"aws:SourceAccount": self._account.id}},
         }
-        create = partial(iam.create_role, RoleName=name, AssumeRolePolicyDocument=allowing(trust))
-        role = self._remover.create(self._remover.role(name), create)["Role"]
-        iam.put_role_policy(RoleName=name, PolicyName=name, PolicyDocument=allowing(*statements))
+        create = partial(
+            iam.create_role, RoleName=name, AssumeRolePolicyDocument=build_allow_policy(trust)
+        )
+        role = self._remover.create(self._remover.role_resource(name), create)["Role"]
+        iam.put_role_policy(
+            RoleName=name, PolicyName=name, PolicyDocument=build_allow_policy(*statements)
+        )
         return str(role["Arn"])
 
     def _create_service(
@@ -206,11 +220,13 @@ class Sandbox:
             # This tag makes `init` configure a guard without deletion protection.
             tags=[{"key": "Environment", "value": "test"}],
         )
-        self._remover.create(self._remover.service(service), self._with_role_retries(create))
+        self._remover.create(
+            self._remover.service_resource(service), self._with_role_retries(create)
+        )
 
     def _with_role_retries(self, create: Callable[[], Any]) -> Callable[[], Any]:
         """Wrap ``create`` so that it's retried while a new IAM role propagates."""
-        return partial(once_role_is_known, create, self._clock)
+        return partial(retry_until_role_propagates, create, self._clock)
 
     def _get_partition(self) -> str:
         """Return the account's AWS partition, such as ``aws`` or ``aws-cn``."""

@@ -119,12 +119,12 @@ class ServerKind:
         until it is used."""
         raise NotImplementedError
 
-    def requests(self, settings: Settings) -> frozenset[StepKind]:
+    def list_restart_steps(self, settings: Settings) -> frozenset[StepKind]:
         """Return the optional steps that the guard performs around each restart: ``DRAIN`` before
         it, ``DONE`` after it, and ``TRANSFER`` if draining the leader makes it step down."""
         return frozenset()
 
-    def one_way(self, settings: Settings) -> IrreversibleUpgrades | None:
+    def find_irreversible_upgrades(self, settings: Settings) -> IrreversibleUpgrades | None:
         """Return the upgrades that the server's vendor says cannot be rolled back, if any."""
         return None
 
@@ -210,7 +210,7 @@ class ServerKind:
         Override this if the answer depends on the configuration."""
         return self.rejoins_on_empty_disk
 
-    def own_raft_check(self, options: Namespace, nodes: Nodes, access: Access) -> list[Any]:
+    def run_custom_raft_check(self, options: Namespace, nodes: Nodes, access: Access) -> list[Any]:
         """Run this kind's own version of ``raft check``, and return the groups of results.
 
         An empty list selects the standard checks, which use the client from :meth:`raft_check`. The
@@ -226,7 +226,7 @@ class ServerKind:
         ``InvalidRequest`` for unusable options, and if a change could hit the wrong node."""
         raise NotImplementedError
 
-    def judge_container(
+    def check_container(
         self, container: Mapping[str, Any], serving: Mapping[str, Any]
     ) -> Iterable[Finding]:
         """Check whether a node's ECS container definition is safe for a rolling deployment.
@@ -236,11 +236,13 @@ class ServerKind:
         """
         return ()
 
-    def judge_task(self, settings: Settings, definition: Mapping[str, Any]) -> Iterable[Finding]:
+    def check_task_definition(
+        self, settings: Settings, definition: Mapping[str, Any]
+    ) -> Iterable[Finding]:
         """Check whether a whole task definition is safe for a rolling deployment."""
         return ()
 
-    def judge_node(
+    def check_static_node(
         self, settings: Settings, container: Mapping[str, Any], volumes: Collection[str]
     ) -> Iterable[Finding]:
         """Check whether a static node's container is safe for a rolling deployment. ``volumes`` are

@@ -20,14 +20,14 @@ from quorumshift.domain.errors import ChangeRefused, QuorumshiftError, Transient
 from quorumshift.servers.statuses import (
     NodeStatus,
     UnreachableReason,
-    find,
     leader_of,
+    locate_member,
     voters_of,
 )
 
-LOOK_AGAIN = "Check the cluster's status and retry"
-READ_THE_LOG = "Check that node's log before trying again"
-_FAILED = 500
+RETRY_ADVICE = "Check the cluster's status and retry"
+CHECK_LOG_ADVICE = "Check that node's log before trying again"
+_MIN_SERVER_ERROR_STATUS = 500
 """From this HTTP status on, a node may have begun the change before it failed."""
 
 
@@ -48,7 +48,7 @@ class Change:
     method: str = "POST"
 
 
-class Changes(ABC):
+class HttpMembershipClient(ABC):
     """The base of the clients that change members over HTTP."""
 
     @abstractmethod
@@ -56,13 +56,13 @@ class Changes(ABC):
         """Query the nodes, and return their view of the cluster (see ``ports.RaftControl``)."""
 
     @abstractmethod
-    def _ask(self, address: str) -> NodeStatus | UnreachableReason:
+    def _fetch_status(self, address: str) -> NodeStatus | UnreachableReason:
         """Fetch the node's status, or return why the node is unreachable."""
 
     def why_unreachable(self, address: str) -> str:
         """Query the node, and return why it's unreachable, or an empty string if it has a
         status."""
-        status = self._ask(address)
+        status = self._fetch_status(address)
         return status.why if isinstance(status, UnreachableReason) else ""
 
     @abstractmethod
@@ -70,18 +70,18 @@ class Changes(ABC):
         """Ask the node to make the change. Raises ``NotSent`` and ``NoReply``."""
 
     @abstractmethod
-    def _is_done(self, change: Change, address: str, response: JsonResponse) -> bool:
+    def _is_change_confirmed(self, change: Change, address: str, response: JsonResponse) -> bool:
         """Return ``True`` if the response confirms the change, or ``False`` to try another node.
 
         Raises ``ChangeRefused`` for a permanent rejection, and ``Transient`` for a temporary one.
         """
 
-    def _whom(self, via: Sequence[str]) -> Iterable[str]:
+    def _list_recipients(self, via: Sequence[str]) -> Iterable[str]:
         """Return the addresses to send a change to, in order. By default, that's ``via`` without
         duplicates."""
         return dict.fromkeys(via)
 
-    def _make(
+    def _apply_change(
         self, change: Change, via: Sequence[str], observe_at: Sequence[str] | None = None
     ) -> None:
         """Send the change to each node in ``via`` until one confirms or rejects it.
@@ -92,7 +92,7 @@ class Changes(ABC):
         failures: list[str] = []
         may_have_applied = False
         try:
-            for address in self._whom(via):
+            for address in self._list_recipients(via):
                 try:
                     response = self._send(change, address)
                 except NotSent as error:
@@ -102,12 +102,14 @@ class Changes(ABC):
                     failures.append(f"{address}: {error}")
                     may_have_applied = True
                     continue
-                if self._is_done(change, address, response):
+                if self._is_change_confirmed(change, address, response):
                     return
                 failures.append(f"{address} returned {response}")
-                may_have_applied = may_have_applied or response.ok or response.status >= _FAILED
+                may_have_applied = (
+                    may_have_applied or response.ok or response.status >= _MIN_SERVER_ERROR_STATUS
+                )
             details = "; ".join(failures) or "no node addresses are known"
-            raise Transient(f"Cannot {change.what}: {details}. {LOOK_AGAIN}")
+            raise Transient(f"Cannot {change.what}: {details}. {RETRY_ADVICE}")
         except QuorumshiftError:
             if not (may_have_applied and change.done(self.observe(observe_at or via))):
                 raise
@@ -125,18 +127,18 @@ class Changes(ABC):
         if leader == raft_id:
             return
         action = f"transfer leadership to member {raft_id}"
-        _, leader_address = find(leader, view)
+        _, leader_address = locate_member(leader, view)
         if not leader_address:
-            raise Transient(f"Cannot {action}: {no_leader(view)} {LOOK_AGAIN}")
-        _, target_address = find(raft_id, view)
+            raise Transient(f"Cannot {action}: {explain_missing_leader(view)} {RETRY_ADVICE}")
+        _, target_address = locate_member(raft_id, view)
         is_voter = target_address and raft_id in voters_of(view.members)
-        if is_voter and isinstance(status := self._ask(target_address), UnreachableReason):
-            raise Transient(stalls(action, status.why))
+        if is_voter and isinstance(status := self._fetch_status(target_address), UnreachableReason):
+            raise Transient(explain_unreachable_transferee(action, status.why))
         change = Change(action, path, body, lambda view: leader_of(view) == raft_id)
-        self._make(change, [leader_address], observe_at=via)
+        self._apply_change(change, [leader_address], observe_at=via)
 
 
-def stalls(action: str, reason: str) -> str:
+def explain_unreachable_transferee(action: str, reason: str) -> str:
     """Build the error message for a leadership transfer to an unreachable node. ``action`` is a
     verb phrase for the transfer, and ``reason`` says why the node is unreachable."""
     return (
@@ -145,9 +147,9 @@ def stalls(action: str, reason: str) -> str:
     )
 
 
-def no_leader(view: RaftView) -> str:
+def explain_missing_leader(view: RaftView) -> str:
     """Return why no leader can be reached."""
-    _, address = find(leader_of(view), view)
+    _, address = locate_member(leader_of(view), view)
     reason = f"The leader {address} did not respond." if address else "The cluster has no leader."
     return " ".join(view.unknown) or reason
 
@@ -160,17 +162,19 @@ def refuse_if_leader(action: str, raft_id: str, view: RaftView) -> None:
     """
     if leader_of(view) != raft_id:
         return
-    report, _ = find(raft_id, view)
+    report, _ = locate_member(raft_id, view)
     if report and report.leader == raft_id:
         raise ChangeRefused(
             f"Cannot {action}: that member is now the leader. Check the cluster's status first"
         )
     raise Transient(
-        f"Cannot {action}: the other members still report it as their leader. {LOOK_AGAIN}"
+        f"Cannot {action}: the other members still report it as their leader. {RETRY_ADVICE}"
     )
 
 
-def shows(is_applied: Callable[[tuple[RaftMember, ...]], bool]) -> Callable[[RaftView], bool]:
+def build_membership_test(
+    is_applied: Callable[[tuple[RaftMember, ...]], bool],
+) -> Callable[[RaftView], bool]:
     """Build a test that passes if a view's member list is confirmed and satisfies ``is_applied``.
     An unconfirmed list proves nothing, because it may predate the change."""
     return lambda view: view.membership is MemberListSource.CONFIRMED and is_applied(view.members)

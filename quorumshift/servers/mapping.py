@@ -15,7 +15,7 @@ CHANGE = rf"(POST|PUT|DELETE) {PATH}( \{{.*)?"
 PLACEHOLDER = re.compile(r"\{(id|address)\}")
 
 
-def pick(key: str, text: str, document: Any) -> Any:
+def resolve_pointer(key: str, text: str, document: Any) -> Any:
     """Return the value in ``document`` that the JSON pointer (RFC 6901) in ``text`` selects.
 
     If the field is missing, raises a ``ValueError`` that mentions the configuration ``key``.
@@ -30,16 +30,16 @@ def pick(key: str, text: str, document: Any) -> Any:
     return document
 
 
-def filled(path: str, values: Mapping[str, str]) -> str:
+def fill_path(path: str, values: Mapping[str, str]) -> str:
     """Replace the placeholders in a path with their URL-encoded values."""
     return PLACEHOLDER.sub(lambda match: quote(values[match[1]], safe=""), path)
 
 
-def request_of(text: str, values: Mapping[str, str]) -> tuple[str, str, dict[str, Any]]:
+def parse_request_template(text: str, values: Mapping[str, str]) -> tuple[str, str, dict[str, Any]]:
     """Fill in a template such as ``POST /promote {"id": "{id}"}``, and return its method, path and
     body. Raises ``ValueError`` if the body isn't valid JSON."""
     method, _, rest = text.partition(" ")
     path, _, body = rest.partition(" ")
     # Escape each value for JSON, but drop the quotes: the template supplies any that it needs.
     body = PLACEHOLDER.sub(lambda match: json.dumps(values[match[1]])[1:-1], body)
-    return method, filled(path, values), json.loads(body or "{}")
+    return method, fill_path(path, values), json.loads(body or "{}")

@@ -10,10 +10,10 @@ from typing import Any, NamedTuple
 
 from quorumshift.domain.recovery.quorum_recovery import ManualStep
 
-FILE = "snapshot.db"
+SNAPSHOT_FILE = "snapshot.db"
 
 
-class Target(NamedTuple):
+class RestoreTarget(NamedTuple):
     """The cluster to restore."""
 
     containers: Mapping[str, Mapping[str, Any]]

@@ -9,12 +9,12 @@ from collections.abc import Iterator
 from quorumshift.adapters.connection import CallFailed, TimedOut
 from quorumshift.domain.errors import SnapshotFailed, Transient
 
-PIECE = 1 << 16
+CHUNK_BYTES = 1 << 16
 """How many bytes are read at a time."""
 
 
 @contextlib.contextmanager
-def failures(address: str, seconds: float) -> Iterator[None]:
+def translate_download_errors(address: str, seconds: float) -> Iterator[None]:
     """Raise ``SnapshotFailed`` if a download times out, and ``Transient`` if it otherwise fails."""
     try:
         yield

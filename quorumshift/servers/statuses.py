@@ -36,7 +36,7 @@ def leader_of(view: RaftView) -> str | None:
     return leaders.pop() if len(leaders) == 1 else None
 
 
-def find(raft_id: str | None, view: RaftView) -> tuple[MemberStatus | None, str]:
+def locate_member(raft_id: str | None, view: RaftView) -> tuple[MemberStatus | None, str]:
     """Return a member's status and the address at which it responded.
 
     For an unreachable member, return ``None`` and its address in the member list. For an unknown
@@ -48,7 +48,7 @@ def find(raft_id: str | None, view: RaftView) -> tuple[MemberStatus | None, str]
     return None, next((m.address for m in view.members if m.raft_id == raft_id), "")
 
 
-def own_list(address: str, reason: str) -> str:
+def describe_unconfirmed_list(address: str, reason: str) -> str:
     """Return the warning about a member list that only one node reported."""
     return (
         f"The member list from {address} may be out of date, because a quorum did not confirm it "
@@ -90,7 +90,7 @@ class UnreachableReason:
     denied: tuple[str, str] = ("", "")
 
 
-def with_addresses(
+def resolve_member_addresses(
     members: Sequence[RaftMember], statuses: Sequence[NodeStatus]
 ) -> tuple[tuple[RaftMember, ...], tuple[str, ...]]:
     """Replace each member's host name with the address of the node that reports the member's ID.
@@ -103,7 +103,7 @@ def with_addresses(
     resolved, warnings = [], []
     for member in members:
         responding_address = address_by_id.get(member.raft_id, "")
-        has_host_name = ip_address(member.address) is None
+        has_host_name = normalize_ip(member.address) is None
         if has_port(member.address):
             pass  # the adapter has identified the node
         elif responding_address and (has_host_name or has_port(responding_address)):
@@ -114,7 +114,7 @@ def with_addresses(
     return tuple(resolved), tuple(warnings)
 
 
-def ip_address(host: str) -> str | None:
+def normalize_ip(host: str) -> str | None:
     """Return an IP address in its compressed form, or ``None`` if ``host`` isn't an IP address."""
     try:
         return ipaddress.ip_address(host).compressed
@@ -122,7 +122,7 @@ def ip_address(host: str) -> str | None:
         return None
 
 
-def reports(statuses: Sequence[NodeStatus]) -> dict[str, MemberStatus]:
+def index_reports_by_address(statuses: Sequence[NodeStatus]) -> dict[str, MemberStatus]:
     """Map each node's address to its report, whether or not the node is a member. A removed member
     still reports its own ID, and so does a new node at an old member's address."""
     return {status.address: status.report for status in statuses}
@@ -152,7 +152,7 @@ def view_if_unqueryable(
     return None
 
 
-def unconfirmed(
+def build_unconfirmed_view(
     statuses: Sequence[NodeStatus], unreachable: Sequence[str], unsupported: tuple[str, ...]
 ) -> RaftView:
     """Build the view for when no quorum confirmed the member list, using the most up-to-date node's
@@ -161,14 +161,18 @@ def unconfirmed(
     reason = "; ".join(unreachable) or "all nodes responded to the status request"
     if not candidates:
         text = f"No voter returned the member list ({reason})."
-        return RaftView((), MemberListSource.UNKNOWN, reports(statuses), (text,), unsupported)
+        return RaftView(
+            (), MemberListSource.UNKNOWN, index_reports_by_address(statuses), (text,), unsupported
+        )
     freshest = max(candidates, key=lambda status: (status.report.applied_index, status.report.term))
-    members, warnings = with_addresses(freshest.members or (), statuses)
-    warnings = (own_list(freshest.address, reason), *warnings)
-    return RaftView(members, MemberListSource.LOCAL, reports(statuses), warnings, unsupported)
+    members, warnings = resolve_member_addresses(freshest.members or (), statuses)
+    warnings = (describe_unconfirmed_list(freshest.address, reason), *warnings)
+    return RaftView(
+        members, MemberListSource.LOCAL, index_reports_by_address(statuses), warnings, unsupported
+    )
 
 
-def self_bootstrapped(statuses: Sequence[NodeStatus], hint: str = "") -> dict[str, str]:
+def find_self_bootstrapped_nodes(statuses: Sequence[NodeStatus], hint: str = "") -> dict[str, str]:
     """Find the nodes that each bootstrapped a separate cluster, and map their addresses to a phrase
     that describes the problem. ``hint`` is server-specific text to append to the advice.
 
@@ -190,7 +194,7 @@ def self_bootstrapped(statuses: Sequence[NodeStatus], hint: str = "") -> dict[st
     return {status.address: text for status in alone}
 
 
-def several_clusters(statuses: Sequence[NodeStatus], hint: str = "") -> str:
+def describe_split_clusters(statuses: Sequence[NodeStatus], hint: str = "") -> str:
     """Build a warning that lists each cluster's nodes. ``hint`` is appended to the advice."""
     by_cluster: dict[str, list[str]] = {}
     for status in statuses:
@@ -204,7 +208,7 @@ def several_clusters(statuses: Sequence[NodeStatus], hint: str = "") -> str:
     )
 
 
-def tls_troubles(unreachable: Sequence[UnreachableReason]) -> Iterator[str]:
+def describe_tls_problems(unreachable: Sequence[UnreachableReason]) -> Iterator[str]:
     """Yield a sentence, with its remedy, for each TLS problem that makes nodes unreachable."""
     if tls_only_addresses := [reason.tls_at for reason in unreachable if reason.tls_at]:
         yield (

@@ -11,7 +11,12 @@ import re
 from collections.abc import Iterator, Sequence
 
 from quorumshift.config import Configuration
-from quorumshift.domain.request.images import EcrRegistry, as_pulled, is_allowed, repository_of
+from quorumshift.domain.request.images import (
+    EcrRegistry,
+    is_allowed,
+    parse_container_image,
+    repository_of,
+)
 from quorumshift.domain.text import and_list
 from quorumshift.updates.model import Edit, Revision, RunningService
 
@@ -101,7 +106,9 @@ def _list_allowed_repositories(revision: Revision, configuration: Configuration)
         for repository in map(repository_of, revision.images)
         if repository
         and is_allowed(
-            as_pulled(f"{repository}:any"), service_repository, configuration.images.allow
+            parse_container_image(f"{repository}:any"),
+            service_repository,
+            configuration.images.allow,
         )
     }
 

@@ -162,7 +162,7 @@ class AwsRunningService:
             raise
         response = json.loads(result["Payload"].read())
         if result.get("FunctionError"):
-            _, message = functions.error(response)
+            _, message = functions.parse_function_error(response)
             raise ObservationFailed(f"{function} failed ({message[:400]})")
         return dict(response)
 

@@ -21,7 +21,7 @@ def list_revisions_in_use(tasks: TaskDiscovery, definitions: EcsTaskDefinitions)
     revisions = {tasks.live(), *tasks.revisions().values()}
     number = definitions.find_previous_number()
     previous = definitions.find(number) if number else None
-    if previous and not definitions.why_not_back(previous.arn):
+    if previous and not definitions.why_rollback_is_unsafe(previous.arn):
         revisions.add(previous.arn)
     return sorted(revisions)
 

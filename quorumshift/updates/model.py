@@ -27,7 +27,7 @@ class Edit:
         return [key for key in keys if get_value(self.old, key) != get_value(self.new, key)]
 
     @property
-    def forced(self) -> set[str]:
+    def forced_keys(self) -> set[str]:
         """The keys that the user has exempted from the checks, by adding them to ``force_changes``
         or removing them from it in this edit.
 

@@ -47,7 +47,7 @@ def check_request(event: Mapping[str, Any], client: Callable[..., Any], clock: C
     keys = list_connection_changes(edit)
     if event.get("OldResourceProperties", properties)["DatabaseCa"] != properties["DatabaseCa"]:
         keys.append("database.ca_file")
-    return check_connection([key for key in keys if key not in edit.forced], service, clock)
+    return check_connection([key for key in keys if key not in edit.forced_keys], service, clock)
 
 
 def read_configuration_before_upgrade(cloudformation: Any, new: Configuration) -> Configuration:

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from quorumshift.config import Configuration
 from quorumshift.config.effects import list_effects
 from quorumshift.config.keys import FIXED
-from quorumshift.config.tags import stack_tags
+from quorumshift.config.tags import build_stack_tags
 from quorumshift.domain.text import and_list
 from quorumshift.updates.access import check_images, check_kms_key, check_secrets
 from quorumshift.updates.health import check_health_check
@@ -59,7 +59,7 @@ def _check_fixed_keys(edit: Edit, service: RunningService) -> Iterator[str]:
     change is supported or the user forces it."""
     fixed = (key for key, effect in list_effects().items() if effect is FIXED)
     for key in edit.list_changed(fixed):
-        if key not in edit.forced and not _is_supported_change(key, edit, service):
+        if key not in edit.forced_keys and not _is_supported_change(key, edit, service):
             value = json.dumps(get_value(edit.old, key))
             yield f"{key} cannot be changed while the service is running. Set it back to {value}."
 
@@ -105,7 +105,7 @@ def _list_route_settings(configuration: Configuration) -> list[object]:
     they belong to the listeners that weren't adopted.
     """
     balancer, adopt = configuration.load_balancer, configuration.adopt
-    tags = stack_tags(configuration)
+    tags = build_stack_tags(configuration)
     if configuration.created_for_ecs:
         routes_by_host = adopt.production_listener and not balancer.plain_http
         return [tags, balancer.rule_priority, balancer.host if routes_by_host else ""]

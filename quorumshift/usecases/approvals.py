@@ -8,17 +8,17 @@ from dataclasses import dataclass
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.approval import (
     HANDOVER,
-    HANDOVER_MINUTES,
+    HANDOVER_APPROVAL_MINUTES,
     TRAFFIC,
     ApprovalPoint,
-    answered,
-    approval_of,
-    asking,
-    asking_for_handover,
+    add_approval_request,
+    build_approval_decision,
+    build_handover_approval_request,
+    find_approval,
 )
 from quorumshift.domain.deployment.progress import Deployment, HookResult
 from quorumshift.domain.errors import InvalidRequest, Transient
-from quorumshift.domain.messages.notice import approval_wanted, handover_approval_wanted
+from quorumshift.domain.messages.notice import build_approval_notice, build_handover_approval_notice
 from quorumshift.ports.deployments import Evidence, Handovers, HookAnswers
 from quorumshift.ports.system import Clock, Notifier
 
@@ -54,16 +54,18 @@ class ApprovalGate:
         """
         if TRAFFIC.name not in deployment.approve:
             return check(deployment.id)
-        approval = approval_of(self.evidence.read(deployment.id), TRAFFIC)
-        if approval.question is None:
+        approval = find_approval(self.evidence.read(deployment.id), TRAFFIC)
+        if approval.invocation_id is None:
             result = check(deployment.id)
             if not result.passed:
                 return result
-            notification = approval_wanted(
+            notification = build_approval_notice(
                 self.service, deployment.id, result.reason, self.test_url, self.dashboard
             )
             self.notifier.notify(notification)
-            self.evidence.write(deployment.id, asking(result, invocation_id, self.test_url))
+            self.evidence.write(
+                deployment.id, add_approval_request(result, invocation_id, self.test_url)
+            )
         return approval.answer
 
     def before_handover(self, deployment: Deployment, invocation_id: str = "") -> bool | None:
@@ -73,13 +75,15 @@ class ApprovalGate:
         """
         if HANDOVER.name not in deployment.approve:
             return True
-        approval = approval_of(self.evidence.read(deployment.id), HANDOVER)
-        if approval.question is None:
-            notification = handover_approval_wanted(
+        approval = find_approval(self.evidence.read(deployment.id), HANDOVER)
+        if approval.invocation_id is None:
+            notification = build_handover_approval_notice(
                 self.service, deployment.id, self.dashboard, final=deployment.irreversible
             )
             self.notifier.notify(notification)
-            self.evidence.write(deployment.id, asking_for_handover(invocation_id, self.clock.now()))
+            self.evidence.write(
+                deployment.id, build_handover_approval_request(invocation_id, self.clock.now())
+            )
         return approval.answer.passed if approval.answer else None
 
 
@@ -97,7 +101,7 @@ class Approver:
     def find_pending_pause(self, deployment: str) -> str:
         """Return the name of the pause at which a deployment awaits approval, or an empty
         string."""
-        approval = approval_of(self.evidence.read(deployment))
+        approval = find_approval(self.evidence.read(deployment))
         return approval.pause.name if approval.is_open else ""
 
     def decide(
@@ -117,8 +121,8 @@ class Approver:
 
         ``approval.invocation_id`` identifies the waiting hook invocation, and is empty with ECS.
         """
-        approval = approval_of(self.evidence.read(deployment), pause)
-        if approval.question is None:
+        approval = find_approval(self.evidence.read(deployment), pause)
+        if approval.invocation_id is None:
             pause_text = f" before {self.after_approval(pause)}" if pause else ""
             raise InvalidRequest(
                 f"deployment {deployment} is not waiting for approval{pause_text}. Run "
@@ -130,19 +134,21 @@ class Approver:
         if approved and approval.is_late(self.clock.now()):
             raise InvalidRequest(
                 f"the approval request for deployment {deployment} expired after "
-                f"{HANDOVER_MINUTES} minutes, so the handover can no longer start. Run "
+                f"{HANDOVER_APPROVAL_MINUTES} minutes, so the handover can no longer start. Run "
                 "`quorumshift watch` to see the outcome"
             )
         if decision is None:
-            our_decision = answered(approval.pause, approved=approved, who=who, comment=comment)
+            our_decision = build_approval_decision(
+                approval.pause, approved=approved, who=who, comment=comment
+            )
             self.evidence.write(deployment, our_decision)
             decision = self._wait_for_first_decision(deployment, approval.pause)
             _require_same_decision(deployment, decision, approved=approved)
         approves_handover = approved and approval.pause is HANDOVER
         if not approves_handover:
-            self.answers.answer(deployment, approval.question, approved)
-        elif approval.question:  # passing the hook stops blue, so the handover does that
-            self.handovers.start(deployment, approval.question, Colour.GREEN)
+            self.answers.answer(deployment, approval.invocation_id, approved)
+        elif approval.invocation_id:  # passing the hook stops blue, so the handover does that
+            self.handovers.start(deployment, approval.invocation_id, Colour.GREEN)
         return approval.pause, decision
 
     def _wait_for_first_decision(self, deployment: str, pause: ApprovalPoint) -> HookResult:
@@ -151,7 +157,7 @@ class Approver:
         The log is eventually consistent, so another operator's decision may precede ours.
         """
         deadline = self.clock.now() + _LOG_DELAY_SECONDS
-        while (decision := approval_of(self.evidence.read(deployment), pause).answer) is None:
+        while (decision := find_approval(self.evidence.read(deployment), pause).answer) is None:
             if self.clock.now() >= deadline:
                 raise Transient(
                     f"could not confirm your decision on deployment {deployment}, because it has "

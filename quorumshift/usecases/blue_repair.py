@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.degraded import plan_repair
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.logs import logger
@@ -54,7 +54,7 @@ class BlueRepair:
         awaits_learner = False
         while self.clock.now() < deadline:
             cluster = self.observer.observe(deployment)
-            step = plan_repair(derive_facts(cluster, self.capabilities, self.policy))
+            step = plan_repair(analyse_cluster(cluster, self.capabilities, self.policy))
             if step is not None and self._may_change_votes(deployment):
                 self.handover.apply(step, cluster)
                 logger.info("Replacing a blue voter: %s %s", step.kind.value, step.address)
@@ -65,5 +65,7 @@ class BlueRepair:
 
     def _may_change_votes(self, deployment: str) -> bool:
         """Return whether the deployment is still running and no handover is moving its votes."""
-        is_running = self.deployments.brief(deployment).progress is DeploymentStatus.RUNNING
+        is_running = (
+            self.deployments.describe_briefly(deployment).progress is DeploymentStatus.RUNNING
+        )
         return is_running and not self.handovers.state(deployment).running

@@ -12,15 +12,15 @@ from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.messages.guard import Sender
-from quorumshift.domain.messages.notice import no_cluster
+from quorumshift.domain.messages.notice import build_no_cluster_notice
 from quorumshift.domain.recovery.bootstrap import (
     BootstrapRecord,
     BootstrapState,
     BootstrapStep,
     Statuses,
-    decide,
-    emptied,
-    name_nodes,
+    build_scaled_to_zero_record,
+    decide_bootstrap_step,
+    name_bootstrap_nodes,
     plan_bootstrap,
 )
 from quorumshift.domain.recovery.quorum_recovery import RecoveryPlan, plan_recovery
@@ -51,7 +51,7 @@ class Bootstrapper:
     on_change: Callable[[BootstrapRecord], None] | None = None
     """Called with each record that this bootstrapper stores."""
 
-    def ensure(self) -> str:
+    def ensure_bootstrapped(self) -> str:
         """Bootstrap the cluster unless that was already done, which takes only one read to check.
 
         Returns the reason why there's no cluster yet, or an empty string if it has been
@@ -67,12 +67,12 @@ class Bootstrapper:
             logger.warning("Skipping the bootstrap, because the cluster already exists: %s", error)
             return ""
 
-    def forget(self) -> None:
+    def reset_record(self) -> None:
         """Reset the bootstrap record, so that the next tasks start a new, empty cluster.
 
         Call this only when the service has no tasks left.
         """
-        if record := emptied(self.store.read(), self.clock.now()):
+        if record := build_scaled_to_zero_record(self.store.read(), self.clock.now()):
             self.store.write(record)
             if self.on_change:
                 self.on_change(record)
@@ -104,9 +104,11 @@ class Bootstrapper:
             current_plan = plan_bootstrap(
                 plan_recovery(cluster, None), record, cluster, statuses, has_snapshot=False
             )
-            if current_plan.way != agreed_plan.way:
+            if current_plan.confirmation_key != agreed_plan.confirmation_key:
                 raise ChangeRefused(f"No new cluster was bootstrapped. {current_plan.reason}")
-            record = self._store_record(name_nodes(agreed_plan.record_version, cluster, statuses))
+            record = self._store_record(
+                name_bootstrap_nodes(agreed_plan.record_version, cluster, statuses)
+            )
         step, _ = self._perform_steps(record)
         if step.reason or not self.observer.observe(deployment=None).voters:
             raise Transient(step.reason or "the new cluster did not respond; check the task logs")
@@ -127,7 +129,7 @@ class Bootstrapper:
         pause = PAUSE
         while True:
             cluster = self.observer.observe(deployment=None)
-            step = decide(record, cluster, self._read_statuses(cluster))
+            step = decide_bootstrap_step(record, cluster, self._read_statuses(cluster))
             if step.write is not None:
                 record = self._store_record(step.write)
                 pause = PAUSE
@@ -172,6 +174,6 @@ class Bootstrapper:
         daily_key = f"{cause}-{now // SAME_PROBLEM_SECONDS:.0f}"
         short_lived_key = f"{daily_key}-{now // _SEND_WINDOW_SECONDS:.0f}"
         if not self.sent.was_sent(daily_key) and self.sent.claim(short_lived_key):
-            notice = no_cluster(self.service, step.alert, step.reason)
+            notice = build_no_cluster_notice(self.service, step.alert, step.reason)
             self.notifier.notify(notice)
             self.sent.claim(daily_key)

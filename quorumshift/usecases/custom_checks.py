@@ -15,27 +15,27 @@ from quorumshift.domain.deployment.analysis import (
     Comparison,
     Condition,
     Metric,
+    evaluate_metric_check,
     has_passed,
     is_analysed,
-    judge,
-    moved,
     parse_metric,
+    record_traffic_share,
 )
 from quorumshift.domain.deployment.checks import (
     Answer,
-    counted,
-    event,
+    add_check_results,
+    build_check_event,
+    evaluate_http_status,
+    finalize_answer,
     green_percent,
-    judged,
-    read_status,
 )
 from quorumshift.domain.deployment.poll import DeploymentObservation
 from quorumshift.domain.deployment.progress import (
     Deployment,
     DeploymentStatus,
     HookResult,
-    answers_that_count,
-    given_at,
+    is_from_step,
+    select_effective_results,
 )
 from quorumshift.domain.errors import Transient
 from quorumshift.logs import logger
@@ -49,7 +49,7 @@ _PAUSE_SECONDS = 1.0
 
 
 @dataclass(frozen=True, slots=True)
-class OwnChecks:
+class CustomCheckRunner:
     """Runs the user's HTTP and Lambda checks in order.
 
     ``family`` is the service's task definition family, and ``test_url`` is the test listener's URL.
@@ -63,7 +63,7 @@ class OwnChecks:
     probe: Probe
     clock: Clock
 
-    def ask(self, deployment: Deployment, hook_result: HookResult) -> HookResult:
+    def run_checks(self, deployment: Deployment, hook_result: HookResult) -> HookResult:
         """Run the custom checks until one fails, and add their results to ``hook_result``. Never
         raises.
 
@@ -71,13 +71,13 @@ class OwnChecks:
         """
         if deployment.ignores_alarms:
             return hook_result
-        payload = event(self.service, self.family, self.test_url, deployment)
+        payload = build_check_event(self.service, self.family, self.test_url, deployment)
         answers: dict[str, Answer] = {}
         for check in self.checks:
             answers[check.name] = self._run_with_retries(check, payload)
             if not answers[check.name].ok:
                 break
-        return judged(hook_result, answers, green_percent(deployment))
+        return add_check_results(hook_result, answers, green_percent(deployment))
 
     def _run_with_retries(self, check: OwnCheck, payload: Mapping[str, Any]) -> Answer:
         """Run one check, retrying until it passes, fails or times out.
@@ -90,7 +90,7 @@ class OwnChecks:
             answer = self._run_once(check, payload, deadline - self.clock.now())
             now = self.clock.now()
             if answer.ok is not None or now + _PAUSE_SECONDS >= deadline:
-                return counted(answer, check.seconds, late=now > deadline)
+                return finalize_answer(answer, check.seconds, late=now > deadline)
             self.clock.sleep(_PAUSE_SECONDS)
 
     def _run_once(self, check: OwnCheck, payload: Mapping[str, Any], seconds: float) -> Answer:
@@ -98,7 +98,7 @@ class OwnChecks:
         if check.function:
             return self.functions.ask(check.function, payload, seconds)
         response = self.probe.status(self.test_url.rstrip("/") + check.path, seconds)
-        return read_status(response.code, check.status, response.text)
+        return evaluate_http_status(response.code, check.status, response.text)
 
 
 def votes_may_move(deployment: Deployment, evidence: Evidence) -> bool:
@@ -136,7 +136,7 @@ class MetricAnalyzer:
             return observation
         if has_passed(observation.checks):  # the votes may be moving
             return replace(observation, analysis=None)
-        analysis = moved(
+        analysis = record_traffic_share(
             observation.analysis or Analysis(observation.at),
             observation.deployment,
             observation.at,
@@ -144,13 +144,13 @@ class MetricAnalyzer:
         )
         if analysis.shares and not analysis.is_over:
             analysis = self._evaluate_checks(analysis, observation)
-        if analysis.found is None or analysis.found in observation.checks:
+        if analysis.result is None or analysis.result in observation.checks:
             return replace(observation, analysis=analysis)
         try:
-            self.evidence.write(observation.deployment.id, analysis.found)
+            self.evidence.write(observation.deployment.id, analysis.result)
         except Transient as error:  # the next poll tries again
             logger.warning("Could not write to the evidence log: %s", error)
-        checks = answers_that_count((*observation.checks, analysis.found))
+        checks = select_effective_results((*observation.checks, analysis.result))
         return replace(observation, analysis=analysis, checks=checks)
 
     def _evaluate_checks(self, analysis: Analysis, observation: DeploymentObservation) -> Analysis:
@@ -163,7 +163,7 @@ class MetricAnalyzer:
                 analysis,
                 colours=analysis.colours or self._find_dimensions_by_colour(observation.cluster),
             )
-            since = analysis.alone - BASELINE_SECONDS
+            since = analysis.blue_only_at - BASELINE_SECONDS
             for check in self.checks:
                 series[check.name] = self.metrics.read(
                     _resolve_metrics(check, analysis), since, observation.at
@@ -174,10 +174,10 @@ class MetricAnalyzer:
         for check in self.checks:
             comparison = Comparison(check.name, check.holds, check.minutes)
             check_series = series.get(check.name, {})
-            answers[check.name], last_good[check.name] = judge(
+            answers[check.name], last_good[check.name] = evaluate_metric_check(
                 comparison, check_series, analysis, observation.waited, read_error
             )
-        return _combine_answers(replace(analysis, good=last_good), answers)
+        return _combine_answers(replace(analysis, passing_runs=last_good), answers)
 
     def _find_dimensions_by_colour(
         self, cluster: ClusterObservation | None
@@ -192,7 +192,7 @@ class MetricAnalyzer:
         revisions = {
             colour_by_address.get(address): arn for address, arn in self.tasks.revisions().items()
         }
-        routes = self.route.leads_to()
+        routes = self.route.read_target_groups()
         green_groups = {
             route.group
             for route in routes
@@ -218,7 +218,9 @@ def _resolve_metrics(check: OwnCheck, analysis: Analysis) -> dict[str, Metric]:
     metrics = {}
     for name in Condition(check.holds).names:
         colour, metric = name.split(".")
-        metrics[name] = parse_metric(check.metrics[metric]).of(analysis.colours[colour])
+        metrics[name] = parse_metric(check.metrics[metric]).fill_placeholders(
+            analysis.colours[colour]
+        )
     return metrics
 
 
@@ -231,11 +233,13 @@ def _combine_answers(analysis: Analysis, answers: dict[str, Answer]) -> Analysis
     percent = analysis.shares[-1].percent
     failed = {name: answer for name, answer in answers.items() if answer.ok is False}
     if not failed:
-        if analysis.found and given_at(analysis.found, percent):
+        if analysis.result and is_from_step(analysis.result, percent):
             return analysis
         if pending := [name for name, answer in answers.items() if answer.ok is None]:
             names = ", ".join(pending)
             message = f"waiting for metric data with {percent:g}% of traffic on green: {names}"
             return replace(analysis, waits=message)
-    result = judged(HookResult(METRICS, passed=True, reason=""), failed or answers, percent)
-    return replace(analysis, found=result, waits="")
+    result = add_check_results(
+        HookResult(METRICS, passed=True, reason=""), failed or answers, percent
+    )
+    return replace(analysis, result=result, waits="")

@@ -11,16 +11,16 @@ from typing import TypeVar
 
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.approval import is_unsafe_to_stop, may_be_final
+from quorumshift.domain.deployment.approval import is_unsafe_to_stop, may_be_past_rollback
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.metadata import hash_execution_id
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, StageStatus
-from quorumshift.domain.deployment.serving import Serving, who_serves
+from quorumshift.domain.deployment.serving import Serving, summarize_serving
 from quorumshift.domain.errors import ClusterUnsafe, TrafficAstray
-from quorumshift.domain.handover.locks import unneeded_locks
+from quorumshift.domain.handover.locks import list_unneeded_locks
 from quorumshift.domain.recovery.rollback import (
-    left_behind,
-    members_to_remove,
+    has_leftover_members_or_locks,
+    list_non_blue_members,
 )
 from quorumshift.ports.deployments import Deployments
 from quorumshift.ports.system import Clock
@@ -46,7 +46,7 @@ class TrafficMeter:
 
     def now(self) -> Serving:
         """Which revision serves now."""
-        return who_serves(self.route.leads_to(), self.tasks.revisions())
+        return summarize_serving(self.route.read_target_groups(), self.tasks.revisions())
 
     def complete(self, result: CleanupResult) -> str:
         """Describe the state after a cleanup, with the revision that serves. Never raises."""
@@ -134,7 +134,7 @@ class Finalizer:
             self.observer.wait_until_healthy(None),
             f"deployment {deployment} succeeded, but the cluster is unhealthy",
         )
-        left = members_to_remove(seen.observation)
+        left = list_non_blue_members(seen.observation)
         if left:
             raise ClusterUnsafe(
                 f"deployment {deployment} succeeded, but the cluster still has members outside the "
@@ -188,12 +188,12 @@ class Finalizer:
     def _give_back(self, seen: ClusterObservation) -> str:
         if seen.membership_unknown:
             return "Tasks remain locked until a node returns the member list"
-        if votes := members_to_remove(seen):
+        if votes := list_non_blue_members(seen):
             return (
                 "Tasks remain locked because the cluster has members outside the serving task set "
                 f"({', '.join(votes)}). The locks will expire automatically"
             )
-        self.locks.keep_needed(seen)
+        self.locks.keep_only_needed_locks(seen)
         return ""
 
     def needs_votes_back(self, deployment: str, was: DeploymentStatus | None) -> bool:
@@ -210,7 +210,7 @@ class Finalizer:
             return True
         if is_left_on_green(described, self.observer):
             return False
-        return bool(members_to_remove(self.observer.observe(deployment)))
+        return bool(list_non_blue_members(self.observer.observe(deployment)))
 
     def left_behind(self, deployment: str | None) -> bool:
         """Whether a failed execution left a running deployment, votes, locks or suspended scaling
@@ -224,11 +224,11 @@ class Finalizer:
             return False
         has_succeeded = described.progress is DeploymentStatus.SUCCEEDED
         if not (has_succeeded or is_left_on_green(described, self.observer)):
-            return left_behind(self.observer.observe(deployment), self.policy)
+            return has_leftover_members_or_locks(self.observer.observe(deployment), self.policy)
         if self.scaling.suspended_for() == deployment:
             return True
         seen = self.observer.observe(None)
-        return bool(unneeded_locks(seen, self.policy)) and not members_to_remove(seen)
+        return bool(list_unneeded_locks(seen, self.policy)) and not list_non_blue_members(seen)
 
     def after_failure(self, execution: str, since: str, known: str = "") -> CleanupResult:
         """Leave the service in a safe state after an execution that could not continue. ``known``:
@@ -238,7 +238,7 @@ class Finalizer:
         has nothing to undo, so any locks or suspended scaling belong to somebody else.
         """
         notes: list[str] = []
-        find = self.deployments.of_execution
+        find = self.deployments.find_by_execution
         deployment = known or _try(notes, lambda: find(execution, since))
         if deployment is not None:
             ended = _try(notes, lambda: self._stop_if_running(deployment))
@@ -255,7 +255,7 @@ class Finalizer:
         return CleanupResult(False, ". ".join([*notes, touched]))
 
     def _is_final(self, deployment: Deployment) -> bool:
-        if may_be_final(deployment):
+        if may_be_past_rollback(deployment):
             return is_unsafe_to_stop(deployment, self.observer.observe(deployment.id))
         # Blue may be stopping. A cluster that cannot be observed does not delay the stop.
         running = deployment.progress is DeploymentStatus.RUNNING

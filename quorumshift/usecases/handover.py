@@ -8,10 +8,10 @@ from dataclasses import dataclass, replace
 from typing import cast
 
 from quorumshift.domain.arns import arn_suffix
-from quorumshift.domain.cluster.health import Decision, health_of, termination_guard
+from quorumshift.domain.cluster.health import Decision, assess_termination, evaluate_health
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.replica_consistency import Agreement, kept_by_alarm
+from quorumshift.domain.cluster.replica_consistency import Agreement, why_alarm_blocks_removal
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import WAS_STOPPED, DeploymentStatus, HookResult
@@ -34,7 +34,7 @@ from quorumshift.usecases.vote_locks import VoteLocks
 RETRY_SECONDS = 10.0
 """How long to retry a step that Raft rejects as too early, because its connections are too new or a
 learner is still catching up. These are real seconds, as the cluster counts them."""
-TRY_EVERY_SECONDS = 0.1
+RETRY_INTERVAL_SECONDS = 0.1
 LEARNER_START_SECONDS = 2.0
 """How long to wait for a new learner's first response. Later iterations wait for a slower
 learner."""
@@ -60,7 +60,9 @@ class FinalCheck:
     at: float
 
 
-def inherit_override(state: ClusterState, deployment: str, evidence: Evidence) -> ClusterState:
+def apply_degraded_override(
+    state: ClusterState, deployment: str, evidence: Evidence
+) -> ClusterState:
     """Return ``state`` with ``allows_degraded`` set if a replacing execution has asked, in the
     evidence log, for this deployment's rollback not to wait for missing old nodes.
 
@@ -112,7 +114,7 @@ class Handover:
                 stopped=False,
                 busy=self.find_active_deployment(),
             )
-        details = self._deployments.brief(deployment)
+        details = self._deployments.describe_briefly(deployment)
         superseded_reason = why_superseded(self._deployments, details)
         stopped = details.progress is not DeploymentStatus.RUNNING
         if stopped and not (superseded_reason or details.undone_by):
@@ -177,7 +179,7 @@ class Handover:
                     raise
                 if self._clock.now() >= deadline:
                     return StepResult(str(error))
-                self._clock.sleep(TRY_EVERY_SECONDS)
+                self._clock.sleep(RETRY_INTERVAL_SECONDS)
             else:
                 if step.kind is StepKind.ADMIT and planned.plan.promotes_next:
                     self._wait_for_learner(step.address, _list_members_to_contact(cluster)[:1])
@@ -192,15 +194,15 @@ class Handover:
         removes_node = step.kind in (StepKind.REMOVE, StepKind.END)
         if not (removes_node and node and node.task):
             return None
-        if node not in health_of(cluster, self._policy).healthy:
+        if node not in evaluate_health(cluster, self._policy).healthy:
             return None
-        if alarm := kept_by_alarm(cluster, node):
+        if alarm := why_alarm_blocks_removal(cluster, node):
             return StepResult(alarm)
         comparison = self._observer.compare(cluster)
-        if comparison is None or comparison.spares(node.address):
+        if comparison is None or comparison.can_spare(node.address):
             return None
         green = [other.address for other in cluster.nodes if other.colour is Colour.GREEN]
-        reason = comparison.against_version(green) or comparison.sentence
+        reason = comparison.explain_version_fault(green) or comparison.sentence
         return StepResult(reason, copies_differ=comparison.agreement is Agreement.DIFFER)
 
     def _replace_diverged_leader(self, cluster: ClusterObservation) -> str:
@@ -209,7 +211,7 @@ class Handover:
 
         Returns the reason if the transfer fails, and an empty string otherwise.
         """
-        health = health_of(cluster, self._policy)
+        health = evaluate_health(cluster, self._policy)
         comparison = self._observer.compare(cluster)
         if not (comparison and health.leader and comparison.outvotes(health.leader.address)):
             return ""
@@ -234,7 +236,7 @@ class Handover:
         addresses = [*leader, address]
         deadline = self._clock.now() + LEARNER_START_SECONDS
         while address not in self._raft.observe(addresses).reports and self._clock.now() < deadline:
-            self._clock.sleep(TRY_EVERY_SECONDS)
+            self._clock.sleep(RETRY_INTERVAL_SECONDS)
 
     def _describe_deployment_change(
         self, state: ClusterState, deployment: str | None
@@ -250,7 +252,7 @@ class Handover:
                 return None
             verb = "started" if active else "ended"
             return f"{active or state.busy} has {verb} since the last poll"
-        details = self._deployments.brief(deployment)
+        details = self._deployments.describe_briefly(deployment)
         superseded_reason = why_superseded(self._deployments, details)
         if superseded_reason != state.superseded:
             return superseded_reason or f"{deployment} is managing the voters again"
@@ -310,7 +312,7 @@ class Handover:
         The check also fails if the deployment has been stopped.
         """
         state = self.observe(deployment)
-        verdict = termination_guard(state.cluster, Colour.BLUE, self._policy)
+        verdict = assess_termination(state.cluster, Colour.BLUE, self._policy)
         result = HookResult(
             HANDOVER_STAGE,
             verdict.decision is Decision.PROCEED and not state.stopped,

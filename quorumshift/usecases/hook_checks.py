@@ -10,10 +10,10 @@ import contextlib
 from dataclasses import dataclass, replace
 from typing import Any
 
-from quorumshift.domain.cluster.health import Decision, assess
+from quorumshift.domain.cluster.health import Decision, assess_health
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.checks import is_due
+from quorumshift.domain.deployment.checks import are_checks_due
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.domain.serialization import to_json
@@ -21,7 +21,7 @@ from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import ImageResolver, TaskDefinitions, TaskDiscovery
 from quorumshift.ports.traffic import Probe, TrialRoute
-from quorumshift.usecases.custom_checks import OwnChecks
+from quorumshift.usecases.custom_checks import CustomCheckRunner
 from quorumshift.usecases.observer import PAUSE, HealthCheck, Observer
 from quorumshift.usecases.vote_locks import VoteLocks
 
@@ -32,7 +32,7 @@ _MAX_REQUESTS = 30
 
 
 @dataclass(frozen=True, slots=True)
-class Addresses:
+class ServiceEndpoints:
     """Where the hooks send their health checks and test requests."""
 
     health_url: str
@@ -51,7 +51,7 @@ class Addresses:
 
 
 @dataclass(frozen=True, slots=True)
-class TrialLoad:
+class LoadTestSettings:
     """The load test that green must pass before it gets production traffic.
 
     It sends ``requests`` requests over ``seconds``, and 0 requests disables it. ``p99_ms`` limits
@@ -78,9 +78,9 @@ class HookChecks:
     route: TrialRoute
     clock: Clock
     policy: Policy
-    addresses: Addresses
-    trial: TrialLoad = TrialLoad()
-    custom_checks: OwnChecks | None = None
+    addresses: ServiceEndpoints
+    load_test: LoadTestSettings = LoadTestSettings()
+    custom_checks: CustomCheckRunner | None = None
 
     def allow_degraded(self, allowed: bool) -> HookChecks:
         """Return checks that require only a quorum of the old nodes, if ``allowed``."""
@@ -123,7 +123,7 @@ class HookChecks:
             f"{len(green)} green tasks are stable and healthy, and none is a voter yet."
         )
         evidence = {
-            **_serialize_evidence(HealthCheck(cluster, assess(cluster, self.policy))),
+            **_serialize_evidence(HealthCheck(cluster, assess_health(cluster, self.policy))),
             "green": {node.address: node.role.value for node in green},
         }
         return HookResult("AfterInstall", not problem, problem or success_message, evidence)
@@ -154,7 +154,12 @@ class HookChecks:
             return HookResult(name, passed=False, reason=reason, evidence=evidence)
         # The API shows new weights before the listener applies them, so blue might still reply.
         # Wait for the listener, unless green has already passed every test directly.
-        if direct_failure or not self.addresses.port or self.trial.requests or self.custom_checks:
+        if (
+            direct_failure
+            or not self.addresses.port
+            or self.load_test.requests
+            or self.custom_checks
+        ):
             self.clock.sleep(self.addresses.listener_seconds)
         return self._send_test_requests(name, len(green), evidence)
 
@@ -183,7 +188,7 @@ class HookChecks:
         suffix = " and a WebSocket connection" if path and websocket_path else ""
         success_message = f"{green_count} green tasks responded to {summary}{suffix}."
         result = HookResult(hook_name, passed=True, reason=success_message, evidence=evidence)
-        if not self.trial.requests:
+        if not self.load_test.requests:
             return result
         return self._run_load_test(result, url + path)
 
@@ -212,7 +217,7 @@ class HookChecks:
     def _run_load_test(self, result: HookResult, url: str) -> HookResult:
         """Run the load test and add it to ``result``, which fails on any error or a high p99
         latency."""
-        config = self.trial
+        config = self.load_test
         load = self.probe.load(url, config.requests, config.seconds)
         summary = (
             f"{load.total} requests in {config.seconds} s: {len(load.failed)} failed, p99 latency "
@@ -252,9 +257,9 @@ class HookChecks:
         if self.custom_checks is None or not result.passed:
             return result
         details = self.deployments.describe(deployment)
-        if between_steps and not is_due(details, ()):
+        if between_steps and not are_checks_due(details, ()):
             return result
-        return self.custom_checks.ask(details, result)
+        return self.custom_checks.run_checks(details, result)
 
     def _try_to_lock_quorum(self, deployment: str) -> None:
         """Lock as much of a quorum as possible. After a failed hook CodeDeploy stops green at
@@ -304,7 +309,9 @@ class HookChecks:
                     digests,
                 )
         image = self.definitions.image(tasks[0].task_definition)
-        wrong_digests = [digest for digest in digests if not self.images.runs(image, digest)]
+        wrong_digests = [
+            digest for digest in digests if not self.images.matches_digest(image, digest)
+        ]
         for task in tasks:
             if task.digest in wrong_digests:
                 actual = task.digest or "an image with an unknown digest"

@@ -6,7 +6,11 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from quorumshift.domain.deployment.progress import REQUEST_DETAILS_KEY, HookResult, at_step
+from quorumshift.domain.deployment.progress import (
+    REQUEST_DETAILS_KEY,
+    HookResult,
+    build_step_evidence,
+)
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.serialization import to_json
 from quorumshift.logs import logger
@@ -34,7 +38,7 @@ class HookInvocation:
     allows_degraded: bool = False
 
     @classmethod
-    def read(cls, event: Any) -> HookInvocation:
+    def from_event(cls, event: Any) -> HookInvocation:
         """Parse CodeDeploy's hook event. Raises ``ValueError`` for any other event."""
         try:
             return cls(str(event["DeploymentId"]), str(event["LifecycleEventHookExecutionId"]))
@@ -77,7 +81,8 @@ def run_hook(
         else {}
     )
     result = replace(
-        result, evidence={**result.evidence, **options, **at_step(invocation.green_percent)}
+        result,
+        evidence={**result.evidence, **options, **build_step_evidence(invocation.green_percent)},
     )
     send_result(invocation, result, answers, evidence, retries)
     return {"deployment": invocation.deployment, "answered": True, **to_json(result)}

@@ -19,21 +19,21 @@ from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.maintenance.notices import (
     HEALTH,
     INSTANCE_CHANGED,
-    KEPT_SECONDS,
-    Home,
+    NOTICE_RETENTION_SECONDS,
+    ClusterLocation,
     Retirement,
-    read_retirement,
+    parse_retirement,
 )
 from quorumshift.domain.maintenance.plan import (
     DUE,
-    RECENT_SECONDS,
+    MAX_PLAN_AGE_SECONDS,
     Circumstances,
     DuePlan,
-    due_text,
-    plan_due,
+    describe_due_voters,
+    plan_due_replacements,
 )
 from quorumshift.domain.messages.guard import Sender
-from quorumshift.domain.messages.notice import nodes_due
+from quorumshift.domain.messages.notice import build_nodes_due_notice
 from quorumshift.domain.request.request import FOR_MAINTENANCE
 from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.ports.deployments import ExecutionSequence
@@ -86,7 +86,7 @@ class Maintainer:
     """
 
     name: Sender
-    home: Home
+    home: ClusterLocation
     tasks: Placements
     notices: Journal[Retirement]
     plans: Journal[DuePlan]
@@ -96,14 +96,14 @@ class Maintainer:
     sent: SentMessages
     clock: Clock
 
-    def remember(self, event: Mapping[str, Any]) -> None:
+    def store_retirement_notice(self, event: Mapping[str, Any]) -> None:
         """Store the event if it's an AWS Health retirement notice that may affect the cluster's
         tasks.
 
         The stored notice lists the services whose tasks it names. If they can't be looked up, the
         notice is stored anyway, and applies to all tasks.
         """
-        if not (notice := read_retirement(event, self.home, self.clock.now())):
+        if not (notice := parse_retirement(event, self.home, self.clock.now())):
             return
         with contextlib.suppress(Exception):
             affected = (
@@ -137,10 +137,12 @@ class Maintainer:
             return ""
         name = ""
         if plan.rule is None:
-            execution_input = json.dumps({**plan.description({}), **request(plan)})
+            execution_input = json.dumps({**plan.build_request_fields({}), **request(plan)})
             name = self.deploys.start_after(last_execution.name, DUE, execution_input)
-        elif (cause := plan.cause_to_report()) and not self.sent.was_sent(cause):
-            notification = nodes_due(self.name, f"{due_text(plan.nodes)} {plan.why}")
+        elif (cause := plan.build_alert_key()) and not self.sent.was_sent(cause):
+            notification = build_nodes_due_notice(
+                self.name, f"{describe_due_voters(plan.nodes)} {plan.why}"
+            )
             self.notifier.notify(notification)
             self.sent.claim(cause)
         self.plans.write(plan)
@@ -156,13 +158,13 @@ class Maintainer:
 
         Returns the plan and the latest deploy execution, which is read only if a node is due.
         """
-        since = self.clock.now() - KEPT_SECONDS
+        since = self.clock.now() - NOTICE_RETENTION_SECONDS
         notices = list(
             takewhile(lambda notice: notice.at > since, self.notices.newest_first(since))
         )
         placements = self.tasks.placements()
         circumstances = self.configured()
-        if not (draft := plan_due(analysis, placements, notices, circumstances)).nodes:
+        if not (draft := plan_due_replacements(analysis, placements, notices, circumstances)).nodes:
             return draft, LastExecution()
         last_execution = self.deploys.last()
         ended_at = last_execution.stopped if last_execution.name.startswith(f"{DUE}-") else None
@@ -177,11 +179,15 @@ class Maintainer:
             # Only zone rebalancing has to wait after an earlier replacement.
             last_attempt = self.deploys.last_of(DUE, self.clock.now() - _DAY_SECONDS)
             circumstances = replace(circumstances, replaced_at=last_attempt.stopped)
-        return plan_due(analysis, placements, notices, circumstances), last_execution
+        return plan_due_replacements(analysis, placements, notices, circumstances), last_execution
 
     def why_hold_must_end(self) -> str:
         """Describe the nodes whose replacement is too urgent to wait for a held deployment, or
         return an empty string if there are none."""
-        plan = next(self.plans.newest_first(self.clock.now() - RECENT_SECONDS), None)
+        plan = next(self.plans.newest_first(self.clock.now() - MAX_PLAN_AGE_SECONDS), None)
         is_held = plan and plan.rule is Rule.HELD and plan.is_recent(self.clock.now())
-        return due_text(plan.nodes).rstrip(".") if plan and is_held and plan.is_urgent else ""
+        return (
+            describe_due_voters(plan.nodes).rstrip(".")
+            if plan and is_held and plan.is_urgent
+            else ""
+        )

@@ -12,15 +12,18 @@ from quorumshift.domain.cluster.degraded import relax_for_old_nodes, suggest_ove
 from quorumshift.domain.cluster.health import (
     Decision,
     Verdict,
-    assess,
-    health_of,
-    steady,
-    with_copies,
+    apply_data_comparison,
+    assess_health,
+    assess_stability,
+    evaluate_health,
 )
-from quorumshift.domain.cluster.matching import combine, wait_after_scale_in
+from quorumshift.domain.cluster.matching import (
+    build_cluster_observation,
+    delay_votes_after_scale_in,
+)
 from quorumshift.domain.cluster.observation import ClusterObservation, RaftView
 from quorumshift.domain.cluster.policy import LimitedContract, Policy
-from quorumshift.domain.cluster.replica_consistency import Comparison, cannot_tell_now
+from quorumshift.domain.cluster.replica_consistency import Comparison, build_unknown_comparison
 from quorumshift.domain.errors import ClusterUnsafe, ClusterUnsettled, Transient
 from quorumshift.ports.raft import RaftControl, Ready
 from quorumshift.ports.system import Clock
@@ -58,9 +61,9 @@ def compare_copies(
     ``ports.raft.Comparing``). The others are left out, so that they can still be replaced."""
     if (compare := getattr(raft, "compare", None)) is None:
         return None
-    health = health_of(seen, policy)
+    health = evaluate_health(seen, policy)
     if not health.healthy:
-        return cannot_tell_now("No voter is healthy")
+        return build_unknown_comparison("No voter is healthy")
     return compare(sorted(node.address for node in health.healthy))
 
 
@@ -103,7 +106,9 @@ class HealthWait:
         cluster."""
         return self._until(
             deployment,
-            lambda earlier, later: steady(earlier, later, self._policy_for(later), self._contract),
+            lambda earlier, later: assess_stability(
+                earlier, later, self._policy_for(later), self._contract
+            ),
             apart=self._policy.stabilisation_seconds,
         )
 
@@ -114,9 +119,9 @@ class HealthWait:
         :func:`compare_copies`."""
 
         def judge(earlier: ClusterObservation, later: ClusterObservation) -> Verdict:
-            verdict = steady(earlier, later, self._policy_for(later), self._contract)
+            verdict = assess_stability(earlier, later, self._policy_for(later), self._contract)
             copies = compare(later) if verdict.decision is Decision.PROCEED else None
-            return with_copies(verdict, copies) if copies else verdict
+            return apply_data_comparison(verdict, copies) if copies else verdict
 
         return self._until(deployment, judge, apart=self._policy.stabilisation_seconds)
 
@@ -155,7 +160,7 @@ class HealthWait:
             first = self._try(deployment, deadline)
 
     def _assess(self, seen: ClusterObservation) -> Verdict:
-        return assess(seen, self._policy_for(seen), self._contract)
+        return assess_health(seen, self._policy_for(seen), self._contract)
 
     def _policy_for(self, seen: ClusterObservation) -> Policy:
         return relax_for_old_nodes(seen, self._policy) if self._allows_degraded else self._policy
@@ -181,7 +186,7 @@ class Observer(HealthWait):
         seen = self.of_roster(roster)
         if deployment is not None:
             return seen
-        return wait_after_scale_in(seen, roster.scaled_in, self._policy)
+        return delay_votes_after_scale_in(seen, roster.scaled_in, self._policy)
 
     def is_green_primary(self, deployment: str) -> bool:
         """Whether this deployment's tasks have become the service's primary task set."""
@@ -205,7 +210,7 @@ class Observer(HealthWait):
             view = replace(view, incomplete=tuple(f"{at} is stopping." for at in roster.stopping))
         else:
             view = self._ask([*(task.address for task in roster.tasks), *roster.stopping])
-        seen = combine(
+        seen = build_cluster_observation(
             at=at,
             tasks=roster.tasks,
             desired=roster.desired,

@@ -28,7 +28,7 @@ from quorumshift.domain.serialization import from_partial_json, to_json
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.ports.system import Clock, Table
-from quorumshift.usecases.retries import IN_FLIGHT_SECONDS, PAUSE, RetryBudget
+from quorumshift.usecases.retries import IN_FLIGHT_SECONDS, POLL_PAUSE_SECONDS, RetryBudget
 
 _OWNER_KEY = "owner"
 _WRITE_ATTEMPTS = 5
@@ -69,7 +69,7 @@ class Ownership:
                 owner = self._update_owner(lambda owner: self._take_ownership(owner, state))
             # The next states can't see a deployment that is still being created.
             while owner.creation.blocks(execution, self.clock.now()):
-                self.clock.sleep(PAUSE)
+                self.clock.sleep(POLL_PAUSE_SECONDS)
                 owner = self._read_as_owner(execution)
             return self._find_other_steps(owner, state) if state.pre_deploy else Claim(owns=True)
         return Claim()  # only reached by a rollback that continues without ownership
@@ -129,7 +129,7 @@ class Ownership:
                 )
         except (StoppedForAnother, Transient):
             # If an earlier attempt created the deployment, this execution has to follow it.
-            if not self.deployments.of_execution(execution.id, execution.start_time):
+            if not self.deployments.find_by_execution(execution.id, execution.start_time):
                 raise
 
     def end_creation(self, state: DeployState) -> None:

@@ -12,33 +12,33 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replacement import ReplacementProgress
 from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS, find_lost_quorum, fingerprint
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.budgets import LONGEST_EXECUTION_SECONDS
+from quorumshift.domain.deployment.budgets import MAX_EXECUTION_SECONDS
 from quorumshift.domain.deployment.progress import DeploymentStatus, HookResult
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.messages.guard import Sender
 from quorumshift.domain.messages.notice import (
     Notification,
-    misrouted,
-    not_guarded,
-    quorum_lost,
-    replacement_given_up,
-    unreconciled,
+    build_misrouted_notice,
+    build_not_guarded_notice,
+    build_quorum_lost_notice,
+    build_unreconciled_notice,
+    describe_replacement_timeout,
 )
 from quorumshift.domain.recovery.gaps import (
     MEMBERSHIP_UNKNOWN,
     QUORUM_LOST,
     ProtectionGap,
-    needs_hooks,
+    should_have_run_hooks,
 )
 from quorumshift.domain.recovery.periodic import (
     WATCHDOG_GRACE_SECONDS,
     PeriodicAction,
     PeriodicObservation,
-    action_failed,
-    decide,
+    build_failed_action_gap,
+    choose_periodic_actions,
     failure_code,
-    gaps_of,
-    locks_to_release,
+    find_periodic_gaps,
+    list_releasable_locks,
     needs_renewal,
 )
 from quorumshift.domain.recovery.rollback import ROLLBACK_VISIBLE_SECONDS
@@ -108,13 +108,13 @@ class PeriodicReconciler:
         A gap is reported only if a second observation confirms it, and a failed action only if it
         fails twice. If the first observation fails, this renews any expiring locks and raises.
         """
-        bootstrap_problem = self.bootstrapper.ensure() if self.bootstrapper else ""
+        bootstrap_problem = self.bootstrapper.ensure_bootstrapped() if self.bootstrapper else ""
         try:
             observation = self.observe()
         except Exception:
             self._renew_expiring_locks()
             raise
-        actions = decide(observation, self.policy)
+        actions = choose_periodic_actions(observation, self.policy)
         if bootstrap_problem:  # reconciling would report a lost quorum
             actions = tuple(action for action in actions if action is not PeriodicAction.RECONCILE)
         result = self._perform_actions(actions, observation)
@@ -169,9 +169,7 @@ class PeriodicReconciler:
         In the result, ``followed`` means that an execution or the watchdog still manages our
         deployment, and ``other`` is the ID of any other active deployment.
         """
-        since = datetime.fromtimestamp(
-            self.clock.now() - LONGEST_EXECUTION_SECONDS, UTC
-        ).isoformat()
+        since = datetime.fromtimestamp(self.clock.now() - MAX_EXECUTION_SECONDS, UTC).isoformat()
         latest = self.history.newest_of_ours(since)
         handover_running = bool(self.handovers.running())
         suspended = self.scaling.suspended_for()
@@ -207,7 +205,9 @@ class PeriodicReconciler:
             followed=seconds_since_end is None or seconds_since_end < WATCHDOG_GRACE_SECONDS,
             handover_running=handover_running,
             reverse_handovers=self.handovers.state(latest.id).ended,
-            unanswered_hook=self.handovers.unanswered(latest.id, grace_cutoff) if running else "",
+            unanswered_hook=self.handovers.find_unanswered_hook(latest.id, grace_cutoff)
+            if running
+            else "",
             suspended_for=suspended,
         )
         return self._add_external_deployment(observation)
@@ -222,14 +222,14 @@ class PeriodicReconciler:
         """
         if not observation.other:
             return observation
-        details = self.deployments.brief(observation.other)
+        details = self.deployments.describe_briefly(observation.other)
         if details.undoes:
-            details = self.deployments.brief(details.undoes)
+            details = self.deployments.describe_briefly(details.undoes)
         started_by_us = details.revision is not None
         if started_by_us or details.creates_service:
             return observation
         cluster = self.observer.observe(details.id)
-        unguarded = needs_hooks(details, cluster) and not self.evidence().read(details.id)
+        unguarded = should_have_run_hooks(details, cluster) and not self.evidence().read(details.id)
         return replace(
             observation,
             cluster=cluster,
@@ -248,13 +248,13 @@ class PeriodicReconciler:
         misrouted traffic.
         """
         done, failed, messages = [], [], []
-        gaps = list(gaps_of(observation, self.policy))
+        gaps = list(find_periodic_gaps(observation, self.policy))
         for action in actions:
             try:
                 message = self._perform_action(action, observation)
             except Exception as error:  # noqa: BLE001 # it becomes a gap, and the next action runs
                 failed.append(f"{action.value}: {error}")
-                gaps.append(action_failed(action, str(error), observation.cluster))
+                gaps.append(build_failed_action_gap(action, str(error), observation.cluster))
                 continue
             done.append(action.value)
             if not message:
@@ -286,7 +286,9 @@ class PeriodicReconciler:
         except Transient:
             return first, observation
         to_retry = [
-            action for action in decide(observation, self.policy) if failure_code(action) in codes
+            action
+            for action in choose_periodic_actions(observation, self.policy)
+            if failure_code(action) in codes
         ]
         second = self._perform_actions(to_retry, observation)
         confirmed_gaps = tuple(gap for gap in second.gaps if gap.code in codes)
@@ -363,7 +365,7 @@ class PeriodicReconciler:
         begun since the observation."""
         if self.handovers.running() or (not observation.under_way and self.deployments.active()):
             return
-        self.locks.release(locks_to_release(observation, self.policy))
+        self.locks.release(list_releasable_locks(observation, self.policy))
 
     def _finish_replacement(self, cluster: ClusterObservation) -> str:
         """Finish a node replacement that an interrupted ``quorumshift replace`` left behind.
@@ -371,7 +373,7 @@ class PeriodicReconciler:
         Returns a message for the operator if the replacement timed out.
         """
         timed_out = self.replacer.finish_if_over(cluster, self.policy) is ReplacementProgress.LATE
-        return replacement_given_up(cluster) if timed_out else ""
+        return describe_replacement_timeout(cluster) if timed_out else ""
 
     def _clean_up(self, deployment: str) -> str:
         """Resume auto scaling and release the locks after a deployment. Return a message about
@@ -402,17 +404,17 @@ class Alerter:
         """
         lost_quorum = find_lost_quorum(cluster) if cluster else None
         if cluster is None or lost_quorum is None:
-            notice = unreconciled(self.service, reason)
+            notice = build_unreconciled_notice(self.service, reason)
             self.notifier.notify(notice)
             return
         cause = f"lost-quorum-{fingerprint(cluster, SAME_PROBLEM_SECONDS)}"
-        self.notify_once(cause, quorum_lost(self.service, lost_quorum))
+        self.notify_once(cause, build_quorum_lost_notice(self.service, lost_quorum))
 
     def report_misrouting(self, problem: ProtectionGap, cluster: ClusterObservation) -> None:
         """Report misrouted traffic once a day, and again if the nodes change, since the fix may
         differ."""
         cause = f"{problem.code}-{fingerprint(cluster, SAME_PROBLEM_SECONDS)}"
-        self.notify_once(cause, misrouted(self.service, problem.cause, problem.fix))
+        self.notify_once(cause, build_misrouted_notice(self.service, problem.cause, problem.fix))
 
     def notify_once(self, cause: str, notice: Notification) -> None:
         """Send a message, unless one with this cause was sent."""
@@ -431,7 +433,7 @@ class Alerter:
             causes = {cause: gap for cause, gap in causes.items() if not self.sent.was_sent(cause)}
         if not causes:
             return
-        notice = not_guarded(self.service, (gap.sentence for gap in causes.values()))
+        notice = build_not_guarded_notice(self.service, (gap.sentence for gap in causes.values()))
         self.notifier.notify(notice)
         with contextlib.suppress(Exception):
             for cause in causes:

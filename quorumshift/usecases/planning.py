@@ -33,14 +33,16 @@ def plan_next_step(
     from quorumshift.domain.handover.iteration import next_iteration
     from quorumshift.domain.handover.memory import Iteration, StepResult
 
-    observation = state.section(ClusterState, "observation")
-    previous = state.optional(Iteration, "plan")
+    observation = state.read_section(ClusterState, "observation")
+    previous = state.read_optional_section(Iteration, "plan")
     veto = ""
     if previous is None and handover_input.colour is Colour.GREEN and not observation.stopped:
         # The hook checked this too, but `quorumshift approve` may start the handover much later.
         veto = find_unshifted_traffic(handover_input.deployment)
     # If the step got no response, $.act holds an error. The observation shows if it took effect.
-    step_result = state.optional(StepResult, "act") if state.act.error is None else None
+    step_result = (
+        state.read_optional_section(StepResult, "act") if state.act.error is None else None
+    )
     return next_iteration(
         observation,
         handover_input.colour,

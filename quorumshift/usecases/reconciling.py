@@ -14,7 +14,11 @@ from typing import TYPE_CHECKING
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Replacement
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.cluster.replacement import ReplacementProgress, leaving_node, progress_of
+from quorumshift.domain.cluster.replacement import (
+    ReplacementProgress,
+    assess_replacement,
+    find_leaving_node,
+)
 from quorumshift.domain.cluster.state import (
     SAME_CAUSE_SECONDS,
     SAME_PROBLEM_SECONDS,
@@ -24,7 +28,7 @@ from quorumshift.domain.cluster.state import (
 from quorumshift.domain.handover.between_deployments import votes_belong_to
 from quorumshift.domain.handover.memory import IterationDecision
 from quorumshift.domain.handover.steps import LONGEST_SECONDS, PlanDecision
-from quorumshift.domain.recovery.rollback import EndedHandover, Recovery, recovery_of
+from quorumshift.domain.recovery.rollback import EndedHandover, Recovery, choose_handover_recovery
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import DeploymentReader, Handovers
 from quorumshift.ports.tasks import AutoScaling, ServiceSize
@@ -36,7 +40,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class Reconciled:
+class ReconcileResult:
     """The result of one reconciliation."""
 
     started: str
@@ -60,25 +64,25 @@ class Reconciler:
     policy: Policy
     bootstrapper: Bootstrapper | None = None
 
-    def reconcile(self) -> Reconciled:
+    def reconcile(self) -> ReconcileResult:
         """Start a handover if the voters don't match the running tasks and no deployment is active.
 
         If the quorum is lost, the handover waits for it to return, and notifies the operator if it
         doesn't.
         """
         if self.bootstrapper:
-            if bootstrap_problem := self.bootstrapper.ensure():
-                return Reconciled(started="", reason=bootstrap_problem)
+            if bootstrap_problem := self.bootstrapper.ensure_bootstrapped():
+                return ReconcileResult(started="", reason=bootstrap_problem)
             if not self.policy.reconcile:  # task events come only for the bootstrap
-                return Reconciled(
+                return ReconcileResult(
                     started="",
                     reason="raft.reconcile is false, and the cluster is already bootstrapped",
                 )
         if active := self.handover.find_active_deployment():
-            return Reconciled(started="", reason=votes_belong_to(active))
+            return ReconcileResult(started="", reason=votes_belong_to(active))
         state = self.handover.observe(deployment=None)
         if self.bootstrapper and (loss_reason := self.bootstrapper.report_loss(state.cluster)):
-            return Reconciled(started="", reason=loss_reason)
+            return ReconcileResult(started="", reason=loss_reason)
         # Imported late: the watchdog and most periodic runs never plan.
         from quorumshift.domain.handover.iteration import next_iteration
 
@@ -92,19 +96,21 @@ class Reconciler:
             between_deployments=True,
         )
         if iteration.decision is IterationDecision.DONE:
-            return Reconciled(started="", reason=iteration.reason)
+            return ReconcileResult(started="", reason=iteration.reason)
         if iteration.plan.decision is PlanDecision.BLOCKED and not find_lost_quorum(state.cluster):
             needs_alert = bool(list_voters_without_task(state.cluster) or state.cluster.unsupported)
-            return Reconciled(
+            return ReconcileResult(
                 started="", reason=iteration.reason, needs_alert=needs_alert, blocked=True
             )
         if self.handovers.running():
-            return Reconciled(started="", reason="another execution is already updating the voters")
+            return ReconcileResult(
+                started="", reason="another execution is already updating the voters"
+            )
         has_problem = iteration.problem_since is not None
         deduplication_key = fingerprint(
             state.cluster, SAME_PROBLEM_SECONDS if has_problem else SAME_CAUSE_SECONDS
         )
-        return Reconciled(self.handovers.reconcile(deduplication_key), iteration.reason)
+        return ReconcileResult(self.handovers.reconcile(deduplication_key), iteration.reason)
 
 
 def list_voters_without_task(cluster: ClusterObservation) -> tuple[str, ...]:
@@ -139,12 +145,12 @@ class HandoverResumer:
         If it can't be resumed, decide again as though it had failed instead of being stopped.
         """
         deployment = self.deployments.describe(hook.deployment) if hook.execution else None
-        decision = recovery_of(ended, deployment, LONGEST_SECONDS)
+        decision = choose_handover_recovery(ended, deployment, LONGEST_SECONDS)
         if decision is not Recovery.RESUME:
             return decision
         if self.handovers.resume(hook.deployment, ended.execution):
             return decision
-        return recovery_of(replace(ended, stopped=False), deployment, LONGEST_SECONDS)
+        return choose_handover_recovery(replace(ended, stopped=False), deployment, LONGEST_SECONDS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,7 +175,7 @@ class NodeReplacer:
         rest after a crash.
         """
         self.size.remember(replacement)
-        self.scaling.suspend(scaling_name(replacement))
+        self.scaling.suspend(build_suspension_name(replacement))
         self.size.change(replacement.tasks, replacement.tasks + 1)
 
     def follow(
@@ -182,7 +188,7 @@ class NodeReplacer:
         """
         if cluster.replacement and cluster.replacement.task == replacement.task:
             return self.finish_if_over(cluster, policy)
-        return progress_of(replacement, replace(cluster, replacement=replacement), policy)
+        return assess_replacement(replacement, replace(cluster, replacement=replacement), policy)
 
     def finish_if_over(
         self, cluster: ClusterObservation, policy: Policy
@@ -195,17 +201,17 @@ class NodeReplacer:
         replacement = cluster.replacement
         if replacement is None:
             return None
-        progress = progress_of(replacement, cluster, policy)
+        progress = assess_replacement(replacement, cluster, policy)
         if progress is not ReplacementProgress.MOVING:
             # Lower the count first, so that ECS stops the unlocked task and doesn't replace it.
             self.size.change(replacement.tasks + 1, replacement.tasks)
-            if progress is ReplacementProgress.LEFT and leaving_node(cluster) is not None:
+            if progress is ReplacementProgress.LEFT and find_leaving_node(cluster) is not None:
                 self.size.stop(replacement.task, "replaced by the operator (quorumshift replace)")
-            self.scaling.resume(scaling_name(replacement))
+            self.scaling.resume(build_suspension_name(replacement))
             self.size.forget(replacement)
         return progress
 
 
-def scaling_name(replacement: Replacement) -> str:
+def build_suspension_name(replacement: Replacement) -> str:
     """Return the name under which a replacement suspends automatic scaling."""
     return f"replace-{replacement.task}"

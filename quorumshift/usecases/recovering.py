@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from quorumshift.domain.cluster.health import health_of
+from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.cluster.observation import ClusterObservation, MemberListSource
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import Transient
@@ -92,7 +92,7 @@ class QuorumRecovery:
             return plan_restore(plan, cluster, data, by_location.get(self.snapshot_location))
         return plan_restore(plan, cluster, data, self.snapshots.newest())
 
-    def recover(self, way: str, seconds: float) -> Recovered:
+    def recover(self, confirmation_key: str, seconds: float) -> Recovered:
         """Carry out the recovery that the operator agreed to, then have the other tasks join.
 
         ``confirmation_key`` identifies the agreed plan. Nothing changes unless two observations, a
@@ -104,11 +104,11 @@ class QuorumRecovery:
         """
         restore_deadline = self.clock.now() + seconds - _AFTER_RESTORE_SECONDS
         first_plan = self.plan()
-        if not way or first_plan.way != way:
+        if not confirmation_key or first_plan.confirmation_key != confirmation_key:
             return Recovered(first_plan)
         self.clock.sleep(self.policy.stabilisation_seconds)
         second_plan = self.plan()
-        if second_plan.way != way:
+        if second_plan.confirmation_key != confirmation_key:
             return Recovered(second_plan)
         if self.bootstrapper and second_plan.decision is RecoveryDecision.BOOTSTRAP:
             self.bootstrapper.start_over(second_plan)
@@ -157,7 +157,7 @@ def _is_only_voter(cluster: ClusterObservation, address: str) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Snapshots:
+class SnapshotSaver:
     """Saves snapshots of the Raft cluster's data."""
 
     observer: Observer
@@ -176,7 +176,7 @@ class Snapshots:
             voter = next((node for node in cluster.voters if node.address == address), None)
             problem = f"{address} is not a voter in the Raft cluster"
         else:
-            voter = health_of(cluster, self.policy).leader
+            voter = evaluate_health(cluster, self.policy).leader
             problem = "the Raft cluster has no leader"
         if voter is None:
             raise Transient(f"no snapshot was saved, because {problem}")

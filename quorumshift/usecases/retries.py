@@ -7,7 +7,11 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
-from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, overtaken
+from quorumshift.domain.deployment.progress import (
+    Deployment,
+    DeploymentStatus,
+    explain_lost_control,
+)
 from quorumshift.domain.errors import MissingResource, Transient
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import DeploymentReader
@@ -19,7 +23,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-PAUSE_SECONDS = 10.0
+RETRY_PAUSE_SECONDS = 10.0
 RESERVE_SECONDS = 200.0
 """Seconds reserved for the last try, which may have to wait for the cluster and for AWS."""
 IN_FLIGHT_SECONDS = 65.0
@@ -27,7 +31,7 @@ IN_FLIGHT_SECONDS = 65.0
 covers the current attempt, since no retry follows."""
 _NOTIFY_RETRY_SECONDS = 45.0
 """How long to retry the last notification. The state machine doesn't retry a failed send."""
-PAUSE = 2.0
+POLL_PAUSE_SECONDS = 2.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +42,7 @@ class RetryBudget:
     until: float
 
     @classmethod
-    def of(cls, context: object, clock: Clock) -> RetryBudget:
+    def from_lambda_context(cls, context: object, clock: Clock) -> RetryBudget:
         """Return a budget that ends shortly before the Lambda invocation times out. If ``context``
         isn't a Lambda context, the budget allows only one attempt."""
         get_remaining_ms = getattr(context, "get_remaining_time_in_millis", None)
@@ -52,10 +56,10 @@ class RetryBudget:
             try:
                 return action()
             except Transient as error:
-                if self.clock.now() + PAUSE_SECONDS >= self.until:
+                if self.clock.now() + RETRY_PAUSE_SECONDS >= self.until:
                     raise
-                logger.warning("Retrying in %.0f s: %s", PAUSE_SECONDS, error)
-                self.clock.sleep(PAUSE_SECONDS)
+                logger.warning("Retrying in %.0f s: %s", RETRY_PAUSE_SECONDS, error)
+                self.clock.sleep(RETRY_PAUSE_SECONDS)
 
 
 def describe_hook_deployment(deployments: DeploymentReader, deployment: str) -> Deployment:
@@ -80,10 +84,10 @@ def find_deployment(
     ``ended`` (epoch seconds).
     """
     deadline = min(ended, clock.now()) + IN_FLIGHT_SECONDS
-    while (deployment := deployments.of_execution(execution, since)) is None:
+    while (deployment := deployments.find_by_execution(execution, since)) is None:
         if clock.now() >= deadline:
             return None
-        clock.sleep(PAUSE)
+        clock.sleep(POLL_PAUSE_SECONDS)
     return deployment
 
 
@@ -116,7 +120,9 @@ def why_superseded(deployments: DeploymentReader, details: Deployment) -> str:
     still does."""
     if details.progress is DeploymentStatus.RUNNING:  # CodeDeploy runs one at a time
         return ""
-    return overtaken(details, find_other_deployment(deployments, details.id, details.undone_by))
+    return explain_lost_control(
+        details, find_other_deployment(deployments, details.id, details.undone_by)
+    )
 
 
 def send_final_notification(outcome: Outcome, notifier: Notifier, clock: Clock) -> Outcome:

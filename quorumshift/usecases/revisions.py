@@ -22,14 +22,14 @@ from quorumshift.domain.request.containers import (
     set_image,
     warn_of_old_sidecars,
 )
-from quorumshift.domain.request.images import digest_of, with_digest, with_tag
-from quorumshift.domain.request.preview import changes
+from quorumshift.domain.request.images import digest_of, with_default_tag, with_digest
+from quorumshift.domain.request.preview import diff_revisions
 from quorumshift.domain.request.provenance import revision_number
 from quorumshift.domain.request.request import CURRENT, PREVIOUS, SCHEDULE, Request
 from quorumshift.domain.text import comma_list
 from quorumshift.ports.tasks import ImageResolver, TaskDefinitions
 from quorumshift.usecases.stack_settings import (
-    ADVICE_LIMIT,
+    MAX_REVISIONS_FOR_ADVICE,
     StackSettings,
     list_changed_settings,
     summarize_settings,
@@ -42,7 +42,7 @@ _MAX_DEPLOYMENTS_SEARCHED = 20
 
 
 @dataclass(frozen=True, slots=True)
-class Choice:
+class RevisionChoice:
     """What a request deploys.
 
     ``live``: ARN of the revision that serves.
@@ -70,13 +70,13 @@ class Choice:
 
 
 @dataclass(frozen=True, slots=True)
-class Revisions:
+class RevisionChooser:
     """Chooses among the revisions of one service."""
 
     definitions: TaskDefinitions
     images: ImageResolver
 
-    def choose(self, request: Request, built: str | None = None) -> Choice:
+    def choose(self, request: Request, built: str | None = None) -> RevisionChoice:
         """Choose the task definition revision and image to deploy, with any warnings and refusals.
 
         ``built`` is the image built from the request's commit. Before that build, the choice has no
@@ -88,7 +88,7 @@ class Revisions:
         live = definitions.live()
         stack = StackSettings(definitions, live)
         base, only_settings = self.choose_base(request, stack)
-        choice = Choice(
+        choice = RevisionChoice(
             live, base, definitions.image(base), serving_digest=definitions.serving_digest(live)
         )
         refusal = definitions.why_self_promoting(base)
@@ -96,7 +96,7 @@ class Revisions:
             refusal = f"applySettings: {stack.explain_own_settings(stack.latest)}"
         # Pending settings can be older than an irreversible deployment without undoing it.
         if not only_settings and not refusal:
-            refusal = definitions.why_not_back(base)
+            refusal = definitions.why_rollback_is_unsafe(base)
         if request.task_definition:
             choice = self._choose_containers(choice, request)
         if request.source and not built:
@@ -131,13 +131,13 @@ class Revisions:
         warnings += self.warn_of_mutable_tags(contents)
         return replace(choice, warnings=tuple(warnings))
 
-    def render(self, choice: Choice, image: str) -> dict[str, Any]:
+    def render(self, choice: RevisionChoice, image: str) -> dict[str, Any]:
         """Return the contents of the chosen revision, with ``image`` as the new image."""
         return set_image(
             self.definitions.contents(choice.base, image), choice.image_containers, image
         )
 
-    def _choose_containers(self, choice: Choice, request: Request) -> Choice:
+    def _choose_containers(self, choice: RevisionChoice, request: Request) -> RevisionChoice:
         """Choose the containers that get the new image. Raises ``InvalidRequest`` if a container
         would be left without an image.
 
@@ -165,7 +165,7 @@ class Revisions:
         """Return a warning if the deployment leaves out the stack's pending settings or, if the
         team owns the settings, a newer revision that a tool such as Terraform registered."""
         definitions = self.definitions
-        stack = StackSettings(definitions, live, ADVICE_LIMIT)
+        stack = StackSettings(definitions, live, MAX_REVISIONS_FOR_ADVICE)
         numbers = map(revision_number, definitions.newer_than(live)[:_MAX_NEWER_REVISIONS])
         newer = list(filter(None, map(definitions.find, numbers)))
         newer_from_stack = any(candidate.is_from_stack for candidate in newer)
@@ -179,7 +179,7 @@ class Revisions:
             settings = list_changed_settings(definitions, live, revision.arn)
             if not settings or definitions.original_number(revision.number) != revision.number:
                 continue  # it changes no setting, or it's a copy that a stack update made
-            if revision.number in stack.served:
+            if revision.number in stack.served_numbers:
                 break  # it was rolled back, and it may be a copy of the revisions before it
             return [
                 f"this deployment does not include the newer revision {arn_suffix(revision.arn)}, "
@@ -195,7 +195,7 @@ class Revisions:
         }
         images.discard(PENDING_IMAGE)
         mutable = sorted(
-            image for image in images if not digest_of(image) and self.images.can_move(image)
+            image for image in images if not digest_of(image) and self.images.has_mutable_tag(image)
         )
         warning = (
             f"mutable image tag: {comma_list(mutable)}. Tasks that start later could run a "
@@ -203,7 +203,7 @@ class Revisions:
         )
         return [warning] if mutable else []
 
-    def check_replaced_image(self, choice: Choice) -> Choice:
+    def check_replaced_image(self, choice: RevisionChoice) -> RevisionChoice:
         """Add a warning if the choice returns to an image that an earlier deployment replaced, or a
         refusal if an irreversible deployment has happened since.
 
@@ -216,13 +216,13 @@ class Revisions:
             return choice
         image = choice.image
         if self.images.can_look_up(image):
-            image = self.images.resolve(with_tag(image))
+            image = self.images.resolve(with_default_tag(image))
 
         def ran_image(number: int, digest: str) -> bool:
             """Return whether this revision ran the chosen image, comparing digests where they're
             known."""
             if digest and self.images.can_look_up(image):
-                return self.images.runs(image, digest)
+                return self.images.matches_digest(image, digest)
             revision = self.definitions.find(number)
             revision_image = revision.image if revision else ""
             digest = digest or digest_of(revision_image)
@@ -237,7 +237,9 @@ class Revisions:
         for deployment in history:
             if deployment.irreversible:
                 irreversible_revision = deployment.revision
-            if not deployment.over or not ran_image(deployment.over, deployment.was):
+            if not deployment.previous_revision or not ran_image(
+                deployment.previous_revision, deployment.previous_digest
+            ):
                 continue
             text = (
                 f"this deployment returns to the image {choice.image}, which "
@@ -285,7 +287,7 @@ class Revisions:
             # Naming a revision that has served is a rollback, even without asServed, unless the
             # request only switches back to the stack's current settings.
             keeps_image = request.image and request.image == stack.serving_image
-            if not (keeps_image and revision == stack.latest) and number in stack.served:
+            if not (keeps_image and revision == stack.latest) and number in stack.served_numbers:
                 return base, False
         if not request.has_image and stack.has_new_image_tag(revision):
             return revision.arn, False
@@ -293,7 +295,7 @@ class Revisions:
         base = revision.arn if changed_settings else stack.live
         return base, True
 
-    def _keep_serving_image(self, choice: Choice) -> Choice:
+    def _keep_serving_image(self, choice: RevisionChoice) -> RevisionChoice:
         """Keep the image that the tasks run now, even if its tag has moved."""
         image = self.definitions.image(choice.live)
         if choice.serving_digest and not self._still_points_to(image, choice.serving_digest):
@@ -301,7 +303,9 @@ class Revisions:
         self.images.check(image)
         return replace(choice, image=image, needs_copy=image != choice.image)
 
-    def _use_revision_image(self, choice: Choice, request: Request, stack: StackSettings) -> Choice:
+    def _use_revision_image(
+        self, choice: RevisionChoice, request: Request, stack: StackSettings
+    ) -> RevisionChoice:
         """Choose the image in the revision itself or, for a rollback, the digest that it originally
         ran.
 
@@ -317,11 +321,13 @@ class Revisions:
             choice = self._use_current_tag(choice)
         if choice.base == choice.live:
             return choice
-        if (is_rollback or request.goes_back) and revision_number(choice.base) in stack.served:
+        if (is_rollback or request.is_explicit_rollback) and revision_number(
+            choice.base
+        ) in stack.served_numbers:
             return choice
         return self.check_replaced_image(choice)
 
-    def _use_current_tag(self, choice: Choice) -> Choice:
+    def _use_current_tag(self, choice: RevisionChoice) -> RevisionChoice:
         """Keep the revision's image tag, and warn if the tag has moved since the revision last
         ran."""
         self.images.check(choice.image)
@@ -329,24 +335,24 @@ class Revisions:
         served_digest = (
             choice.serving_digest
             if is_redeployment
-            else self.definitions.served_digest(choice.base)
+            else self.definitions.find_rollback_digest(choice.base)
         )
         can_compare = served_digest and self.images.can_look_up(choice.image)
-        if not can_compare or self.images.runs(choice.image, served_digest):
+        if not can_compare or self.images.matches_digest(choice.image, served_digest):
             return choice
         warning = (
             f"{choice.image} now points to a different image: {arn_suffix(choice.base)} ran "
             f"{served_digest}, but this deployment uses "
-            f"{digest_of(self.images.resolve(with_tag(choice.image)))}"
+            f"{digest_of(self.images.resolve(with_default_tag(choice.image)))}"
         )
         return replace(choice, tag_moved=is_redeployment, warnings=(warning,))
 
-    def _use_served_digest(self, choice: Choice) -> Choice:
+    def _use_served_digest(self, choice: RevisionChoice) -> RevisionChoice:
         """Roll back to the digest that the revision ran, wherever its tag points now."""
-        served_digest = self.definitions.served_digest(choice.base)
+        served_digest = self.definitions.find_rollback_digest(choice.base)
         if not served_digest:
             return self._roll_back_without_digest(choice)
-        if refusal := self.definitions.why_not_back(choice.base, served_digest):
+        if refusal := self.definitions.why_rollback_is_unsafe(choice.base, served_digest):
             return replace(choice, refusals=(refusal,))
         if not self.images.can_look_up(choice.image):
             image = f"{choice.image}@{served_digest}"
@@ -371,11 +377,11 @@ class Revisions:
         """Return whether the image's tag still exists and points to ``digest``."""
         try:
             self.images.check(image)
-            return self.images.runs(image, digest)
+            return self.images.matches_digest(image, digest)
         except InvalidRequest:  # the tag is gone, or cannot be looked up
             return False
 
-    def _roll_back_without_digest(self, choice: Choice) -> Choice:
+    def _roll_back_without_digest(self, choice: RevisionChoice) -> RevisionChoice:
         """Fall back to the image tag for a rollback to a revision whose digest wasn't recorded.
 
         Add a warning if the tag may not point to the original image, or a refusal if the rollback
@@ -386,19 +392,21 @@ class Revisions:
             return choice
         no_digest_text = f"no image digest was recorded for {arn_suffix(choice.base)}"
         serving_digest = choice.serving_digest or digest_of(self.definitions.image(choice.live))
-        if not serving_digest or not self.images.runs(choice.image, serving_digest):
+        if not serving_digest or not self.images.matches_digest(choice.image, serving_digest):
             warning = (
                 f"{no_digest_text}, so this deployment uses the image that {choice.image} "
                 "currently points to"
             )
-            is_mutable = self.images.can_move(choice.image)
+            is_mutable = self.images.has_mutable_tag(choice.image)
             return replace(choice, warnings=(warning,) if is_mutable else ())
         same_image_text = (
             f"{choice.image} points to the image that is already running, and {no_digest_text}"
         )
         fix = "To roll back to an older image, run `quorumshift deploy --image DIGEST`"
         # Give both revisions a placeholder image, to compare only their other settings.
-        if changes(*(self.definitions.contents(arn, "-") for arn in (choice.live, choice.base))):
+        if diff_revisions(
+            *(self.definitions.contents(arn, "-") for arn in (choice.live, choice.base))
+        ):
             return replace(
                 choice, warnings=(f"{same_image_text}, so the image will not change. {fix}",)
             )
@@ -408,7 +416,7 @@ class Revisions:
 
 
 def register_revision(
-    revisions: Revisions, request: Request, built_image: str | None
+    revisions: RevisionChooser, request: Request, built_image: str | None
 ) -> dict[str, Any]:
     """Choose the revision to deploy, register a copy if one is needed, and describe the change.
 

@@ -22,5 +22,7 @@ def is_serving_image(
     """
     digest = serving_digest or digest_of(serving_image)
     if not digest:
-        return image == serving_image and not images.can_move(image)
-    return digest_of(image) == digest or (images.can_look_up(image) and images.runs(image, digest))
+        return image == serving_image and not images.has_mutable_tag(image)
+    return digest_of(image) == digest or (
+        images.can_look_up(image) and images.matches_digest(image, digest)
+    )

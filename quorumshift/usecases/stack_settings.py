@@ -17,13 +17,13 @@ from typing import Any
 
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.request.images import digest_of, with_digest
-from quorumshift.domain.request.preview import changes
+from quorumshift.domain.request.preview import diff_revisions
 from quorumshift.domain.request.provenance import PIN_LABEL, TaggedRevision, revision_number
 from quorumshift.domain.text import comma_list
 from quorumshift.ports.tasks import TaskDefinitions
 
 APPLY_COMMAND = "quorumshift deploy --apply-settings"
-ADVICE_LIMIT = 50
+MAX_REVISIONS_FOR_ADVICE = 50
 """How many revisions are searched for ``status`` or a warning, which mustn't take long."""
 _MAX_SETTINGS_LISTED = 4
 
@@ -58,11 +58,15 @@ class StackSettings:
         )
 
     @cached_property
-    def served(self) -> set[int]:
+    def served_numbers(self) -> set[int]:
         """The numbers of the revisions known to have served: the current one, and each that a past
         deployment installed or replaced."""
         history = self.definitions.history()
-        numbers = [number for deployed in history for number in (deployed.revision, deployed.over)]
+        numbers = [
+            number
+            for deployed in history
+            for number in (deployed.revision, deployed.previous_revision)
+        ]
         return {revision_number(self.live), *filter(None, numbers)}
 
     @cached_property
@@ -82,7 +86,7 @@ class StackSettings:
         live = self.definitions.original_number(revision_number(self.live))
         return self._changed_tag_since(live, revision) and all(
             self._changed_tag_since(self.definitions.original_number(number), revision)
-            for number in self.served
+            for number in self.served_numbers
             if number > live
         )
 
@@ -154,7 +158,7 @@ def list_changed_settings(definitions: TaskDefinitions, before: str, after: str)
     or a stack update added to ``before``."""
     return [
         change.what
-        for change in changes(*(_read_settings(definitions, arn) for arn in (before, after)))
+        for change in diff_revisions(*(_read_settings(definitions, arn) for arn in (before, after)))
         if not (change.before or "").startswith(f"{change.after}@sha256:")
     ]
 

@@ -9,7 +9,7 @@ from enum import StrEnum
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.approval import is_unsafe_to_stop
 from quorumshift.domain.deployment.budgets import (
-    LONGEST_EXECUTION_SECONDS,
+    MAX_EXECUTION_SECONDS,
     PREEMPTION_TIMEOUT_SECONDS,
 )
 from quorumshift.domain.deployment.progress import DeploymentStatus, HookResult
@@ -22,10 +22,10 @@ from quorumshift.ports.deployments import RECONCILE, DeploymentReader, Deploymen
 from quorumshift.ports.system import Clock
 from quorumshift.usecases.watching import DeploymentMonitor, PollIntervals, RollbackStatus
 
-WAIT_SECONDS = 15.0
+HANDOVER_WAIT_SECONDS = 15.0
 """How long one attempt waits for a handover between deployments. Such a handover takes seconds, and
 there are more attempts."""
-PAUSE = 0.5
+POLL_PAUSE_SECONDS = 0.5
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,9 +47,11 @@ class Preflight:
         With ``supersedes``, this returns after one wait, because the handover may be waiting for an
         old task that never starts. The handover ends when it sees the deployment.
         """
-        if not self._find_running_handover() or self.deployments.of_execution(execution, since):
+        if not self._find_running_handover() or self.deployments.find_by_execution(
+            execution, since
+        ):
             return
-        deadline = self.clock.now() + WAIT_SECONDS
+        deadline = self.clock.now() + HANDOVER_WAIT_SECONDS
         while handover := self._find_running_handover():
             if not (supersedes or handover.startswith(RECONCILE)):
                 raise DeploymentActive(
@@ -65,7 +67,7 @@ class Preflight:
                     f"handover execution {handover} is moving votes to the running tasks; deploy "
                     "again when it has finished"
                 )
-            self.clock.sleep(PAUSE)
+            self.clock.sleep(POLL_PAUSE_SECONDS)
 
     def _find_running_handover(self) -> str:
         """Return a running handover's name, or an empty string. A deployment's handover takes
@@ -181,12 +183,12 @@ class Preemptor:
         """
         active = self.monitor.deployments.active()
         if active:  # for a rollback, follow the deployment that it undoes
-            other = self.monitor.deployments.brief(active).undoes or active
+            other = self.monitor.deployments.describe_briefly(active).undoes or active
             return replace(
                 previous, deployment=other, stopped=self._is_recorded(other, stop_record)
             )
         since = datetime.fromtimestamp(
-            self.monitor.clock.now() - LONGEST_EXECUTION_SECONDS, UTC
+            self.monitor.clock.now() - MAX_EXECUTION_SECONDS, UTC
         ).isoformat()
         latest = self.history.newest_of_ours(since)
         if latest is None:

@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.deployment.approval import is_final, may_be_final
-from quorumshift.domain.deployment.metadata import unread_text
+from quorumshift.domain.deployment.approval import is_past_rollback, may_be_past_rollback
+from quorumshift.domain.deployment.metadata import describe_unknown_options
 from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.deployment.step_task import format_stop_command
 from quorumshift.domain.deployment.stop_records import StopRequest
@@ -26,10 +26,10 @@ from quorumshift.ports.system import Clock
 from quorumshift.states import CREATE_DEPLOYMENT
 from quorumshift.usecases.retries import IN_FLIGHT_SECONDS
 
-CREATION_SECONDS = 180.0
+CREATION_TIMEOUT_SECONDS = 180.0
 """How long to wait for the deployment while the state ``CreateDeployment`` runs, with all its
 retries."""
-PAUSE = 0.5
+POLL_PAUSE_SECONDS = 0.5
 
 
 class StopEffect(StrEnum):
@@ -91,7 +91,7 @@ class DeploymentStopper:
     def _stop_execution(self, execution: Execution) -> StopResult:
         """Stop an execution that has no deployment yet. If it creates one meanwhile, stop that
         deployment."""
-        position = self.executions.place(execution.id)
+        position = self.executions.read_position(execution.id)
         if position.state == CREATE_DEPLOYMENT:
             self.show_progress(
                 "the deployment is still being created and will be stopped as soon as it exists"
@@ -100,7 +100,7 @@ class DeploymentStopper:
         self.executions.stop(execution.id, self.request.cause)
         # The execution may have advanced between the poll and the stop, and stopping it doesn't
         # interrupt a Lambda function that is already running.
-        if self.executions.place(execution.id).state == CREATE_DEPLOYMENT:
+        if self.executions.read_position(execution.id).state == CREATE_DEPLOYMENT:
             self.show_progress(
                 "checking whether a deployment was just created; if so, it will be stopped"
             )
@@ -128,7 +128,7 @@ class DeploymentStopper:
     def _stop_once_created(self, execution: Execution) -> StopResult:
         """Wait for the deployment that the execution is creating and stop it, or report that none
         appeared."""
-        timeout = CREATION_SECONDS if execution.running else IN_FLIGHT_SECONDS
+        timeout = CREATION_TIMEOUT_SECONDS if execution.running else IN_FLIGHT_SECONDS
         deadline = self.clock.now() + timeout
         while (deployment := self._find_deployment(execution)) is None:
             current = self.executions.describe(execution.id)
@@ -142,19 +142,19 @@ class DeploymentStopper:
                 return StopResult(
                     StopEffect.NOTHING, f"execution {current.name} ended without deploying anything"
                 )
-            self.clock.sleep(PAUSE)
+            self.clock.sleep(POLL_PAUSE_SECONDS)
         return self._stop_deployment(deployment, execution)
 
     def _has_abandoned_creation(self, execution: Execution) -> bool:
         """Return whether the execution is in a state in which it can't have created a
         deployment."""
-        return not may_have_deployment(self.executions.place(execution.id))
+        return not may_have_deployment(self.executions.read_position(execution.id))
 
     def _stop_deployment(self, deployment: str, execution: Execution) -> StopResult:
         """Stop the deployment and roll it back, or explain that it has ended or can no longer be
         stopped."""
         details = self.deployments.describe(deployment)
-        if may_be_final(details) and is_final(details, self.observe(deployment)):
+        if may_be_past_rollback(details) and is_past_rollback(details, self.observe(deployment)):
             return build_too_late_result(deployment)
         if details.progress is DeploymentStatus.RUNNING:
             self._record_stop_request(deployment)
@@ -165,7 +165,7 @@ class DeploymentStopper:
             return StopResult(
                 StopEffect.STOPPED_DEPLOYMENT,
                 f"deployment {deployment} is being stopped and rolled back; {monitored_by} will "
-                f"monitor the rollback{unread_text(details.unread)}",
+                f"monitor the rollback{describe_unknown_options(details.unread)}",
                 deployment,
             )
         if details.progress is DeploymentStatus.SUCCEEDED:
@@ -200,9 +200,12 @@ class DeploymentStopper:
         Search the deployments' metadata for the execution first, then fall back to the execution's
         data.
         """
-        if deployment := self.deployments.of_execution(execution.id, execution.since):
+        if deployment := self.deployments.find_by_execution(execution.id, execution.since):
             return deployment
-        return DeployState.read(self.executions.place(execution.id).document).deployment.id or None
+        return (
+            DeployState.read(self.executions.read_position(execution.id).document).deployment.id
+            or None
+        )
 
 
 def build_too_late_result(deployment: str) -> StopResult:

@@ -6,16 +6,16 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from quorumshift.config.checks import analysis_minutes, list_command_timeouts
+from quorumshift.config.checks import compute_metric_wait_minutes, list_command_timeouts
 from quorumshift.config.safeguards import safeguards_of_settings
 from quorumshift.config.settings import Settings
 from quorumshift.domain.deployment.budgets import (
     EVENTS_PER_POLL,
     EVENTS_PER_RETRIED_POLL,
     PREEMPTION_TIMEOUT_SECONDS,
+    build_failed_poll_counters,
+    choose_poll_seconds,
     list_pre_deploy_loops,
-    no_failed_polls,
-    pace,
 )
 from quorumshift.domain.errors import DeploymentsFrozen
 from quorumshift.domain.execution_state import CommandStep
@@ -68,7 +68,7 @@ class RequestValidator:
                 data["commandStep"] = to_json(CommandStep())
         if request.override_freeze:
             data["overrodeFreeze"] = bool(freeze)
-        return {**data, "timing": self._choose_timing(request), **no_failed_polls()}
+        return {**data, "timing": self._choose_timing(request), **build_failed_poll_counters()}
 
     def _parse_request(self, execution_input: object) -> Request:
         """Parse the input, taking the defaults and the time limit from the service's settings."""
@@ -77,7 +77,7 @@ class RequestValidator:
             settings.deadline_minutes
             - settings.termination_wait_minutes
             - settings.bake_minutes
-            - analysis_minutes(settings.checks)
+            - compute_metric_wait_minutes(settings.checks)
         )
         return parse_request(
             execution_input,
@@ -94,7 +94,7 @@ class RequestValidator:
         ``freeze`` describes the deployment freeze in effect, if any. If it blocks a request that
         didn't ask to be skipped, this raises ``DeploymentsFrozen``.
         """
-        if request.override_freeze or request.goes_back:
+        if request.override_freeze or request.is_explicit_rollback:
             freeze = ""
         if request.when_busy == SKIP:
             active = self.find_active_deployment()
@@ -126,7 +126,7 @@ class RequestValidator:
             loops.append((PREEMPTION_TIMEOUT_SECONDS, EVENTS_PER_RETRIED_POLL))
         if request.source:
             loops.append((BUILD_DEADLINE_SECONDS, EVENTS_PER_RETRIED_POLL))
-        poll_seconds = pace(self.settings.poll_seconds, loops)
+        poll_seconds = choose_poll_seconds(self.settings.poll_seconds, loops)
         return {
             "pollSeconds": poll_seconds,
             "deadlineSeconds": deadline,

@@ -10,15 +10,15 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Node, quo
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.locks import (
+    build_lock_step,
+    describe_external_protection,
     is_locked,
-    lock_all_step,
-    lock_step,
-    locked_votes,
-    our_locks,
-    protected_by_others,
-    quorum_lock_step,
-    unneeded_locks,
-    without_locks,
+    list_locked_voters,
+    list_nodes_with_our_lock,
+    list_unneeded_locks,
+    plan_locking_all_voters,
+    plan_quorum_lock,
+    simulate_lock_release,
 )
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.ports.tasks import TaskProtection
@@ -45,7 +45,7 @@ class VoteLocks:
         """
         cluster = self._observer.observe(deployment)
         for _ in range(_MAX_LOCK_STEPS):
-            step = quorum_lock_step(cluster, self._policy)
+            step = plan_quorum_lock(cluster, self._policy)
             if step is None:
                 break
             self.apply(step)
@@ -60,14 +60,15 @@ class VoteLocks:
             raise ChangeRefused(
                 f"could lock only {len(locked)} of the {needed} voters needed for a quorum. ECS "
                 f"protects at most {cluster.desired} tasks in this "
-                f"service{protected_by_others(cluster)}. Run more tasks, or set raft.allow_unlocked"
+                f"service{describe_external_protection(cluster)}. Run more tasks, "
+                "or set raft.allow_unlocked"
             )
         return cluster
 
     def step_towards_quorum(self, cluster: ClusterObservation) -> None:
         """Apply the next lock or release that is needed to have a quorum of the voters locked, if
         any."""
-        step = quorum_lock_step(cluster, self._policy)
+        step = plan_quorum_lock(cluster, self._policy)
         if step is None:
             return
         self.apply(step)
@@ -77,13 +78,13 @@ class VoteLocks:
     def lock_all(self, cluster: ClusterObservation) -> None:
         """Lock every voter that ECS lets us lock. A quorum is locked already, so it does no harm if
         ECS refuses or does not answer."""
-        if (step := lock_all_step(cluster, self._policy)) is not None:
+        if (step := plan_locking_all_voters(cluster, self._policy)) is not None:
             with contextlib.suppress(ChangeRefused, Transient):
                 self.apply(step)
 
     def renew(self, cluster: ClusterObservation) -> None:
         """Renew the lock of every voter that has one."""
-        tasks = [node.task for node in locked_votes(cluster) if node.task]
+        tasks = [node.task for node in list_locked_voters(cluster) if node.task]
         if tasks:
             self._protection.lock(tasks, self._policy.lock_minutes)
             self._unlock_former_voters(tasks)
@@ -98,21 +99,21 @@ class VoteLocks:
         if cluster.membership_unknown:
             return
         former_voters = set(tasks) - {node.task for node in cluster.voters}
-        nodes = [node for node in our_locks(cluster) if node.task in former_voters]
+        nodes = [node for node in list_nodes_with_our_lock(cluster) if node.task in former_voters]
         if nodes:
             self.release(nodes, "The task is no longer a voter.")
 
-    def keep_needed(self, cluster: ClusterObservation) -> None:
+    def keep_only_needed_locks(self, cluster: ClusterObservation) -> None:
         """Release the locks that aren't needed between deployments, including any that an earlier
         execution left behind. If ``raft.reconcile`` is on, also lock every voter."""
-        if unneeded := unneeded_locks(cluster, self._policy):
+        if unneeded := list_unneeded_locks(cluster, self._policy):
             self.release(unneeded)
         if self._policy.reconcile:
-            self.lock_all(without_locks(cluster, unneeded))
+            self.lock_all(simulate_lock_release(cluster, unneeded))
 
     def release(self, nodes: Sequence[Node], reason: str = "The lock is no longer needed.") -> None:
         """Release our locks on these nodes."""
-        self.apply(lock_step(StepKind.RELEASE, nodes, reason))
+        self.apply(build_lock_step(StepKind.RELEASE, nodes, reason))
 
     def apply(self, step: Step) -> None:
         """Turn ECS task protection on or off for the step's tasks. Raises ``ChangeRefused``."""

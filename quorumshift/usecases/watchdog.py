@@ -21,12 +21,15 @@ from quorumshift.domain.errors import InvalidRequest, Transient, without_retry_h
 from quorumshift.domain.execution_state import CaughtError, DeploymentRef, DeployState, ExecutionRef
 from quorumshift.domain.handover.steps import HandoverInput, awaits_answer
 from quorumshift.domain.messages.failure import STEPS_CONTINUE
-from quorumshift.domain.messages.notice import cleaned_up, resumed
+from quorumshift.domain.messages.notice import (
+    build_handover_resumed_notice,
+    build_watchdog_cleanup_notice,
+)
 from quorumshift.domain.messages.outcome import Messages
 from quorumshift.domain.recovery.rollback import EndedHandover, Recovery
 from quorumshift.domain.request.request import parse_request
 from quorumshift.domain.serialization import to_json
-from quorumshift.names import HOOKS, kebab
+from quorumshift.names import HOOKS, to_kebab_case
 from quorumshift.usecases.hooks import HookInvocation
 from quorumshift.usecases.reconciling import HandoverResumer
 from quorumshift.usecases.retries import find_deployment
@@ -66,7 +69,7 @@ def build_crash_result(function: str, error: str, message: str, attempts: int | 
 
     After an AWS outage it's marked ``could_not_run``, because green isn't to blame.
     """
-    stage = next((name for name in HOOKS if function.endswith("-" + kebab(name))), function)
+    stage = next((name for name in HOOKS if function.endswith("-" + to_kebab_case(name))), function)
     reason = f"{function} failed without reporting a result ({error}: {message})"
     is_transient = error == Transient.__name__
     if is_transient:
@@ -104,7 +107,9 @@ class Watchdog:
         )
         decision = HandoverResumer(self.deployments, self.handovers).try_to_resume(handover, hook)
         if decision is Recovery.RESUME:
-            self.notifier.notify(resumed(self.settings.service, hook.deployment, ended.arn))
+            self.notifier.notify(
+                build_handover_resumed_notice(self.settings.service, hook.deployment, ended.arn)
+            )
         if decision is not Recovery.ANSWER:
             return {"answered": None, "fate": decision.value}
         reason = f"the handover execution was interrupted ({ended.status})"
@@ -123,7 +128,7 @@ class Watchdog:
         """
         since = datetime.fromtimestamp(ended.started, UTC).isoformat()
         if ended.status == _FAILED:
-            deployment = self.deployments.of_execution(ended.arn, since)
+            deployment = self.deployments.find_by_execution(ended.arn, since)
             if not finalizer.left_behind(deployment):
                 return {"touched": False, "cause": "the execution has already ended and cleaned up"}
         else:
@@ -137,7 +142,9 @@ class Watchdog:
             self.handovers.hand_back(deployment)  # which also releases the locks
         status_text = meter.complete(result)
         if ended.status == _FAILED:  # its last state has already reported the cause
-            self.notifier.notify(cleaned_up(self.settings.service, ended.arn, status_text))
+            self.notifier.notify(
+                build_watchdog_cleanup_notice(self.settings.service, ended.arn, status_text)
+            )
             return {"touched": result.touched, "cause": status_text}
         cause = f"the execution {_TEXT_BY_STATUS[ended.status]} before it could clean up"
         state = DeployState(

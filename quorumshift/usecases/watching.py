@@ -6,25 +6,29 @@ from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
 from quorumshift.domain.cluster.degraded import relax_for_old_nodes
-from quorumshift.domain.cluster.health import assess
+from quorumshift.domain.cluster.health import assess_health
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.approval import is_unsafe_to_stop
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.budgets import MAX_EARLY_POLLS
-from quorumshift.domain.deployment.checks import BETWEEN_STEPS, is_due
-from quorumshift.domain.deployment.poll import DeploymentDecision, DeploymentObservation, interpret
+from quorumshift.domain.deployment.checks import BETWEEN_STEPS, are_checks_due
+from quorumshift.domain.deployment.poll import (
+    DeploymentDecision,
+    DeploymentObservation,
+    add_assessment,
+)
 from quorumshift.domain.deployment.progress import (
     Deployment,
     DeploymentStatus,
     EndedBy,
     HookResult,
     StageStatus,
-    answers_that_count,
+    select_effective_results,
 )
 from quorumshift.domain.errors import CannotRollBack, ChangeRefused, RollbackFailed, Transient
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.handover.locks import RENEWALS_PER_LOCK, protected_by_others
+from quorumshift.domain.handover.locks import RENEWALS_PER_LOCK, describe_external_protection
 from quorumshift.domain.recovery.rollback import (
     RollbackAssessment,
     RollbackDecision,
@@ -36,7 +40,7 @@ from quorumshift.logs import logger
 from quorumshift.ports.deployments import AlarmReader, Deployments, Evidence, Handovers
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import TaskDiscovery
-from quorumshift.usecases.custom_checks import MetricAnalyzer, OwnChecks
+from quorumshift.usecases.custom_checks import CustomCheckRunner, MetricAnalyzer
 from quorumshift.usecases.missing_rollback import confirm_left_on_green
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.retries import describe_with_superseded_reason
@@ -58,7 +62,7 @@ class PollIntervals:
     """By how many seconds an event shortened the last wait."""
 
     @classmethod
-    def of(cls, state: DeployState) -> PollIntervals:
+    def from_state(cls, state: DeployState) -> PollIntervals:
         """Read the intervals from the execution's data."""
         return cls(state.timing.poll_seconds, state.timing.deadline_seconds, state.seconds_saved)
 
@@ -130,7 +134,7 @@ class DeploymentMonitor:
     handovers: Handovers
     clock: Clock
     policy: Policy
-    custom_checks: OwnChecks | None = None
+    custom_checks: CustomCheckRunner | None = None
     analyzer: MetricAnalyzer | None = None
     allows_degraded: bool = False
 
@@ -160,7 +164,7 @@ class DeploymentMonitor:
             fresh = self.analyzer.analyze(fresh) if self.analyzer else fresh
         except Transient as error:
             fresh = replace(with_elapsed_time, at=self.clock.now(), aws_error=str(error))
-        observation = interpret(fresh, previous, self.policy)
+        observation = add_assessment(fresh, previous, self.policy)
         if not observation.assessment or observation.aws_error:
             return observation
         if observation.assessment.decision is DeploymentDecision.WAIT:
@@ -189,7 +193,7 @@ class DeploymentMonitor:
             failures=failures,
             checks=self._read_hook_results(details),
             cluster=cluster,
-            verdict=assess(cluster, policy),
+            verdict=assess_health(cluster, policy),
         )
 
     def _read_hook_results(self, deployment: Deployment) -> tuple[HookResult, ...]:
@@ -216,10 +220,10 @@ class DeploymentMonitor:
         if self.custom_checks is None:
             return observation
         step_results = [check for check in previous_results if check.name == BETWEEN_STEPS]
-        results = answers_that_count((*observation.checks, *step_results))
-        if not is_due(observation.deployment, results):
+        results = select_effective_results((*observation.checks, *step_results))
+        if not are_checks_due(observation.deployment, results):
             return replace(observation, checks=results)
-        result = self.custom_checks.ask(
+        result = self.custom_checks.run_checks(
             observation.deployment, HookResult(BETWEEN_STEPS, passed=True, reason="")
         )
         try:
@@ -229,7 +233,8 @@ class DeploymentMonitor:
         if not result.passed:  # votes may have moved meanwhile, and then a stop may come too late
             observation = self._observe_deployment(observation.deployment.id, observation)
         return replace(
-            observation, checks=answers_that_count((*observation.checks, *step_results, result))
+            observation,
+            checks=select_effective_results((*observation.checks, *step_results, result)),
         )
 
     def poll_rollback(
@@ -342,7 +347,7 @@ def _build_cannot_roll_back_error(
     deployment: str, cluster: ClusterObservation | None
 ) -> CannotRollBack:
     """Build the error for a deployment that has passed its point of no return."""
-    protected = protected_by_others(cluster) if cluster else ""
+    protected = describe_external_protection(cluster) if cluster else ""
     return CannotRollBack(
         f"the votes cannot be moved back to the old tasks of {deployment}{protected}"
     )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.guard.aws.alerts import gap_of_error
+from quorumshift.guard.aws.alerts import build_gap_for_error
 from tasks.keep import run_and_report
 from tasks.rolling.wiring import reconcile
 from tasks.wiring import answers_ping, wiring
@@ -17,5 +17,5 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     return run_and_report(
         lambda: reconcile(is_scheduled=True, maintains=True),
         context,
-        lambda error: gap_of_error(error, wiring().settings),
+        lambda error: build_gap_for_error(error, wiring().settings),
     )

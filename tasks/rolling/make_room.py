@@ -6,7 +6,7 @@ from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
-from quorumshift.guard.starting import make_room
+from quorumshift.guard.starting import preempt_open_deployment
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping
 
@@ -18,4 +18,4 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     The result is stored in ``$.room``. Raises ``DeploymentActive``.
     """
     state = DeployState.read(event)
-    return dict(to_json(make_room(deployments(state), state)))
+    return dict(to_json(preempt_open_deployment(deployments(state), state)))

@@ -12,14 +12,14 @@ from quorumshift.domain.cluster.state import (
     parse_cluster_state,
 )
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.observe_only_text import REFUSAL
 from quorumshift.domain.releases import VERSION, StackRelease
 from quorumshift.domain.request.request import KEYS
 from quorumshift.domain.serialization import to_json
-from quorumshift.guard.decisions.identity import recognised
-from quorumshift.guard.decisions.revisions import previous
+from quorumshift.guard.decisions.identity import check_identity
+from quorumshift.guard.decisions.revisions import find_previous_revision
 from quorumshift.guard.model.journals import Identity
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.names import REVISIONS_IN_USE
@@ -38,9 +38,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     app = wiring()
     fleet = deployments().fleet
     if REVISIONS_IN_USE in event:
-        services = fleet.survey()
+        services = fleet.read_services_with_tasks()
         # The guard stores its own rollback target, which the deployment history may not show.
-        target = previous(deployments().known(services), services)
+        target = find_previous_revision(deployments().read_full_state(services), services)
         revisions = observe(event, context)[REVISIONS_IN_USE]
         return {REVISIONS_IN_USE: [*revisions, target] if target else revisions}
     if ACTIVITY_SINCE in event:
@@ -48,7 +48,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
             return {"refusal": REFUSAL}
         given_up = fleet.given_up_since(float(event[ACTIVITY_SINCE]))
         active = deployments().active() or ""
-        record = deployments().newest()
+        record = deployments().read_newest_record()
         held = bool(record and record.id == active and record.status is RecordStatus.HELD)
         return {"active": active, "held": held, "givenUp": given_up}
     try:
@@ -62,9 +62,11 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         observation = app.observer.of_roster(fleet.roster(None))
         state = ClusterState(observation, stopped=False, release=StackRelease(VERSION, KEYS))
     static_nodes = (
-        () if app.settings.manages_members else fleet.tasks(fleet.services(), deploying=False)[1]
+        ()
+        if app.settings.manages_members
+        else fleet.build_roster(fleet.read_services(), deploying=False)[1]
     )
-    cluster = recognised(
-        derive_facts(state.cluster, app.dialect, app.policy), identity, static_nodes
+    cluster = check_identity(
+        analyse_cluster(state.cluster, app.dialect, app.policy), identity, static_nodes
     )
     return dict(to_json(replace(state, cluster=cluster, lock_minutes=app.policy.lock_minutes)))

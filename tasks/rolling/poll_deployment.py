@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.deployment.poll import poll_metrics
+from quorumshift.domain.deployment.poll import build_poll_metrics
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.rules import Phase
 from quorumshift.domain.text import as_json
@@ -20,12 +20,12 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """Run the guard's control loop for up to ``pollSeconds``, log the metrics, and return the
     deployment's status for ``$.observation``."""
     state = DeployState.read(event)
-    previous = state.optional(PollState, "observation")
-    first = PollState.first(
+    previous = state.read_optional_section(PollState, "observation")
+    first = PollState.create_initial(
         state.deployment.id, wiring().clock.now(), state.timing.deadline_seconds, Phase.REPLACING
     )
     poll = advance_deployment(state, previous or first)
-    print(as_json(poll_metrics(wiring().settings.store, poll, previous), indent=None))
+    print(as_json(build_poll_metrics(wiring().settings.store, poll, previous), indent=None))
     result = dict(pack_poll(poll, event, "observation"))
     if snapshots.is_due(poll, state.saved):
         result["triesSnapshot"] = True

@@ -33,7 +33,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     state = DeployState.read(event)
     deployment_id = state.deployment.id
-    deployment_poll = state.optional(PollState, "observation")
+    deployment_poll = state.read_optional_section(PollState, "observation")
     if deployment_poll and deployment_poll.deployment.replaced_by:
         done = RollbackStatus(
             RollbackDecision.DONE,
@@ -44,7 +44,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
             cluster=None,
         )
         return dict(to_json(done))
-    previous = PollState.first(
+    previous = PollState.create_initial(
         deployment_id, wiring().clock.now(), state.timing.deadline_seconds, Phase.ROLLING_BACK
     )
     if stored := get_mapping(event, "rollback").get("poll"):  # an earlier release stored no phase

@@ -5,8 +5,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.messages.notice import kept
-from quorumshift.names import FIRST, MIGRATE
+from quorumshift.domain.messages.notice import build_periodic_cleanup_notice
+from quorumshift.names import IS_NEW_STACK, MIGRATE
 from quorumshift.usecases.maintenance import may_make_a_node_due
 from quorumshift.usecases.retries import RetryBudget
 from tasks.rolling.wiring import deployments, reconcile
@@ -24,14 +24,16 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     app = wiring()
     if event.get(MIGRATE):
-        if event.get(FIRST):
-            deployments().store.begin()
+        if event.get(IS_NEW_STACK):
+            deployments().store.initialize_state()
         return {"started": "", "reason": f"state {deployments().store.load(migrates=True).serial}"}
-    retry_budget(context).call(lambda: app.maintainer.remember(event))  # AWS sends it only once
+    retry_budget(context).call(
+        lambda: app.maintainer.store_retirement_notice(event)
+    )  # AWS sends it only once
     budget = RetryBudget(app.clock, app.clock.now() + _RETRY_SECONDS)
     maintains = may_make_a_node_due(event)
     result = budget.call(lambda: reconcile(is_scheduled=False, maintains=maintains))
     if result.messages:
-        notification = kept(app.messages.service, result.messages)
+        notification = build_periodic_cleanup_notice(app.messages.service, result.messages)
         app.notifier.notify(notification)
     return {"started": "", "reason": " ".join((*result.actions, *result.failed))}

@@ -22,6 +22,6 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     state = DeployState.read(event)
     registrar = Registrar(deployments(state), wiring().definitions)
-    return registrar.revision_for(
+    return registrar.prepare_change(
         state, lambda request: register_for_one_service({**event, "request": request}, context)
     )

@@ -7,9 +7,9 @@ from typing import Any
 from quorumshift.domain.serialization import from_json, get_mapping, to_json
 from quorumshift.guard.decisions import routines
 from quorumshift.guard.decisions.duties.reconciler import is_watch
-from quorumshift.guard.decisions.pacing import LONGEST_POLL
+from quorumshift.guard.decisions.pacing import MAX_POLL_SECONDS
 from quorumshift.guard.model.loop_context import Invocation
-from quorumshift.guard.model.poll_state import PollState, Repairing
+from quorumshift.guard.model.poll_state import PollState, RepairLoopState
 from tasks.rolling.wiring import deployments, run_routine
 from tasks.wiring import answers_ping, wiring
 
@@ -24,18 +24,18 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     now = wiring().clock.now()
     execution_name = str(get_mapping(event, "execution").get("name"))
     previous = (
-        from_json(Repairing, event["repair"])
+        from_json(RepairLoopState, event["repair"])
         if event.get("repair")
-        else Repairing(PollState.without_execution(now))
+        else RepairLoopState(PollState.without_execution(now))
     )
     invocation = Invocation(
-        now, previous.poll, LONGEST_POLL, execution=execution_name, polls=previous.polls
+        now, previous.poll, MAX_POLL_SECONDS, execution=execution_name, polls=previous.polls
     )
     routine = routines.WATCH if is_watch(execution_name) else routines.REPAIR
     if wiring().settings.observe_only:
         routine = routines.OBSERVE_CLOSELY
     knowledge = run_routine(routine, invocation, deployments(execution=execution_name))
-    pause = knowledge.notes.next_poll
+    pause = knowledge.notes.next_poll_seconds
     return dict(
-        to_json(Repairing(knowledge.poll, previous.polls + 1, pause or 0, done=pause is None))
+        to_json(RepairLoopState(knowledge.poll, previous.polls + 1, pause or 0, done=pause is None))
     )

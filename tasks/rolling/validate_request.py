@@ -32,7 +32,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     if "source" in data["request"]:  # without a build project, no StartBuild exists to reject it
         wiring().builds.require_project()
     if data.get(FOLLOW):
-        services = deployments().fleet.survey()
-        if not deployments().known(services).changed(services):
+        services = deployments().fleet.read_services_with_tasks()
+        if not deployments().read_full_state(services).find_deployments_to_follow(services):
             data["skipped"] = "there is no ECS deployment to track"
     return data

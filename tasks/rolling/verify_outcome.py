@@ -6,17 +6,17 @@ from __future__ import annotations
 import contextlib
 from typing import Any
 
-from quorumshift.domain.deployment.progress import HookResult, answers_that_count
+from quorumshift.domain.deployment.progress import HookResult, select_effective_results
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.rules import Phase
 from quorumshift.domain.serialization import get_mapping, to_json
-from quorumshift.guard.decisions.change.comparison import left_out
-from quorumshift.guard.model.payload_compaction import last_cache
+from quorumshift.guard.decisions.change.comparison import list_unreached_services
+from quorumshift.guard.model.payload_compaction import unpack_last_cache
 from quorumshift.guard.model.poll_state import PollState
 from quorumshift.guard.model.record import RecordStatus
-from quorumshift.guard.views.messages import what_runs
+from quorumshift.guard.views.messages import describe_what_runs
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping, wiring
 
@@ -40,18 +40,18 @@ def measure_outcome(event: dict[str, Any]) -> tuple[dict[str, Any], DeployState,
     state = DeployState.read(event)
     checks = state.observation.checks or ()
     with contextlib.suppress(Transient):  # the polls have already collected most results
-        checks = answers_that_count((*app.evidence().read(state.deployment.id), *checks))
+        checks = select_effective_results((*app.evidence().read(state.deployment.id), *checks))
     health = app.observer.judge_once(None)
-    healthy = derive_facts(health.observation, app.dialect, app.policy).health.healthy
-    services = deployments().fleet.survey()
-    cache = last_cache(event)
+    healthy = analyse_cluster(health.observation, app.dialect, app.policy).health.healthy
+    services = deployments().fleet.read_services_with_tasks()
+    cache = unpack_last_cache(event)
     measurements = {
         "checks": to_json((*checks, *_report_data_comparison(state))),
         "cluster": to_json(health.verdict),
-        "serving": what_runs(state, services, {str(node.task) for node in healthy}),
+        "serving": describe_what_runs(state, services, {str(node.task) for node in healthy}),
     }
     if cache and cache.record.status is RecordStatus.SUCCEEDED:
-        measurements["leftOut"] = left_out(cache.record, services)
+        measurements["leftOut"] = list_unreached_services(cache.record, services)
         measurements["restores"] = cache.record.rolls_back
     ended = (get_mapping(get_mapping(event, key), "rollout") for key in ("rollback", "observation"))
     superseded_by = next(
@@ -63,8 +63,8 @@ def measure_outcome(event: dict[str, Any]) -> tuple[dict[str, Any], DeployState,
 def _report_data_comparison(state: DeployState) -> tuple[HookResult, ...]:
     """Return a successful deployment's last comparison of the nodes' data as a passed check, if it
     made one."""
-    poll = state.optional(PollState, "observation")
-    compared = poll.memory.copies if poll and poll.phase is Phase.DEPLOYED else None
+    poll = state.read_optional_section(PollState, "observation")
+    compared = poll.history.copies if poll and poll.phase is Phase.DEPLOYED else None
     return (
         (HookResult("Copies of the data", passed=True, reason=compared.result.sentence),)
         if compared

@@ -7,7 +7,7 @@ from typing import Any
 from quorumshift.domain.errors import ClusterUnsafe
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
-from quorumshift.guard.decisions.availability import takes_a_fix
+from quorumshift.guard.decisions.availability import can_deploy_while_unhealthy
 from quorumshift.guard.starting import is_repair
 from tasks.rolling.wiring import deployments, observe_cluster
 from tasks.verify_raft import handler as wait_until_healthy
@@ -23,11 +23,11 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     cluster, because the guard checks again before it unlocks each node.
     """
     knowledge = observe_cluster()
-    facts = knowledge.observation.facts
-    if takes_a_fix(knowledge.observation, knowledge.limits) or is_repair(
+    facts = knowledge.observation.analysis
+    if can_deploy_while_unhealthy(knowledge.observation, knowledge.settings) or is_repair(
         deployments(), DeployState.read(event)
     ):
         return dict(to_json(facts.verdict))
-    if facts.known and facts.observation.unsupported:
+    if facts.is_plannable and facts.observation.unsupported:
         raise ClusterUnsafe(f"the Raft check failed: {facts.verdict.sentence}")
     return wait_until_healthy(event, context)

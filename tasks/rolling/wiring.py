@@ -8,10 +8,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, cast
 
-from quorumshift.domain.deployment.poll import TOLERANCE, embedded
+from quorumshift.domain.deployment.poll import TOLERANCE, build_embedded_metrics
 from quorumshift.domain.text import as_json
 from quorumshift.guard.model.loop_context import Invocation, LoopContext
-from quorumshift.guard.model.payload_compaction import last_cache
+from quorumshift.guard.model.payload_compaction import unpack_last_cache
 from quorumshift.guard.model.poll_state import PollState
 from quorumshift.guard.model.state import GuardState
 from tasks.wiring import wiring
@@ -32,10 +32,10 @@ def deployments(requester: DeployState | str = "guard", execution: str = "") -> 
     """
     records = cast("RollingDeployments", wiring().deployments)
     if isinstance(requester, str):
-        return records.asked_by(requester, execution)
+        return records.on_behalf_of(requester, execution)
     request = requester.known_request
     initiator = request.initiator if request else ""
-    return records.asked_by(initiator or "guard", requester.execution.name)
+    return records.on_behalf_of(initiator or "guard", requester.execution.name)
 
 
 def _build_observer(records: RollingDeployments) -> Observer:
@@ -55,7 +55,7 @@ def run_routine(
 
     observer = _build_observer(records)
     with records.executor.log.batch():
-        return Loop(observer, records, observer.begin(invocation)).run(routine)
+        return Loop(observer, records, observer.build_context(invocation)).run(routine)
 
 
 def advance_deployment(state: DeployState, previous: PollState) -> PollState:
@@ -64,8 +64,8 @@ def advance_deployment(state: DeployState, previous: PollState) -> PollState:
     from quorumshift.domain.rules import Phase
     from quorumshift.guard.decisions import pacing, routines
 
-    seconds = min(state.timing.poll_seconds, pacing.LONGEST_POLL)
-    previous = replace(previous, cache=last_cache(state.data))
+    seconds = min(state.timing.poll_seconds, pacing.MAX_POLL_SECONDS)
+    previous = replace(previous, cache=unpack_last_cache(state.data))
     snapshot = None if previous.phase is Phase.ROLLING_BACK else state.saved
     invocation = Invocation(wiring().clock.now(), previous, seconds, snapshot=snapshot)
     return run_routine(routines.POLL, invocation, deployments(state)).poll
@@ -82,7 +82,10 @@ def reconcile(*, is_scheduled: bool, maintains: bool) -> PeriodicResult:
 
     now = wiring().clock.now()
     invocation = Invocation(
-        now, PollState.without_execution(now), is_scheduled=is_scheduled, maintains=maintains
+        now,
+        PollState.without_execution(now),
+        is_scheduled=is_scheduled,
+        checks_maintenance=maintains,
     )
     routine, requester = (
         (routines.SCHEDULE, "schedule") if is_scheduled else (routines.EVENT, "event")
@@ -93,7 +96,8 @@ def reconcile(*, is_scheduled: bool, maintains: bool) -> PeriodicResult:
     if notes.tolerance is not None:
         print(
             as_json(
-                embedded(wiring().settings.store, now, {TOLERANCE: notes.tolerance}), indent=None
+                build_embedded_metrics(wiring().settings.store, now, {TOLERANCE: notes.tolerance}),
+                indent=None,
             )
         )
     gaps = tuple(gap for gap in notes.gaps if not is_hold(gap))
@@ -104,7 +108,7 @@ def observe_cluster() -> LoopContext:
     """Observe the cluster once, without the stored state."""
     now = wiring().clock.now()
     observer = _build_observer(deployments())
-    knowledge = observer.begin(Invocation(now, PollState.without_execution(now)))
-    return observer.read(
+    knowledge = observer.build_context(Invocation(now, PollState.without_execution(now)))
+    return observer.load_input(
         LoopContext.observation.name, knowledge.with_input(LoopContext.state, GuardState())
     )

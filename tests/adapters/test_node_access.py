@@ -8,7 +8,7 @@ import pytest
 import trustme
 from cryptography.hazmat.primitives import serialization
 
-from quorumshift.adapters.access import Access, NodeCredentials, context
+from quorumshift.adapters.access import Access, NodeCredentials, build_tls_context
 from quorumshift.domain.errors import MissingResource
 
 
@@ -18,16 +18,16 @@ def test_a_key_is_read_by_a_python_without_memfd_create(monkeypatch: pytest.Monk
     ours, other = (trustme.CA().issue_cert("client") for _ in range(2))
     certificate = ours.cert_chain_pems[0].bytes().decode()
     key, wrong = (one.private_key_pem.bytes().decode() for one in (ours, other))
-    context(NodeCredentials(certificate=certificate, key=key))
+    build_tls_context(NodeCredentials(certificate=certificate, key=key))
     with pytest.raises(ssl.SSLError, match="KEY_VALUES_MISMATCH"):
-        context(NodeCredentials(certificate=certificate, key=wrong))
+        build_tls_context(NodeCredentials(certificate=certificate, key=wrong))
 
 
 def test_a_bundle_of_authorities_may_name_them_in_any_script() -> None:
     bundle = f"# Főtanúsítvány\n{trustme.CA().cert_pem.bytes().decode()}"
-    assert len(context(NodeCredentials(ca=bundle)).get_ca_certs()) == 1
+    assert len(build_tls_context(NodeCredentials(ca=bundle)).get_ca_certs()) == 1
     with pytest.raises(ssl.SSLError):  # and the system's do not take their place
-        context(NodeCredentials(ca="ő"))
+        build_tls_context(NodeCredentials(ca="ő"))
 
 
 def test_a_key_with_a_passphrase_is_refused_and_nobody_is_asked() -> None:
@@ -57,4 +57,4 @@ def test_a_rotation_is_read_at_once_when_it_is_expected():
 def test_a_previous_authority_that_cannot_be_read_is_left_out():
     new, old = (trustme.CA().cert_pem.bytes().decode() for _ in range(2))
     each = (NodeCredentials(ca=new, previous=NodeCredentials(ca=one)) for one in (old, "junk"))
-    assert [len(context(one).get_ca_certs()) for one in each] == [2, 1]
+    assert [len(build_tls_context(one).get_ca_certs()) for one in each] == [2, 1]

@@ -65,7 +65,7 @@ def test_a_cluster_that_never_recovers_is_reported():
 
 def test_the_guard_has_the_settings_that_init_writes(tmp_path):
     file = tmp_path / "quorumshift.toml"
-    file.write_bytes(starter.files("etcd", "sample", "rolling")[file.name])
+    file.write_bytes(starter.build_files("etcd", "sample", "rolling")[file.name])
     drafted, used = Settings.unprovisioned(load(file)), Team(GUARD, 3).cluster.world.settings
     timing = ("node_bake_seconds", "node_minutes", "poll_seconds", "deadline_minutes")
     for name in ("policy", "roll_back_others", "replace_due_nodes", *timing):

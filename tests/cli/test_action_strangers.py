@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from quorumshift.cli.action import main as action
-from quorumshift.cli.action.aws_cli import CallFailed, call
+from quorumshift.cli.action.aws_cli import CallFailed, call_aws
 from quorumshift.cli.errors import ExitCode
 from tests.adapters.aws.loopback import DROPPED, PAGE, Reply, serving
 
@@ -71,7 +71,7 @@ def test_success_without_an_answer_is_a_failed_call(
     with serving(lambda *_: reply) as url:
         monkeypatch.setenv("AWS_ENDPOINT_URL", url)
         with pytest.raises(CallFailed) as raised:
-            call("describe-execution", execution_arn=EXECUTION)
+            call_aws("describe-execution", execution_arn=EXECUTION)
     assert raised.value.passing
     assert not raised.value.code
 
@@ -96,7 +96,7 @@ def test_a_page_in_between_is_waited_out(
 def test_where_nothing_else_comes_it_is_not_said_that_nothing_was_started(
     runner: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr("quorumshift.cli.action.aws_cli.PATIENCE", 1)
+    monkeypatch.setattr("quorumshift.cli.action.aws_cli.MAX_RETRIES", 1)
     with serving(lambda *_: PAGE) as url:
         monkeypatch.setenv("AWS_ENDPOINT_URL", url)
         assert action.main() == ExitCode.BROKEN

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.cli.main import parser
+from quorumshift.cli.main import build_parser
 from quorumshift_rehearsal.command import arms
 from quorumshift_rehearsal.deploying.ways import Way
 from quorumshift_rehearsal.result import Result
@@ -23,7 +23,7 @@ def compared(monkeypatch: pytest.MonkeyPatch, told: Arms) -> int:
         return told[way.name]
 
     monkeypatch.setattr(arms, "_run", arm)
-    return arms.compare(parser().parse_args(["rehearse", "--baseline", "--output", "json"]))
+    return arms.compare(build_parser().parse_args(["rehearse", "--baseline", "--output", "json"]))
 
 
 def test_both_are_told_and_the_product_s_end_counts(

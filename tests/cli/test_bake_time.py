@@ -10,7 +10,7 @@ import pytest
 
 from quorumshift.cli.main import main
 from quorumshift.domain.serialization import to_json
-from quorumshift.report.pages import preview_page
+from quorumshift.report.pages import format_preview_page
 from quorumshift_rehearsal.samples import ETCD
 from tests.rehearsal.quick import quick
 from tests.report.test_plan import fleet
@@ -36,8 +36,8 @@ def test_plan_says_it_unless_there_is_no_way_back(
 
 def test_deploy_says_it_and_counts_it_until_blue_ends() -> None:
     baked = replace(PREVIEW, termination_minutes=5, bake_minutes=7)
-    assert RISK in preview_page(baked)
-    assert "stops 12 min after" in preview_page(baked)
-    final = preview_page(replace(baked, irreversible=True))
+    assert RISK in format_preview_page(baked)
+    assert "stops 12 min after" in format_preview_page(baked)
+    final = format_preview_page(replace(baked, irreversible=True))
     assert "bake_minutes" not in final
     assert "stops 5 min after" in final

@@ -7,7 +7,7 @@ import shlex
 
 import pytest
 
-from quorumshift.cli.main import COMMANDS, _options, main, parser
+from quorumshift.cli.main import COMMANDS, _list_options, build_parser, main
 from quorumshift.config import load
 from tests.adapters.aws.api import refusal
 from tests.cli.accounts import REGION
@@ -25,7 +25,7 @@ ARGUMENTS = {
     "unlock": "--all",
     "wait": "true",
 }
-BY_NAME = [name for name in COMMANDS if "--guard" in _options(parser(name), name)]
+BY_NAME = [name for name in COMMANDS if "--guard" in _list_options(build_parser(name), name)]
 OPERATING = [name for name in BY_NAME if name not in ("doctor", "policy", "probe", "uninstall")]
 CODES = {
     **dict.fromkeys(("approve", "reject", "pause", "resume"), 4),

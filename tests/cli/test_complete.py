@@ -23,7 +23,7 @@ printf '%s\n' "${COMPREPLY[@]}"
 def script(tmp_path_factory: pytest.TempPathFactory) -> Path:
     file = tmp_path_factory.mktemp("shell") / "quorumshift"
     with pytest.MonkeyPatch.context() as patched:
-        patched.setattr("quorumshift.cli.commands.tooling.put_out", file.write_text)
+        patched.setattr("quorumshift.cli.commands.tooling.print_result", file.write_text)
         assert main(["complete", "bash"]) == 0
     return file
 

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from quorumshift.cli.definition_file import names_a_file, read_definition
+from quorumshift.cli.definition_file import is_file_path, read_definition
 from quorumshift.files import BadFile
 
 APP = {"name": "app", "image": "app:v2", "environment": [{"name": "N", "value": "3"}]}
@@ -63,5 +63,5 @@ def test_what_cannot_be_read_names_its_cause(tmp_path, name, text, says):
 
 def test_a_revision_is_not_taken_for_a_file():
     revisions = ("current", "app:3", "arn:aws:ecs:r:1:task-definition/app:3")
-    assert not any(map(names_a_file, revisions))
-    assert all(map(names_a_file, ("app.json", "/tmp/rendered", "C:\\app")))
+    assert not any(map(is_file_path, revisions))
+    assert all(map(is_file_path, ("app.json", "/tmp/rendered", "C:\\app")))

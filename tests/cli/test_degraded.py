@@ -23,9 +23,9 @@ def gather(**options):
     service.configuration = Mock(deployment=Deployment(), checks=(), raft=raft)
     service.executions.newest.return_value = iter(())
     service.executions.latest.return_value = None
-    service.observe.look = wired.handover.observe
+    service.observe.observe = wired.handover.observe
     service.views = Views(service)
-    return preview.gather(service, Request("config", image="v2", **options))
+    return preview.build_preview(service, Request("config", image="v2", **options))
 
 
 def test_the_preview_names_the_override_and_then_accepts_it(world):

@@ -6,9 +6,9 @@ from datetime import UTC, datetime
 
 import pytest
 
-from quorumshift.cli.commands.deploy import LONGEST_NAME, default_name
+from quorumshift.cli.commands.deploy import MAX_NAME_LENGTH, build_execution_name
 from quorumshift.cli.main import main
-from quorumshift.domain.request.request import first_line
+from quorumshift.domain.request.request import to_description
 
 
 def run(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str]:
@@ -70,11 +70,11 @@ def test_a_bad_request_gets_one_line_and_exit_code_2(
     [("\nFix\tit\r\n\r\nWhy.", "Fix it"), ("x" * 300, "x" * 199 + "…"), ("", "")],
 )
 def test_a_commit_message_becomes_one_line(message, line):
-    assert first_line(message) == line
+    assert to_description(message) == line
 
 
 def test_a_name_is_made_from_time_and_initiator() -> None:
     at = datetime(2026, 11, 23, 6, 50, tzinfo=UTC)
-    assert default_name(at, "ada@host.example") == "20261123T065000Z-ada-host-example"
-    assert default_name(at, "") == "20261123T065000Z"
-    assert len(default_name(at, "x" * 200)) == LONGEST_NAME
+    assert build_execution_name(at, "ada@host.example") == "20261123T065000Z-ada-host-example"
+    assert build_execution_name(at, "") == "20261123T065000Z"
+    assert len(build_execution_name(at, "x" * 200)) == MAX_NAME_LENGTH

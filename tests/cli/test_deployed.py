@@ -18,8 +18,8 @@ from quorumshift.doctor.checks import Checklist, CheckState
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.request.preview import Preview
 from quorumshift.domain.request.request import Request
-from quorumshift.names import STORED_BLUE_GREEN, VARIABLES
-from quorumshift.usecases.revisions import Choice
+from quorumshift.names import BLUE_GREEN_CONFIG_KEY, VARIABLES
+from quorumshift.usecases.revisions import RevisionChoice
 from quorumshift_rehearsal.samples import ETCD
 from tasks import observe
 
@@ -49,7 +49,7 @@ def service_with(written, deployed, source):
     }
     resources = {"Observe": {"Properties": function}}
     if source == "template":
-        resources["Evidence"] = {"Metadata": {STORED_BLUE_GREEN: as_stored(deployed)}}
+        resources["Evidence"] = {"Metadata": {BLUE_GREEN_CONFIG_KEY: as_stored(deployed)}}
     service = Mock(configuration=written, names=written.names, options=Mock(config="my.toml"))
     service.alarms.describe.return_value = [
         SimpleNamespace(name=one) for one in deployed.alarms.own
@@ -134,7 +134,7 @@ def test_the_observe_function_reports_its_settings(world):
 def test_doctor_compares_the_file_with_the_stacks(edit, state):
     checks, written = Checklist("configuration"), configured(edit)
     expected = Mock(adopt=written.adopt, drift=Drift("my.toml", written, configured({})))
-    check_configuration.judge(checks, expected, None, None)
+    check_configuration.run(checks, expected, None, None)
     assert checks.group().checks[-1].state is state
 
 
@@ -149,5 +149,5 @@ def test_doctor_compares_the_file_with_the_stacks(edit, state):
 def test_only_a_second_rollback_warns_that_it_restores_a_version(monkeypatch, live, asked, warns):
     past = {"revision": {"from": "app:2", "to": live}, "request": asked}
     monkeypatch.setattr(preview, "_read_recent_executions", lambda _: [past])
-    request, choice = Request("config", as_served=True), Choice(live, "app:2", "v2")
+    request, choice = Request("config", as_served=True), RevisionChoice(live, "app:2", "v2")
     assert bool(preview._warn_of_second_rollback(None, request, choice)) is warns

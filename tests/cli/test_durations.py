@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorumshift.cli.main import parser
+from quorumshift.cli.main import build_parser
 
 pytestmark = pytest.mark.extended
 
@@ -16,7 +16,7 @@ OPTIONS = {
 
 def read(text, option="unlock --for"):
     *words, name = option.split()
-    return getattr(parser(words[0]).parse_args([*words, f"{name}={text}"]), OPTIONS[option])
+    return getattr(build_parser(words[0]).parse_args([*words, f"{name}={text}"]), OPTIONS[option])
 
 
 @pytest.mark.parametrize("option", OPTIONS)

@@ -19,7 +19,7 @@ def fail(_: object) -> NoReturn:
 
 
 @pytest.mark.parametrize(
-    ("verb", "module", "act"), [("plan", plan, "_run"), ("rehearse", rehearse, "_run_one")]
+    ("verb", "module", "act"), [("plan", plan, "_print_plan"), ("rehearse", rehearse, "_run_one")]
 )
 def test_an_error_nobody_thought_of_is_one_line_unless_debugged(
     verb: str,
@@ -47,7 +47,7 @@ COMMAND_LINE = (
     "packages/rehearsal/quorumshift_rehearsal/views/*.py",
 )
 MAY_PRINT = {
-    "quorumshift/cli/output.py:put_out",
+    "quorumshift/cli/output.py:print_result",
     # A child, whose standard output its parent reads.
     "packages/rehearsal/quorumshift_rehearsal/command/arms.py:_run_here",
 }

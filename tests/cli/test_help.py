@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from quorumshift.cli.main import COMMANDS, REHEARSE, main, parser
+from quorumshift.cli.main import COMMANDS, REHEARSE, build_parser, main
 from quorumshift.domain.deployment.strategy import parse_strategy
 
 pytestmark = pytest.mark.extended
@@ -54,7 +54,7 @@ def test_every_command_tells_its_options_and_exit_codes(
 
 def test_the_list_of_commands_fits_80_columns(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("COLUMNS", "80")
-    page = parser("").format_help()
+    page = build_parser("").format_help()
     assert max(map(len, page.splitlines())) < 80
     assert all(f"\n    {command} " in page for command in COMMANDS)
 
@@ -99,7 +99,7 @@ def test_a_mistyped_word_is_answered_with_the_nearest_one(
 def test_a_deployment_id_may_begin_with_a_hyphen(words, start):
     command, *more = words.split()
     which = f"{start}WGC2ZR-taawPAYr_aU5"
-    options = parser(command).parse_args([command, *more, which, "--region", "eu-west-1"])
+    options = build_parser(command).parse_args([command, *more, which, "--region", "eu-west-1"])
     assert (options.deployment, options.region) == (which, "eu-west-1")
 
 
@@ -110,7 +110,7 @@ def test_the_version_is_told(capsys: pytest.CaptureFixture[str]) -> None:
 
 @pytest.mark.parametrize("name", ["blue-green", "linear", "canary"])
 def test_a_rehearsal_takes_a_strategy_without_its_numbers(name: str) -> None:
-    options = parser().parse_args(["rehearse", "--engine", "ecs", "--strategy", name])
+    options = build_parser().parse_args(["rehearse", "--engine", "ecs", "--strategy", name])
     assert parse_strategy(options.strategy).kind == name.upper().replace("-", "_")
 
 
@@ -127,4 +127,4 @@ def test_a_rehearsal_takes_a_strategy_without_its_numbers(name: str) -> None:
 )
 def test_a_fixed_word_is_taken_in_any_case(line, option, value):
     words = line.split()
-    assert getattr(parser(words[0]).parse_args(words), option) == value
+    assert getattr(build_parser(words[0]).parse_args(words), option) == value

@@ -31,7 +31,7 @@ def test_the_estimate_follows_the_configuration(init, options, production, stagi
     assert f'${staging} if environment.name is "staging"' in printed
 
 
-@pytest.mark.parametrize("server", sorted({*starter.servers()} - {*presets.names()}))
+@pytest.mark.parametrize("server", sorted({*starter.list_servers()} - {*presets.list_names()}))
 def test_each_starter_uses_the_resources_that_the_estimate_prices(init, server, tmp_path):
     assert "Estimated cost" in init(f"--server {server}")
     configuration = load(tmp_path / "quorumshift.toml")

@@ -15,7 +15,7 @@ import pytest
 from quorumshift.cli.main import main
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.overview import GuardRow
-from quorumshift.names import GUARDS, Names
+from quorumshift.names import GUARD_DESCRIPTION_SUFFIX, Names
 from tests.adapters.aws.api import refusal
 from tests.crash.rolling.world import RollingWorld
 
@@ -57,7 +57,8 @@ class Region:
             return {"Payload": io.BytesIO(json.dumps(process.value).encode())}
 
         stacks = [
-            {"StackName": Names(n).stack, "Description": f"{n}: {GUARDS}"} for n in self.names
+            {"StackName": Names(n).stack, "Description": f"{n}: {GUARD_DESCRIPTION_SUFFIX}"}
+            for n in self.names
         ]
         ecs = {
             "list_clusters": _paged(self.names, "clusterArns", "nextToken"),
@@ -180,7 +181,7 @@ def test_the_guards_are_printed_before_a_search_that_fails(capsys):
 
 def test_long_names_fit_a_terminal(capsys, monkeypatch):
     row = GuardRow("g" * 25, "c" * 60, (), "0.10.0", None, 29, 30, "rolling back", "it is so " * 20)
-    monkeypatch.setattr("quorumshift.cli.listing.rows_of", lambda *_: (row,))
+    monkeypatch.setattr("quorumshift.cli.listing.read_guard_rows", lambda *_: (row,))
     monkeypatch.setattr("sys.stdout.isatty", lambda: True)
     monkeypatch.setenv("COLUMNS", "80")
     with mock.patch("quorumshift.adapters.aws.account.Account", return_value=Region(0)):

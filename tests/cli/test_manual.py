@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from quorumshift.cli.commands.manual import MOVED, pages, sections
+from quorumshift.cli.commands.manual import MOVED, list_pages, split_sections
 from quorumshift.cli.main import main
 from tests.pages.blocks import ROOT
 
@@ -24,13 +24,13 @@ def test_without_a_page_it_lists_them(capsys):
 
 
 def test_every_page_has_a_name_of_its_own():
-    assert sorted(pages().values()) == sorted((ROOT / "docs").rglob("*.md"))
+    assert sorted(list_pages().values()) == sorted((ROOT / "docs").rglob("*.md"))
 
 
 def test_the_index_links_to_every_page():
-    index = pages()["index"]
+    index = list_pages()["index"]
     links = re.findall(r"\]\(([^)#]+)", index.read_text(encoding="utf-8"))
-    assert {*pages().values()} - {index.parent / link for link in links} == {index}
+    assert {*list_pages().values()} - {index.parent / link for link in links} == {index}
 
 
 @pytest.mark.parametrize(
@@ -54,7 +54,7 @@ def test_the_folder_selects_between_pages_with_the_same_file_name(
 
 
 def test_every_page_resolves_by_its_full_path_and_every_redirect_has_a_target(capsys):
-    for file in pages().values():
+    for file in list_pages().values():
         assert main(["manual", file.relative_to(ROOT).as_posix()]) == 0
         assert capsys.readouterr().out.startswith(file.read_text("utf-8").partition("\n")[0])
     assert [name for name in MOVED if main(["manual", name])] == []
@@ -69,8 +69,8 @@ def test_every_released_name_prints_its_text(names, capsys):
 
 
 def test_no_old_name_hides_a_page_or_section():
-    for name, file in pages().items():
-        anchors = sections(file.read_text(encoding="utf-8"))
+    for name, file in list_pages().items():
+        anchors = split_sections(file.read_text(encoding="utf-8"))
         assert not MOVED.keys() & {name, *(f"{name}#{anchor}" for anchor in anchors)}
 
 
@@ -119,7 +119,7 @@ def test_a_wrong_name_gets_the_right_ones(page, offered, capsys):
 
 def test_a_section_has_its_subsections_and_a_comment_is_no_heading():
     page = "# A\n## It's b\n```sh\n# comment\n```\n### C\n## D\n"
-    assert sections(page) == {
+    assert split_sections(page) == {
         "a": page,
         "its-b": "## It's b\n```sh\n# comment\n```\n### C\n",
         "c": "### C\n",

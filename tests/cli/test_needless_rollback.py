@@ -9,7 +9,7 @@ from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.messages.unfinished_release import warn_of_unfinished_release
 from quorumshift.domain.request.request import Request
-from quorumshift.usecases.revisions import Choice
+from quorumshift.usecases.revisions import RevisionChoice
 from tests.crash.machines import DEPLOY
 from tests.life.simulation import SimulatedService
 
@@ -19,8 +19,10 @@ def preview_warning(service, target):
     executions = [one for one in service.machines.all.values() if one.machine == DEPLOY]
     cli = Mock()
     cli.executions.newest = lambda _: [Mock(id=one, status=one.status) for one in executions[::-1]]
-    cli.executions.place = lambda one: Mock(state=one.ended and one.ended.at, document=one.data)
-    choice = Choice(service.service.primary.revision, target, "v1")
+    cli.executions.read_position = lambda one: Mock(
+        state=one.ended and one.ended.at, document=one.data
+    )
+    choice = RevisionChoice(service.service.primary.revision, target, "v1")
     return " ".join(_warn_of_needless_rollback(cli, Request("config", as_served=True), choice))
 
 

@@ -26,7 +26,7 @@ def at(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("live_display", [False, True])
 def test_wait_prints_the_result_once(at, monkeypatch, live_display):
-    monkeypatch.setattr(watch, "drawable", lambda _: live_display)
+    monkeypatch.setattr(watch, "supports_live_display", lambda _: live_display)
     output = at.run(3, "wait apply")
     assert output.count("Next:") == 1
     assert output.count("Rolled back") == 1

@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from quorumshift.cli.main import main, parser
+from quorumshift.cli.main import build_parser, main
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.serialization import from_json, to_json
@@ -137,7 +137,7 @@ def test_the_hint_works_for_an_id_that_begins_with_a_hyphen(
     monkeypatch.setattr(sys, "stdin", io.StringIO(json.dumps(to_json(seen))))
     page = " ".join(run(capsys, "--observation", "-")[1].split())
     words = page.partition("to include it, pass ")[2].partition(")")[0].split()
-    assert parser("plan").parse_args(["plan", *words]).deployment == "-x_Y"
+    assert build_parser("plan").parse_args(["plan", *words]).deployment == "-x_Y"
 
 
 def spoilt(**changes: Any) -> str:

@@ -8,11 +8,11 @@ from unittest.mock import Mock
 import pytest
 
 from quorumshift.cli import preview
-from quorumshift.cli.preview import why_not_copied
-from quorumshift.cli.views import Order, Views
+from quorumshift.cli.preview import why_stacks_cannot_copy
+from quorumshift.cli.views import DeploymentForecast, Views
 from quorumshift.config import Deployment
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.releases import VERSION, StackRelease, unnumbered
+from quorumshift.domain.releases import VERSION, StackRelease, infer_early_release
 from quorumshift.domain.request.request import KEYS, Request
 from tasks.wiring import wiring
 from tests.sample import DEFINITION, DIGEST, REPOSITORY
@@ -23,14 +23,16 @@ from tests.tasks.stubs import stub_revision
     ("answer", "after", "refused"), [({}, None, True), ({}, "app:1", False), (None, None, False)]
 )
 def test_only_stacks_that_copy_revisions_are_asked_for_a_copy(answer, after, refused):
-    stack = StackRelease(VERSION, KEYS) if answer is None else unnumbered(answer)
-    why = why_not_copied(Mock(release=stack), {"taskDefinition": "app:1"}, Mock(after=after))
+    stack = StackRelease(VERSION, KEYS) if answer is None else infer_early_release(answer)
+    why = why_stacks_cannot_copy(
+        Mock(release=stack), {"taskDefinition": "app:1"}, Mock(after=after)
+    )
     assert ("--task-definition FILE.json" in why) is refused
 
 
 def gathered(monkeypatch, other=None, freeze=(), **request):
     """``other``: the data of another execution that is running."""
-    monkeypatch.setattr(Views, "order", lambda *_: Order())
+    monkeypatch.setattr(Views, "forecast_deployment", lambda *_: DeploymentForecast())
     w = wiring()
     service = Mock(
         alarms=w.alarms, definitions=w.definitions, images=w.images, deployments=w.deployments
@@ -41,9 +43,9 @@ def gathered(monkeypatch, other=None, freeze=(), **request):
     service.executions.latest.return_value = other and SimpleNamespace(
         id="arn", name="release", running=True
     )
-    service.executions.place.return_value.document = other
+    service.executions.read_position.return_value.document = other
     service.views = Views(service)
-    return preview.gather(service, Request("config", image="v2", **request))
+    return preview.build_preview(service, Request("config", image="v2", **request))
 
 
 def test_a_freeze_blocks_the_deployment_unless_it_is_overridden(world, monkeypatch):
@@ -106,8 +108,8 @@ def pinned(images, image):
     containers = [{"name": name, "image": one} for name, one in images.items()]
     file = preview.DefinitionFile("taskdef.json", {"containerDefinitions": containers})
     service = Mock(images=wiring().images)
-    service.definitions.container_of_file.return_value = containers[0]
-    preview.pin_file(service, file, image)
+    service.definitions.validate_file.return_value = containers[0]
+    preview.pin_file_image(service, file, image)
     return [one["image"] for one in containers]
 
 

@@ -10,7 +10,7 @@ from moto import mock_aws
 from quorumshift.cli import preview
 from quorumshift.cli.action.images import explain_refusal
 from quorumshift.cli.action.request import BadInput, asked
-from quorumshift.cli.commands.deploy import _registered
+from quorumshift.cli.commands.deploy import _register_definition
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.releases import StackRelease
 from quorumshift.domain.request.containers import PENDING_IMAGE
@@ -147,7 +147,7 @@ def test_a_request_without_update_sidecars_keeps_their_image_and_warns(account):
 @pytest.mark.extended
 def test_the_cli_updates_a_sidecar_that_shares_the_image(account):
     file = preview.DefinitionFile(FILE, write_file(app=STALE, worker=STALE, proxy=ENVOY))
-    _, contents = preview.pin_file(account, file, COMMIT)
+    _, contents = preview.pin_file_image(account, file, COMMIT)
     images = [one["image"] for one in contents["containerDefinitions"]]
     assert images == [account.built, account.built, ENVOY]
 
@@ -157,12 +157,12 @@ def test_repeating_a_build_under_the_same_execution_name_requires_the_same_file(
     def read_file(level):
         return preview.DefinitionFile(FILE, write_file(level, app=STALE) | {"networkMode": "host"})
 
-    _, contents = preview.pin_file(account, read_file("debug"), PENDING_IMAGE)
+    _, contents = preview.pin_file_image(account, read_file("debug"), PENDING_IMAGE)
     revision = account.definitions.register_file(contents)
     execution = Mock(request={"taskDefinition": revision})
-    assert _registered(account, read_file("debug"), PENDING_IMAGE, execution) == revision
+    assert _register_definition(account, read_file("debug"), PENDING_IMAGE, execution) == revision
     with pytest.raises(InvalidRequest, match="its task definition differs"):
-        _registered(account, read_file("trace"), PENDING_IMAGE, execution)
+        _register_definition(account, read_file("trace"), PENDING_IMAGE, execution)
 
 
 @pytest.mark.parametrize(

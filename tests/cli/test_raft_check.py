@@ -224,7 +224,7 @@ def test_the_spare_is_removed_after_an_interrupt(
 ) -> None:
     """Ctrl-C, twice, while the new node gets its vote."""
     answers: list[Callable[..., None]] = []
-    monkeypatch.setattr("quorumshift.cli.commands.raft.answer_with", answers.append)
+    monkeypatch.setattr("quorumshift.cli.commands.raft.install_signal_handler", answers.append)
     promote = HttpRaft.promote
 
     def interrupted(self: HttpRaft, *given: Any) -> None:

@@ -148,7 +148,7 @@ def test_a_snapshot_after_a_loss_is_restored_only_with_a_warning_and_another_can
 ):
     good = "s3://kept/daily/1/1.db"
     kept.saved |= {good: b"data", "s3://kept/daily/2/2.db": b"none"}
-    monkeypatch.setattr("quorumshift.cli.views.Views.snapshots", lambda _: kept.newest_first())
+    monkeypatch.setattr("quorumshift.cli.views.Views.list_snapshots", lambda _: kept.newest_first())
     chosen = ["recover", "--confirm", "sample", "--snapshot", good, "--output", "json"]
     assert main(chosen) == 2
     assert "a voter still has its data" in capsys.readouterr().err

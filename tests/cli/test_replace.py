@@ -13,10 +13,10 @@ from quorumshift.cli.commands import replace as verb
 from quorumshift.cli.main import main
 from quorumshift.cli.service import Service
 from quorumshift.domain.cluster.observation import Replacement
-from quorumshift.domain.cluster.replacement import LONGEST_SECONDS, ReplacementProgress
+from quorumshift.domain.cluster.replacement import REPLACEMENT_TIMEOUT_SECONDS, ReplacementProgress
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.releases import unnumbered
+from quorumshift.domain.releases import infer_early_release
 from quorumshift.usecases.observer import Observer
 from tests.cli.test_recover import on_a_terminal
 from tests.config.files import IN_THE_CLEAR
@@ -80,7 +80,7 @@ def test_it_tells_how_the_keeper_has_ended_it(
 ) -> None:
     def the_laptop_sleeps() -> None:
         reconcile(scene.service)
-        scene.service.clock.sleep(LONGEST_SECONDS)
+        scene.service.clock.sleep(REPLACEMENT_TIMEOUT_SECONDS)
         ended = finish(scene.service, scene.use, POLICY)
         assert ended is (ReplacementProgress.LEFT if starts else ReplacementProgress.LATE)
 
@@ -92,7 +92,7 @@ def test_it_tells_how_the_keeper_has_ended_it(
 def test_stacks_that_would_never_finish_it_are_not_touched(
     scene: Scene, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    look = replace(scene.look(None), release=unnumbered({"stopped": False}))
+    look = replace(scene.look(None), release=infer_early_release({"stopped": False}))
     monkeypatch.setattr(scene, "look", lambda _: look)
     assert main(["replace", "b2", "--yes", "--no-wait"]) == 4
     assert "0.1.0 (format 1), which does not support replace" in capsys.readouterr().err
@@ -179,6 +179,6 @@ def test_what_has_changed_while_the_person_was_asked_counts(
         return True
 
     on_a_terminal(monkeypatch, "")
-    monkeypatch.setattr(verb, "confirmed", hesitates)
+    monkeypatch.setattr(verb, "ask_yes_no", hesitates)
     expected = (0, ["suspend"]) if change == "nothing" else (4, [])
     assert (main(["replace", "b2", "--no-wait"]), service.deeds) == expected

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from quorumshift.adapters.aws.ecr import tags_of
+from quorumshift.adapters.aws.ecr import fetch_image_tags
 from quorumshift.cli.service import Service
 from quorumshift_rehearsal.samples import ETCD
 from tasks import wiring as functions
@@ -71,7 +71,7 @@ def test_the_tags_show_beside_a_digest_and_the_rest_also_without_them(tmp_path):
 )
 def test_ecr_is_asked_only_for_a_bare_digest_of_its_own(image):
     ecr = Api("ecr", describe_images={"imageDetails": [{"imageTags": ["v9"]}]})
-    assert tags_of(ecr, "us-east-1", image) == []
+    assert fetch_image_tags(ecr, "us-east-1", image) == []
 
 
 def test_without_a_listener_nothing_is_claimed(world) -> None:

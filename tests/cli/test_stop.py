@@ -43,7 +43,7 @@ def test_it_names_a_deployment_that_goes_on(
     warns: bool,
 ) -> None:
     deployments = SimpleNamespace(
-        of_execution=lambda *_: "d-1",
+        find_by_execution=lambda *_: "d-1",
         describe={"d-1": Deployment("d-1", ours), "d-2": active}.get,
         active=lambda: active and active.id,
         stop=lambda _: None,
@@ -109,7 +109,9 @@ def test_the_operator_and_the_reason_are_in_the_cause_of_the_rollback():
     [(ADA.cause, {}), ("", {"observation": {"checks": [to_json(ADA.record)]}})],
 )
 def test_history_and_the_page_show_who_stopped_it_and_why(cause, data):
-    found = chronicle.record(replace(FAILED, cause=cause), Position("Failed", data), 0)
-    assert history.history_page([found]).endswith("\n  stopped by ada: the menu: empty")
-    facts = chronicle.facts(found)
+    found = chronicle.build_execution_record(
+        replace(FAILED, cause=cause), Position("Failed", data), 0
+    )
+    assert history.format_history_page([found]).endswith("\n  stopped by ada: the menu: empty")
+    facts = chronicle.describe_record_fields(found)
     assert (facts["stopped by"], facts["reason"]) == ("ada", "the menu: empty")

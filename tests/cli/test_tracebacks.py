@@ -29,7 +29,7 @@ def throw_in_a_thread(*_):
 _COMMAND = """
 from quorumshift.cli import entry
 from quorumshift.cli.commands import plan
-plan._run = {act}
+plan._print_plan = {act}
 sys.argv = ["quorumshift", "plan", "--debug"]
 sys.exit(entry.main())
 """

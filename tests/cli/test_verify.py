@@ -8,7 +8,7 @@ import pytest
 import tasks.wiring
 from quorumshift.adapters.aws.account import Account
 from quorumshift.cli.main import main
-from quorumshift.domain.cluster.replica_consistency import Reading, compare
+from quorumshift.domain.cluster.replica_consistency import Reading, compare_readings
 from tasks import observe
 from tests.config.files import IN_THE_CLEAR
 from tests.crash.calls import FaultyRaft
@@ -28,7 +28,7 @@ def test_copies_that_differ_fail_it(world, monkeypatch, tmp_path, capsys, hashes
 
     def compared(_, addresses):
         values = dict(zip(addresses, hashes, strict=True))
-        return compare("their hashes", [Reading("the keys", values)])
+        return compare_readings("their hashes", [Reading("the keys", values)])
 
     file = tmp_path / "quorumshift.toml"
     file.write_text(f'[service]\nname = "sample"\n{IN_THE_CLEAR}')

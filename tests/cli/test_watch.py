@@ -32,7 +32,7 @@ def test_a_view_that_could_not_ask_aws_is_shown_again(monkeypatch: pytest.Monkey
 
     view: Any = SimpleNamespace(show=show, complain=complaints.append)
     service: Any = SimpleNamespace(executions=executions)
-    assert watch._to_the_end(service, execution, Timeline(), view) == execution
+    assert watch._poll_execution(service, execution, Timeline(), view) == execution
     assert answers == []
     assert complaints == ["no reply (retrying; the deployment continues)"]
 
@@ -49,7 +49,7 @@ def test_the_terminal_shows_an_event_at_once(monkeypatch: pytest.MonkeyPatch) ->
     terminal, told = Terminal(), replayed("deployed", "VerifyRaft")
     monkeypatch.setenv("TERM", "xterm-256color")
     monkeypatch.setattr("sys.stderr", terminal)
-    with watch._in_terminal(told.execution, "text", from_now=False) as view:
+    with watch._open_terminal_view(told.execution, "text", from_now=False) as view:
         assert "VerifyRaft" not in terminal.getvalue()
         view.show(told.execution, told.timeline, [])
         assert "VerifyRaft" in terminal.getvalue()

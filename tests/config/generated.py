@@ -10,8 +10,8 @@ from typing import Any
 from hypothesis import strategies as st
 
 from quorumshift.config import Configuration, load
-from quorumshift.config.keys import KeyRule, keys_of, rule_of
-from quorumshift.config.schema import sections
+from quorumshift.config.keys import KeyRule, get_key_fields, resolve_rule
+from quorumshift.config.schema import get_sections
 from quorumshift.domain.errors import InvalidConfiguration
 from tests.config.files import ROOT
 
@@ -47,10 +47,10 @@ def _values(kind: Any, rule: KeyRule) -> st.SearchStrategy[Any]:
 
 
 VALUES = {
-    f"{table}.{key.name}": _values(typing.get_type_hints(kind)[key.name], rule_of(key))
-    for table, (_, kind) in sections(Configuration).items()
+    f"{table}.{key.name}": _values(typing.get_type_hints(kind)[key.name], resolve_rule(key))
+    for table, (_, kind) in get_sections(Configuration).items()
     if dataclasses.is_dataclass(kind)
-    for key in keys_of(kind).values()
+    for key in get_key_fields(kind).values()
 }
 CHANGES = st.sampled_from(sorted(VALUES)).flatmap(lambda key: st.tuples(st.just(key), VALUES[key]))
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from quorumshift.config import checked, load
-from quorumshift.config.settings import RESOURCES, Settings
+from quorumshift.config.settings import RESOURCE_FIELDS, Settings
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.servers.http.mapped import MappedRaft
 from tests.config.files import SMALLEST, refusal
@@ -21,7 +21,7 @@ def example(name: str) -> str:
 
 
 def test_the_table_reaches_the_functions(write: Any) -> None:
-    resources = {name: getattr(SETTINGS, name) for name in RESOURCES}
+    resources = {name: getattr(SETTINGS, name) for name in RESOURCE_FIELDS}
     written = Settings.of(checked(load(write(example("complete")))), **resources)
     settings = Settings.read(written.environment())
     assert settings.raft_http == COMPLETE
@@ -55,9 +55,9 @@ def test_calls_that_the_raft_lacks_need_no_path(write: Any) -> None:
     assert "without `transfer`" in refusal(file, {"raft.without": ["learners"]})
     assert "without `promote`" in refusal(file, {"raft.without": ["transfer"]})
     more = {"raft.without": ["learners", "transfer"], "service.desired_count": 5}
-    resources = {name: getattr(SETTINGS, name) for name in RESOURCES}
+    resources = {name: getattr(SETTINGS, name) for name in RESOURCE_FIELDS}
     raft = wired(Settings.of(load(file, more), **resources))
     assert isinstance(raft, MappedRaft)
-    assert (raft.dialect.learners_at_a_time, raft._api.gaps()) == (0, ())
+    assert (raft.dialect.learners_at_a_time, raft._api.list_handover_risks()) == (0, ())
     with pytest.raises(ChangeRefused, match="no request is configured"):
         raft.transfer("1", [])

@@ -13,7 +13,7 @@ import trustme
 
 from quorumshift import config
 from quorumshift.config import Configuration, load
-from quorumshift.config.schema import sections
+from quorumshift.config.schema import get_sections
 from quorumshift.files import read_certificates
 from tests.config.files import ROOT, SMALLEST, refusal
 from tests.config.generated import FILES
@@ -140,7 +140,7 @@ def test_a_freeze_needs_a_zone_that_aws_knows():
 
 
 def test_every_table_is_exported():
-    kinds = [kind for _, kind in sections(Configuration).values() if isinstance(kind, type)]
+    kinds = [kind for _, kind in get_sections(Configuration).values() if isinstance(kind, type)]
     assert {kind.__name__ for kind in kinds} <= set(config.__all__)
 
 

@@ -16,7 +16,7 @@ from quorumshift.config import (
     Service,
 )
 from quorumshift.config.adopt import Adopt
-from quorumshift.config.checks import OwnCheck, analysis_minutes, function_name
+from quorumshift.config.checks import OwnCheck, compute_metric_wait_minutes, parse_function_name
 from quorumshift.domain.deployment.appspec import Capacity
 
 ORDERS = Configuration(Service("orders"))
@@ -43,7 +43,7 @@ def test_the_functions_get_no_secret_that_they_can_do_without(
 @pytest.mark.parametrize("before", ["", "arn:aws:lambda:eu-west-1:123456789012:function:"])
 @pytest.mark.parametrize("alias", ["", ":live"])
 def test_a_function_has_one_name_however_it_is_given(before: str, alias: str) -> None:
-    assert function_name(f"{before}smoke{alias}") == "smoke"
+    assert parse_function_name(f"{before}smoke{alias}") == "smoke"
 
 
 @pytest.mark.parametrize(
@@ -93,5 +93,5 @@ def test_all_that_is_given_is_looked_for_but_the_dns_name_and_secrets() -> None:
 
 def test_the_votes_wait_for_the_slowest_check_of_metrics() -> None:
     quick, slow = (OwnCheck("a", holds="green.t < 1", minutes=many) for many in (1, 5))
-    assert analysis_minutes((quick, slow)) == 13
-    assert analysis_minutes((OwnCheck("b", path="/"),)) == 0
+    assert compute_metric_wait_minutes((quick, slow)) == 13
+    assert compute_metric_wait_minutes((OwnCheck("b", path="/"),)) == 0

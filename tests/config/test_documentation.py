@@ -6,15 +6,17 @@ import re
 import typing
 
 from quorumshift.config import Configuration, Service
-from quorumshift.config.keys import KeyRule, keys_of, rule_of
-from quorumshift.config.schema import ConfigSource, read_tables, sections
+from quorumshift.config.keys import KeyRule, get_key_fields, resolve_rule
+from quorumshift.config.schema import ConfigSource, get_sections, read_tables
 
 FIELDS = {
     f"{table}.{field.name}": field
-    for table, (_, kind) in sections(Configuration).items()
-    for field in keys_of(next(iter(typing.get_args(kind)), kind)).values()  # it may be a tuple
+    for table, (_, kind) in get_sections(Configuration).items()
+    for field in get_key_fields(
+        next(iter(typing.get_args(kind)), kind)
+    ).values()  # it may be a tuple
 }
-RULES: dict[str, KeyRule] = {key: rule_of(field) for key, field in FIELDS.items()}
+RULES: dict[str, KeyRule] = {key: resolve_rule(field) for key, field in FIELDS.items()}
 
 
 def test_a_program_gets_the_same_defaults_as_a_file() -> None:

@@ -9,7 +9,7 @@ import tomllib
 import pytest
 
 from quorumshift import starter
-from quorumshift.adopt.drafting import RunningService, draft, draft_of
+from quorumshift.adopt.drafting import RunningService, draft_new_service, draft_running_service
 from quorumshift.config import load
 from quorumshift.config.reading import checked, load_raft
 from quorumshift.domain.errors import InvalidConfiguration
@@ -59,9 +59,12 @@ def test_every_new_file_names_its_format():
     shipped = [ROOT / "quorumshift.toml", *ROOT.glob("examples/**/quorumshift.toml")]
     texts = [
         *(file.read_text() for file in shipped),
-        *(starter.files(one, "a1")[starter.CONFIGURATION].decode() for one in starter.servers()),
-        draft("orders"),
-        draft_of(RunningService("shop", "orders", "ECS", 3)),
+        *(
+            starter.build_files(one, "a1")[starter.CONFIGURATION].decode()
+            for one in starter.list_servers()
+        ),
+        draft_new_service("orders"),
+        draft_running_service(RunningService("shop", "orders", "ECS", 3)),
     ]
     assert {tomllib.loads(text).get("format") for text in texts} == {FORMAT}
 

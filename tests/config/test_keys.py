@@ -13,7 +13,7 @@ from quorumshift import registry
 from quorumshift.config import Configuration, Deployment, Raft, Service, checked, load
 from quorumshift.config.keys import FIXED, OPTIONAL_SECRET, ConfigExtension, key, keyword, one_of
 from quorumshift.config.reading import load_raft
-from quorumshift.config.settings import RESOURCES, Settings
+from quorumshift.config.settings import RESOURCE_FIELDS, Settings
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.servers.base import ServerKind
@@ -68,7 +68,7 @@ def toys(monkeypatch):
 
 
 def test_the_tables_and_defaults_of_a_new_server_kind_and_engine_reach_the_functions(write):
-    resources = {name: getattr(SETTINGS, name) for name in RESOURCES}
+    resources = {name: getattr(SETTINGS, name) for name in RESOURCE_FIELDS}
     settings = Settings.read(Settings.of(checked(load(write(TOYS))), **resources).environment())
     assert settings.raft_options == Groups("large", weights={"b": 2})
     assert settings.engine_options == Pace(1.5)

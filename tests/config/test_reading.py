@@ -11,7 +11,7 @@ import pytest
 import trustme
 
 from quorumshift.config import Configuration, OwnCheck, checked, load
-from quorumshift.config.schema import sections
+from quorumshift.config.schema import get_sections
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.names import Names
 from tests.config.files import SMALLEST, refusal
@@ -329,7 +329,7 @@ def test_names_are_made_from_the_services_unless_they_are_given(write: Any) -> N
 
 
 def test_every_resource_that_has_a_name_can_be_given_one() -> None:
-    given = {field.name for field in dataclasses.fields(sections(Configuration)["names"][1])}
+    given = {field.name for field in dataclasses.fields(get_sections(Configuration)["names"][1])}
     assert given == {field.name for field in dataclasses.fields(Names)} - {"root"}
 
 

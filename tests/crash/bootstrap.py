@@ -28,7 +28,7 @@ import botocore.exceptions
 from quorumshift.adapters.connection import NoReply, NotSent
 from quorumshift.adapters.http import JsonResponse
 from quorumshift.domain.cluster.observation import RaftRole
-from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.domain.recovery.quorum_recovery import Recovered
 from quorumshift.domain.serialization import from_json
 from quorumshift_rehearsal import CODEDEPLOY
@@ -42,7 +42,7 @@ from tests.servers.memory_cluster import MemoryNode
 
 LISTENS_SECONDS = (0.0, 2.0, 1.0)
 """From a task's start until its process answers, in turn."""
-QUIET_SECONDS = 3 * EVERY_SECONDS + 120
+QUIET_SECONDS = 3 * RECONCILER_INTERVAL_SECONDS + 120
 """After the last fault, until a run is judged."""
 LOSSES = ("task", "reused", "two", "all", "allReused")
 KINDS = (*LOSSES, "keep", "recover", "noEvents", "outage:dynamodb", "outage:nodes")
@@ -229,7 +229,7 @@ class BootstrapWorld(World):
 
     def _recover(self):
         with contextlib.suppress(FunctionError):  # the operator reads the error
-            if way := from_json(Recovered, self.call_recover({})).plan.way:
+            if way := from_json(Recovered, self.call_recover({})).plan.confirmation_key:
                 self.recoveries.append(from_json(Recovered, self.call_recover({"way": way})))
 
     def run(self) -> tuple[str, ...]:

@@ -10,9 +10,9 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from quorumshift.domain.deployment.strategy import stages_of_hooks
+from quorumshift.domain.deployment.strategy import list_hook_stages
 from quorumshift.engines.ecs.hook_call import DESCRIPTION_KEY
-from quorumshift.names import HOOKS, kebab
+from quorumshift.names import HOOKS, to_kebab_case
 from tests.adapters.aws.api import refusal
 from tests.crash.aws import ALARM, when
 from tests.crash.engine import (
@@ -44,7 +44,7 @@ _REASONS = {
     "MANUAL_STOP": "Service deployment rolled back by user.",
     "ALARM_ACTIVE": "Service deployment rolled back because of alarms in ALARM.",
 }
-_HOOKS = {kebab(each.hook): each for each in stages_of_hooks()}
+_HOOKS = {to_kebab_case(each.hook): each for each in list_hook_stages()}
 
 Start = Callable[[str, Any, Callable[[Process], None]], Process]
 """Runs a function with an event, and tells of its end."""

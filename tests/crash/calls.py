@@ -12,12 +12,12 @@ import botocore.exceptions
 from botocore import xform_name
 from greenlet import getcurrent
 
-from quorumshift.adapters.aws.client import ONCE, Client
+from quorumshift.adapters.aws.client import NON_RETRYABLE_OPERATIONS, Client
 from quorumshift.adapters.aws.newer_fields import RAW
 from quorumshift.domain.cluster.observation import MemberListSource, RaftView
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.ports.traffic import Reply, StatusSeen
+from quorumshift.ports.traffic import Reply, StatusProbeResult
 from tests.adapters.aws.api import model, refusal
 from tests.crash.faults import Schedule
 from tests.crash.functions import Functions
@@ -30,7 +30,7 @@ TRIES_SECONDS = 15.0
 """What the SDK's tries take before it gives up."""
 _UPDATE = "update_service"
 """Begins a deployment, so the client sends it once, as JSON."""
-_ONCE = frozenset((*map(xform_name, ONCE), _UPDATE))
+_ONCE = frozenset((*map(xform_name, NON_RETRYABLE_OPERATIONS), _UPDATE))
 _WITH_RAW = ("describe_services", "describe_task_definition", "register_task_definition", _UPDATE)
 """Their JSON goes around botocore (``adapters/aws/newer_fields.py``)."""
 FRESH_SECONDS = 30.0
@@ -264,9 +264,9 @@ class FaultyProbe:
 
     websocket = get
 
-    def status(self, url: str, seconds: float) -> StatusSeen:
+    def status(self, url: str, seconds: float) -> StatusProbeResult:
         """Never raises."""
         try:
-            return StatusSeen(self._calls.make("probe", "status", url), url)
+            return StatusProbeResult(self._calls.make("probe", "status", url), url)
         except (botocore.exceptions.BotoCoreError, botocore.exceptions.ClientError) as error:
-            return StatusSeen(0, str(error))
+            return StatusProbeResult(0, str(error))

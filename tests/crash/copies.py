@@ -2,7 +2,11 @@
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.replica_consistency import Reading, cannot_tell_now, compare
+from quorumshift.domain.cluster.replica_consistency import (
+    Reading,
+    build_unknown_comparison,
+    compare_readings,
+)
 
 WHOLE, DAMAGED = "all keys", "some keys"
 
@@ -90,6 +94,6 @@ class _Comparing:
     def compare(self, addresses):
         self._world.compared += 1
         if self._world.blind:
-            return cannot_tell_now("A member is busy")
+            return build_unknown_comparison("A member is busy")
         values = {at: self._world.copy_at(at) for at in addresses}
-        return compare("their keys", [Reading("the keys", values)])
+        return compare_readings("their keys", [Reading("the keys", values)])

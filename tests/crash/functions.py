@@ -12,8 +12,8 @@ from typing import Any
 from greenlet import getcurrent
 
 from quorumshift.engines.base import Engine
-from quorumshift.function_specs import SPECS, specs_for
-from quorumshift.names import kebab
+from quorumshift.function_specs import SPECS, build_engine_specs
+from quorumshift.names import to_kebab_case
 from tasks.wiring import engine
 from tests.crash.hub import Hub, Process
 from tests.crash.recording import Call, Invocation
@@ -49,7 +49,7 @@ def handler(state: str) -> Callable[[Any, object], Any]:
 
 @functools.cache
 def _module(engine: Engine, state: str) -> types.ModuleType:
-    return importlib.import_module(specs_for(engine)[state].module)
+    return importlib.import_module(build_engine_specs(engine)[state].module)
 
 
 class Context:
@@ -215,7 +215,7 @@ class _Sent:
 def _record(state: str, event: Any, error: str, said: str) -> dict[str, Any]:
     """A record for an on-failure destination (Lambda Developer Guide, "Capturing records of
     asynchronous invocations")."""
-    arn = f"arn:aws:lambda:us-east-1:123456789012:function:sample-{kebab(state)}:$LATEST"
+    arn = f"arn:aws:lambda:us-east-1:123456789012:function:sample-{to_kebab_case(state)}:$LATEST"
     return {
         "version": "1.0",
         "requestContext": {

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
 from tests.crash.world import FIRST, LONGEST_SECONDS, World
 
 WEEK_SECONDS = 7 * 86_400.0
@@ -29,7 +29,7 @@ class _QuietWorld(World):
     def week(self) -> Week:
         with self._wired():
             self.begin(FIRST, {})
-            self.hub.after(EVERY_SECONDS, self._keep)
+            self.hub.after(RECONCILER_INTERVAL_SECONDS, self._keep)
             self.hub.run(self.watcher.at_rest, LONGEST_SECONDS)
             known, entered = len(self.functions.invocations), self._entered()
             self.hub.after(STEADY_SECONDS, self._is_steady)

@@ -29,11 +29,11 @@ def _known_path(situation: PlannerInput, cover: LockCover) -> Rows | None:
         situation.capabilities,
         situation.policy,
         situation.observation.desired,
-        situation.facts.leader.address,
-        situation.facts.locked,
+        situation.analysis.leader.address,
+        situation.analysis.locked,
         situation.healthy,
         situation.fully_capable,
-        *situation.facts.health.complaints.items(),
+        *situation.analysis.health.complaints.items(),
         *(
             (
                 n.address,
@@ -45,7 +45,7 @@ def _known_path(situation: PlannerInput, cover: LockCover) -> Rows | None:
                 n.zone,
                 has_external_protection(n, at),
             )
-            for n in situation.facts.nodes.values()
+            for n in situation.analysis.nodes.values()
         ),
     )
     try:
@@ -61,7 +61,7 @@ def _top_level(value: Any) -> dict[str, Any]:
     the next function as the frozen value that it is, and ``from_json`` lets that pass."""
     return {
         key: item if is_dataclass(item := getattr(value, name)) else serialization.to_json(item)
-        for key, name in serialization._keys(type(value))
+        for key, name in serialization._list_keys_and_names(type(value))
     }
 
 

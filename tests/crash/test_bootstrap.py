@@ -128,11 +128,11 @@ def unconditional_write(monkeypatch):
 def naming_again_when_the_nodes_are_lost(monkeypatch):
     def decide(record, seen, tasks):
         if record and record.state is rules.BootstrapState.NAMED:
-            gone = not rules._can_form(record, tasks)
+            gone = not rules._can_form_quorum(record, tasks)
             record = replace(record, state=rules.BootstrapState.WAITING) if gone else record
-        return rules.decide(record, seen, tasks)
+        return rules.decide_bootstrap_step(record, seen, tasks)
 
-    monkeypatch.setattr(usecase, "decide", decide)
+    monkeypatch.setattr(usecase, "decide_bootstrap_step", decide)
     return (one for one in of_losses(seconds=6) if one[0].kind == "all")
 
 

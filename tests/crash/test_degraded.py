@@ -3,7 +3,7 @@
 import pytest
 
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.engines.ecs.listing import MAX_MARK_AGE_SECONDS, ListedDeployments
+from quorumshift.engines.ecs.listing import MAX_METADATA_AGE_SECONDS, ListedDeployments
 from tasks.rolling.validate_request import handler as validate
 from tests.crash.campaign import tally_of_seeds
 from tests.crash.degraded import ALLOW_DEGRADED_REQUEST, DEGRADED_ENGINES
@@ -21,7 +21,7 @@ def test_random_faults_on_a_degraded_cluster_break_no_invariant(first):
 
 
 @pytest.mark.parametrize(
-    ("age", "status"), [(0, "SUCCEEDED"), (MAX_MARK_AGE_SECONDS + 1, "FAILED")]
+    ("age", "status"), [(0, "SUCCEEDED"), (MAX_METADATA_AGE_SECONDS + 1, "FAILED")]
 )
 def test_the_first_ecs_hook_uses_the_override_in_its_event_unless_it_is_left_over(
     monkeypatch, age, status
@@ -29,7 +29,7 @@ def test_the_first_ecs_hook_uses_the_override_in_its_event_unless_it_is_left_ove
     world = Stepped("ecs")
     with world.patched():
         world.deploy("BeforeInstall", **ALLOW_DEGRADED_REQUEST)
-        monkeypatch.setattr(ListedDeployments, "mark", lambda *_: None)
+        monkeypatch.setattr(ListedDeployments, "read_metadata", lambda *_: None)
         world.make_unresponsive(BLUE_2)
         world.sleep(age)
         assert world.invoke_hook() == status

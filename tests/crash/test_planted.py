@@ -61,7 +61,7 @@ def paths_are_found_anew() -> Iterator[None]:
 
 def forget() -> None:
     """The paths that are known."""
-    quorumshift.domain.handover.search.space._space.cache_clear()
+    quorumshift.domain.handover.search.space._get_cached_space.cache_clear()
 
 
 def _calls(kind: str, by: str = "", operation: str = "") -> Iterable[Schedule]:
@@ -105,7 +105,7 @@ def _unseen_and_next() -> Iterable[Schedule]:
 def nothing_asks_how_it_ended(patch: Patch) -> None:
     """2.1: what has succeeded is undone, whoever is next."""
     patch.setattr("quorumshift.usecases.retries.find_other_deployment", lambda *_: "")
-    patch.setattr("quorumshift.usecases.retries.overtaken", lambda *_: "")
+    patch.setattr("quorumshift.usecases.retries.explain_lost_control", lambda *_: "")
     rule = quorumshift.domain.recovery.rollback.assess_rollback
 
     def judge(seen: Any) -> RollbackAssessment:
@@ -175,7 +175,7 @@ def the_way_back_unlocks_voters(patch: Patch) -> None:
 def green_votes_unlocked(patch: Patch) -> None:
     """A rollback ends that voter, and one lost task then costs the quorum."""
     patch.setattr(
-        "quorumshift.domain.handover.obstacles._lock_variants",
+        "quorumshift.domain.handover.obstacles._list_lock_variants",
         lambda situation: [(replace(situation, unlocked_green=True), LockCover.QUORUM)],
     )
 
@@ -192,9 +192,9 @@ def the_way_back_shrinks(patch: Patch) -> None:
 
     patch.setattr("quorumshift.domain.handover.iteration.next_iteration", turns)
     patch.setattr(
-        "quorumshift.domain.handover.planner.missing_voters", lambda scene: 0, raising=False
+        "quorumshift.domain.handover.planner.count_missing_voters", lambda scene: 0, raising=False
     )
-    patch.setattr("quorumshift.domain.handover.path.missing_voters", lambda scene: 0)
+    patch.setattr("quorumshift.domain.handover.path.count_missing_voters", lambda scene: 0)
 
 
 def the_watchdog_looks_once(patch: Patch) -> None:
@@ -202,7 +202,7 @@ def the_watchdog_looks_once(patch: Patch) -> None:
     patch.setattr(
         quorumshift.usecases.watchdog,
         "find_deployment",
-        lambda deployments, clock, execution, since, ended: deployments.of_execution(
+        lambda deployments, clock, execution, since, ended: deployments.find_by_execution(
             execution, since
         ),
     )
@@ -226,8 +226,8 @@ def scaling_goes_on_whatever_it_was(patch: Patch) -> None:
 
 def locks_of_others_are_given_back(patch: Patch) -> None:
     """9: a person's protection is taken for ours."""
-    patch.setattr("quorumshift.adapters.aws.ecs.service.foreign_until", lambda *_: None)
-    patch.setattr("quorumshift.domain.handover.lock_record.foreign_until", lambda *_: None)
+    patch.setattr("quorumshift.adapters.aws.ecs.service.find_external_expiry", lambda *_: None)
+    patch.setattr("quorumshift.domain.handover.lock_record.find_external_expiry", lambda *_: None)
     patch.setattr(
         "quorumshift.adapters.aws.ecs.protection.minutes_to_restore",
         lambda record, locked_until, now: 0 if locked_until and locked_until > now else None,
@@ -263,7 +263,7 @@ def skipping_is_asked_for_once(patch: Patch) -> None:
 
 def the_pace_forgets_the_history(patch: Patch) -> None:
     """12: looks every second, for as long as it takes."""
-    patch.setattr(quorumshift.usecases.validating, "pace", lambda asked, loops: 1)
+    patch.setattr(quorumshift.usecases.validating, "choose_poll_seconds", lambda asked, loops: 1)
 
 
 def alarms_that_are_off_ring(patch: Patch) -> None:
@@ -289,7 +289,7 @@ def an_empty_page_is_the_last(patch: Patch) -> None:
         )
         return [event["message"] for event in page["events"]]
 
-    patch.setattr(quorumshift.adapters.aws.logs.EvidenceLog, "_lines", lines)
+    patch.setattr(quorumshift.adapters.aws.logs.EvidenceLog, "_read_lines", lines)
 
 
 def an_empty_answer_is_an_answer(patch: Patch) -> None:
@@ -309,7 +309,7 @@ def an_end_unlocks_what_runs(patch: Patch) -> None:
 
     def clean_up(self: Finalizer, deployment: str) -> str:
         seen = self.observer.observe(None)
-        self.locks.release(quorumshift.domain.handover.locks.our_locks(seen))
+        self.locks.release(quorumshift.domain.handover.locks.list_nodes_with_our_lock(seen))
         return ""
 
     patch.setattr(Finalizer, "clean_up", clean_up)
@@ -323,7 +323,7 @@ def alarms_of_the_raft_are_not_read(patch: Patch) -> None:
 
 def a_task_is_the_voter_whose_address_it_has(patch: Patch) -> None:
     """It runs, so the dead voter at its address is taken for healthy."""
-    rule = quorumshift.domain.cluster.matching.combine
+    rule = quorumshift.domain.cluster.matching.build_cluster_observation
 
     def combines(**given: Any) -> Any:
         tasks = [replace(task, successor=False) for task in given.pop("tasks")]
@@ -337,17 +337,17 @@ def a_task_is_the_voter_whose_address_it_has(patch: Patch) -> None:
         has = [b if a.ready and a in seen.voters and not a.report else a for a, b in pairs]
         return replace(seen, nodes=tuple(has))
 
-    patch.setattr("quorumshift.usecases.observer.combine", combines)
+    patch.setattr("quorumshift.usecases.observer.build_cluster_observation", combines)
 
 
 def votes_are_locked_for_deployments_alone(patch: Patch) -> None:
     """Then somebody wants fewer tasks, and ECS ends the quorum."""
 
     def release(self: VoteLocks, seen: ClusterObservation) -> None:
-        if ours := quorumshift.domain.handover.locks.our_locks(seen):
+        if ours := quorumshift.domain.handover.locks.list_nodes_with_our_lock(seen):
             self.release(ours)
 
-    patch.setattr(VoteLocks, "keep_needed", release)
+    patch.setattr(VoteLocks, "keep_only_needed_locks", release)
     turns = quorumshift.domain.handover.iteration
     patch.setattr(turns, "with_votes_locked", lambda facts, found: found)
 
@@ -356,9 +356,13 @@ def locks_go_where_nobody_tells_who_votes(patch: Patch) -> None:
     """Found by the soak: the locks of all that vote were in the way of the first of nobody's."""
 
     def all_of_them(observation: Any, fit: Any, places: int) -> list[Any]:
-        return list(quorumshift.domain.handover.locks.our_locks(observation)) if not fit else []
+        return (
+            list(quorumshift.domain.handover.locks.list_nodes_with_our_lock(observation))
+            if not fit
+            else []
+        )
 
-    patch.setattr(quorumshift.domain.handover.locks, "_locks_in_the_way", all_of_them)
+    patch.setattr(quorumshift.domain.handover.locks, "_choose_locks_to_release", all_of_them)
 
 
 def _unseen_before_the_end() -> Iterator[Schedule]:

@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
 from tests.crash.world import FIRST, LONGEST_SECONDS, World
 
 pytestmark = pytest.mark.slow
@@ -21,7 +21,7 @@ class _SawTooth(World):
         between two wishes. Returns what was asked of the Raft until everything was at rest."""
         with self._wired():
             self.begin(FIRST, {})
-            self.hub.after(EVERY_SECONDS, self._keep)
+            self.hub.after(RECONCILER_INTERVAL_SECONDS, self._keep)
             self.hub.run(self.watcher.at_rest, LONGEST_SECONDS)
             known, end = len(self.calls.made), self.hub.now + HOUR
             self.hub.after(0, lambda: self._want(HIGH, every, end))

@@ -16,7 +16,7 @@ import tasks.wiring
 from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.observation import MemberStatus, RaftView
 from quorumshift.domain.deployment.approval import PAUSES
-from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift_rehearsal import CODEDEPLOY, ECS
 from tests.crash.alike import outcome
 from tests.crash.aws import Aws
@@ -256,7 +256,7 @@ class World:
     def _keep(self) -> None:
         if self.keeps:
             self.functions.send("Keep", {})
-        self.hub.after(EVERY_SECONDS, self._keep)
+        self.hub.after(RECONCILER_INTERVAL_SECONDS, self._keep)
 
     # A run.
 
@@ -270,7 +270,7 @@ class World:
             kinds = {fault.kind for fault in self.schedule}
             given = {"source": SOURCE} if BUILD in kinds else self.request
             self.begin(FIRST, {"approval": list(PAUSES), **given} if APPROVE in kinds else given)
-            self.hub.after(EVERY_SECONDS, self._keep)
+            self.hub.after(RECONCILER_INTERVAL_SECONDS, self._keep)
             for fault in self.schedule:
                 if not (fault.of_a_call or fault.api):
                     self.hub.after(fault.at, functools.partial(self.deeds.do, fault))

@@ -13,7 +13,7 @@ from quorumshift.config.raft import Database, Discovery
 from quorumshift.config.service import Service
 from quorumshift.doctor.checks import QueryResult
 from quorumshift.doctor.deployment import DeploymentSetup, Function
-from quorumshift.doctor.diagnose import all_queries
+from quorumshift.doctor.diagnose import list_all_queries
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.images import Project, Repository
 from quorumshift.doctor.notifications import Canary, Topic
@@ -38,7 +38,7 @@ Account = make_dataclass(
     "Account",
     [
         (one.name.removeprefix("read_"), Any, field(default_factory=lambda one=one: one.default))
-        for one in all_queries()
+        for one in list_all_queries()
         if one.name.startswith("read_")
     ],
     namespace={

@@ -13,7 +13,7 @@ from itertools import groupby
 from typing import Any
 
 from quorumshift.doctor.checks import Check, Group, QueryResult
-from quorumshift.doctor.diagnose import diagnose_group, pending_stacks
+from quorumshift.doctor.diagnose import diagnose_group, find_pending_stacks
 from quorumshift.doctor.expected import Expected
 from tests.doctor.accounts import EXPECTED, Account, bare, expecting, fit
 from tests.doctor.spoilt import SPOILT
@@ -60,7 +60,7 @@ def compare(name: str, cases: Mapping[str, Case], fitting: Expected = EXPECTED) 
 
 
 def judged(name: str, expected: Expected, facts: Account) -> Group:
-    return diagnose_group(name, expected, facts, pending_stacks(expected, facts))
+    return diagnose_group(name, expected, facts, find_pending_stacks(expected, facts))
 
 
 def _common(group: str, fitting: Expected) -> Iterator[tuple[str, Case]]:

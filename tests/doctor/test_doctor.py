@@ -423,7 +423,7 @@ def test_before_the_stacks_only_listeners_that_are_adopted_must_exist() -> None:
 
 def test_the_values_of_variables_are_in_no_text() -> None:
     definition = container(environment={"DB_PASS": "hunter2"})["definition"].required
-    assert definition.short in repr(definition)
+    assert definition.short_name in repr(definition)
     assert "hunter2" not in repr(definition)
 
 

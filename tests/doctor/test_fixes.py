@@ -179,14 +179,14 @@ def endpoints_that_are_not_used(team):
 
 
 SPOILT = {
-    default_percentages: ("percentages", {"service_update"}),
-    no_retirement_wait: ("retirement wait", {"account_setting"}),
+    default_percentages: ("percentages", {"build_service_update_fix"}),
+    no_retirement_wait: ("retirement wait", {"build_account_setting_fix"}),
     no_secret: ("", {"secret"}),
     closed_to_the_functions: ("functions → tasks", {"ingress"}),
-    no_https_out: (WAY_OUT, {"https_out"}),
-    Team.lose_nat: (WAY_OUT, {"interface_endpoints", "gateway_endpoints"}),
-    shut_endpoint_beside_the_nat: (WAY_OUT, {"https_from"}),
-    endpoints_that_are_not_used: (WAY_OUT, {"private_dns", "routes_to"}),
+    no_https_out: (WAY_OUT, {"build_https_egress_fix"}),
+    Team.lose_nat: (WAY_OUT, {"build_interface_endpoints_fix", "build_gateway_endpoints_fix"}),
+    shut_endpoint_beside_the_nat: (WAY_OUT, {"build_https_ingress_fix"}),
+    endpoints_that_are_not_used: (WAY_OUT, {"build_private_dns_fix", "build_endpoint_routes_fix"}),
 }
 """What spoils the account → the check that fails, and the functions that word its fix."""
 

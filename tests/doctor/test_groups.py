@@ -19,7 +19,7 @@ from quorumshift.doctor.network import (
     side,
 )
 from quorumshift.doctor.notifications import Canary, Topic
-from quorumshift.doctor.roles import Role, hook_callers
+from quorumshift.doctor.roles import Role, find_hook_roles
 from quorumshift.doctor.service import Placement
 from quorumshift.doctor.traffic import listener_on
 from quorumshift.doctor.vpc import SecurityGroupRule
@@ -478,7 +478,7 @@ def test_each_role_must_trust_its_service_and_be_allowed_its_work() -> None:
 def test_roles_and_their_hooks_are_named_in_the_same_order_each_time() -> None:
     first, *others = sorted(EXPECTED.hooks)
     given = frozenset({(first, "arn:z"), *((one, "arn:a") for one in others)})
-    found = hook_callers(EXPECTED, replace(GROUP, hook_roles=given))
+    found = find_hook_roles(EXPECTED, replace(GROUP, hook_roles=given))
     assert found == {"hook": ("arn:a", others), "hook 2": ("arn:z", [first])}
 
 

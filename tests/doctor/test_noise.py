@@ -11,7 +11,7 @@ from quorumshift.doctor.checks import Checklist, CheckState, QueryResult
 from quorumshift.doctor.diagnose import diagnose
 from quorumshift.doctor.report import as_json, as_text
 from quorumshift.domain.releases import VERSION, StackRelease
-from quorumshift.install.changes import Action, ResourceChange, changes_text
+from quorumshift.install.changes import Action, ResourceChange, format_stack_changes
 from quorumshift.install.stacks import Stacks
 from tests.cli.test_adoption import run
 from tests.cli.test_before_install import Unguarded
@@ -145,4 +145,4 @@ def test_stack_progress_names_resources_only_on_request_or_failure(verbose):
 @pytest.mark.parametrize("action", [Action.REMOVE, Action.REPLACE])
 def test_an_update_names_what_it_deletes_or_replaces(action):
     change = ResourceChange("db", action, "Snapshots1A", "AWS::S3::Bucket")
-    assert "Snapshots1A" in changes_text([change], 80, keeps_stack=True)
+    assert "Snapshots1A" in format_stack_changes([change], 80, keeps_stack=True)

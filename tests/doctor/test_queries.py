@@ -20,15 +20,15 @@ from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.functions import ObserveFunction
 from quorumshift.config.adopt import Adopt
 from quorumshift.doctor.account import (
-    BOOTSTRAP,
-    is_usable,
+    BOOTSTRAP_PARAMETER,
+    fetch_secret_usability,
     read_bootstrap,
     read_github,
     read_unreserved,
 )
 from quorumshift.doctor.checks import CheckState, QueryResult
-from quorumshift.doctor.deployment import get_function, read_setup
-from quorumshift.doctor.diagnose import all_queries, diagnose, gather
+from quorumshift.doctor.deployment import fetch_function, read_setup
+from quorumshift.doctor.diagnose import diagnose, gather_facts, list_all_queries
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.images import read_first_image, read_live_image, read_repository
 from quorumshift.doctor.notifications import read_topic
@@ -36,11 +36,11 @@ from quorumshift.doctor.queries import Aws, Identity, look_up, query
 from quorumshift.doctor.raft import read_failure, read_observation, read_snapshots
 from quorumshift.doctor.roles import (
     Permission,
-    get_role,
+    fetch_role,
+    list_execution_permissions,
     read_denied,
     read_roles,
-    simulate,
-    to_start_tasks,
+    simulate_permissions,
 )
 from quorumshift.doctor.service import Definition, Placement, read_definition, read_service
 from quorumshift.doctor.traffic import read_listeners, read_targets
@@ -80,7 +80,7 @@ def account(clients: Any, expected: Expected = EXPECTED, observe: Any = None, **
         Aws(clients, REGION, observe, expected),
         {"identity": QueryResult(IDENTITY), **known},
     )
-    by_name = {one.name: one for one in all_queries()}
+    by_name = {one.name: one for one in list_all_queries()}
     aws.answers |= {by_name[f"read_{name}"]: answer for name, answer in known.items()}
     return aws
 
@@ -176,7 +176,7 @@ class Watching(ObserveFunction):
             "codedeploy:ListDeployments"
         )
 
-    def look(self, deployment: str | None) -> ClusterLook:
+    def observe(self, deployment: str | None) -> ClusterLook:
         if isinstance(self._answer, ClusterLook):
             return self._answer
         raise self._answer
@@ -206,7 +206,7 @@ class _Denied:
 
 
 def test_who_may_look_at_nothing_is_told_each_action_and_gets_no_ng() -> None:
-    facts = gather(Refusing(), Watching(ClusterLook(cluster(), stopped=False)), EXPECTED)
+    facts = gather_facts(Refusing(), Watching(ClusterLook(cluster(), stopped=False)), EXPECTED)
     groups = diagnose(EXPECTED, facts)
     checks = [check for group in groups for check in group.checks]
     assert not [check for check in checks if check.state is CheckState.FAIL]
@@ -234,11 +234,11 @@ def test_secrets_are_described_and_never_read(clients: Any) -> None:
     for name in ("kept", "dying"):
         secrets.create_secret(Name=name, SecretString="hunter2")
     secrets.delete_secret(SecretId="dying")
-    assert is_usable(clients, "kept").value is True
-    assert is_usable(clients, "dying").value is False
-    assert is_usable(clients, "none").absent
+    assert fetch_secret_usability(clients, "kept").value is True
+    assert fetch_secret_usability(clients, "dying").value is False
+    assert fetch_secret_usability(clients, "none").absent
     api = Api("secretsmanager", describe_secret={"Name": "kept"})
-    is_usable(answering(secretsmanager=api), "kept")
+    fetch_secret_usability(answering(secretsmanager=api), "kept")
     assert [name for name, _ in api.calls] == ["describe_secret"]
 
 
@@ -279,7 +279,7 @@ def test_a_topic_an_identity_provider_and_a_parameter(clients: Any) -> None:
     )
     assert account(clients)[read_github].value
     assert account(clients)[read_bootstrap].absent
-    clients("ssm").put_parameter(Name=BOOTSTRAP, Value="21", Type="String")
+    clients("ssm").put_parameter(Name=BOOTSTRAP_PARAMETER, Value="21", Type="String")
     assert account(clients)[read_bootstrap].value == "21"
 
 
@@ -377,7 +377,7 @@ def test_on_a_shared_listener_the_rule_of_our_groups_is_read() -> None:
 def test_a_function_that_cannot_be_called_says_why(state: dict[str, str], problem: str) -> None:
     api = Api("lambda", get_function={"Configuration": state})
     clients = answering(**{"lambda": api})
-    assert get_function(clients, "f").required.problem == problem
+    assert fetch_function(clients, "f").required.problem == problem
 
 
 @pytest.mark.parametrize(
@@ -417,7 +417,7 @@ def test_a_function_knows_the_bucket_for_snapshots() -> None:
     variables = {"QUORUMSHIFT_SNAPSHOTS": "app-snapshots"}
     for environment, bucket in (({"Variables": variables}, "app-snapshots"), ({}, "")):
         api = Api("lambda", get_function={"Configuration": {"Environment": environment}})
-        found = get_function(answering(**{"lambda": api}), "app-observe")
+        found = fetch_function(answering(**{"lambda": api}), "app-observe")
         assert found.required.snapshots == bucket
 
 
@@ -434,7 +434,7 @@ def test_a_deregistered_revision_is_described_but_does_not_count(clients: Any) -
     made = clients("ecs").register_task_definition(family="app", containerDefinitions=[container])
     arn = made["taskDefinition"]["taskDefinitionArn"]
     service = task_set(definition=arn)
-    assert account(clients, **service)[read_definition].required.short == "app:1"
+    assert account(clients, **service)[read_definition].required.short_name == "app:1"
     clients("ecs").deregister_task_definition(taskDefinition=arn)
     assert account(clients, **service)[read_definition].absent
 
@@ -572,9 +572,9 @@ def test_who_may_take_a_role_is_read_from_its_trust(clients: Any) -> None:
     made = iam.create_role(
         RoleName="tasks", Path="/app/", AssumeRolePolicyDocument=json.dumps(trust)
     )
-    found = get_role(clients, made["Role"]["Arn"]).required
+    found = fetch_role(clients, made["Role"]["Arn"]).required
     assert found.trusts == {"ecs-tasks.amazonaws.com", "lambda.amazonaws.com"}
-    assert get_role(clients, "arn:aws:iam::123456789012:role/nobody").absent
+    assert fetch_role(clients, "arn:aws:iam::123456789012:role/nobody").absent
 
 
 def test_a_simulation_names_what_is_denied_on_what() -> None:
@@ -597,14 +597,14 @@ def test_a_simulation_names_what_is_denied_on_what() -> None:
     iam.region = "us-east-1"
     role = "arn:aws:iam::123456789012:role/{}"
     asked = Permission("iam:PassRole", (role.format("t"), role.format("e")))
-    found = simulate(iam, role.format("codedeploy"), [asked])
+    found = simulate_permissions(iam, role.format("codedeploy"), [asked])
     assert found.value == ("iam:PassRole on role/e is denied",)
 
 
 def test_the_execution_role_is_asked_for_whole_arns_of_secrets() -> None:
     arn = "arn:aws:secretsmanager:us-east-1:123456789012:secret:app/{}"
     secrets = {"A": arn.format("one-a1B2c3:password::"), "B": arn.format("two"), "C": "parameter"}
-    _, reads = to_start_tasks(IDENTITY, EXPECTED, serving(secrets=secrets).required)
+    _, reads = list_execution_permissions(IDENTITY, EXPECTED, serving(secrets=secrets).required)
     assert reads.resources == (arn.format("one-a1B2c3"), arn.format("two-AAAAAA"))
 
 

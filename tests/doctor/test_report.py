@@ -8,7 +8,7 @@ import re
 from quorumshift.doctor.checks import Check, CheckState, Group
 from quorumshift.doctor.diagnose import diagnose
 from quorumshift.doctor.report import COLOURS, as_json, as_text
-from quorumshift.domain.text import coloured
+from quorumshift.domain.text import escape_and_colour
 from tests.doctor.accounts import EXPECTED, bare
 
 WHY = "because there is no service"
@@ -60,9 +60,9 @@ def test_groups_that_say_the_same_share_their_lines() -> None:
 
 
 def test_colours_change_nothing_but_colours() -> None:
-    plain = re.sub(r"\x1b\[[0-9;]*m", "", coloured(as_text(TREE), COLOURS))
+    plain = re.sub(r"\x1b\[[0-9;]*m", "", escape_and_colour(as_text(TREE), COLOURS))
     assert plain == as_text(TREE)
-    assert "\x1b[31;1mFAIL\x1b[0m service: " in coloured(as_text(TREE), COLOURS)
+    assert "\x1b[31;1mFAIL\x1b[0m service: " in escape_and_colour(as_text(TREE), COLOURS)
 
 
 def test_the_document_counts_and_holds_every_check() -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from quorumshift.doctor.checks import Checklist
-from quorumshift.doctor.report import as_json, as_text, troubles
-from quorumshift.doctor.risks import failures
+from quorumshift.doctor.report import as_json, as_text, format_problems
+from quorumshift.doctor.risks import classify_failures
 from quorumshift.doctor.titles import TITLES
 
 
@@ -24,7 +24,7 @@ def test_text_shows_titles():
         "       fix: add one",
         "  SKIP AWS identity, region, active deployment: denied",
     ]
-    assert "FAIL Lambda egress (db-1, db-2): no route" in troubles(results())
+    assert "FAIL Lambda egress (db-1, db-2): no route" in format_problems(results())
 
 
 def test_json_keeps_names():
@@ -38,7 +38,7 @@ def test_json_keeps_names():
     [("way out of functions", []), ("Lambda egress", []), ("task egress", ["Lambda egress"])],
 )
 def test_a_check_is_skipped_by_name_or_title(skipped, left):
-    assert failures(results(), [skipped]) == (left, [])
+    assert classify_failures(results(), [skipped]) == (left, [])
 
 
 def test_titles_are_unambiguous():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from quorumshift.domain.cluster.matching import combine
+from quorumshift.domain.cluster.matching import build_cluster_observation
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -41,4 +41,4 @@ def cluster(
             if one not in down
         },
     )
-    return combine(at=at, tasks=tasks, desired=len(blue) or len(green), view=view)
+    return build_cluster_observation(at=at, tasks=tasks, desired=len(blue) or len(green), view=view)

@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.domain.cluster.degraded import is_degraded, suggest_override
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.degraded import find_unfit_tasks, plan_repair
 from quorumshift.domain.handover.steps import StepKind
 from tests.domain.handover.model.worlds import (
@@ -60,7 +60,7 @@ def test_the_override_is_applied_and_suggested_only_for_failed_old_nodes(nodes, 
     ],
 )
 def test_the_repair_only_replaces_stopped_voters_before_the_handover(others, kind):
-    step = plan_repair(derive_facts(observe((LEADER, FOLLOWER, *others), 3), ETCD, Policy()))
+    step = plan_repair(analyse_cluster(observe((LEADER, FOLLOWER, *others), 3), ETCD, Policy()))
     assert (step and step.kind) is kind
 
 

@@ -13,9 +13,9 @@ from quorumshift.domain.text import (
     as_json,
     comma_list,
     escape_control_characters,
-    job_data,
-    job_line,
-    markdown,
+    escape_job_log_line,
+    escape_markdown,
+    escape_workflow_data,
     one_line,
 )
 
@@ -38,10 +38,10 @@ def unsafe(text: str) -> list[str]:
 @given(st.text(st.characters(codec=None)))
 def test_nothing_unsafe_is_left(text: str) -> None:
     assert unsafe(one_line(text)) == []
-    assert unsafe(job_line(text)) == []
-    assert unsafe(markdown(text)) == []
+    assert unsafe(escape_job_log_line(text)) == []
+    assert unsafe(escape_markdown(text)) == []
     assert set(unsafe(escape_control_characters(text))) <= {"\n", "\t"}
-    assert set(unsafe(job_data(text))) <= {"\t"}
+    assert set(unsafe(escape_workflow_data(text))) <= {"\t"}
     for shown in (one_line(text), escape_control_characters(text), as_json(text)):
         shown.encode()
 
@@ -61,19 +61,22 @@ def test_json_is_for_people_unless_a_line_is_asked_for() -> None:
 @given(st.text(st.characters(codec=None)))
 @example("::")
 def test_what_was_shown_is_shown_the_same_again(text: str) -> None:
-    for show in (one_line, escape_control_characters, job_line):
+    for show in (one_line, escape_control_characters, escape_job_log_line):
         assert show(show(text)) == show(text)
 
 
 def test_a_reader_sees_that_something_was_there_and_what() -> None:
-    assert escape_control_characters(SOME) == one_line(SOME) == job_line(SOME) == SHOWN
+    assert escape_control_characters(SOME) == one_line(SOME) == escape_job_log_line(SOME) == SHOWN
 
 
 def test_words_of_every_language_stay() -> None:
     text = "naïve Größe Ω שלום مرحبا 日本 ✅ 👩‍💻 1 → 2, 50 %"  # what people write
-    assert (escape_control_characters(text), one_line(text), job_line(text), markdown(text)) == (
-        text,
-    ) * 4
+    assert (
+        escape_control_characters(text),
+        one_line(text),
+        escape_job_log_line(text),
+        escape_markdown(text),
+    ) == (text,) * 4
     assert text in as_json(text)
 
 
@@ -87,19 +90,19 @@ def test_a_break_is_a_space_where_a_line_is_meant(text: str, line: str) -> None:
 
 @pytest.mark.parametrize("text", ["::error::x", "\n::error::x", "  ::x", "\u2028::x", "##[group]x"])
 def test_no_line_of_a_log_is_a_command(text: str) -> None:
-    shown = job_line(text)
+    shown = escape_job_log_line(text)
     assert not shown.lstrip().startswith("::"), "the runner takes leading spaces away first"
     assert "##[" not in shown
     assert len(shown.splitlines()) == 1
 
 
 def test_a_command_gets_its_data_whole() -> None:
-    assert job_data("50 %\n::x, y", ":,") == "50 %25%0A%3A%3Ax%2C y"
-    assert job_data("5XX: a, b") == "5XX: a, b"
+    assert escape_workflow_data("50 %\n::x, y", ":,") == "50 %25%0A%3A%3Ax%2C y"
+    assert escape_workflow_data("5XX: a, b") == "5XX: a, b"
 
 
 def test_markdown_is_text() -> None:
-    assert markdown("a|b `c` [d](e) <f> @g & \x1b") == (
+    assert escape_markdown("a|b `c` [d](e) <f> @g & \x1b") == (
         "a\\|b \\`c\\` \\[d\\](e) &lt;f> &#64;g &amp; \\\\x1b"
     )
 

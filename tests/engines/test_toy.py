@@ -12,7 +12,7 @@ from quorumshift.doctor import traffic
 from quorumshift.doctor.expected import Expected
 from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.errors import InvalidConfiguration
-from quorumshift.function_specs import specs_for
+from quorumshift.function_specs import build_engine_specs
 from quorumshift.wiring import Wiring
 from tests.infra.template import Template, merged
 from tests.synthesized import ROLLING, SMALLEST
@@ -47,7 +47,7 @@ def test_a_use_case_runs_on_its_adapters(configuration):
 
 
 def test_functions_get_its_actions_and_no_other_engines(configuration):
-    specs = specs_for(registry.engine(configuration.deployment.engine))
+    specs = build_engine_specs(registry.engine(configuration.deployment.engine))
     assert specs["StopDeployment"].actions == ("ssm:GetParameter", "ssm:PutParameter")
     assert not [one for spec in specs.values() for one in spec.actions if "Deployment" in one]
 

@@ -29,7 +29,9 @@ BEGUN = "good0 > new1 | good0 > new1 | good0 > new1"
 ONE_NEW = "good0 > new1 | good0 > new1 | new1"
 ALL_NEW = "new1 | new1 | new1"
 RUNNING = record("new1 new1 new1", "good0 good0 good0")
-HELD = replace(RUNNING, status=RecordStatus.HELD, held_at=("new1",) * 3, message="it is late.")
+HELD = replace(
+    RUNNING, status=RecordStatus.HELD, primaries_when_held=("new1",) * 3, message="it is late."
+)
 NO_QUORUM = {
     "n0": says(leader=None),
     "n1": DOWN,
@@ -61,7 +63,7 @@ def with_state(observation, **fields):
 HEALTHY = observed()
 DEPLOYING = observed(BEGUN, RUNNING)
 OUTAGE = observed(**NO_QUORUM)
-MISSING = replace(HEALTHY, missing=("s3",))
+MISSING = replace(HEALTHY, missing_services=("s3",))
 
 
 def step(kind, address="n1"):
@@ -75,7 +77,7 @@ def done(kind, at):
 def changed(known, **changes):
     """The knowledge with other fields and readings. A dictionary changes fields of that part, which
     may also be the poll's ``memory`` or ``cache``, or the decision's ``move``."""
-    owners = {"memory": "poll", "cache": "poll", "move": "decision"}
+    owners = {"history": "poll", "cache": "poll", "move": "decision"}
     for name, value in changes.items():
         if isinstance(reading := getattr(LoopContext, name, None), LazyInput):
             known = known.with_input(reading, value)
@@ -101,7 +103,7 @@ def _knowledge(observation, poll):
 
 def polling(observation=DEPLOYING, **changes):
     """What an execution knows of three static nodes."""
-    poll = PollState.first("r-1", 900.0, 3600, Phase.REPLACING)
+    poll = PollState.create_initial("r-1", 900.0, 3600, Phase.REPLACING)
     poll = replace(poll, at=1000.0, assessment=WAIT, cache=Cache(observation.record, Identity()))
     return changed(_knowledge(observation, poll), **changes)
 

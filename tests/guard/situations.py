@@ -13,8 +13,8 @@ from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.request.request import Request
 from quorumshift.guard.model.events import Requested, TransitionContext
 from quorumshift.guard.model.record import DeploymentRecord
-from quorumshift.guard.model.service_settings import hashes
-from quorumshift.guard.model.services import EcsDeploymentRef, RanTask, ServiceState
+from quorumshift.guard.model.service_settings import hash_settings
+from quorumshift.guard.model.services import EcsDeploymentRef, ListedTask, ServiceState
 from quorumshift.guard.model.versions import Image, Version, fingerprint
 
 _VERSIONS = {
@@ -48,7 +48,13 @@ def version(deployment, *, pulled=True):
     image = Image("app", f"etcd:v3.{tag}", f"sha256:{digest}" if pulled or pinned else "", pinned)
     arn, setup = f"arn/app:{revision}", fingerprint("{}")
     return Version(
-        arn, (image,), settings, deployment, keeps_data=True, setup=setup, setup_hashes=hashes("{}")
+        arn,
+        (image,),
+        settings,
+        deployment,
+        keeps_data=True,
+        setup=setup,
+        setup_hashes=hash_settings("{}"),
     )
 
 
@@ -65,7 +71,7 @@ def _task(name, place, text):
     text, _, second = text.partition("@")
     deployment, _, condition = text.partition(":")
     arn, created = f"{name}/{deployment}/{place}", float(second or target(deployment).at)
-    found = RanTask(arn, version(deployment), arn, wanted=True, started=True, healthy=True)
+    found = ListedTask(arn, version(deployment), arn, wanted=True, started=True, healthy=True)
     found = replace(found, created=created, **_CONDITIONS[condition])
     failure = TaskFailure(arn, "it exited", 1) if condition in ("failed", "unpulled") else None
     return replace(found, version=of_task(deployment, pulled=found.started), failure=failure)

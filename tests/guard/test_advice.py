@@ -11,14 +11,14 @@ from quorumshift.domain.recovery.gaps import QUORUM_LOST, ProtectionGap
 from quorumshift.guard.decisions import reminders
 from quorumshift.guard.decisions.advice import WITHOUT_SNAPSHOT, next_step, with_advice
 from quorumshift.guard.decisions.availability import (
+    can_deploy_while_unhealthy,
     find_static_outage,
     is_down,
-    takes_a_fix,
     why_no_quorum,
 )
 from quorumshift.guard.decisions.current_deployment import find_held_record
-from quorumshift.guard.decisions.gaps import gaps_of, gaps_of_hold
-from quorumshift.guard.decisions.identity import outsiders, sparing
+from quorumshift.guard.decisions.gaps import find_guard_gaps, find_hold_gaps
+from quorumshift.guard.decisions.identity import block_changes_if_unguarded, find_unguarded_voters
 from quorumshift.guard.model.journals import Identity
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import Watch
@@ -40,7 +40,11 @@ from tests.guard.test_outage import ALONE, DECLARED, SAID, STALLED, TWO
 
 LOCAL = {"cluster": {"membership": MemberListSource.LOCAL}}
 UNLOCK = {"unlock": Unlock(0, 2000, {})}
-HELD = {"status": RecordStatus.HELD, "held_at": ("new1",) * 3, "failed_deployment_ids": ("new1",)}
+HELD = {
+    "status": RecordStatus.HELD,
+    "primaries_when_held": ("new1",) * 3,
+    "failed_deployment_ids": ("new1",),
+}
 WAITS = "good0 > new1 | good0 > new1 | good0 > new1 | new1"
 FIVE = record("new1 " * 5, "good0 " * 5)
 FIVE_BACK = "good0 | good0 | good0 | new1:sick > good2 | new1 > good2"
@@ -49,9 +53,9 @@ STARTS = {**DOWN, **UNLOCKED}
 LATE = Watch("r-1", 2000, failure="it hangs")
 
 
-def advice(text, known=None, limits=STATIC, state=None, **keys):
+def advice(text, known=None, settings=STATIC, state=None, **keys):
     seen = observation(text, known, **{"desired": 1} | keys)
-    return next_step(replace(seen, state=replace(seen.state, **state or {})), limits)
+    return next_step(replace(seen, state=replace(seen.state, **state or {})), settings)
 
 
 @pytest.mark.parametrize(
@@ -155,7 +159,10 @@ def test_a_deployment_may_begin_in_an_outage_unless_it_could_stop_nodes_that_ser
     keys, state, takes
 ):
     seen = observation(OLD, None, desired=1, **keys)
-    assert takes_a_fix(replace(seen, state=replace(seen.state, **state)), STATIC) is takes
+    assert (
+        can_deploy_while_unhealthy(replace(seen, state=replace(seen.state, **state)), STATIC)
+        is takes
+    )
 
 
 @pytest.mark.parametrize(
@@ -189,8 +196,8 @@ def test_a_failed_snapshot_is_advised_on_only_while_a_node_waits_for_it(text, ch
 
 
 def test_no_data_that_end_with_their_tasks_are_given_up_on_our_advice():
-    def managed(limits=MANAGED, **keys):
-        return advice("good0 good0 good0", None, limits, desired=3, **keys)
+    def managed(settings=MANAGED, **keys):
+        return advice("good0 good0 good0", None, settings, desired=3, **keys)
 
     assert "`quorumshift replace 1`" in managed(n1=DOWN)
     assert "find out why n1 and n2 did not respond" in managed(**SAID, **LOCAL)
@@ -208,13 +215,13 @@ def test_a_lost_quorum_gets_the_guards_advice():
     )
     assert (with_advice(lost, "wait").fix, with_advice(other, "wait")) == ("wait", other)
     assert "check the node logs" in with_advice(lost, "").fix
-    (gap,) = gaps_of(observation(OLD, desired=1, **SAID, **LOCAL), STATIC)
+    (gap,) = find_guard_gaps(observation(OLD, desired=1, **SAID, **LOCAL), STATIC)
     assert "`quorumshift replace s1`" in gap.fix
     held = three(**HELD, ended_by=EndedBy.CHECK)
-    (gap,) = gaps_of(observation(ONE, held, desired=1, **SAID, **LOCAL), STATIC)
+    (gap,) = find_guard_gaps(observation(ONE, held, desired=1, **SAID, **LOCAL), STATIC)
     assert gap.fix == held.explain_hold_options()
-    gone = replace(observation(OLD, desired=1, **SAID, **LOCAL), missing=("s3",))
-    assert "check the node logs" in [*gaps_of(gone, STATIC)][-1].fix
+    gone = replace(observation(OLD, desired=1, **SAID, **LOCAL), missing_services=("s3",))
+    assert "check the node logs" in [*find_guard_gaps(gone, STATIC)][-1].fix
 
 
 def test_nodes_that_only_we_do_not_reach_have_not_cost_the_quorum():
@@ -223,7 +230,7 @@ def test_nodes_that_only_we_do_not_reach_have_not_cost_the_quorum():
 
 @pytest.mark.parametrize("desired", [0, 1])
 def test_a_cluster_without_tasks_is_told_of_the_key(desired):
-    (gap,) = gaps_of(observation("good0 good0 good0", desired=desired), MANAGED)
+    (gap,) = find_guard_gaps(observation("good0 good0 good0", desired=desired), MANAGED)
     assert ("may_scale_to_zero" in gap.fix) == (not desired)
 
 
@@ -237,12 +244,14 @@ def test_a_voter_that_never_was_a_task_of_ours_is_named_and_stays():
                 for s in seen.services
             ]
             seen = replace(seen, services=tuple(lose))
-        cluster = seen.facts.observation
+        cluster = seen.analysis.observation
         other = replace(cluster.nodes[0], **DEAD | {"address": address, "raft_id": "9"} | fields)
         cluster = replace(cluster, nodes=(*cluster.nodes, other))
-        return outsiders(cluster, Identity(members=known), seen.services, managed=managed)
+        return find_unguarded_voters(
+            cluster, Identity(members=known), seen.services, managed=managed
+        )
 
-    answers = observation(OLD).facts.observation.nodes[0].report
+    answers = observation(OLD).analysis.observation.nodes[0].report
     assert outside() == outside(managed=False) == outside(known=("9",), report=answers) == ("far",)
     assert outside("good0 | good0 | good0 good0:failed", on_ec2=True) == ()
     for membership in (MemberListSource.LOCAL, MemberListSource.DECLARED):
@@ -253,21 +262,23 @@ def test_a_voter_that_never_was_a_task_of_ours_is_named_and_stays():
         outside(address="n2 (member 9)") == outside("good0 | good0 | > good0", managed=False) == ()
     )
     seen = replace(observation(OLD, desired=1), outsiders=("far",))
-    (gap,) = gaps_of(seen, STATIC)
+    (gap,) = find_guard_gaps(seen, STATIC)
     assert "far" in gap.cause
     assert "cluster.services" in gap.fix
-    cluster = seen.facts.observation
-    assert "far" in sparing(cluster, ["far"]).unknown[0]
-    assert sparing(cluster, []) == cluster
+    cluster = seen.analysis.observation
+    assert "far" in block_changes_if_unguarded(cluster, ["far"]).unknown[0]
+    assert block_changes_if_unguarded(cluster, []) == cluster
 
 
 def test_a_lasting_trouble_is_repeated_at_growing_intervals():
     told, hours = (), []
     for now in range(0, 72 * 3600, 600):
-        due = reminders.due(told := reminders.drop_resolved(told, ["down"]), ["down"], now)
+        due = reminders.list_due_causes(
+            told := reminders.drop_resolved(told, ["down"]), ["down"], now
+        )
         told, hours = reminders.record_sent(told, due, now), hours + [now / 3600] * len(due)
     assert hours == [0, 1, 5, 21, 45, 69]
-    assert reminders.due(told, ["down", "other"], now) == ["other"]
+    assert reminders.list_due_causes(told, ["down", "other"], now) == ["other"]
     assert reminders.drop_resolved(told, []) == ()
     assert reminders.interval(0) == 3600
 
@@ -278,13 +289,16 @@ def gaps(find, text, known=None, seen=None, **keys):
 
 
 def test_the_codes_of_gaps_are_stored_so_they_never_change():
-    fields, odd = {"missing": ("s3",), "outsiders": ("far",)}, {"unsupported": ("It is odd.",)}
-    found = gaps(lambda seen: gaps_of(seen, STATIC), OLD, seen=fields, cluster=odd)
+    fields, odd = (
+        {"missing_services": ("s3",), "outsiders": ("far",)},
+        {"unsupported": ("It is odd.",)},
+    )
+    found = gaps(lambda seen: find_guard_gaps(seen, STATIC), OLD, seen=fields, cluster=odd)
     assert {"service-missing", "unsupported", "unguarded-voters"} <= found.keys()
 
 
 def test_a_hold_is_a_gap_and_so_are_its_locks_anew_in_each_hour():
-    of_hold = functools.partial(gaps_of_hold, limits=STATIC)
+    of_hold = functools.partial(find_hold_gaps, settings=STATIC)
     assert not gaps(of_hold, ONE, three())
     assert [*gaps(of_hold, ONE, three(**HELD))] == ["held-r-1"]
     short = {"at": 7200.0, "n0": {"locked_until": 7300.0}}
@@ -293,7 +307,7 @@ def test_a_hold_is_a_gap_and_so_are_its_locks_anew_in_each_hour():
 
 def test_only_too_few_tasks_are_excused_by_the_key():
     seen = observation("good0 good0 good0", desired=0, cluster={"unreadable": ("a tag",)})
-    told = {gap.code: "may_scale_to_zero" in gap.fix for gap in gaps_of(seen, MANAGED)}
+    told = {gap.code: "may_scale_to_zero" in gap.fix for gap in find_guard_gaps(seen, MANAGED)}
     assert told == {"too-few-tasks": True, "unreadable-tag": False}
 
 
@@ -302,7 +316,7 @@ def test_an_outage_is_only_that_of_static_nodes_whose_services_are_there():
     assert find_static_outage(seen, STATIC)
     assert (
         find_static_outage(seen, MANAGED)
-        is find_static_outage(replace(seen, missing=("s3",)), STATIC)
+        is find_static_outage(replace(seen, missing_services=("s3",)), STATIC)
         is None
     )
 
@@ -335,7 +349,7 @@ def test_a_node_is_named_by_its_service_only_if_that_is_its_own():
 
     assert name("good0 | good0 good0", n0=DOWN, leader="n1") == "s0`"
     assert name("good0 | good0 good0", n2=DOWN) == "1`"
-    assert name("good0 good0 good0", desired=1, n2=DOWN, limits=MANAGED) == "2`"
+    assert name("good0 good0 good0", desired=1, n2=DOWN, settings=MANAGED) == "2`"
 
 
 def test_the_network_is_not_suspected_if_every_node_answers():

@@ -8,8 +8,8 @@ from quorumshift.domain.recovery.gaps import ProtectionGap
 from quorumshift.guard.decisions.duties import all_clear, reports
 from quorumshift.guard.model import alerts
 from quorumshift.guard.model.actions import Rewrite
-from quorumshift.guard.model.alerts import KINDS, OpenAlert, Severity, after_report
-from quorumshift.guard.model.journals import Journal, Reported
+from quorumshift.guard.model.alerts import KINDS, OpenAlert, Severity, add_open_alert
+from quorumshift.guard.model.journals import Journal, ReportedHealth
 from quorumshift.guard.model.notifications import HealthChanged, ResolveAlert
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import Watch
@@ -34,14 +34,15 @@ from tests.guard.situations import record
 ONE_DOWN = observed(n1=DOWN)
 BLIND = observed(**NO_QUORUM | {"n0": DOWN})
 STOPPED = replace(
-    BLIND, facts=replace(BLIND.facts, observation=replace(BLIND.facts.observation, nodes=()))
+    BLIND,
+    analysis=replace(BLIND.analysis, observation=replace(BLIND.analysis.observation, nodes=())),
 )
 FIVE = " | ".join(["good0"] * 5)
 
 
 def test_every_event_has_a_kind():
     events = [event for event in Event if event not in (Event.MISROUTED, Event.UNFINISHED)]
-    assert [alerts.kind_of(event).event for event in events] == events
+    assert [alerts.get_alert_kind(event).event for event in events] == events
 
 
 def test_whatever_pages_has_an_all_clear():
@@ -50,7 +51,7 @@ def test_whatever_pages_has_an_all_clear():
 
 def test_a_trouble_keeps_its_beginning_and_that_it_has_paged():
     known = (OpenAlert("held", 1, False), OpenAlert("unhealthy", 2, True))
-    assert after_report(known, OpenAlert("unhealthy", 3, False)) == known[::-1]
+    assert add_open_alert(known, OpenAlert("unhealthy", 3, False)) == known[::-1]
 
 
 def _due(*nodes):
@@ -62,7 +63,7 @@ def _due(*nodes):
     {
         "a majority is back": ("outage", ONE_DOWN, {}, True),
         "the outage lasts": ("outage", OUTAGE, {}, False),
-        "nobody answers": ("outage", BLIND, {"limits": {"managed": True}}, False),
+        "nobody answers": ("outage", BLIND, {"settings": {"managed": True}}, False),
         "a service is gone": ("outage", MISSING, {}, False),
         "it was reported meanwhile": ("outage", HEALTHY, {"invocation": {"began": 500}}, False),
         "whole after the watch": ("failed-late", HEALTHY, {}, True),
@@ -96,7 +97,7 @@ def _due(*nodes):
 )
 def test_a_trouble_is_over_only_when_that_is_seen(event, observation, changes, is_over):
     known = reconciling(observation, troubles=(OpenAlert(event, 500, True),), **changes)
-    actions = all_clear.report_ends(known).actions
+    actions = all_clear.resolve_alerts(known).actions
     assert [action.kind.event for action in actions if isinstance(action, ResolveAlert)] == [
         event
     ] * is_over
@@ -104,7 +105,7 @@ def test_a_trouble_is_over_only_when_that_is_seen(event, observation, changes, i
 
 def test_the_repair_loop_ends_the_outage_that_it_has_seen():
     assert all_clear.report_end_of_outage(reconciling()) is None
-    known = reconciling(memory={"down_since": 400})
+    known = reconciling(history={"down_since": 400})
     assert all_clear.report_end_of_outage(changed(known, observation=OUTAGE)) is None
     plan = all_clear.report_end_of_outage(
         changed(known, troubles=(OpenAlert("outage", 500, True),))
@@ -121,7 +122,7 @@ def test_the_repair_loop_ends_the_outage_that_it_has_seen():
     },
 )
 def test_a_sick_node_can_wait_while_another_may_fail(observation, can_wait):
-    last = Reported(tuple(sorted(node.task for node in observation.facts.health.healthy)))
+    last = ReportedHealth(tuple(sorted(node.task for node in observation.analysis.health.healthy)))
     plan = reports.report_health(reconciling(observation, reported_health=last))
     assert plan.actions[0].can_wait is can_wait
 
@@ -172,15 +173,15 @@ SHARED = "good0 good0 new1 > new1"
     },
 )
 def test_a_failed_canary_pages_only_if_the_deployment_cannot_handle_it(observation, changes, pages):
-    last = Reported(tuple(sorted(node.task for node in observation.facts.health.healthy)))
+    last = ReportedHealth(tuple(sorted(node.task for node in observation.analysis.health.healthy)))
     known = reconciling(observation, reported_health=last, notes={"is_followed": True})
     actions = reports.report_health(changed(known, **changes)).actions
     assert any(isinstance(action, HealthChanged) for action in actions) is pages
 
 
 def test_a_deployment_does_not_silence_the_reminder_of_an_open_alert():
-    healthy = tuple(sorted(node.task for node in CANARY_DOWN.facts.health.healthy))
-    last = Reported(healthy, told=2, told_at=CANARY_DOWN.at - 3600, times=1)
+    healthy = tuple(sorted(node.task for node in CANARY_DOWN.analysis.health.healthy))
+    last = ReportedHealth(healthy, reported_count=2, reported_at=CANARY_DOWN.at - 3600, times=1)
     known = reconciling(CANARY_DOWN, reported_health=last, notes={"is_followed": True})
     assert isinstance(reports.report_health(known).actions[0], HealthChanged)
 
@@ -190,4 +191,4 @@ def test_a_deployment_does_not_silence_the_reminder_of_an_open_alert():
     {"whole": (HEALTHY, 1), "lost": (OUTAGE, -1), "unreachable": (BLIND, None)},
 )
 def test_the_tolerance_is_measured_if_it_is_known(observation, tolerance):
-    assert reports.measure_tolerance(reconciling(observation)).known.notes.tolerance == tolerance
+    assert reports.measure_tolerance(reconciling(observation)).context.notes.tolerance == tolerance

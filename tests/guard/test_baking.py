@@ -17,21 +17,21 @@ from tests.guard.situations import record, version
 STATIC = GuardSettings(managed=False, node_seconds=900, bake_seconds=300, roll_back_others=None)
 MANAGED = replace(STATIC, managed=True)
 MIXED, NEW = "good0 good0 new1 > new1", "s0/new1/2"
-PROVES = version("new1").key_of_images
+PROVES = version("new1").images_fingerprint
 WHY = "n2 is baking and must stay healthy for 300 s."
 
 
-def proving(seen, known, memory):
-    return baking.unproven(seen, known, memory, new_nodes(seen, known, memory))
+def proving(seen, known, history):
+    return baking.unproven(seen, known, history, new_nodes(seen, known, history))
 
 
-def unproven(text, known, **memory):
-    found = proving(observation(text, known), known, PollHistory(0.0, known.targets, **memory))
+def unproven(text, known, **history):
+    found = proving(observation(text, known), known, PollHistory(0.0, known.targets, **history))
     return [one.address for one in found]
 
 
 @pytest.mark.parametrize(
-    ("text", "known", "memory", "nodes"),
+    ("text", "known", "history", "nodes"),
     [
         (MIXED, {}, {}, ["n2"]),
         (MIXED, {}, {"baked": (PROVES,)}, []),
@@ -52,10 +52,10 @@ def unproven(text, known, **memory):
         ("good1 | new0", {"targets": "good1"}, {}, ["n0"]),
     ],
 )
-def test_each_image_bakes_once(text, known, memory, nodes):
+def test_each_image_bakes_once(text, known, history, nodes):
     targets = " ".join(one.split()[-1] for one in text.split("|"))
     known = record(**{"targets": targets, "good": "good0 good0 good0"} | known)
-    assert unproven(text, known, **memory) == nodes
+    assert unproven(text, known, **history) == nodes
 
 
 def test_a_task_that_has_pulled_another_image_than_its_successor_bakes_as_that():
@@ -64,22 +64,22 @@ def test_a_task_that_has_pulled_another_image_than_its_successor_bakes_as_that()
     first, *others = service.tasks
     moved = replace(first, version=replace(version("moved1"), deployment="good1"))
     seen = replace(seen, services=(replace(service, tasks=(moved, *others)),))
-    memory = PollHistory(0.0, known.targets, bake=Bake(others[0].arn, 0.0, done=True))
-    assert [one.address for one in proving(seen, known, memory)] == ["n0"]
+    history = PollHistory(0.0, known.targets, bake=Bake(others[0].arn, 0.0, done=True))
+    assert [one.address for one in proving(seen, known, history)] == ["n0"]
 
 
 def baked(bake=None, text=MIXED, troubles=None, old_missed_at=None, **keys):
     known = record("new1 newer1", "good0 good0")
-    seen, memory = observation(text, known, **keys), PollHistory(0.0, known.targets, bake=bake)
-    memory = replace(memory, unhealthy_periods=troubles or {}, old_missed_at=old_missed_at)
-    return baking.baked(seen, known, memory, proving(seen, known, memory), 300)
+    seen, history = observation(text, known, **keys), PollHistory(0.0, known.targets, bake=bake)
+    history = replace(history, unhealthy_periods=troubles or {}, old_missed_at=old_missed_at)
+    return baking.track_bake(seen, known, history, proving(seen, known, history), 300)
 
 
 def test_it_begins_with_the_first_healthy_new_node_which_must_lead():
-    memory, gate = baked()
-    assert (memory.bake, gate) == (Bake(NEW, 1000.0), Gate(Rule.BAKING, WHY, "n2"))
-    assert memory.bake.setbacks == 0
-    assert baked(n2=DOWN) == (replace(memory, bake=None), None)
+    history, gate = baked()
+    assert (history.bake, gate) == (Bake(NEW, 1000.0), Gate(Rule.BAKING, WHY, "n2"))
+    assert history.bake.setbacks == 0
+    assert baked(n2=DOWN) == (replace(history, bake=None), None)
     assert baked(Bake("stopped", 1.0, 7, 1))[0].bake == Bake(NEW, 1000.0)
     assert baked(Bake(NEW, 900.0), "new1 good0 new1 > new1")[0].bake == Bake(NEW, 900.0)
 
@@ -88,21 +88,21 @@ def test_it_is_asked_to_lead_for_half_a_minute_if_its_makers_allow_that():
     assert [baked(Bake(NEW, since))[1].leader for since in (971.0, 970.0)] == ["n2", ""]
     assert baked(can=replace(ETCD, newer_may_lead=False))[1] == Gate(Rule.BAKING, WHY)
     assert baked(can=replace(ETCD, leadership_transfer=False))[1] == Gate(Rule.BAKING, WHY)
-    memory, gate = baked(leader="n2")
-    assert (memory.bake.term, gate.leader) == (7, "")
+    history, gate = baked(leader="n2")
+    assert (history.bake.term, gate.leader) == (7, "")
 
 
 def test_it_ends_after_its_time_if_the_node_is_healthy_then():
     assert (
         baked(Bake(NEW, 701.0))[1] == baked(Bake(NEW, 700.0), n2=DOWN)[1] == Gate(Rule.BAKING, WHY)
     )
-    memory, gate = baked(Bake(NEW, 700.0))
-    assert (memory.bake, memory.baked, gate) == (Bake(NEW, 700.0, done=True), (PROVES,), None)
+    history, gate = baked(Bake(NEW, 700.0))
+    assert (history.bake, history.baked, gate) == (Bake(NEW, 700.0, done=True), (PROVES,), None)
 
 
 def test_a_node_with_other_images_bakes_next():
-    memory, gate = baked(Bake(NEW, 700.0), f"{MIXED} | newer1")
-    assert (memory.bake, memory.baked, gate.leader) == (
+    history, gate = baked(Bake(NEW, 700.0), f"{MIXED} | newer1")
+    assert (history.bake, history.baked, gate.leader) == (
         Bake("s1/newer1/0", 1000.0),
         (PROVES,),
         "n3",
@@ -124,16 +124,16 @@ def test_it_begins_again_after_a_lost_leadership_or_an_unhealthy_time(
     term, observations, keys, again
 ):
     troubles = {NEW: UnhealthyPeriod(1.0, observations)}
-    memory, _ = baked(Bake(NEW, 900.0, term, setbacks=1), troubles=troubles, **keys)
+    history, _ = baked(Bake(NEW, 900.0, term, setbacks=1), troubles=troubles, **keys)
     expected = (1000.0, 2, {}) if again else (900.0, 1, troubles)
-    assert (memory.bake.since, memory.bake.setbacks, memory.unhealthy_periods) == expected
+    assert (history.bake.since, history.bake.setbacks, history.unhealthy_periods) == expected
 
 
 @pytest.mark.parametrize(("term", "seconds", "setbacks"), [(None, 9, 0), (None, 10, 1), (6, 9, 1)])
 def test_a_short_silence_is_no_setback_while_old_voters_miss_replies_too(term, seconds, setbacks):
     troubles = {NEW: UnhealthyPeriod(seconds, 1)}
-    memory, _ = baked(Bake(NEW, 900.0, term), troubles=troubles, old_missed_at=950.0)
-    assert (memory.bake.since, memory.bake.setbacks) == (1000.0, setbacks)
+    history, _ = baked(Bake(NEW, 900.0, term), troubles=troubles, old_missed_at=950.0)
+    assert (history.bake.since, history.bake.setbacks) == (1000.0, setbacks)
 
 
 @pytest.mark.parametrize(
@@ -152,15 +152,15 @@ def test_a_short_silence_is_no_setback_while_old_voters_miss_replies_too(term, s
 )
 def test_the_successor_of_a_failed_task_stays_healthy_for_a_bake(tasks, voted, keys, holds):
     seen = observation(f"good0 good0 {tasks} > new1", **keys)
-    memory = PollHistory(0.0, voted={"s0/new1/3": voted} if voted else {})
-    assert bool(baking.after_failure(seen, record(), memory, 300)) is holds
+    history = PollHistory(0.0, voted={"s0/new1/3": voted} if voted else {})
+    assert bool(baking.find_gate_after_failure(seen, record(), history, 300)) is holds
 
 
 @pytest.mark.parametrize(("since", "holds"), [(900.0, True), (901.0, False), (None, False)])
 def test_a_task_that_a_failed_change_has_left_in_another_service_bakes(since, holds):
     known = record(good="good0 good0", unproven_since=since)
     seen = observation("good0 > new1 | good0@900")
-    assert bool(baking.after_failure(seen, known, PollHistory(0.0), 300)) is holds
+    assert bool(baking.find_gate_after_failure(seen, known, PollHistory(0.0), 300)) is holds
 
 
 LEFT = "good0 new1@194 new1@195 new1:failed@200 fix3 > fix3"
@@ -177,14 +177,14 @@ LEFT = "good0 new1@194 new1@195 new1:failed@200 fix3 > fix3"
     ],
 )
 def test_a_suspect_that_hangs_is_noted_until_it_answers(text, known, keys, hung):
-    memory, seen = PollHistory(0.0, hung=known), observation(text, **keys)
-    assert baking.remember_hangs(memory, seen, record("fix3"), STATIC).hung == hung
+    history, seen = PollHistory(0.0, hung=known), observation(text, **keys)
+    assert baking.remember_hangs(history, seen, record("fix3"), STATIC).hung == hung
 
 
-@pytest.mark.parametrize(("limits", "hung"), [(MANAGED, ()), (STATIC, ("s0/new1/1",))])
-def test_a_removed_member_is_silent_without_hanging(limits, hung):
+@pytest.mark.parametrize(("settings", "hung"), [(MANAGED, ()), (STATIC, ("s0/new1/1",))])
+def test_a_removed_member_is_silent_without_hanging(settings, hung):
     seen = observation(LEFT, n1=DOWN | {"role": RaftRole.NON_MEMBER})
-    assert baking.remember_hangs(PollHistory(0.0), seen, record("fix3"), limits).hung == hung
+    assert baking.remember_hangs(PollHistory(0.0), seen, record("fix3"), settings).hung == hung
 
 
 @pytest.mark.parametrize(
@@ -201,7 +201,9 @@ def test_a_removed_member_is_silent_without_hanging(limits, hung):
 )
 def test_a_task_is_likely_to_fail_unless_it_has_outlived_the_fault(last, hung, condemned, places):
     seen = observation(LEFT.replace("new1:failed", last))
-    found = baking.failing(seen, record("fix3"), PollHistory(0.0, hung=hung), condemned=condemned)
+    found = baking.find_tasks_of_failed_versions(
+        seen, record("fix3"), PollHistory(0.0, hung=hung), condemned=condemned
+    )
     assert found == {f"s0/new1/{place}" for place in places}
 
 
@@ -226,5 +228,7 @@ def test_a_task_is_likely_to_fail_unless_it_has_outlived_the_fault(last, hung, c
     ],
 )
 def test_a_node_that_takes_no_part_is_broken(keys, has_voted, since, is_broken):
-    memory = PollHistory(0.0, steady_since=since, voted={NEW: 1.0} if has_voted else {})
-    assert baking.broken(observation(MIXED, **keys), memory) == ({NEW} if is_broken else set())
+    history = PollHistory(0.0, steady_since=since, voted={NEW: 1.0} if has_voted else {})
+    assert baking.find_broken_tasks(observation(MIXED, **keys), history) == (
+        {NEW} if is_broken else set()
+    )

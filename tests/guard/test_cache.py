@@ -12,7 +12,7 @@ from quorumshift.domain.rules import Phase, Rule
 from quorumshift.domain.serialization import to_json
 from quorumshift.guard.model.cache import Cache
 from quorumshift.guard.model.journals import Identity
-from quorumshift.guard.model.payload_compaction import last_cache
+from quorumshift.guard.model.payload_compaction import unpack_last_cache
 from quorumshift.guard.model.poll_state import PollState
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import GuardState
@@ -25,9 +25,9 @@ LISTED = EMPTY.after_listing(services("good0 | good0"), TASKS, 1000.0)
 
 def test_the_tasks_of_a_service_are_kept_for_two_minutes_unless_its_counts_change():
     same, changed = services("good0 | good0"), services("good0 | good0 > new1")
-    assert [LISTED.unchanged(same, now) for now in (1119.0, 1120.0)] == [TASKS, {}]
-    assert LISTED.unchanged(changed, 1001.0) == {"s0": ("a",)}
-    assert EMPTY.unchanged(same, 1.0) == {}
+    assert [LISTED.find_reusable_tasks(same, now) for now in (1119.0, 1120.0)] == [TASKS, {}]
+    assert LISTED.find_reusable_tasks(changed, 1001.0) == {"s0": ("a",)}
+    assert EMPTY.find_reusable_tasks(same, 1.0) == {}
 
 
 @pytest.mark.parametrize(
@@ -45,7 +45,11 @@ def test_a_listing_that_took_from_the_cache_does_not_renew_it(text, now, changed
 
 
 def test_without_the_table_it_goes_by_its_own_record():
-    assert EMPTY.over(None) == EMPTY.over(GuardState(serial=3)) == GuardState.of(record())
+    assert (
+        EMPTY.merge_into(None)
+        == EMPTY.merge_into(GuardState(serial=3))
+        == GuardState.from_record(record())
+    )
 
 
 @pytest.mark.parametrize(
@@ -61,7 +65,7 @@ def test_without_the_table_it_goes_by_its_own_record():
 def test_what_the_table_lacks_is_added_unless_somebody_has_ended_it(ours, stored, unsaved, wins):
     cache = Cache(record(status=ours, message="ours"), Identity())
     cache = replace(cache, unsaved=True) if unsaved else cache
-    assert cache.over(GuardState(stored, serial=3)) == GuardState(
+    assert cache.merge_into(GuardState(stored, serial=3)) == GuardState(
         cache.record if wins else stored, serial=3
     )
 
@@ -71,19 +75,19 @@ def test_the_newest_cache_of_an_execution_is_that_of_its_last_state():
         return {"cache": to_json(replace(EMPTY, record=record(message=name)))}
 
     data = {name: of(name) for name in ("deployment", "observation", "stop")}
-    assert last_cache({**data, "rollback": {"poll": of("back")}}).record.message == "back"
-    assert last_cache({**data, "stop": {}}).record.message == "observation"
-    assert last_cache(data).record.message == "stop"
-    assert last_cache({"deployment": of("first")}).record.message == "first"
-    assert last_cache({}) is None
+    assert unpack_last_cache({**data, "rollback": {"poll": of("back")}}).record.message == "back"
+    assert unpack_last_cache({**data, "stop": {}}).record.message == "observation"
+    assert unpack_last_cache(data).record.message == "stop"
+    assert unpack_last_cache({"deployment": of("first")}).record.message == "first"
+    assert unpack_last_cache({}) is None
 
 
 def test_a_first_poll_has_waited_for_nothing():
-    first = PollState.first("r-1", 5.0, 60, Phase.BAKING)
+    first = PollState.create_initial("r-1", 5.0, 60, Phase.BAKING)
     assert (first.at, first.waited, first.deadline, first.phase) == (5.0, 0, 60, Phase.BAKING)
-    assert (first.memory.began, first.memory.steady_since, first.memory.progress_at) == (5, 5, 5)
+    assert (first.history.began, first.history.steady_since, first.history.progress_at) == (5, 5, 5)
     assert (first.waits_for, first.health) == ("", "")
-    assert PollState.without_execution(5.0) == PollState.first("", 5.0, 0, Phase.ENDED)
+    assert PollState.without_execution(5.0) == PollState.create_initial("", 5.0, 0, Phase.ENDED)
 
 
 @pytest.mark.parametrize(
@@ -105,7 +109,9 @@ def test_a_first_poll_has_waited_for_nothing():
 )
 def test_why_it_has_ended(known, asked, error):
     checks = (StopRequest("kim", "").record,) * asked
-    poll = replace(PollState.without_execution(5.0), deployment=known.deployment(), checks=checks)
+    poll = replace(
+        PollState.without_execution(5.0), deployment=known.to_deployment(), checks=checks
+    )
     found = assess_deployment(poll, Policy())
     assert f"{found.error}: {found.cause}".startswith(error)
     assert found.advice.endswith(".")
@@ -115,13 +121,13 @@ def test_why_it_has_ended(known, asked, error):
 def test_what_the_operator_has_asked_for_is_kept_beside_what_the_table_lacks():
     asked = {"paused": "Kim", "skips": (Rule.BAKING,)}
     cache = Cache(record(message="ours"), Identity(), unsaved=True)
-    assert cache.over(GuardState(record(**asked))).record == record(message="ours", **asked)
+    assert cache.merge_into(GuardState(record(**asked))).record == record(message="ours", **asked)
 
 
 def test_an_unsaved_record_does_not_bring_back_a_pause_that_has_ended():
     cache = Cache(record(paused="Kim"), Identity(), unsaved=True)
-    assert cache.over(GuardState(record())).record.paused == ""
-    assert cache.over(None).record.paused == "Kim"
+    assert cache.merge_into(GuardState(record())).record.paused == ""
+    assert cache.merge_into(None).record.paused == "Kim"
 
 
 @pytest.mark.parametrize(
@@ -129,4 +135,6 @@ def test_an_unsaved_record_does_not_bring_back_a_pause_that_has_ended():
 )
 def test_an_unsaved_record_does_not_wait_again_for_a_skipped_snapshot(stored, is_old, lacks):
     cache = Cache(record(lacks_snapshot="ours", snapshot_is_old=is_old), Identity(), unsaved=True)
-    assert cache.over(GuardState(record(lacks_snapshot=stored))).record.lacks_snapshot == lacks
+    assert (
+        cache.merge_into(GuardState(record(lacks_snapshot=stored))).record.lacks_snapshot == lacks
+    )

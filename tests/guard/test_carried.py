@@ -6,7 +6,7 @@ from dataclasses import replace
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.guard.decisions import verdict
 from quorumshift.guard.model.cache import Cache
-from quorumshift.guard.model.payload_compaction import last_cache, pack, pack_poll
+from quorumshift.guard.model.payload_compaction import pack_cache, pack_poll, unpack_last_cache
 from quorumshift.guard.model.poll_state import PollState
 from quorumshift.guard.model.record import RecordStatus
 from tests.guard.knowledge import IDENTITY, RUNNING, polling, rows
@@ -24,59 +24,59 @@ def cache_of(count):
 def test_each_state_stores_only_the_large_parts_that_it_has_changed():
     first = cache_of(2)
     later = replace(first, record=replace(first.record, target_versions={}))
-    data = {"deployment": pack(first, {}, "deployment")}
+    data = {"deployment": pack_cache(first, {}, "deployment")}
     for _ in range(2):  # a poll replaces its own result
-        data["observation"] = pack(later, data, "observation")
+        data["observation"] = pack_cache(later, data, "observation")
         assert data["observation"]["cacheChanges"]["asBefore"] == ["versions", "targets"]
-        assert last_cache(data) == later
-    data["stop"] = pack(first, data, "stop")
-    assert last_cache(data) == first
+        assert unpack_last_cache(data) == later
+    data["stop"] = pack_cache(first, data, "stop")
+    assert unpack_last_cache(data) == first
     last = replace(first, unsaved=True)
-    packed = pack(last, data, "rollback")
+    packed = pack_cache(last, data, "rollback")
     assert not packed["cacheChanges"]["record"].keys() & {"versions", "tried", "targets"}
-    assert last_cache(json.loads(json.dumps(data | {"rollback": {"poll": packed}}))) == last
+    assert unpack_last_cache(json.loads(json.dumps(data | {"rollback": {"poll": packed}}))) == last
 
 
 @rows("count, owner, has_images", {"nine services": (9, None, True), "ten": (10, "s0", False)})
 def test_a_large_cluster_stores_equal_images_once(count, owner, has_images):
-    packed = pack(cache_of(count), {}, "deployment")["cache"]
+    packed = pack_cache(cache_of(count), {}, "deployment")["cache"]
     for key in ("versions", "tried", "withdrawn"):
         second = packed["record"][key]["s1"]
         assert second.get("imagesOf") == owner
         assert ("images" in second) == has_images
-    assert last_cache({"deployment": {"cache": packed}}) == cache_of(count)
+    assert unpack_last_cache({"deployment": {"cache": packed}}) == cache_of(count)
 
 
 def test_the_empty_image_list_that_release_0_5_stored_is_ignored():
-    packed = pack(cache_of(10), {}, "deployment")
+    packed = pack_cache(cache_of(10), {}, "deployment")
     packed["cache"]["record"]["versions"]["s1"]["images"] = []
-    assert last_cache({"deployment": packed}) == cache_of(10)
+    assert unpack_last_cache({"deployment": packed}) == cache_of(10)
 
 
 def test_an_older_command_finds_a_whole_record_or_a_finished_one():
     first = cache_of(2)
-    data = {"deployment": pack(first, {}, "deployment")}
+    data = {"deployment": pack_cache(first, {}, "deployment")}
     finished = replace(first, record=replace(first.record, status=RecordStatus.SUCCEEDED))
     assert from_json(Cache, data["deployment"]["cache"]) == first
-    assert "cache" not in pack(first, data, "observation")
-    assert from_json(Cache, pack(finished, data, "observation")["cache"]).record.is_finished
+    assert "cache" not in pack_cache(first, data, "observation")
+    assert from_json(Cache, pack_cache(finished, data, "observation")["cache"]).record.is_finished
 
 
 def test_the_whole_cache_of_an_older_release_is_read():
-    assert last_cache({"observation": {"cache": to_json(cache_of(1))}}) == cache_of(1)
-    assert last_cache({}) is None
+    assert unpack_last_cache({"observation": {"cache": to_json(cache_of(1))}}) == cache_of(1)
+    assert unpack_last_cache({}) is None
 
 
 def test_only_the_last_poll_drops_what_a_next_one_would_need():
-    memory = {
+    history = {
         "targets": RUNNING.targets,
         "voters": ("a",),
         "voted": {"a": 1.0},
         "inherited": ("a",),
     }
-    poll = polling(memory=memory, cache={"tasks": {"s0": ("a",)}, "counts": {"s0": "1"}}).poll
+    poll = polling(history=history, cache={"tasks": {"s0": ("a",)}, "counts": {"s0": "1"}}).poll
     assert from_json(PollState, pack_poll(poll, {}, "observation")) == poll
-    fault = verdict.fault("VoterCrashed", "it crashed")
+    fault = verdict.build_fault("VoterCrashed", "it crashed")
     last = from_json(PollState, pack_poll(replace(poll, assessment=fault), {}, "observation"))
-    assert last == polling(poll={"assessment": fault}, memory={"inherited": ()}).poll
+    assert last == polling(poll={"assessment": fault}, history={"inherited": ()}).poll
     assert pack_poll(replace(last, cache=None), {}, "observation")["cache"] is None

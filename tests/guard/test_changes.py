@@ -6,8 +6,8 @@ import pytest
 
 from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.guard.decisions.change import comparison, history
-from quorumshift.guard.decisions.change.continuation import record_to_continue
-from quorumshift.guard.decisions.change.transitions import advance
+from quorumshift.guard.decisions.change.continuation import find_record_to_continue
+from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.events import Completed, Observed
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import Watch
@@ -56,7 +56,7 @@ PARTS = {
 
 @pytest.mark.parametrize(("known", "text", "continues"), PARTS.values(), ids=PARTS)
 def test_the_same_edit_of_another_service_continues_a_change(known, text, continues):
-    assert bool(record_to_continue(known, followed(), situation(text))) is continues
+    assert bool(find_record_to_continue(known, followed(), situation(text))) is continues
 
 
 @pytest.mark.parametrize(
@@ -73,7 +73,7 @@ def test_of_our_own_deployments_only_maintenance_is_continued(was_due, is_due, c
 
 def test_a_change_has_one_way_back():
     known = after_first(converted="s0", ignored_alarms_and_tasks=("4xx",), skips=(Rule.BAKING,))
-    joined = advance(known, followed(), situation(NEXT)).state
+    joined = apply_event(known, followed(), situation(NEXT)).state
     found = joined.record
     assert found.versions == joined.good == each(version, GOOD)
     assert (found.targets, [*found.own_targets]) == (each(target, "new1 new2"), ["s1"])
@@ -82,14 +82,14 @@ def test_a_change_has_one_way_back():
         ("4xx",),
         (Rule.BAKING,),
     )
-    ended = advance(joined, Completed(found.id, ("more",)), situation("new1 | new2")).state
+    ended = apply_event(joined, Completed(found.id, ("more",)), situation("new1 | new2")).state
     assert (joined.earlier, ended.earlier) == ((), known.earlier)
     assert (ended.record.baked, len(ended.watch.voters)) == (("proof", "more"), 2)
 
 
 def test_reopening_keeps_the_versions_of_other_changes():
     known = state(GOOD, "older0 older0")
-    assert history.reopen(known, record("good1", GOOD)).earlier == known.earlier
+    assert history.reopen_change(known, record("good1", GOOD)).earlier == known.earlier
 
 
 @pytest.mark.parametrize(
@@ -111,7 +111,9 @@ def test_a_change_has_one_bake(known, text, now, shared, failed_in):
 def test_a_part_that_edits_more_bakes_again():
     first, second = services(NEXT)
     more = (first, with_deployment(second, "new2", platformVersion="1.4.0"))
-    found = advance(after_first(), followed(), replace(situation(NEXT), services=more)).state.record
+    found = apply_event(
+        after_first(), followed(), replace(situation(NEXT), services=more)
+    ).state.record
     assert (found.inherited, found.baked) == (("new1",), ())
 
 
@@ -121,9 +123,11 @@ def test_a_part_that_edits_more_bakes_again():
 )
 def test_a_finished_service_that_is_updated_again_bakes_again_or_goes_back(first, to, goes_on):
     second = f"good0 > {first}2"
-    known = advance(after_first(f"{first}1"), followed(first), situation(f"{first}1 | {second}"))
+    known = apply_event(
+        after_first(f"{first}1"), followed(first), situation(f"{first}1 | {second}")
+    )
     event, at = Observed(known.state.record.id), situation(f"{first}1 > {to} | {second}")
-    found = advance(known.state, event, at).state.record
+    found = apply_event(known.state, event, at).state.record
     assert found.status is (RecordStatus.RUNNING if goes_on else RecordStatus.ROLLING_BACK)
     assert (found.targets["s0"].id == to) == goes_on
     assert (not found.baked) == goes_on
@@ -142,11 +146,16 @@ def test_a_finished_service_that_is_updated_again_bakes_again_or_goes_back(first
 )
 def test_the_services_that_a_tool_has_not_reached_are_named(text, fields, names):
     assert (
-        comparison.left_out(after_first(text.split()[0], **fields).record, services(text)) == names
+        comparison.list_unreached_services(
+            after_first(text.split()[0], **fields).record, services(text)
+        )
+        == names
     )
 
 
 def test_a_skipped_bake_does_not_apply_to_the_next_version():
-    known = advance(after_first(skips=(Rule.BAKING,)), followed(), situation(NEXT)).state
-    later = advance(known, Observed(known.record.id), situation("new1 > fix3 | good0 > new2")).state
+    known = apply_event(after_first(skips=(Rule.BAKING,)), followed(), situation(NEXT)).state
+    later = apply_event(
+        known, Observed(known.record.id), situation("new1 > fix3 | good0 > new2")
+    ).state
     assert (known.record.skips, later.record.skips) == ((Rule.BAKING,), ())

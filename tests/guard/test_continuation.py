@@ -10,9 +10,9 @@ from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.guard.decisions.change import history, rejections
 from quorumshift.guard.decisions.change.comparison import Change
 from quorumshift.guard.decisions.change.continuation import continue_change
-from quorumshift.guard.decisions.change.transitions import advance
+from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.record import RecordStatus
-from quorumshift.guard.model.state import Rejected, Watch
+from quorumshift.guard.model.state import RejectedVersion, Watch
 from tests.guard.situations import (
     each,
     record,
@@ -32,7 +32,7 @@ OF_THE_LAST_EXECUTION = {
     "began": 1.0,
     "metadata": DeploymentMetadata("0", 9),
     "before": {"s0": "arn/app:5"},
-    "restarts": "s0",
+    "restarted_service": "s0",
     "due": {"task": ReplacementReason.DRAINING},
     "ignores_alarms_and_freeze": True,
     "ignores_freeze": True,
@@ -43,7 +43,7 @@ OF_THE_LAST_EXECUTION = {
     "status": RecordStatus.HELD,
     "ended_by": EndedBy.CHECK,
     "message": "it crashed",
-    "held_at": ("new1",),
+    "primaries_when_held": ("new1",),
     "frozen": True,
     "overdue": True,
     "image_gone": True,
@@ -96,7 +96,9 @@ def test_another_value_inherits_neither_a_skipped_bake_nor_a_failure(watch):
     first, second = services(NEXT)
     edited = (first, with_deployment(second, "new2", platformVersion="1.4.0"))
     known = after_first(watch=watch, skips=(Rule.BAKING,))
-    continued = advance(known, followed(), replace(situation(NEXT), services=edited)).state.record
+    continued = apply_event(
+        known, followed(), replace(situation(NEXT), services=edited)
+    ).state.record
     assert (continued.inherited, continued.skips, continued.failed_in) == (("new1",), (), ())
 
 
@@ -175,19 +177,19 @@ def test_the_tasks_of_a_rollback_are_in_doubt_for_one_bake(status, watch, since)
 
 @pytest.mark.parametrize(("first", "has_failed"), [("new1", True), ("good1", False)])
 def test_reopening_a_fix_remembers_that_the_old_version_had_failed(first, has_failed):
-    known = after_first(first, watch=replace(WATCH, no_way_back=True))
-    assert history.reopen(known, known.record).has_failed_late is has_failed
+    known = after_first(first, watch=replace(WATCH, rollback_is_futile=True))
+    assert history.reopen_change(known, known.record).has_failed_late is has_failed
 
 
 def test_the_request_can_ignore_firing_alarms():
-    event = requested(ignore_firing_alarms=True, event={"firing": ("5xx",)})
+    event = requested(ignore_firing_alarms=True, event={"firing_alarms": ("5xx",)})
     assert begun(event).ignored_alarms_and_tasks == ("5xx",)
 
 
 @pytest.mark.parametrize(("stored", "repeats"), [(("8g",), True), (("8gg",), False), ((), True)])
 def test_a_rejected_edit_is_recognised_by_its_value_if_that_was_stored(stored, repeats):
     change = Change({}, each(version, "- tuned2"), frozenset({"HEAP"}), frozenset({"8g"}))
-    rejected = Rejected(each(version, "tuned1"), "r-0", edits=("HEAP",), edit_hashes=stored)
+    rejected = RejectedVersion(each(version, "tuned1"), "r-0", edits=("HEAP",), edit_hashes=stored)
     assert change.repeats(rejected) is repeats
 
 
@@ -201,7 +203,7 @@ def test_a_more_recent_failure_replaces_the_one_that_carries_over():
     [(RecordStatus.HELD, 0), (RecordStatus.ROLLING_BACK, 0), (RecordStatus.SUPERSEDED, 2)],
 )
 def test_what_a_hold_or_a_rollback_left_behind_is_no_new_attempt(status, repeats):
-    known = state(rejected=Rejected(each(version, "new1"), "r-0", tries=2))
+    known = state(rejected=RejectedVersion(each(version, "new1"), "r-0", tries=2))
     marked = rejections.mark_repeat(known, record(), record(status=status), services(MIXED))
     assert marked.repeats == repeats
 
@@ -213,4 +215,4 @@ def test_a_superseded_version_is_not_remembered_as_rejected(status, is_rejected)
     ended = record(
         status=status, started_externally=True, ended_by=EndedBy.CHECK, target_versions="new1"
     )
-    assert bool(rejections.remember(None, ended, services(MIXED))) is is_rejected
+    assert bool(rejections.update_rejected_version(None, ended, services(MIXED))) is is_rejected

@@ -8,9 +8,9 @@ from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.rules import DueNode, ReplacementReason, Rule
-from quorumshift.guard.decisions.copies import checked, current
+from quorumshift.guard.decisions.copies import get_valid_comparison, require_consistent_copies
 from quorumshift.guard.model.moves import Move
-from quorumshift.guard.model.poll_state import Compared
+from quorumshift.guard.model.poll_state import ComparisonHistory
 from tests.domain.handover.model.worlds import ETCD
 from tests.guard.observations import DOWN, OUTSIDE, observation
 
@@ -24,13 +24,13 @@ def odd(*addresses, spare=None, majority=True):
 
 
 def facts(**keys):
-    return observation(TEXT, **{"n3": OUTSIDE} | keys).facts
+    return observation(TEXT, **{"n3": OUTSIDE} | keys).analysis
 
 
 def test_the_members_that_were_ever_odd_are_remembered():
     last = None
     for result in (odd("n0"), odd("n1"), odd("n2")):
-        last = Compared.after(last, result, facts(), 1.0)
+        last = ComparisonHistory.from_result(last, result, facts(), 1.0)
     assert (last.odd, last.odd_before) == ({"id-n2"}, {"id-n0", "id-n1"})
 
 
@@ -48,12 +48,12 @@ def test_the_members_that_were_ever_odd_are_remembered():
     ],
 )
 def test_a_comparison_counts_for_a_while_and_for_its_voters(result, age, keys, counts):
-    last = Compared.after(None, result, facts(), 1000.0 - age)
-    assert current(last, facts(**keys)) == (result if counts else None)
+    last = ComparisonHistory.from_result(None, result, facts(), 1000.0 - age)
+    assert get_valid_comparison(last, facts(**keys)) == (result if counts else None)
 
 
 def test_a_voter_without_a_task_is_known_by_its_address():
-    assert "n2" in Compared.after(None, AGREE, facts(n2={"task": None}), 0.0).tasks
+    assert "n2" in ComparisonHistory.from_result(None, AGREE, facts(n2={"task": None}), 0.0).tasks
 
 
 def after(step, result=None, *, due="n1", rule=None, shared=False, undo=False, unproven="", **keys):
@@ -71,8 +71,10 @@ def after(step, result=None, *, due="n1", rule=None, shared=False, undo=False, u
     given = Step(StepKind(kind), address, None, None, "Why.") if step else None
     each = [replace(one, unproven=frozenset(unproven.split())) for one in seen.tasks] * 2
     each[0] = seen.tasks[0]
-    last = result and Compared.after(None, result, seen.facts, 1000.0)
-    move = checked(Move("", given, shared, due=nodes), seen.facts, each, last, undo=undo)
+    last = result and ComparisonHistory.from_result(None, result, seen.analysis, 1000.0)
+    move = require_consistent_copies(
+        Move("", given, shared, due=nodes), seen.analysis, each, last, undo=undo
+    )
     assert move.due == nodes
     if move.step:
         assert (move.step.reason == "Why. " + AGREE.sentence) == (

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
-from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, answered
+from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, build_approval_decision
 from quorumshift.domain.deployment.metadata import DeploymentMetadata
 from quorumshift.domain.deployment.poll import DeploymentDecision
 from quorumshift.domain.deployment.progress import Alarm, EndedBy, HookResult, TaskFailure
@@ -13,12 +13,12 @@ from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Phase, Rule
 from quorumshift.guard.decisions import node_history, verdict
 from quorumshift.guard.decisions.decision import decide
-from quorumshift.guard.decisions.rules import place_of
+from quorumshift.guard.decisions.rules import describe_approval_point
 from quorumshift.guard.model.observation import GuardSettings
 from quorumshift.guard.model.poll_state import (
     WAIT,
     Bake,
-    Compared,
+    ComparisonHistory,
     DoneStep,
     PollState,
     UnhealthyPeriod,
@@ -37,8 +37,8 @@ SWAP = "good0 good0 good0 new1 > new1"
 FIRST = "s2/new1/0"
 STATIC = GuardSettings(managed=False, node_seconds=900, bake_seconds=0, roll_back_others=None)
 MANAGED, BAKES = replace(STATIC, managed=True), replace(STATIC, bake_seconds=300)
-COMPARES = replace(STATIC, compares=True)
-BAD = verdict.fault("VoterCrashed", "it crashed")
+COMPARES = replace(STATIC, can_compare_data=True)
+BAD = verdict.build_fault("VoterCrashed", "it crashed")
 RESTORING = {"started_externally": True, "ignores_alarms_and_freeze": True}
 
 
@@ -57,14 +57,14 @@ def turned(**fields):
     )
 
 
-def decided(text, known=None, limits=STATIC, *, memory=None, poll=None, seen=None, **keys):
+def decided(text, known=None, settings=STATIC, *, history=None, poll=None, seen=None, **keys):
     """The last poll saw the same a second ago, and has checked the new nodes. ``memory``, ``poll``,
     ``seen``: other fields of those."""
     known = known or (three() if "|" in text else record())
     found = observation(text, known, **{"desired": 1 if "|" in text else 3} | keys)
     found = replace(found, **seen or {})
     phase = Phase.ROLLING_BACK if known.status is RecordStatus.ROLLING_BACK else Phase.REPLACING
-    last = replace(PollState.first("r-1", 900.0, 3600, phase), at=999.0)
+    last = replace(PollState.create_initial("r-1", 900.0, 3600, phase), at=999.0)
     new = (task for one in found.tasks for task in one.current if "good0" not in task)
     steady = replace(
         node_history.remember_cluster(last, found),
@@ -73,8 +73,8 @@ def decided(text, known=None, limits=STATIC, *, memory=None, poll=None, seen=Non
         targets={} if phase is Phase.ROLLING_BACK else known.targets,
         checked=tuple(new),
     )
-    last = replace(last, memory=replace(steady, **memory or {}), **poll or {})
-    return decide(found, last, limits)
+    last = replace(last, history=replace(steady, **history or {}), **poll or {})
+    return decide(found, last, settings)
 
 
 def step(decision):
@@ -98,7 +98,7 @@ def test_a_poll_has_what_the_views_show():
 
 
 @pytest.mark.parametrize(
-    ("text", "known", "memory", "stages"),
+    ("text", "known", "history", "stages"),
     [
         (BEGUN, three(), {}, "s1:running s2:pending s0:pending"),
         (ONE, three(), {}, "s2:done s1:running s0:pending"),
@@ -114,14 +114,14 @@ def test_a_poll_has_what_the_views_show():
         ),
     ],
 )
-def test_each_node_is_a_stage(text, known, memory, stages):
-    found = decided(text, known, memory=memory).poll.deployment.stages
+def test_each_node_is_a_stage(text, known, history, stages):
+    found = decided(text, known, history=history).poll.deployment.stages
     assert " ".join(f"{one.name}:{one.status}" for one in found) == stages
 
 
 def test_a_poll_reports_the_rule_that_blocks_the_first_node():
-    found = decided(ONE, memory={"left": 9}, n2=DOWN).poll
-    assert (found.rule, found.memory.left) == (Rule.ONE_AT_A_TIME, 2)
+    found = decided(ONE, history={"outdated_count": 9}, n2=DOWN).poll
+    assert (found.rule, found.history.outdated_count) == (Rule.ONE_AT_A_TIME, 2)
     found = decided(ONE, n0={"foreign_until": LATER}, n1={"foreign_until": LATER}).poll
     assert (found.rule, found.assessment) == (Rule.PROTECTED_BY_OTHERS, WAIT)
 
@@ -130,45 +130,49 @@ def test_a_poll_reports_the_rule_that_blocks_the_first_node():
 
 
 def test_nothing_is_released_before_the_cluster_has_been_steady():
-    assert step(decided(BEGUN, memory={"steady_since": 990.0})) == "release n1"
-    found = decided(BEGUN, memory={"steady_since": 991.0})
-    assert (step(found), found.poll.memory.progress_at) == (Rule.STABILISING, 900.0)
+    assert step(decided(BEGUN, history={"steady_since": 990.0})) == "release n1"
+    found = decided(BEGUN, history={"steady_since": 991.0})
+    assert (step(found), found.poll.history.progress_at) == (Rule.STABILISING, 900.0)
     assert found.poll.waits_for == "Waiting for the cluster to stabilize."
-    assert step(decided(BACK, turned(), memory={"steady_since": 991.0})) is Rule.STABILISING
+    assert step(decided(BACK, turned(), history={"steady_since": 991.0})) is Rule.STABILISING
 
 
 def test_no_node_is_released_before_ecs_shows_the_deployment():
     known = three(began=990.0)
-    found = decided("good0 > new1 | good0 > new1 | good0", known, memory={"targets": {}})
-    assert (step(found), found.poll.memory.targets) == (
+    found = decided("good0 > new1 | good0 > new1 | good0", known, history={"targets": {}})
+    assert (step(found), found.poll.history.targets) == (
         Rule.NOT_FOLLOWED,
         each(target, "new1 new1"),
     )
 
 
 def test_each_new_voter_is_checked_once_it_is_healthy():
-    found = decided(ONE, memory={"checked": ()})
-    assert (step(found), found.check.address) == (Rule.CHECKS, "n2")
-    assert decided(ONE, memory={"checked": ()}, n2=DOWN).check is decided(ONE).check is None
+    found = decided(ONE, history={"checked": ()})
+    assert (step(found), found.node_to_check.address) == (Rule.CHECKS, "n2")
+    assert (
+        decided(ONE, history={"checked": ()}, n2=DOWN).node_to_check
+        is decided(ONE).node_to_check
+        is None
+    )
 
 
 def test_the_first_one_bakes_which_counts_against_no_nodes_time():
-    found = decided(ONE, limits=BAKES, leader="n2")
+    found = decided(ONE, settings=BAKES, leader="n2")
     assert (step(found), found.poll.phase) == (Rule.BAKING, Phase.BAKING)
-    assert (found.poll.memory.bake.task, found.poll.memory.progress_at) == (FIRST, 1000.0)
-    found = decided(ONE, limits=BAKES, memory={"bake": Bake(FIRST, 700.0)})
+    assert (found.poll.history.bake.task, found.poll.history.progress_at) == (FIRST, 1000.0)
+    found = decided(ONE, settings=BAKES, history={"bake": Bake(FIRST, 700.0)})
     assert (step(found), found.poll.phase) == ("release n1", Phase.REPLACING)
-    assert decided(ONE).poll.memory.bake is None
-    assert decided(ONE).poll.memory.progress_at == 900.0
+    assert decided(ONE).poll.history.bake is None
+    assert decided(ONE).poll.history.progress_at == 900.0
 
 
 def test_a_second_new_node_does_not_take_the_quorum_from_the_old_version_during_the_bake():
     def next_step(known, **more):
-        text, limits = "good0 good0 new1 new1 > new1", replace(BAKES, managed=True)
-        return step(decided(text, known, limits, desired=5, n3=OUTSIDE, **more))
+        text, settings = "good0 good0 new1 new1 > new1", replace(BAKES, managed=True)
+        return step(decided(text, known, settings, desired=5, n3=OUTSIDE, **more))
 
     assert next_step(record()) != "admit n3"
-    assert next_step(record(baked=(version("new1").key_of_images,))) == "admit n3"
+    assert next_step(record(baked=(version("new1").images_fingerprint,))) == "admit n3"
     assert (
         next_step(record(), poll={"deployment": PollState.without_execution(0).deployment})
         == "admit n3"
@@ -176,17 +180,17 @@ def test_a_second_new_node_does_not_take_the_quorum_from_the_old_version_during_
 
 
 def test_a_rollback_from_a_failing_version_waits_for_no_bake():
-    known, limits = record(status=RecordStatus.ROLLING_BACK), replace(BAKES, managed=True)
-    found = decided("new1 new1 good2 good2 > good2", known, limits, desired=5, n3=OUTSIDE)
+    known, settings = record(status=RecordStatus.ROLLING_BACK), replace(BAKES, managed=True)
+    found = decided("new1 new1 good2 good2 > good2", known, settings, desired=5, n3=OUTSIDE)
     assert step(found) == "admit n3"
 
 
 def asking(pause):
-    return HookResult(f"Pause {pause.name}", True, "", {pause.asks: ""})
+    return HookResult(f"Pause {pause.name}", True, "", {pause.request_key: ""})
 
 
 BOTH = three(metadata=DeploymentMetadata("1", 2, approve=(TRAFFIC.name, HANDOVER.name)))
-APPROVED = (asking(TRAFFIC), answered(TRAFFIC, approved=True, who="kim"))
+APPROVED = (asking(TRAFFIC), build_approval_decision(TRAFFIC, approved=True, who="kim"))
 
 
 @pytest.mark.parametrize(
@@ -202,29 +206,29 @@ APPROVED = (asking(TRAFFIC), answered(TRAFFIC, approved=True, who="kim"))
     ],
 )
 def test_it_asks_before_the_first_node_and_after_it(text, checks, notified, holds, asks):
-    found = decided(text, BOTH, seen={"checks": checks}, memory={"notified": notified})
+    found = decided(text, BOTH, seen={"checks": checks}, history={"notified": notified})
     waits = (found.poll.rule, found.poll.phase) == (Rule.APPROVAL, Phase.WAITING_FOR_APPROVAL)
-    assert (waits, found.ask) == (holds, asks)
+    assert (waits, found.approval_to_request) == (holds, asks)
 
 
 def test_a_rejection_is_no_approval():
-    rejected = (asking(TRAFFIC), answered(TRAFFIC, approved=False, who="kim"))
+    rejected = (asking(TRAFFIC), build_approval_decision(TRAFFIC, approved=False, who="kim"))
     found = decided(BEGUN, BOTH, seen={"checks": rejected})
     assert (found.poll.assessment.error, found.move.step) == ("Rejected", None)
     final = replace(BOTH, metadata=replace(BOTH.metadata, irreversible=True))
     found = decided(BEGUN.replace("good0", "fix0"), final, seen={"checks": rejected})
     assert step(found) is Rule.APPROVAL
-    assert (place_of(TRAFFIC), place_of(HANDOVER)) == (
+    assert (describe_approval_point(TRAFFIC), describe_approval_point(HANDOVER)) == (
         "before replacing the first node",
         "after replacing the first node",
     )
 
 
 def test_a_freeze_holds_the_next_node_but_not_the_bake():
-    frozen = {"frozen": "It is Friday"}
+    frozen = {"freeze_reason": "It is Friday"}
     found = decided(ONE, seen=frozen)
     assert (step(found), found.poll.phase) == (Rule.FREEZE, Phase.FROZEN)
-    assert step(decided(ONE, limits=BAKES, seen=frozen, leader="n2")) is Rule.BAKING
+    assert step(decided(ONE, settings=BAKES, seen=frozen, leader="n2")) is Rule.BAKING
 
 
 FAILED = {"failures": (TaskFailure("t", "it exited"),)}
@@ -248,7 +252,7 @@ def test_a_snapshot_is_awaited_for_sound_nodes_only():
 
 
 def test_a_failure_without_a_successor_holds_no_node():
-    assert step(decided(BEGUN, limits=BAKES, poll=FAILED)) == "release n1"
+    assert step(decided(BEGUN, settings=BAKES, poll=FAILED)) == "release n1"
 
 
 # The steps
@@ -272,63 +276,67 @@ def test_a_failure_without_a_successor_holds_no_node():
 )
 def test_no_second_voter_is_released_while_ecs_hides_the_first_release(steps, keys, waits):
     done = tuple(DoneStep(at, StepKind(kind), address, "") for at, kind, address in steps)
-    limits = replace(STATIC, requests=frozenset({StepKind.DRAIN}))
-    found = decided(BEGUN, limits=limits, poll={"steps": done}, **keys)
+    settings = replace(STATIC, requests=frozenset({StepKind.DRAIN}))
+    found = decided(BEGUN, settings=settings, poll={"steps": done}, **keys)
     assert (found.move.step is None) == waits
     assert (found.move.rule is Rule.ONE_AT_A_TIME) == waits
     assert len(found.poll.due) == 3
 
 
 def test_only_an_execution_whose_version_is_not_bad_sends_requests():
-    limits = replace(STATIC, requests=frozenset({StepKind.DONE}))
+    settings = replace(STATIC, requests=frozenset({StepKind.DONE}))
     released = {"steps": (DoneStep(1.0, StepKind.RELEASE, "n2", ""),)}
-    assert step(decided(ONE, limits=limits, poll=released)) == "done n0"
+    assert step(decided(ONE, settings=settings, poll=released)) == "done n0"
     assert (
         decided(
-            ONE, limits=limits, poll=released, memory={"fault": BAD, "fault_at": 999.0}
+            ONE, settings=settings, poll=released, history={"fault": BAD, "fault_at": 999.0}
         ).move.step
         is None
     )
     alone = {**released, "deployment": PollState.without_execution(0).deployment}
-    assert decided(ONE, limits=limits, poll=alone).move.step is None
+    assert decided(ONE, settings=settings, poll=alone).move.step is None
 
 
 def compared(text, agreement=Agreement.AGREE, *odd):
     result = Comparison(agreement, "keys", odd=odd, majority=True, spare=odd)
-    return {"copies": Compared.after(None, result, observation(text).facts, 1000.0)}
+    return {
+        "copies": ComparisonHistory.from_result(None, result, observation(text).analysis, 1000.0)
+    }
 
 
 def test_the_copies_are_compared_first_and_an_odd_one_goes_first():
-    found = decided(BEGUN, limits=COMPARES)
+    found = decided(BEGUN, settings=COMPARES)
     assert (found.move.compare, found.poll.rule) == (True, Rule.COPIES_UNKNOWN)
-    memory = compared(BEGUN, Agreement.DIFFER, "n2")
-    assert step(decided(BEGUN, limits=COMPARES, memory=memory)) == "release n2"
+    history = compared(BEGUN, Agreement.DIFFER, "n2")
+    assert step(decided(BEGUN, settings=COMPARES, history=history)) == "release n2"
 
 
 def test_a_bad_version_loses_its_new_voter_without_a_comparison():
-    limits, memory = replace(MANAGED, compares=True), {"fault": BAD, "fault_at": 941.0}
-    found = decided(SWAP, limits=limits, memory=memory, n3=UNLOCKED)
+    settings, history = replace(MANAGED, can_compare_data=True), {"fault": BAD, "fault_at": 941.0}
+    found = decided(SWAP, settings=settings, history=history, n3=UNLOCKED)
     assert (step(found), found.poll.rule, found.poll.assessment) == (
         "remove n3",
         Rule.BAD_VERSION,
         WAIT,
     )
     assert found.poll.waits_for != "it crashed"
-    assert decided(SWAP, limits=limits, memory={"steady_since": 999.0}, n3=UNLOCKED).move.compare
+    assert decided(
+        SWAP, settings=settings, history={"steady_since": 999.0}, n3=UNLOCKED
+    ).move.compare
 
 
 def test_a_gate_that_finishes_the_swap_is_not_named_meanwhile():
-    found = decided(SWAP, limits=MANAGED, memory={"steady_since": 999.0}, n3=UNLOCKED)
+    found = decided(SWAP, settings=MANAGED, history={"steady_since": 999.0}, n3=UNLOCKED)
     assert (step(found), found.poll.rule) == ("remove n1", None)
 
 
 def test_a_bad_version_gets_no_vote_also_where_one_is_missing():
-    text, memory = "good0 good0 new1 > new1", {"fault": BAD, "fault_at": 999.0}
-    assert step(decided(text, limits=MANAGED, n2=OUTSIDE)) == "admit n2"
-    assert decided(text, limits=MANAGED, memory=memory, n2=OUTSIDE).move.step is None
+    text, history = "good0 good0 new1 > new1", {"fault": BAD, "fault_at": 999.0}
+    assert step(decided(text, settings=MANAGED, n2=OUTSIDE)) == "admit n2"
+    assert decided(text, settings=MANAGED, history=history, n2=OUTSIDE).move.step is None
     known = record("good2", status=RecordStatus.ROLLING_BACK)
     assert (
-        step(decided("new1 new1 good2 > good2", known, MANAGED, memory=memory, n2=OUTSIDE))
+        step(decided("new1 new1 good2 > good2", known, MANAGED, history=history, n2=OUTSIDE))
         == "admit n2"
     )
 
@@ -349,7 +357,7 @@ def test_a_bad_version_gets_no_vote_also_where_one_is_missing():
     ],
 )
 def test_the_verdict_waits_a_minute_at_most_for_the_swap_to_be_undone(since, keys, ends):
-    found = decided(SWAP, limits=MANAGED, memory={"fault": BAD, "fault_at": since}, **keys)
+    found = decided(SWAP, settings=MANAGED, history={"fault": BAD, "fault_at": since}, **keys)
     assert found.poll.assessment == (BAD if ends else WAIT)
 
 
@@ -358,7 +366,7 @@ def test_the_verdict_waits_a_minute_at_most_for_the_swap_to_be_undone(since, key
 
 def test_the_first_fault_stays():
     found = decided(ONE, seen={"alarms": (Alarm("5xx", firing=True),)})
-    assert (found.poll.memory.fault.error, found.poll.memory.fault_at) == ("AlarmRang", 1000.0)
+    assert (found.poll.history.fault.error, found.poll.history.fault_at) == ("AlarmRang", 1000.0)
     assert (
         decided(
             ONE, three(ignored_alarms_and_tasks=("5xx",)), seen={"alarms": found.poll.alarms}
@@ -368,11 +376,11 @@ def test_the_first_fault_stays():
 
 
 def test_it_adds_up_the_time_in_which_a_new_voter_is_unhealthy():
-    memory = {"voted": {FIRST: 1.0}, "missed": (FIRST,)}
-    assert decided(ONE, memory=memory, n2=DOWN).poll.memory.unhealthy_periods[FIRST].seconds == 1
-    later = decided(ONE, memory=memory, poll={"at": 1001.0}, n2=DOWN)
-    assert later.poll.memory.unhealthy_periods[FIRST].seconds == 0
-    assert decided(ONE, turned(), memory=memory, n2=DOWN).poll.memory.unhealthy_periods == {}
+    history = {"voted": {FIRST: 1.0}, "missed": (FIRST,)}
+    assert decided(ONE, history=history, n2=DOWN).poll.history.unhealthy_periods[FIRST].seconds == 1
+    later = decided(ONE, history=history, poll={"at": 1001.0}, n2=DOWN)
+    assert later.poll.history.unhealthy_periods[FIRST].seconds == 0
+    assert decided(ONE, turned(), history=history, n2=DOWN).poll.history.unhealthy_periods == {}
 
 
 def test_it_keeps_the_failed_tasks_of_its_own_deployments():
@@ -391,18 +399,20 @@ def test_a_rollback_counts_only_tasks_of_the_good_version_that_fail_from_now_on(
     text = "good0 good0:failed good0:failed | good0 fix3:failed > fix3 | good0 good1:failed > good1"
     known = turned(failed_deployment_ids=("fix3", "good1"))
     first = decided(text, known).poll
-    assert (first.failures, len(first.memory.failed_before)) == ((), 4)
-    later = decided(text, known, memory={"failed_before": ("s0/good0/1",)}).poll
+    assert (first.failures, len(first.history.failed_before)) == ((), 4)
+    later = decided(text, known, history={"failed_before": ("s0/good0/1",)}).poll
     assert [one.task for one in later.failures] == ["s0/good0/2", "s2/good1/1"]
     straggler = decided(
-        "good0 | good0 | good0 new2:failed > new2", turned(), memory={"failed_before": ()}
+        "good0 | good0 | good0 new2:failed > new2", turned(), history={"failed_before": ()}
     )
     assert straggler.poll.failures == ()
 
 
 def test_what_goes_one_way_is_stored_at_once():
-    limits = replace(STATIC, one_way=IrreversibleUpgrades(("etcd",), MINOR, at_first_start=True))
-    assert decided(ONE, limits=limits).state.record.converted == "s2"
+    settings = replace(
+        STATIC, irreversible_upgrades=IrreversibleUpgrades(("etcd",), MINOR, at_first_start=True)
+    )
+    assert decided(ONE, settings=settings).state.record.converted == "s2"
 
 
 # The end
@@ -422,40 +432,40 @@ def test_it_ends_when_every_node_is_new_and_whole():
     assert (found.poll.deployment.progress, len(found.poll.deployment.stages)) == ("succeeded", 3)
     assert ending(decided(OLD, turned()))[:2] == (RecordStatus.ROLLED_BACK, Phase.ROLLED_BACK)
     assert decided(OLD, turned()).poll.assessment.decision is DeploymentDecision.SUCCEEDED
-    assert ending(decided(ALL, n2=DOWN)) == ending(decided(ALL, memory={"checked": ()})) == GOES_ON
+    assert ending(decided(ALL, n2=DOWN)) == ending(decided(ALL, history={"checked": ()})) == GOES_ON
 
 
 def test_a_deployment_does_not_end_until_ecs_has_stopped_the_last_old_task():
-    found = decided("new1 new1 new1 good0 > new1", limits=MANAGED, n3=OUTSIDE)
-    assert (ending(found), found.poll.memory.progress_at) == (GOES_ON, 900.0)
+    found = decided("new1 new1 new1 good0 > new1", settings=MANAGED, n3=OUTSIDE)
+    assert (ending(found), found.poll.history.progress_at) == (GOES_ON, 900.0)
     listed = observation("new1 new1 new1 good0 > new1").services
     found = decided("new1 new1 new1", seen={"services": listed})
-    assert (ending(found), found.poll.memory.progress_at) == (GOES_ON, 1000.0)
+    assert (ending(found), found.poll.history.progress_at) == (GOES_ON, 1000.0)
     assert found.poll.waits_for == "ECS is stopping the last old tasks."
 
 
 @pytest.mark.parametrize(
-    ("memory", "rule"),
+    ("history", "rule"),
     [
         ({}, Rule.COPIES_UNKNOWN),
         (compared(ALL, Agreement.UNKNOWN), Rule.COPIES_UNKNOWN),
         (compared(ALL, Agreement.DIFFER, "n2"), Rule.COPIES_DIFFER),
     ],
 )
-def test_a_deployment_does_not_end_until_the_copies_of_the_data_agree(memory, rule):
-    found = decided(ALL, three(final=True), COMPARES, memory=memory)
+def test_a_deployment_does_not_end_until_the_copies_of_the_data_agree(history, rule):
+    found = decided(ALL, three(final=True), COMPARES, history=history)
     assert ending(found) == GOES_ON
     assert found.poll.rule == rule
-    assert found.move.compare == (not memory)
+    assert found.move.compare == (not history)
     assert " data " in found.poll.waits_for
-    assert decided(ALL, limits=COMPARES, memory=compared(ALL)).poll.phase is Phase.DEPLOYED
+    assert decided(ALL, settings=COMPARES, history=compared(ALL)).poll.phase is Phase.DEPLOYED
     assert decided(OLD, turned(), COMPARES).poll.phase is Phase.ROLLED_BACK
 
 
 @pytest.mark.parametrize(
     ("known", "seen", "phase", "error"),
     [
-        (three(), {"later": "r-2"}, Phase.SUPERSEDED, "ReplacedByAnother"),
+        (three(), {"later_record_id": "r-2"}, Phase.SUPERSEDED, "ReplacedByAnother"),
         (
             three(status=RecordStatus.HELD, ended_by=EndedBy.REQUEST),
             {},
@@ -471,8 +481,8 @@ def test_somebody_else_may_have_ended_it(known, seen, phase, error):
     found = decided(ONE, known, seen=seen, poll=poll)
     assert (found.poll.phase, found.poll.assessment.error) == (phase, error)
     assert (found.poll.due, found.poll.rule, found.move.reason) == ((), None, "")
-    assert found.poll.deployment.replaced_by == seen.get("later")
-    assert found.state == GuardState.of(known)
+    assert found.poll.deployment.replaced_by == seen.get("later_record_id")
+    assert found.state == GuardState.from_record(known)
 
 
 def test_a_deployment_is_superseded_when_ecs_gets_another_one():
@@ -484,7 +494,7 @@ def test_a_deployment_is_superseded_when_ecs_gets_another_one():
 def test_a_rollback_that_ecs_does_not_make_is_held_after_a_minute(text):
     def meaning(since):
         return decided(
-            text, turned(started_externally=True), memory={"progress_at": since}
+            text, turned(started_externally=True), history={"progress_at": since}
         ).poll.assessment
 
     assert (meaning(941.0), meaning(940.0).cause) == (WAIT, "ECS has not rolled back s2")
@@ -496,7 +506,7 @@ def test_a_bad_deployment_that_has_no_task_yet_holds_the_next_one_too():
             "new1 | new1 | good0 > fix2",
             three("new1 new1", failed_deployment_ids=("fix2",)),
         )
-        return decided(text, known, memory={"progress_at": since}).poll.assessment
+        return decided(text, known, history={"progress_at": since}).poll.assessment
 
     assert (meaning(101.0), meaning(100.0).cause) == (WAIT, "the fix has not been deployed to s2")
 
@@ -506,7 +516,7 @@ TWINS = "good0 > new9 | good0 | good0 new9 > new9"
 
 
 @pytest.mark.parametrize(
-    ("text", "known", "limits", "memory", "sends"),
+    ("text", "known", "settings", "history", "sends"),
     [
         (STRAGGLES, turned(), STATIC, {"rolled_back_at": 970.0}, True),
         (STRAGGLES, turned(), STATIC, {"rolled_back_at": 971.0}, False),
@@ -525,11 +535,11 @@ TWINS = "good0 > new9 | good0 | good0 new9 > new9"
     ],
 )
 def test_a_service_that_gets_the_bad_version_late_is_sent_back_too(
-    text, known, limits, memory, sends
+    text, known, settings, history, sends
 ):
-    found = decided(text, known, limits, memory=memory)
+    found = decided(text, known, settings, history=history)
     assert found.starts_rollback is sends
-    assert not sends or (found.poll.memory.rolled_back_at, found.poll.memory.progress_at) == (
+    assert not sends or (found.poll.history.rolled_back_at, found.poll.history.progress_at) == (
         1000,
         1000,
     )
@@ -537,10 +547,10 @@ def test_a_service_that_gets_the_bad_version_late_is_sent_back_too(
 
 def test_our_pinned_revision_gets_its_tags_back_before_any_node_is_replaced():
     known = three("pin2 new1", started_externally=True)
-    state = replace(GuardState.of(known), pins=each(target, "pin1"))
+    state = replace(GuardState.from_record(known), pins=each(target, "pin1"))
     found = decided("pin1 > pin2 | good0 > new1 | good0", known, seen={"state": state})
-    assert (found.unpins, found.move.step) == (("s0",), None)
-    assert found.poll.memory.targets == each(target, "- new1")
+    assert (found.services_to_unpin, found.move.step) == (("s0",), None)
+    assert found.poll.history.targets == each(target, "- new1")
     assert found.poll.waits_for == "Redeploying s0 with the image that the tag now points to."
 
 
@@ -550,13 +560,13 @@ def test_an_execution_takes_the_tasks_from_its_cache_only_while_it_waits():
     assert found.only_waits(seen)
     others = (
         replace(found, starts_rollback=True),
-        replace(found, unpins=("s0",)),
-        replace(found, check=seen.facts.leader),
-        replace(found, ask=TRAFFIC),
+        replace(found, services_to_unpin=("s0",)),
+        replace(found, node_to_check=seen.analysis.leader),
+        replace(found, approval_to_request=TRAFFIC),
         replace(found, move=replace(found.move, compare=True)),
         replace(found, move=decided(ONE).move),
         replace(found, poll=replace(found.poll, assessment=BAD)),
-        replace(found, poll=replace(found.poll, memory=replace(found.poll.memory, fault=BAD))),
+        replace(found, poll=replace(found.poll, history=replace(found.poll.history, fault=BAD))),
         replace(found, state=GuardState()),
     )
     assert not any(one.only_waits(seen) for one in others)
@@ -567,9 +577,9 @@ def test_an_execution_takes_the_tasks_from_its_cache_only_while_it_waits():
 
 def unlocked(text, known=None, *services, **more):
     known, unlock = known or three(), Unlock(900.0, 2000.0, dict.fromkeys(services or ["s9"], ()))
-    tasks = unlock.mark_tasks(observation(text, desired=1).tasks)
+    tasks = unlock.annotate_tasks(observation(text, desired=1).tasks)
     seen = {
-        "state": replace(GuardState.of(known), unlock=unlock),
+        "state": replace(GuardState.from_record(known), unlock=unlock),
         "tasks": tasks,
         **more.pop("seen", {}),
     }
@@ -579,40 +589,42 @@ def unlocked(text, known=None, *services, **more):
 def test_while_nodes_are_unlocked_it_releases_only_those():
     assert step(unlocked(BEGUN)) is step(unlocked(BACK, turned())) is Rule.UNLOCKED
     released = {"steps": (DoneStep(999.0, StepKind.RELEASE, "n0", ""),)}
-    limits = replace(STATIC, requests=frozenset({StepKind.DRAIN}))
-    assert step(unlocked(BEGUN, None, "s2", poll=released, limits=limits)) == "release n2"
+    settings = replace(STATIC, requests=frozenset({StepKind.DRAIN}))
+    assert step(unlocked(BEGUN, None, "s2", poll=released, settings=settings)) == "release n2"
     assert unlocked(ALL, None, "s2", n2=UNLOCKED).poll.phase is Phase.DEPLOYED
 
 
 def test_the_new_version_is_not_judged_while_nodes_are_unlocked():
-    memory = {
+    history = {
         "unhealthy_periods": {FIRST: UnhealthyPeriod(99.0)},
         "elections": (1.0,),
         "progress_at": 0.0,
     }
-    found = unlocked(ONE, memory=memory, seen={"alarms": (Alarm("5xx", firing=True),)}).poll
-    assert (found.assessment, found.memory.unhealthy_periods, found.memory.elections) == (
+    found = unlocked(ONE, history=history, seen={"alarms": (Alarm("5xx", firing=True),)}).poll
+    assert (found.assessment, found.history.unhealthy_periods, found.history.elections) == (
         WAIT,
         {},
         (),
     )
-    assert found.memory.progress_at == 1000.0
+    assert found.history.progress_at == 1000.0
     assert unlocked(ONE, poll={"deadline": 60}).poll.assessment.error == verdict.OVERDUE
     assert not unlocked(STRAGGLES, turned()).starts_rollback
 
 
 def test_an_outage_counts_against_no_nodes_time():
-    def memory(since, limits=STATIC, **keys):
-        found = decided(BEGUN, limits=limits, memory={"down_since": since}, **keys).poll.memory
+    def history(since, settings=STATIC, **keys):
+        found = decided(
+            BEGUN, settings=settings, history={"down_since": since}, **keys
+        ).poll.history
         return found.down_since, found.progress_at
 
     down = {"n1": DOWN, "n2": DOWN}
-    assert (memory(None, **down), memory(950.0, **down)) == ((1000.0, 900.0), (950.0, 900.0))
-    assert (memory(970.0), memory(971.0)) == ((None, 1000.0), (None, 900.0))
+    assert (history(None, **down), history(950.0, **down)) == ((1000.0, 900.0), (950.0, 900.0))
+    assert (history(970.0), history(971.0)) == ((None, 1000.0), (None, 900.0))
 
 
 def test_time_in_which_no_function_ran_does_not_count_toward_a_nodes_timeout():
-    found = [decided(BEGUN, poll={"at": at}).poll.memory.progress_at for at in (941.0, 940.0)]
+    found = [decided(BEGUN, poll={"at": at}).poll.history.progress_at for at in (941.0, 940.0)]
     assert found == [900.0, 960.0]
 
 
@@ -624,15 +636,18 @@ def test_a_pause_holds_the_next_node_and_not_the_end():
 @pytest.mark.parametrize(
     ("rule", "keys"),
     [
-        (Rule.STABILISING, {"memory": {"steady_since": 999.0}}),
-        (Rule.BAKING, {"limits": BAKES, "memory": {"bake": Bake(FIRST, 990.0, 7)}, "leader": "n2"}),
-        (Rule.FREEZE, {"seen": {"frozen": "It is Friday"}}),
+        (Rule.STABILISING, {"history": {"steady_since": 999.0}}),
+        (
+            Rule.BAKING,
+            {"settings": BAKES, "history": {"bake": Bake(FIRST, 990.0, 7)}, "leader": "n2"},
+        ),
+        (Rule.FREEZE, {"seen": {"freeze_reason": "It is Friday"}}),
         (Rule.COPY_ALARM, {"n0": says(damaged=("id-n2",))}),
         (
             Rule.NO_ROOM,
-            {"n2": says(no_space_reason="is full"), "memory": {"earlier_alarms": ("full",)}},
+            {"n2": says(no_space_reason="is full"), "history": {"earlier_alarms": ("full",)}},
         ),
-        (Rule.COPIES_UNKNOWN, {"limits": COMPARES, "memory": compared(ONE, Agreement.UNKNOWN)}),
+        (Rule.COPIES_UNKNOWN, {"settings": COMPARES, "history": compared(ONE, Agreement.UNKNOWN)}),
     ],
 )
 def test_a_rule_that_is_skipped_holds_no_node(rule, keys):
@@ -644,7 +659,7 @@ def test_a_rule_that_is_skipped_holds_no_node(rule, keys):
 
 def test_skipping_a_rule_does_not_skip_the_rules_after_it():
     known = three(skips=(Rule.STABILISING, Rule.BAKING), paused="kim")
-    assert step(decided(ONE, known, BAKES, memory={"steady_since": 999.0})) is Rule.PAUSED
+    assert step(decided(ONE, known, BAKES, history={"steady_since": 999.0})) is Rule.PAUSED
 
 
 def test_only_the_deployment_skips_it():
@@ -655,8 +670,8 @@ def test_only_the_deployment_skips_it():
 def test_copies_are_still_compared_when_their_rules_are_skipped():
     known, differ = three(skips=(Rule.COPIES_UNKNOWN, Rule.COPIES_DIFFER)), Agreement.DIFFER
     assert decided(ONE, known, COMPARES).move.compare
-    assert step(decided(ONE, known, COMPARES, memory=compared(ONE, differ, "n2"))) == "release n1"
-    found = decided(ALL, known, COMPARES, memory=compared(ALL, differ, "n2"))
+    assert step(decided(ONE, known, COMPARES, history=compared(ONE, differ, "n2"))) == "release n1"
+    found = decided(ALL, known, COMPARES, history=compared(ALL, differ, "n2"))
     assert found.poll.phase is Phase.DEPLOYED
 
 
@@ -669,10 +684,10 @@ def test_a_rollback_may_skip_its_bake_too():
 
 
 def alone(text, known=None, since=900.0, missing=(), **keys):
-    seen = replace(observation(text, known, **{"desired": 3} | keys), missing=missing)
+    seen = replace(observation(text, known, **{"desired": 3} | keys), missing_services=missing)
     last = PollState.without_execution(900.0)
-    memory = replace(node_history.remember_cluster(last, seen), steady_since=since)
-    found = decide(seen, replace(last, memory=memory), MANAGED)
+    history = replace(node_history.remember_cluster(last, seen), steady_since=since)
+    found = decide(seen, replace(last, history=history), MANAGED)
     assert (found.state, found.poll.phase, found.poll.deployment) == (
         seen.state,
         Phase.ENDED,
@@ -681,7 +696,9 @@ def alone(text, known=None, since=900.0, missing=(), **keys):
     return step(found)
 
 
-HELD = record(status=RecordStatus.HELD, held_at=("new1",), failed_deployment_ids=("new1",))
+HELD = record(
+    status=RecordStatus.HELD, primaries_when_held=("new1",), failed_deployment_ids=("new1",)
+)
 
 
 def test_without_an_execution_no_node_is_replaced():
@@ -735,17 +752,17 @@ def test_a_rollback_ends_a_task_from_before_that_does_not_join(changed, ends):
             target_versions="new1",
         ),
     )
-    memory = {"inherited": keys.pop("inherited", ("s0/good0/3",))}
+    history = {"inherited": keys.pop("inherited", ("s0/good0/3",))}
     text, poll = "new1 new1 new1 good0 > good0", {"steps": (last,)}
-    found = decided(text, known, MANAGED, memory=memory, poll=poll, **keys)
+    found = decided(text, known, MANAGED, history=history, poll=poll, **keys)
     assert (step(found) == "end n3") == ends
     assert len(found.move.due) == 3
 
 
 def test_a_voter_is_not_given_up_for_one_missed_reply():
-    def after(text, limits=STATIC, **keys):
+    def after(text, settings=STATIC, **keys):
         """In the poll before, every task answered."""
-        return decided(text, None, limits, memory={"silent_since": {}}, **keys)
+        return decided(text, None, settings, history={"silent_since": {}}, **keys)
 
     move = after(ONE, n1=DOWN).move
     assert (move.reason, move.step, len(move.due)) == (
@@ -759,17 +776,17 @@ def test_a_voter_is_not_given_up_for_one_missed_reply():
     assert step(after(dead, MANAGED, n2=DEAD, n3=OUTSIDE)) == "remove n2"
     unlock = Unlock(0, 2000, {"s1": ()})
     seen = {
-        "state": replace(GuardState.of(three()), unlock=unlock),
-        "tasks": unlock.mark_tasks(observation(ONE, desired=1).tasks),
+        "state": replace(GuardState.from_record(three()), unlock=unlock),
+        "tasks": unlock.annotate_tasks(observation(ONE, desired=1).tasks),
     }
     assert step(after(ONE, seen=seen, n1=DOWN)) == "release n1"
 
 
 @pytest.mark.parametrize(("seconds", "released"), [(29.5, False), (30, True)])
 def test_its_silence_must_last(seconds, released):
-    memory = {"silent_since": {"s1/good0/0": 1000 - seconds}}
-    assert (step(decided(ONE, memory=memory, n1=DOWN)) == "release n1") is released
-    assert decided(ONE, memory=memory).poll.memory.silent_since == {}
+    history = {"silent_since": {"s1/good0/0": 1000 - seconds}}
+    assert (step(decided(ONE, history=history, n1=DOWN)) == "release n1") is released
+    assert decided(ONE, history=history).poll.history.silent_since == {}
 
 
 def test_a_deployment_goes_on_if_a_stacks_update_takes_one_of_its_services_from_the_guard():
@@ -797,7 +814,11 @@ def test_the_end_waits_while_a_quorum_of_the_nodes_cannot_be_spared():
         pytest.param(
             ALL,
             three(),
-            {"seen": {"state": replace(GuardState.of(three()), unlock=Unlock(0, 950, {}))}},
+            {
+                "seen": {
+                    "state": replace(GuardState.from_record(three()), unlock=Unlock(0, 950, {}))
+                }
+            },
             id="the operator has released them",
         ),
     ],

@@ -9,11 +9,16 @@ from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import DueNode, Gate, ReplacementReason, Rule
 from quorumshift.guard.decisions import node_history
-from quorumshift.guard.decisions.advice import if_held, next_step
+from quorumshift.guard.decisions.advice import advise_if_held, next_step
 from quorumshift.guard.decisions.outage import may_be_cluster_wide_unreadiness
 from quorumshift.guard.decisions.verdict import awaits_spare
 from quorumshift.guard.model.poll_state import UnhealthyPeriod
-from quorumshift.guard.model.services import as_nodes, may_run_beside, runs_twice, why_twins
+from quorumshift.guard.model.services import (
+    can_tasks_overlap,
+    may_have_twins,
+    split_into_nodes,
+    why_twins,
+)
 from quorumshift.guard.model.unlocking import Unlock
 from tests.guard import test_decision, test_verdict
 from tests.guard.observations import DEAD, DOWN, UNLOCKED, observation, says
@@ -99,8 +104,8 @@ def test_a_task_too_many_is_a_scale_in_or_a_twin(text, desired, then):
 
 def test_a_scale_in_is_drained_although_nobody_deploys():
     nobody = {"deployment": Deployment("", DeploymentStatus.RUNNING)}
-    limits = replace(STATIC, requests=frozenset({StepKind.DRAIN}))
-    found = decided(STEADY, limits=limits, poll=nobody, desired=2, **CLUSTER)
+    settings = replace(STATIC, requests=frozenset({StepKind.DRAIN}))
+    found = decided(STEADY, settings=settings, poll=nobody, desired=2, **CLUSTER)
     assert test_decision.step(found) == "drain n0"
 
 
@@ -168,7 +173,7 @@ def test_done_may_be_due_once_a_task_has_stopped(membership, incomplete, pending
 )
 def test_a_no_is_an_echo_if_all_but_the_one_that_is_away_say_it(keys, echoes):
     assert (
-        may_be_cluster_wide_unreadiness(observation(STEADY, **CLUSTER | keys).facts.observation)
+        may_be_cluster_wide_unreadiness(observation(STEADY, **CLUSTER | keys).analysis.observation)
         is echoes
     )
 
@@ -208,15 +213,15 @@ def test_only_a_raft_has_a_log_that_loads(keys, applied):
 
 
 def test_only_the_one_service_of_all_nodes_has_no_twins():
-    assert [*map(may_run_beside, (["a"], ["a", "b"], []))] == [True, False, False]
+    assert [*map(can_tasks_overlap, (["a"], ["a", "b"], []))] == [True, False, False]
     for text, desired, twins in ((SWAP, 3, False), ("good0 new1 > new1 | good0", 1, True)):
         seen = observation(text, desired=desired)
-        assert runs_twice(seen.services) is bool(why_twins(seen.tasks)) is twins
+        assert may_have_twins(seen.services) is bool(why_twins(seen.tasks)) is twins
 
 
 def test_a_service_of_several_counts_as_so_many_nodes():
     def nodes(text, desired, up=()):
-        found = as_nodes(observation(text, desired=desired).tasks, up)
+        found = split_into_nodes(observation(text, desired=desired).tasks, up)
         return [(one.name, one.desired, len(one.tasks), len(one.outdated)) for one in found]
 
     assert nodes("new1 good0 > new1", 3) == [("1", 1, 1, 1), ("0", 1, 1, 0), ("s0", 1, 0, 0)]
@@ -281,7 +286,7 @@ def test_one_node_is_replaced_only_while_all_others_are_ready():
     ],
 )
 def test_a_broken_task_that_a_rollback_has_taken_back_must_be_replaced(text, keys, node):
-    said = if_held(observation(text, desired=3, **CLUSTER | keys), STATIC)
+    said = advise_if_held(observation(text, desired=3, **CLUSTER | keys), STATIC)
     assert said.endswith(f"`quorumshift replace {node}`") if node else not said
 
 
@@ -320,9 +325,9 @@ def test_it_knows_when_only_the_servers_no_keeps_a_node(known, due, keys, waits)
 def test_a_no_of_spare_takes_no_nodes_time_and_is_held_at_the_deadline(known, keys, waits):
     def error(deadline):
         poll = {"due": FIRST_DUE, "deadline": deadline}
-        memory = {"progress_at": 0.0, "awaited_since": 1.0}
-        found = decided(ONE, known, memory=memory, poll=poll, **CLUSTER | {"n0": NEEDED} | keys)
-        return found.poll.memory.fault and found.poll.memory.fault.error
+        history = {"progress_at": 0.0, "awaited_since": 1.0}
+        found = decided(ONE, known, history=history, poll=poll, **CLUSTER | {"n0": NEEDED} | keys)
+        return found.poll.history.fault and found.poll.history.fault.error
 
     expected = [None, "DeadlinePassed"] if waits else ["NodeNotReplaced"] * 2
     assert [error(3600), error(60)] == expected
@@ -380,8 +385,8 @@ def test_the_last_node_of_a_way_back_is_locked_although_it_is_not_ready(fields, 
 
 
 def test_the_rules_choice_goes_before_a_rescue():
-    text, memory = "good0 | new1 > good2 | new1:sick > good2", {"down_since": 900.0}
-    found = decided(text, turned(), memory=memory, n1=DOWN, n2=DOWN, **CLUSTER)
+    text, history = "good0 | new1 > good2 | new1:sick > good2", {"down_since": 900.0}
+    found = decided(text, turned(), history=history, n1=DOWN, n2=DOWN, **CLUSTER)
     assert test_decision.step(found) == "release n1"
 
 

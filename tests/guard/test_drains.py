@@ -6,7 +6,12 @@ import pytest
 
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.rules import DueNode, ReplacementReason, Rule
-from quorumshift.guard.decisions.drains import REQUESTS, done_step, is_for_scale_in, with_requests
+from quorumshift.guard.decisions.drains import (
+    REQUESTS,
+    build_done_step,
+    is_for_scale_in,
+    with_requests,
+)
 from quorumshift.guard.model.moves import Move
 from quorumshift.guard.model.poll_state import DoneStep
 from tests.guard.observations import DOWN, observation, says
@@ -25,7 +30,7 @@ def sent(move, before, requests="drain done", unproven=(), **keys):
     steps = [DoneStep(0.0, StepKind(one.split()[0]), one.split()[1], "") for one in before]
     each = [replace(one, unproven=one.tasks & {*unproven}) for one in seen.tasks]
     given = Move("", step, whole=move == "whole", due=DUE)
-    found = with_requests(given, seen.facts, each, steps, set(map(StepKind, requests.split())))
+    found = with_requests(given, seen.analysis, each, steps, set(map(StepKind, requests.split())))
     assert found.due == DUE
     return f"{found.step.kind} {found.step.address}" if found.step else move
 
@@ -61,8 +66,8 @@ def test_a_node_that_is_not_ready_or_has_a_bad_version_gets_none():
 
 
 def test_done_goes_to_a_node_that_answers():
-    assert done_step(observation(THREE, n0=DOWN).facts, "").address == "n1"
-    assert done_step(observation(THREE, n0=DOWN, n1=DOWN, n2=DOWN).facts, "") is None
+    assert build_done_step(observation(THREE, n0=DOWN).analysis, "").address == "n1"
+    assert build_done_step(observation(THREE, n0=DOWN, n1=DOWN, n2=DOWN).analysis, "") is None
 
 
 @pytest.mark.parametrize(
@@ -100,7 +105,7 @@ def test_a_node_that_says_that_it_needs_a_drain_gets_one(before, keys, step):
 def test_the_next_node_is_not_released_before_its_drain_has_ended(step, due, keys, waits):
     seen = observation(THREE, **{"n1": UNDRAINED} | keys)
     steps, move = [DoneStep(1000.0, StepKind.DRAIN, "n1", "")], Move("", step, due=due)
-    found = with_requests(move, seen.facts, seen.tasks, steps, REQUESTS)
+    found = with_requests(move, seen.analysis, seen.tasks, steps, REQUESTS)
     waiting = Move("n1 has shards.", at_rest=True, due=due, rule=Rule.QUORUM_NEEDS_IT)
     assert (found == waiting) is waits
 

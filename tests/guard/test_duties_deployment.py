@@ -11,12 +11,12 @@ from quorumshift.domain.rules import Phase, Rule
 from quorumshift.guard.decisions import pacing, verdict
 from quorumshift.guard.decisions.decision import decide
 from quorumshift.guard.decisions.duties import deployment
-from quorumshift.guard.decisions.results import after_action
+from quorumshift.guard.decisions.results import record_action_result
 from quorumshift.guard.model.actions import AddEvidence, CheckNode, Deploy, RegisterUnpinned, Result
-from quorumshift.guard.model.cache import Applied, Cache
+from quorumshift.guard.model.cache import AppliedChange, Cache
 from quorumshift.guard.model.duty_result import DutyResult, LoopControl, Save
 from quorumshift.guard.model.events import Stopped, Straggling, Updated
-from quorumshift.guard.model.loop_context import LoopContext, Polled
+from quorumshift.guard.model.loop_context import LoopContext, PollInputs
 from quorumshift.guard.model.poll_state import Label
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import GuardState
@@ -41,7 +41,7 @@ OLDER_STOP = polling(cache={"record": UNPROVEN}, older_stop=True)
 
 
 def test_the_stop_of_an_older_command_is_obeyed():
-    assert deployment.obey_older_stop(OLDER_STOP) == DutyResult(OLDER_STOP, change=Stopped("r-1"))
+    assert deployment.apply_legacy_stop(OLDER_STOP) == DutyResult(OLDER_STOP, change=Stopped("r-1"))
 
 
 @rows(
@@ -55,19 +55,19 @@ def test_the_stop_of_an_older_command_is_obeyed():
     },
 )
 def test_no_older_stop_is_obeyed(changes):
-    assert deployment.obey_older_stop(changed(OLDER_STOP, **changes)) is None
+    assert deployment.apply_legacy_stop(changed(OLDER_STOP, **changes)) is None
 
 
 def having_read(observation=DEPLOYING, *, table=True, thorough=True, unsaved=False, **changes):
     """The poll has read this, and the cluster has long been the same."""
     known = polling(observation, **changes)
-    before = decide(observation, known.poll, known.limits)
+    before = decide(observation, known.poll, known.settings)
     state = before.state
     cache = Cache(state.record, IDENTITY, unsaved=unsaved)
     observation = replace(observation, state=state)
-    polled = Polled(observation, state if table else None, state, cache, thorough)
-    memory = replace(before.poll.memory, steady_since=900.0)
-    return changed(known, polled=polled, memory=memory).without(LoopContext.observation)
+    polled = PollInputs(observation, state if table else None, state, cache, thorough)
+    history = replace(before.poll.history, steady_since=900.0)
+    return changed(known, polled=polled, history=history).without_inputs(LoopContext.observation)
 
 
 PAUSED = observed(BEGUN, replace(RUNNING, paused="Kim"))
@@ -75,7 +75,7 @@ SWAP = "good0 good0 good0 new1 > new1"
 JOINS = observed(SWAP, record(), desired=3, n3=OUTSIDE)
 VOTES = observed(SWAP, record(), desired=3, n3=UNLOCKED)
 MANAGED = {"managed": True}
-PROMOTES = {"managed": True, "votes_by_itself": True}
+PROMOTES = {"managed": True, "promotes_automatically": True}
 CHECK = HookResult("s2", True, "s2 is now a voter.")
 
 
@@ -83,10 +83,10 @@ def test_a_decision_is_saved_over_the_state_that_was_read():
     known = having_read(observed(ONE_NEW, RUNNING))
     plan = deployment.decide_and_save(known)
     assert plan == DutyResult(
-        plan.known, change=Save(plan.known.decision.state, known.polled.stored)
+        plan.context, change=Save(plan.context.decision.state, known.polled.stored)
     )
-    assert plan.known.poll == replace(known.poll, cache=known.polled.cache)
-    assert plan.known.decision.poll.waits_for == "Running checks on s2."
+    assert plan.context.poll == replace(known.poll, cache=known.polled.cache)
+    assert plan.context.decision.poll.waits_for == "Running checks on s2."
 
 
 @rows(
@@ -100,8 +100,8 @@ def test_a_decision_is_saved_over_the_state_that_was_read():
             {"table": False},
             True,
         ),
-        "an admission without it": (JOINS, {"table": False, "limits": MANAGED}, True),
-        "a removal where nodes join alone": (VOTES, {"table": False, "limits": PROMOTES}, True),
+        "an admission without it": (JOINS, {"table": False, "settings": MANAGED}, True),
+        "a removal where nodes join alone": (VOTES, {"table": False, "settings": PROMOTES}, True),
     },
 )
 def test_a_poll_reads_again_before_it_acts(observation, keys, asks_table):
@@ -109,10 +109,10 @@ def test_a_poll_reads_again_before_it_acts(observation, keys, asks_table):
     kept = {
         "cache": known.polled.cache,
         "checks": (CHECK,),
-        "cluster": observation.facts.observation,
+        "cluster": observation.analysis.observation,
     }
-    again = changed(known, poll=kept, must_be_thorough=True, must_ask_table=asks_table)
-    expected = DutyResult(again.without(LoopContext.polled), then=LoopControl.SAME_DUTY)
+    again = changed(known, poll=kept, must_list_tasks=True, must_read_table=asks_table)
+    expected = DutyResult(again.without_inputs(LoopContext.polled), then=LoopControl.SAME_DUTY)
     assert deployment.decide_and_save(known) == expected
 
 
@@ -128,10 +128,10 @@ def test_a_poll_reads_again_before_it_acts(observation, keys, asks_table):
         ),
         "the table was asked twice": (
             DEPLOYING,
-            {"table": False, "must_ask_table": True},
+            {"table": False, "must_read_table": True},
             "release",
         ),
-        "a swap has begun": (VOTES, {"table": False, "limits": MANAGED}, "remove"),
+        "a swap has begun": (VOTES, {"table": False, "settings": MANAGED}, "remove"),
         "a dead member": (
             observed(
                 "good0 good0 good0:failed new1 > new1",
@@ -140,7 +140,7 @@ def test_a_poll_reads_again_before_it_acts(observation, keys, asks_table):
                 n3=OUTSIDE,
                 can=replace(ETCD, automatic_promotion=True),
             ),
-            {"table": False, "limits": PROMOTES},
+            {"table": False, "settings": PROMOTES},
             "remove",
         ),
         "a rollback": (
@@ -154,7 +154,7 @@ def test_a_poll_reads_again_before_it_acts(observation, keys, asks_table):
 )
 def test_a_poll_goes_on_with_what_it_has_read(observation, keys, kind):
     plan = deployment.decide_and_save(having_read(observation, **keys))
-    taken = plan.known.decision.move.step
+    taken = plan.context.decision.move.step
     assert (plan.then, taken and taken.kind) == (LoopControl.NEXT_DUTY, kind)
 
 
@@ -178,7 +178,7 @@ def test_a_decision_is_dropped_if_another_actor_has_saved_first():
     },
 )
 def test_the_cache_notes_what_the_table_lacks(table, changes_state, unsaved, cache):
-    known = having_read(table=table, applied=Applied(GuardState(HELD), unsaved=unsaved))
+    known = having_read(table=table, applied=AppliedChange(GuardState(HELD), unsaved=unsaved))
     polled = known.polled
     known = changed(known, decision={"state": GuardState(HELD) if changes_state else polled.state})
     poll = replace(known.decision.poll, cache=replace(polled.cache, **cache))
@@ -186,11 +186,11 @@ def test_the_cache_notes_what_the_table_lacks(table, changes_state, unsaved, cac
     assert deployment.adopt_decision(known) == DutyResult(expected)
 
 
-BAD = verdict.fault("VoterCrashed", "it crashed")
+BAD = verdict.build_fault("VoterCrashed", "it crashed")
 
 
 def test_no_action_follows_a_decision_that_ends_the_polls():
-    known = having_read(applied=Applied(GuardState()))
+    known = having_read(applied=AppliedChange(GuardState()))
     known = changed(known, decision={"poll": replace(known.poll, assessment=BAD)})
     assert deployment.adopt_decision(known).then is LoopControl.LAST_DUTY
 
@@ -202,13 +202,15 @@ def test_stragglers_are_rolled_back_if_the_decision_says_so():
 
 
 def test_each_unpinned_service_is_recorded_before_the_next_is_deployed():
-    known = polling(observed("good0 | pin2 | pin2", RUNNING), decision={"unpins": ("s2", "s1")})
+    known = polling(
+        observed("good0 | pin2 | pin2", RUNNING), decision={"services_to_unpin": ("s2", "s1")}
+    )
     deploy = Deploy(RegisterUnpinned("arn/app:5"), node="s2", why="It waits.")
-    rest = changed(known, decision={"unpins": ("s1",)})
+    rest = changed(known, decision={"services_to_unpin": ("s1",)})
     assert deployment.unpin_services(known) == DutyResult(
         rest, [deploy], then=LoopControl.SAME_DUTY
     )
-    deployed = after_action(rest, deploy, Result(1000, target("new3")))
+    deployed = record_action_result(rest, deploy, Result(1000, target("new3")))
     updated = Updated("r-1", {"s2": target("new3")})
     assert deployment.unpin_services(deployed) == DutyResult(
         rest, change=updated, then=LoopControl.SAME_DUTY
@@ -220,9 +222,9 @@ def joined(record=RUNNING, name="s2", **keys):
     observation = observed(ONE_NEW, record, **keys)
     return polling(
         observation,
-        decision={"check": observation.facts.observation.node("n2")},
+        decision={"node_to_check": observation.analysis.observation.node("n2")},
         poll={"labels": {"n2": Label(name, "abc")}},
-        limits={"has_checks": True},
+        settings={"has_checks": True},
     )
 
 
@@ -230,11 +232,13 @@ def test_a_new_node_is_checked():
     passed = HookResult("s2/abc", True, "s2 is now a voter.")
     after = changed(
         joined(),
-        memory={"checked": ("s2/new1/0",)},
+        history={"checked": ("s2/new1/0",)},
         notes={"unstored_check": passed},
         next_round_seconds=0,
     )
-    check = CheckNode("n2", RUNNING.deployment(), passed, node="s2", why="The node is now a voter.")
+    check = CheckNode(
+        "n2", RUNNING.to_deployment(), passed, node="s2", why="The node is now a voter."
+    )
     assert deployment.check_new_node(joined()) == DutyResult(after, [check])
 
 
@@ -242,20 +246,20 @@ def test_a_declared_node_that_is_named_by_its_task_is_only_called_ready():
     plan = deployment.check_new_node(
         joined(name="abc", cluster={"membership": MemberListSource.DECLARED})
     )
-    assert plan.known.notes.unstored_check == HookResult("abc", True, "abc is ready.")
+    assert plan.context.notes.unstored_check == HookResult("abc", True, "abc is ready.")
 
 
 def test_a_node_is_only_noted_if_checks_are_skipped_or_absent():
     skipped = joined(replace(RUNNING, skips=(Rule.CHECKS,)))
-    for known in (skipped, changed(joined(), limits={"has_checks": False})):
+    for known in (skipped, changed(joined(), settings={"has_checks": False})):
         plan = deployment.check_new_node(known)
-        assert (plan.actions, plan.known.poll.memory.checked) == ((), ("s2/new1/0",))
+        assert (plan.actions, plan.context.poll.history.checked) == ((), ("s2/new1/0",))
 
 
 @rows(
     "changes",
     {
-        "none is new": {"decision": {"check": None}},
+        "none is new": {"decision": {"node_to_check": None}},
         "no record": {"decision": {"state": GuardState()}},
         "between two steps": {"next_round_seconds": 0},
     },
@@ -275,7 +279,7 @@ def test_a_check_is_kept_in_the_poll_and_stored_once(read_at, actions):
     known = polling(cache={"read_at": read_at})
     plan = deployment.store_check(changed(known, notes={"unstored_check": CHECK}))
     assert plan == DutyResult(changed(known, poll={"checks": (CHECK,)}), actions)
-    assert deployment.store_check(plan.known) is None
+    assert deployment.store_check(plan.context) is None
 
 
 SNAPSHOT_DUE = polling(
@@ -283,7 +287,7 @@ SNAPSHOT_DUE = polling(
     invocation={"snapshot": SavedSnapshot(error="full")},
     next_round_seconds=1,
 )
-NEWS = polling(memory={"left": 2}, next_round_seconds=1)
+NEWS = polling(history={"outdated_count": 2}, next_round_seconds=1)
 RELEASED = {"steps": (done(StepKind.RELEASE, 999),)}
 
 
@@ -293,9 +297,9 @@ RELEASED = {"steps": (done(StepKind.RELEASE, 999),)}
         "it has ended": (polling(poll={"assessment": BAD}), 0),
         "the time is up": (polling(now=1020), 0),
         "a snapshot is due": (SNAPSHOT_DUE, 0),
-        "a node is done": (changed(NEWS, limits=MANAGED), 1),
+        "a node is done": (changed(NEWS, settings=MANAGED), 1),
         "a member is locked": (
-            changed(NEWS, poll={"steps": (done(StepKind.LOCK, 999),)}, limits=MANAGED),
+            changed(NEWS, poll={"steps": (done(StepKind.LOCK, 999),)}, settings=MANAGED),
             1,
         ),
         "a static node is released": (changed(NEWS, poll=RELEASED), 1),
@@ -311,10 +315,10 @@ def test_the_invocation_returns(known, early):
     {
         "only the rule is new": polling(poll={"rule": Rule.CHECKS}, next_round_seconds=1),
         "the snapshot was due before": changed(
-            SNAPSHOT_DUE, invocation={"first": SNAPSHOT_DUE.poll}
+            SNAPSHOT_DUE, invocation={"initial_poll": SNAPSHOT_DUE.poll}
         ),
         "a step may follow": changed(NEWS, next_round_seconds=0),
-        "a released member must be removed": changed(NEWS, poll=RELEASED, limits=MANAGED),
+        "a released member must be removed": changed(NEWS, poll=RELEASED, settings=MANAGED),
         "too many have returned early": changed(NEWS, poll={"early": 60}),
     },
 )
@@ -327,12 +331,12 @@ def test_the_time_of_a_failed_round_counts_against_no_node():
     known = polling(now=1030, notes={"unstored_check": CHECK}, poll={"assessment": None})
     poll = {"at": 1030, "waited": 130, "aws_error": "denied"}
     expected = polling(
-        now=1030, poll=poll, memory={"progress_at": 930}, next_round_seconds=pacing.IDLE
+        now=1030, poll=poll, history={"progress_at": 930}, next_round_seconds=pacing.IDLE
     )
-    assert deployment.after_error(known, PermissionError("denied")) == expected
+    assert deployment.recover_from_error(known, PermissionError("denied")) == expected
 
 
 def test_only_an_outage_may_fail_two_rounds_in_a_row():
     known = polling(poll={"aws_error": "denied"})
-    assert deployment.after_error(known, PermissionError("denied")) is None
-    assert deployment.after_error(known, Transient("down")).poll.aws_error == "down"
+    assert deployment.recover_from_error(known, PermissionError("denied")) is None
+    assert deployment.recover_from_error(known, Transient("down")).poll.aws_error == "down"

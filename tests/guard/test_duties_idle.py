@@ -18,7 +18,7 @@ from quorumshift.guard.model.actions import (
     StartExecution,
 )
 from quorumshift.guard.model.duty_result import DutyResult, LoopControl, Save
-from quorumshift.guard.model.journals import Identity, Journal, Reported
+from quorumshift.guard.model.journals import Identity, Journal, ReportedHealth
 from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.notifications import UnlockChanged
 from quorumshift.guard.model.record import RecordStatus
@@ -52,7 +52,7 @@ SCHEDULED = {"is_scheduled": True}
 
 
 def test_dead_voters_are_removed_without_the_table_where_nodes_vote_by_themselves():
-    known = reconciling(limits={"votes_by_itself": True})
+    known = reconciling(settings={"promotes_automatically": True})
     assert reconciler.remove_dead_voters(known) == DutyResult(
         known, steps_without_table=(StepKind.REMOVE,)
     )
@@ -71,18 +71,18 @@ def test_steps_are_left_to_an_execution_but_an_unlock_is_reported(invocation, re
     known = reconciling(unlocked, running_deploy=RUNS, invocation=invocation)
     after = changed(known, notes={"is_followed": True, "allowed_steps": (), "done": result})
     message = UnlockChanged(UNLOCK, is_on=True, once="unlocked-2000-s0")
-    assert reconciler.leave_to_execution(known) == DutyResult(after, [message], then=then)
+    assert reconciler.defer_to_execution(known) == DutyResult(after, [message], then=then)
 
 
 def test_without_an_execution_the_reconciler_goes_on_and_will_look_for_one_again():
-    assert reconciler.leave_to_execution(reconciling()) == DutyResult(reconciling())
+    assert reconciler.defer_to_execution(reconciling()) == DutyResult(reconciling())
     orphan = reconciling(DEPLOYING)
-    assert reconciler.leave_to_execution(changed(orphan, running_deploy=ENDED)) == DutyResult(
+    assert reconciler.defer_to_execution(changed(orphan, running_deploy=ENDED)) == DutyResult(
         orphan
     )
 
 
-MANY = reconciling(limits={"services": 10})
+MANY = reconciling(settings={"service_count": 10})
 
 
 def test_the_reconciler_with_the_turn_waits_once_and_the_others_end():
@@ -92,7 +92,7 @@ def test_the_reconciler_with_the_turn_waits_once_and_the_others_end():
     )
     plan = reconciler.share_observation(changed(MANY, notes={"has_turn": True}))
     assert (plan.sleep, plan.then) == (3, LoopControl.NEXT_ROUND)
-    assert reconciler.share_observation(plan.known.next_round()) is None
+    assert reconciler.share_observation(plan.context.next_round()) is None
     assert (
         reconciler.share_observation(changed(MANY, notes={"has_turn": False})).then
         is LoopControl.RETURN
@@ -100,11 +100,13 @@ def test_the_reconciler_with_the_turn_waits_once_and_the_others_end():
 
 
 def test_a_small_cluster_and_maintenance_wait_for_no_turn():
-    assert reconciler.share_observation(reconciling(limits={"services": 5})) is None
-    assert reconciler.share_observation(changed(MANY, invocation={"maintains": True})) is None
+    assert reconciler.share_observation(reconciling(settings={"service_count": 5})) is None
+    assert (
+        reconciler.share_observation(changed(MANY, invocation={"checks_maintenance": True})) is None
+    )
 
 
-BOOTSTRAPS = reconciling(limits={"bootstraps": True})
+BOOTSTRAPS = reconciling(settings={"bootstraps": True})
 
 
 def test_the_cluster_is_bootstrapped_only_if_that_is_configured():
@@ -114,10 +116,13 @@ def test_the_cluster_is_bootstrapped_only_if_that_is_configured():
 
 def test_lost_members_are_looked_for_in_a_bootstrapped_cluster_with_all_its_services():
     assert reconciler.report_lost_members(BOOTSTRAPS).actions == [
-        Bootstrap(HEALTHY.facts.observation)
+        Bootstrap(HEALTHY.analysis.observation)
     ]
     assert reconciler.report_lost_members(reconciling()) is None
-    assert reconciler.report_lost_members(changed(BOOTSTRAPS, notes={"no_cluster": "none"})) is None
+    assert (
+        reconciler.report_lost_members(changed(BOOTSTRAPS, notes={"no_cluster_reason": "none"}))
+        is None
+    )
     assert reconciler.report_lost_members(changed(BOOTSTRAPS, observation=MISSING)) is None
 
 
@@ -130,9 +135,9 @@ def test_lost_members_are_looked_for_in_a_bootstrapped_cluster_with_all_its_serv
     },
 )
 def test_a_cluster_that_is_scaled_to_zero_is_forgotten(text, bootstraps, more):
-    known = reconciling(observed(text, desired=0), limits={"bootstraps": bootstraps})
+    known = reconciling(observed(text, desired=0), settings={"bootstraps": bootstraps})
     assert reconciler.forget_emptied_cluster(known) is None
-    known = changed(known, limits={"may_scale_to_zero": True})
+    known = changed(known, settings={"may_scale_to_zero": True})
     actions = [Append(Journal.EMPTIED, 1000), Append(Journal.IDENTITY, Identity()), *more]
     after = changed(known, notes={"done": ("scaled to zero",)})
     assert reconciler.forget_emptied_cluster(known) == DutyResult(
@@ -143,16 +148,16 @@ def test_a_cluster_that_is_scaled_to_zero_is_forgotten(text, bootstraps, more):
 def test_another_cluster_is_observed_again_if_an_older_command_has_accepted_it():
     known = reconciling(identity=Identity(members=("other",)), older_acceptance=True)
     forget = Append(Journal.IDENTITY, Identity())
-    assert reconciler.obey_older_acceptance(known) == DutyResult(
-        known.without(LoopContext.observation), [forget]
+    assert reconciler.apply_legacy_acceptance(known) == DutyResult(
+        known.without_inputs(LoopContext.observation), [forget]
     )
-    assert reconciler.obey_older_acceptance(changed(known, older_acceptance=False)) is None
-    assert reconciler.obey_older_acceptance(reconciling(identity=None)) is None
+    assert reconciler.apply_legacy_acceptance(changed(known, older_acceptance=False)) is None
+    assert reconciler.apply_legacy_acceptance(reconciling(identity=None)) is None
 
 
 NEW_TASKS = ("s0/new1/0", "s1/new1/0", "s2/new1/0")
 STEADY = reconciling(
-    observed(ALL_NEW, HELD), invocation=SCHEDULED, reported_health=Reported(NEW_TASKS)
+    observed(ALL_NEW, HELD), invocation=SCHEDULED, reported_health=ReportedHealth(NEW_TASKS)
 )
 
 
@@ -162,12 +167,12 @@ STEADY = reconciling(
         "steady": (STEADY, "new1"),
         "an event": (changed(STEADY, invocation={"is_scheduled": False}), "good0"),
         "the first run": (changed(STEADY, reported_health=None), "good0"),
-        "other tasks": (changed(STEADY, reported_health=Reported(NEW_TASKS[:2])), "good0"),
+        "other tasks": (changed(STEADY, reported_health=ReportedHealth(NEW_TASKS[:2])), "good0"),
         "one stays down": (
             changed(
                 STEADY,
                 observation=observed(ALL_NEW, HELD, n2=DOWN),
-                reported_health=Reported(NEW_TASKS[:2]),
+                reported_health=ReportedHealth(NEW_TASKS[:2]),
             ),
             "good0",
         ),
@@ -176,7 +181,7 @@ STEADY = reconciling(
     },
 )
 def test_a_held_version_is_saved_as_good_after_two_healthy_runs(known, good):
-    after = reconciler.update_state(known).known
+    after = reconciler.update_state(known).context
     assert after.state.good["s0"].deployment == good
     assert reconciler.save_state(after) == DutyResult(
         after, change=Save(after.state, over=known.stored)
@@ -189,7 +194,7 @@ def test_the_state_stays_while_a_service_is_missing():
 
 
 DRAINED = reconciling(
-    observed(ONE_NEW, HELD), limits={"requests": {StepKind.DONE}}, done_after=None
+    observed(ONE_NEW, HELD), settings={"requests": {StepKind.DONE}}, done_after=None
 )
 
 
@@ -204,7 +209,7 @@ def test_a_drain_is_undone_before_that_is_noted():
         "no deployment": {"stored": GuardState()},
         "finished": {"stored": GuardState(record(status=RecordStatus.SUCCEEDED))},
         "followed": {"notes": {"is_followed": True}},
-        "no such request": {"limits": {"requests": ()}},
+        "no such request": {"settings": {"requests": ()}},
         "no node answers": {"observation": observed(n0=DOWN, n1=DOWN, n2=DOWN)},
         "sent before": {"done_after": "r-1 held"},
     },
@@ -231,7 +236,9 @@ WATCHED = changed(QUIET, observation=with_state(HEALTHY, watch=WATCH))
         "an outage with an empty service": changed(
             QUIET, observation=observed(f"{OLD} | > good0", **NO_QUORUM)
         ),
-        "a held version votes by itself": changed(ON_HOLD, limits={"votes_by_itself": True}),
+        "a held version votes by itself": changed(
+            ON_HOLD, settings={"promotes_automatically": True}
+        ),
     },
 )
 def test_the_repair_loop_is_started(known):
@@ -252,13 +259,13 @@ def test_the_watch_is_started_after_a_deployment():
 @rows(
     "known",
     {
-        "no work": changed(QUIET, limits={"votes_by_itself": True}),
+        "no work": changed(QUIET, settings={"promotes_automatically": True}),
         "a hold": ON_HOLD,
         "the loop runs": changed(PENDING, last_repair=RUNS),
-        "no cluster": changed(PENDING, notes={"no_cluster": "none"}),
+        "no cluster": changed(PENDING, notes={"no_cluster_reason": "none"}),
         "an open deployment": changed(PENDING, stored=GuardState(RUNNING)),
         "scaled to zero": changed(
-            PENDING, observation=observed(desired=0), limits={"may_scale_to_zero": True}
+            PENDING, observation=observed(desired=0), settings={"may_scale_to_zero": True}
         ),
         "no task is wanted": changed(QUIET, observation=observed(desired=0, **NO_QUORUM)),
         "the watch runs": changed(WATCHED, last_repair=RUNS),
@@ -275,7 +282,7 @@ def test_neither_repair_nor_watch_is_started(known):
 
 
 RETIRING = DuePlan(1000, (DueVoter("n1", "task", "s1", ReplacementReason.RETIRING, 1480),))
-MAINTAINS = reconciling(invocation={"maintains": True}, maintenance=(RETIRING, ENDED))
+MAINTAINS = reconciling(invocation={"checks_maintenance": True}, maintenance=(RETIRING, ENDED))
 
 
 @rows(
@@ -288,7 +295,7 @@ MAINTAINS = reconciling(invocation={"maintains": True}, maintenance=(RETIRING, E
 )
 def test_a_due_node_is_restarted(bake, failure, more):
     observation = with_state(HEALTHY, watch=replace(WATCH, failure=failure))
-    known = changed(MAINTAINS, observation=observation, limits={"bake_seconds": bake})
+    known = changed(MAINTAINS, observation=observation, settings={"bake_seconds": bake})
     why = "AWS is retiring s1, and may stop it as early as 1970-01-01 00:24 UTC."
     request = {"description": why, "initiator": "AWS", "restart": "s1", "due": {"task": "retiring"}}
     start = StartExecution(Machine.DEPLOY, "mine", "due", request | more, why=why)
@@ -301,7 +308,7 @@ def test_a_due_node_is_reported_unless_it_only_waits_for_its_turn(rule, count):
     *messages, note = reconciler.replace_due_nodes(
         changed(MAINTAINS, maintenance=(due, ENDED))
     ).actions
-    assert [message.once for message in messages] == [due.cause_to_report()] * count
+    assert [message.once for message in messages] == [due.build_alert_key()] * count
     assert note == Append(Journal.DUE, due)
 
 
@@ -309,8 +316,8 @@ def test_a_due_node_is_reported_unless_it_only_waits_for_its_turn(rule, count):
     "changes",
     {
         "none is due": {"maintenance": (DuePlan(1000, ()), ENDED)},
-        "another event": {"invocation": {"maintains": False}},
-        "no cluster": {"notes": {"no_cluster": "none"}},
+        "another event": {"invocation": {"checks_maintenance": False}},
+        "no cluster": {"notes": {"no_cluster_reason": "none"}},
         "a service is missing": {"observation": MISSING},
         "unlocked": {"observation": with_state(HEALTHY, unlock=UNLOCK)},
     },
@@ -334,7 +341,7 @@ def replacing(task, at=1000.0):
 def test_a_replacement_is_finished_when_its_node_has_left():
     known = replacing("gone")
     finish = FinishReplacement(
-        known.observation.facts.observation, node="gone", why="The node has left the cluster."
+        known.observation.analysis.observation, node="gone", why="The node has left the cluster."
     )
     assert reconciler.finish_replacement(known) == DutyResult(known, [finish])
     assert reconciler.finish_replacement(replacing("1")) is None
@@ -343,7 +350,7 @@ def test_a_replacement_is_finished_when_its_node_has_left():
 
 def test_a_replacement_that_takes_too_long_is_given_up_with_a_message():
     plan = reconciler.finish_replacement(replacing("1", at=3000.0))
-    assert plan.known.notes.news == (plan.actions[0].why,)
+    assert plan.context.notes.news == (plan.actions[0].why,)
 
 
 @rows(

@@ -8,7 +8,7 @@ from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.duties import repair
 from quorumshift.guard.model.actions import Append, Machine, Rewrite, StartExecution
 from quorumshift.guard.model.duty_result import DutyResult, LoopControl
-from quorumshift.guard.model.events import Unwatched
+from quorumshift.guard.model.events import WatchEnded
 from quorumshift.guard.model.journals import Journal, SentAlert
 from quorumshift.guard.model.notifications import NodesDown, QuorumLost
 from quorumshift.guard.model.state import Watch
@@ -39,11 +39,14 @@ def test_a_successor_is_started_before_the_history_is_full():
 
 def test_the_loop_goes_on_while_it_has_work():
     plan = repair.decide_or_end(reconciling(observed(n1=UNLOCKED)))
-    assert (plan.then, plan.known.decision.move.step.kind) == (LoopControl.NEXT_DUTY, StepKind.LOCK)
-    assert plan.known.poll is plan.known.decision.poll
+    assert (plan.then, plan.context.decision.move.step.kind) == (
+        LoopControl.NEXT_DUTY,
+        StepKind.LOCK,
+    )
+    assert plan.context.poll is plan.context.decision.poll
 
 
-WAS_DOWN = {"memory": {"down_since": 900}, "reported_outages": (SentAlert("s1", 950),)}
+WAS_DOWN = {"history": {"down_since": 900}, "reported_outages": (SentAlert("s1", 950),)}
 
 
 @rows(
@@ -63,34 +66,34 @@ WAS_DOWN = {"memory": {"down_since": 900}, "reported_outages": (SentAlert("s1", 
             [],
         ),
         "scaled to zero": (
-            reconciling(observed(desired=0), limits={"may_scale_to_zero": True}),
+            reconciling(observed(desired=0), settings={"may_scale_to_zero": True}),
             [],
         ),
     },
 )
 def test_the_loop_ends(known, actions):
     plan = repair.decide_or_end(known)
-    assert (plan.actions, plan.then, plan.known.notes.next_poll) == (
+    assert (plan.actions, plan.then, plan.context.notes.next_poll_seconds) == (
         actions,
         LoopControl.RETURN,
         None,
     )
 
 
-COMING_BACK = {"limits": {"may_scale_to_zero": True}, "identity": None, "emptied_at": 900}
+COMING_BACK = {"settings": {"may_scale_to_zero": True}, "identity": None, "emptied_at": 900}
 
 
 @rows(
     "changes, since, actions",
     {
         "it begins": ({}, 1000, []),
-        "it is young": ({"memory": {"down_since": 956}}, 956, []),
-        "it lasts": ({"memory": {"down_since": 955}}, 955, [NodesDown, Rewrite]),
+        "it is young": ({"history": {"down_since": 956}}, 956, []),
+        "it lasts": ({"history": {"down_since": 955}}, 955, [NodesDown, Rewrite]),
         "after a scale to zero": (WAS_DOWN | COMING_BACK, 900, []),
         "it is over": (WAS_DOWN | {"observation": HEALTHY}, None, []),
-        "managed and young": ({"limits": {"managed": True}, "memory": {"began": 701}}, None, []),
+        "managed and young": ({"settings": {"managed": True}, "history": {"began": 701}}, None, []),
         "managed and stuck": (
-            {"limits": {"managed": True}, "memory": {"began": 700}},
+            {"settings": {"managed": True}, "history": {"began": 700}},
             None,
             [QuorumLost],
         ),
@@ -100,21 +103,21 @@ def test_an_outage_is_reported_once_it_has_lasted(changes, since, actions):
     plan = repair.report_lasting_outage(
         changed(reconciling(OUTAGE, reported_outages=()), **changes)
     )
-    assert (plan.known.poll.memory.down_since, [*map(type, plan.actions)]) == (since, actions)
+    assert (plan.context.poll.history.down_since, [*map(type, plan.actions)]) == (since, actions)
 
 
 PENDING = reconciling(
     move={"pending": True},
-    poll={"cluster": HEALTHY.facts.observation, "verdict": HEALTHY.facts.verdict},
+    poll={"cluster": HEALTHY.analysis.observation, "verdict": HEALTHY.analysis.verdict},
 )
 HELD_VOTES = {
-    "limits": {"votes_by_itself": True},
+    "settings": {"promotes_automatically": True},
     "decision": {"poll": replace(PENDING.poll, rule=Rule.HELD)},
 }
 
 
 def test_the_invocation_goes_on_while_a_step_may_follow_the_last_one():
-    known = changed(PENDING, memory={"began": 0}, poll={"steps": (done(StepKind.LOCK, 999),)})
+    known = changed(PENDING, history={"began": 0}, poll={"steps": (done(StepKind.LOCK, 999),)})
     assert repair.repair_again_or_return(known) == DutyResult(
         known, sleep=1, then=LoopControl.NEXT_ROUND
     )
@@ -125,32 +128,36 @@ def test_the_invocation_goes_on_while_a_step_may_follow_the_last_one():
     {
         "the time is up": ({"now": 1020}, 0),
         "no step is expected": ({"move": {"pending": False}}, 10),
-        "stuck": ({"memory": {"began": 401}}, 10),
-        "stuck for long": ({"memory": {"began": 400}}, 60),
-        "a held version may crash": ({"memory": {"began": 400}} | HELD_VOTES, 10),
+        "stuck": ({"history": {"began": 401}}, 10),
+        "stuck for long": ({"history": {"began": 400}}, 60),
+        "a held version may crash": ({"history": {"began": 400}} | HELD_VOTES, 10),
     },
 )
 def test_the_state_machine_waits_and_carries_no_observation(changes, seconds):
     known = changed(PENDING, **changes)
-    after = changed(known, poll={"cluster": None, "verdict": None}, notes={"next_poll": seconds})
+    after = changed(
+        known, poll={"cluster": None, "verdict": None}, notes={"next_poll_seconds": seconds}
+    )
     assert repair.repair_again_or_return(known) == DutyResult(after, then=LoopControl.RETURN)
 
 
 def test_only_a_failed_observation_is_left_to_the_next_poll():
     undecided = PENDING.next_round()
-    assert repair.after_error(undecided, Transient("down")) == undecided
-    assert repair.repair_again_or_return(undecided).known.notes.next_poll == 10
-    assert repair.after_error(undecided, PermissionError("denied")) is None
-    assert repair.after_error(PENDING, Transient("down")) is None
+    assert repair.recover_from_error(undecided, Transient("down")) == undecided
+    assert repair.repair_again_or_return(undecided).context.notes.next_poll_seconds == 10
+    assert repair.recover_from_error(undecided, PermissionError("denied")) is None
+    assert repair.recover_from_error(PENDING, Transient("down")) is None
 
 
 def test_the_watch_ends_after_half_an_hour_of_observations():
     known = reconciling(invocation={"polls": 45})
-    assert repair.end_watch(known) == DutyResult(known, change=Unwatched(), then=LoopControl.RETURN)
+    assert repair.end_watch(known) == DutyResult(
+        known, change=WatchEnded(), then=LoopControl.RETURN
+    )
     assert repair.end_watch(reconciling(invocation={"polls": 44})) is None
 
 
 def test_the_watch_observes_again_while_it_is_on():
     known = reconciling(with_state(HEALTHY, watch=Watch("r-1", 2000)))
-    assert repair.watch_again(known).known.notes.next_poll == 40
+    assert repair.watch_again(known).context.notes.next_poll_seconds == 40
     assert repair.watch_again(reconciling()) is None

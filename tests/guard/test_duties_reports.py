@@ -9,7 +9,7 @@ from quorumshift.domain.messages.failure import LOOK_OUTSIDE
 from quorumshift.guard.decisions.duties import reports
 from quorumshift.guard.model.actions import Append, Rewrite
 from quorumshift.guard.model.duty_result import DutyResult, LoopControl
-from quorumshift.guard.model.journals import Identity, Journal, Reported, SentAlert
+from quorumshift.guard.model.journals import Identity, Journal, ReportedHealth, SentAlert
 from quorumshift.guard.model.notifications import (
     FailedLate,
     NodesDown,
@@ -72,30 +72,32 @@ def test_no_late_failure_is_reported(watch):
 
 
 def test_an_outage_counts_as_reported_only_after_its_message():
-    message, note = reports.outage_messages(reconciling(OUTAGE, reported_outages=()))
+    message, note = reports.plan_outage_alerts(reconciling(OUTAGE, reported_outages=()))
     assert message.text.startswith(
         "s1 and s2 are unhealthy or unreachable. Next: check the logs for s1"
     )
     assert note == Rewrite(Journal.OUTAGES, (SentAlert("s1 s2", 1000),), may_fail=True)
-    assert reports.outage_messages(reconciling(OUTAGE, reported_outages=note.values)) == []
+    assert reports.plan_outage_alerts(reconciling(OUTAGE, reported_outages=note.values)) == []
 
 
 def test_an_outage_stays_the_same_when_one_of_its_tasks_stops():
     stopped = observed("good0 | good0:failed | good0", desired=1, **NO_QUORUM | {"n1": DEAD})
     known = reconciling(stopped, reported_outages=(SentAlert("s1 s2", 999),))
-    assert reports.outage_messages(known) == []
+    assert reports.plan_outage_alerts(known) == []
 
 
 def test_an_outage_of_a_held_version_says_how_the_hold_ends():
     known = reconciling(observed(ALL_NEW, HELD, **NO_QUORUM), reported_outages=())
-    assert reports.outage_messages(known)[0].text.endswith(f"Next: {HELD.explain_hold_options()}.")
+    assert reports.plan_outage_alerts(known)[0].text.endswith(
+        f"Next: {HELD.explain_hold_options()}."
+    )
 
 
 def test_only_managed_members_without_a_quorum_get_the_daily_message():
-    (message,) = reports.lost_quorum_messages(reconciling(OUTAGE, limits=MANAGED))
+    (message,) = reports.plan_lost_quorum_alert(reconciling(OUTAGE, settings=MANAGED))
     assert message.once.startswith("lost-quorum-")
-    assert reports.lost_quorum_messages(reconciling(OUTAGE)) == []
-    assert reports.lost_quorum_messages(reconciling(limits=MANAGED)) == []
+    assert reports.plan_lost_quorum_alert(reconciling(OUTAGE)) == []
+    assert reports.plan_lost_quorum_alert(reconciling(settings=MANAGED)) == []
 
 
 @rows(
@@ -109,14 +111,16 @@ def test_only_managed_members_without_a_quorum_get_the_daily_message():
 )
 def test_nothing_is_reported_while_an_emptied_cluster_comes_back(identity, emptied_at, then):
     known = reconciling(observed(at=1500), identity=identity, emptied_at=emptied_at)
-    assert reports.confirm_troubles(changed(known, limits={"may_scale_to_zero": True})).then is then
+    assert (
+        reports.confirm_problems(changed(known, settings={"may_scale_to_zero": True})).then is then
+    )
 
 
 def test_a_service_that_has_never_run_is_no_gap():
     known = reconciling(replace(MISSING, services=()), identity=None)
     with pytest.raises(MissingResource):
-        reports.confirm_troubles(known)
-    assert reports.confirm_troubles(changed(known, identity=IDENTITY)).sleep
+        reports.confirm_problems(known)
+    assert reports.confirm_problems(changed(known, identity=IDENTITY)).sleep
 
 
 @rows(
@@ -129,12 +133,12 @@ def test_a_service_that_has_never_run_is_no_gap():
 def test_a_trouble_is_observed_again_after_a_pause(observation, configured, seconds):
     known = reconciling(observation, policy={"stabilisation_seconds": configured})
     after = replace(changed(known, notes={"first_observation": observation}), inputs={})
-    assert reports.confirm_troubles(known) == DutyResult(after, sleep=seconds)
+    assert reports.confirm_problems(known) == DutyResult(after, sleep=seconds)
 
 
 def test_a_healthy_cluster_is_observed_once():
     expected = DutyResult(reconciling(notes={"first_observation": HEALTHY}))
-    assert reports.confirm_troubles(reconciling()) == expected
+    assert reports.confirm_problems(reconciling()) == expected
 
 
 def gaps(first, second, **changes):
@@ -167,12 +171,12 @@ def gaps(first, second, **changes):
             [],
             [Rewrite],
         ),
-        "a managed outage": (OUTAGE, OUTAGE, {"limits": MANAGED}, ["quorum-lost"], [QuorumLost]),
-        "a managed election": (HEALTHY, OUTAGE, {"limits": MANAGED}, [], []),
+        "a managed outage": (OUTAGE, OUTAGE, {"settings": MANAGED}, ["quorum-lost"], [QuorumLost]),
+        "a managed election": (HEALTHY, OUTAGE, {"settings": MANAGED}, [], []),
         "the bootstrap says it": (
             OUTAGE,
             OUTAGE,
-            {"notes": {"no_cluster": "none"}},
+            {"notes": {"no_cluster_reason": "none"}},
             ["quorum-lost"],
             [],
         ),
@@ -180,7 +184,7 @@ def gaps(first, second, **changes):
 )
 def test_what_both_observations_show_gets_one_message(first, second, changes, codes, actions):
     plan = gaps(first, second, **changes)
-    assert [gap.code for gap in plan.known.notes.gaps] == codes
+    assert [gap.code for gap in plan.context.notes.gaps] == codes
     assert [*map(type, plan.actions)] == actions
 
 
@@ -199,35 +203,47 @@ TWO = ("s0/good0/0", "s2/good0/0")
 @rows(
     "observation, last, stored",
     {
-        "down in two runs": (ONE_DOWN, Reported(TWO), Reported(TWO, 2, 1000, 1)),
-        "down in a hold": (observed(BEGUN, HELD, n1=DOWN), None, Reported(TWO, 2, 1000, 1)),
-        "down for an hour": (ONE_DOWN, Reported(TWO, 2, -2600, 1), Reported(TWO, 2, 1000, 2)),
-        "a voter is lacking": (observed(n1=OUTSIDE), Reported(TWO), Reported(TWO, 2, 1000, 1)),
+        "down in two runs": (ONE_DOWN, ReportedHealth(TWO), ReportedHealth(TWO, 2, 1000, 1)),
+        "down in a hold": (observed(BEGUN, HELD, n1=DOWN), None, ReportedHealth(TWO, 2, 1000, 1)),
+        "down for an hour": (
+            ONE_DOWN,
+            ReportedHealth(TWO, 2, -2600, 1),
+            ReportedHealth(TWO, 2, 1000, 2),
+        ),
+        "a voter is lacking": (
+            observed(n1=OUTSIDE),
+            ReportedHealth(TWO),
+            ReportedHealth(TWO, 2, 1000, 1),
+        ),
         "an alarm": (
             observed(n1=says(alarms=("NOSPACE",))),
-            Reported(THREE),
-            Reported(THREE, 3, 1000, 1),
+            ReportedHealth(THREE),
+            ReportedHealth(THREE, 3, 1000, 1),
         ),
-        "well again": (HEALTHY, Reported(TWO, 2, 900, 3), Reported(THREE, None, 1000, 1)),
+        "well again": (
+            HEALTHY,
+            ReportedHealth(TWO, 2, 900, 3),
+            ReportedHealth(THREE, None, 1000, 1),
+        ),
     },
 )
 def test_the_health_is_reported(observation, last, stored):
     message, note = reports.report_health(reconciling(observation, reported_health=last)).actions
     assert message.text.startswith(observation.health)
-    assert message.is_well == (stored.told is None)
+    assert message.is_well == (stored.reported_count is None)
     assert note == Append(Journal.HEALTH, stored)
 
 
 @rows(
     "observation, last, stored",
     {
-        "well for long": (HEALTHY, Reported(THREE, None, -9000), []),
-        "down in one run": (ONE_DOWN, Reported(THREE), [Reported(TWO)]),
-        "reported within the hour": (ONE_DOWN, Reported(TWO, 2, -2599, 1), []),
+        "well for long": (HEALTHY, ReportedHealth(THREE, None, -9000), []),
+        "down in one run": (ONE_DOWN, ReportedHealth(THREE), [ReportedHealth(TWO)]),
+        "reported within the hour": (ONE_DOWN, ReportedHealth(TWO, 2, -2599, 1), []),
         "another task": (
             observed(n2={"task": "a"}),
-            Reported(THREE),
-            [Reported(("a", *THREE[:2]))],
+            ReportedHealth(THREE),
+            [ReportedHealth(("a", *THREE[:2]))],
         ),
     },
 )
@@ -239,7 +255,7 @@ def test_the_health_is_at_most_noted(observation, last, stored):
 @rows(
     "known",
     {
-        "membership unknown": reconciling(OUTAGE, limits=MANAGED),
+        "membership unknown": reconciling(OUTAGE, settings=MANAGED),
         "two services have no task": reconciling(observed("good0 | > good0 | > good0", desired=1)),
         "unsupported": reconciling(observed(cluster={"unsupported": ("Twins.",)})),
         "an outage": reconciling(observed(n1=DOWN, n2=DOWN)),

@@ -7,7 +7,7 @@ from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.duties import steps
-from quorumshift.guard.decisions.results import after_action
+from quorumshift.guard.decisions.results import record_action_result
 from quorumshift.guard.model.actions import Append, CompareCopies, RenewLocks, Result, TakeStep
 from quorumshift.guard.model.duty_result import DutyResult, LoopControl
 from quorumshift.guard.model.journals import Identity, Journal
@@ -26,7 +26,7 @@ from tests.guard.knowledge import (
 )
 from tests.guard.observations import DOWN, OUTSIDE, UNLOCKED
 
-CLUSTER = DEPLOYING.facts.observation
+CLUSTER = DEPLOYING.analysis.observation
 OLD_LOCK = "The lock is due for renewal."
 
 
@@ -40,12 +40,12 @@ def test_only_a_lock_is_taken_on_an_old_observation(kind, expires):
 
 def test_a_step_calls_its_node_by_the_name_that_the_poll_remembers():
     known = polling(poll={"labels": {"n9": Label("s9")}})
-    assert steps.step_action(step(StepKind.REMOVE, "n9"), known).node == "s9"
+    assert steps.build_step_action(step(StepKind.REMOVE, "n9"), known).node == "s9"
 
 
 LAST_MEMBER = polling(
     move={"step": step(StepKind.REMOVE)},
-    limits={"managed": True},
+    settings={"managed": True},
     identity=Identity(members=("id-n1",), log=(0, 5)),
 )
 
@@ -71,7 +71,7 @@ def test_the_members_are_stored_before_the_last_known_one_goes(observation, iden
         "other known members stay": {"identity": IDENTITY},
         "no cluster is known": {"identity": None},
         "the cluster has an id": {"identity": Identity("c1", ("id-n1",))},
-        "static members": {"limits": {"managed": False}},
+        "static members": {"settings": {"managed": False}},
         "a lock": {"move": {"step": step(StepKind.LOCK)}},
     },
 )
@@ -87,9 +87,9 @@ def test_a_shared_step_is_tried_once_and_followed_by_a_new_observation():
         ["lock"],
         LoopControl.SAME_DUTY,
     )
-    assert "observation" not in plan.known.inputs
-    assert plan.known.poll is plan.known.decision.poll
-    again = changed(plan.known, observation=unlocked)
+    assert "observation" not in plan.context.inputs
+    assert plan.context.poll is plan.context.decision.poll
+    again = changed(plan.context, observation=unlocked)
     assert steps.take_shared_steps(changed(again, next_round_seconds=0)) == DutyResult(again)
 
 
@@ -99,13 +99,13 @@ def test_a_shared_step_is_tried_once_and_followed_by_a_new_observation():
         "none is due": reconciling(),
         "its kind is not allowed": reconciling(observed(n1=UNLOCKED), notes={"allowed_steps": ()}),
         "it is not safe beside others": reconciling(
-            observed("good0 good0 good0", n2=OUTSIDE), limits={"managed": True}
+            observed("good0 good0 good0", n2=OUTSIDE), settings={"managed": True}
         ),
     },
 )
 def test_a_reconciler_takes_no_step(known):
     plan = steps.take_shared_steps(known)
-    assert plan == DutyResult(plan.known)
+    assert plan == DutyResult(plan.context)
 
 
 def test_the_schedule_renews_each_service_although_another_has_failed():
@@ -113,8 +113,8 @@ def test_the_schedule_renews_each_service_although_another_has_failed():
     for name, task in (("s0", "a"), ("s1", "b")):
         renewal = RenewLocks((task,), node=name, why=OLD_LOCK, may_fail=True)
         plan = steps.renew_all_locks(known)
-        assert plan == DutyResult(plan.known, [renewal], then=LoopControl.SAME_DUTY)
-        known = after_action(plan.known, renewal, Result(1000, error=Transient(name)))
+        assert plan == DutyResult(plan.context, [renewal], then=LoopControl.SAME_DUTY)
+        known = record_action_result(plan.context, renewal, Result(1000, error=Transient(name)))
     expected = changed(known, notes={"failed": ("s0", "s1", "s2 is gone")})
     assert steps.renew_all_locks(known) == DutyResult(expected)
 
@@ -135,7 +135,7 @@ def test_locks_are_renewed_once_after_a_quarter_of_their_time(changes):
     plan = steps.renew_locks(reconciling(AGED, **changes))
     tasks = tuple(f"s0/good0/{n}" for n in range(7))
     assert plan.actions == [RenewLocks(tasks, why=OLD_LOCK, may_fail=True)]
-    assert steps.renew_locks(plan.known) is None
+    assert steps.renew_locks(plan.context) is None
 
 
 def test_no_lock_is_renewed_between_two_steps_or_while_it_is_young():

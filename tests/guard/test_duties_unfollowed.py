@@ -6,11 +6,11 @@ from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.last_execution import LastExecution
 from quorumshift.guard.decisions.duties import unfollowed
 from quorumshift.guard.model.actions import Machine, StartExecution
-from quorumshift.guard.model.cache import Applied
+from quorumshift.guard.model.cache import AppliedChange
 from quorumshift.guard.model.duty_result import DutyResult
 from quorumshift.guard.model.events import Expiring, FailureDetected, Orphaned
 from quorumshift.guard.model.loop_context import LoopContext
-from quorumshift.guard.model.record import RecordStatus, id_for
+from quorumshift.guard.model.record import RecordStatus, derive_record_id
 from quorumshift.guard.model.state import GuardState
 from tests.guard.knowledge import (
     ARN,
@@ -70,7 +70,7 @@ def untouched():
         for one in known.observation.services
     )
     known = changed(known, observation=replace(known.observation, services=shown))
-    return known.without(LoopContext.image_gone)
+    return known.without_inputs(LoopContext.image_gone)
 
 
 @rows(
@@ -90,16 +90,16 @@ def test_a_hold_is_ended(known, event):
 @rows(
     "known",
     {
-        "no cause": holding().without(LoopContext.second_observation),
+        "no cause": holding().without_inputs(LoopContext.second_observation),
         "one lost reply": changed(FAILING, second_observation=URGENT.observation),
         "the locks were renewed": changed(EXPIRING, second_observation=URGENT.observation),
         "an event": changed(URGENT, invocation={"is_scheduled": False}),
         "unlocked": changed(FAILING, observation=with_state(FAILING.observation, unlock=UNLOCK)),
         "followed": changed(URGENT, notes={"is_followed": True}),
         "a service is missing": changed(
-            URGENT, observation=replace(URGENT.observation, missing=("s3",))
+            URGENT, observation=replace(URGENT.observation, missing_services=("s3",))
         ),
-        "rollbacks are forbidden": changed(URGENT, limits={"roll_back_others": False}),
+        "rollbacks are forbidden": changed(URGENT, settings={"roll_back_others": False}),
         "the good image is gone": changed(URGENT, image_gone="it is gone"),
     },
 )
@@ -108,7 +108,9 @@ def test_a_hold_stays(known):
 
 
 def test_a_mixed_hold_is_judged_although_each_service_runs_a_good_version():
-    mixed = observed("good0 | good0 | new1", replace(HELD, held_at=("good0", "good0", "new1")))
+    mixed = observed(
+        "good0 | good0 | new1", replace(HELD, primaries_when_held=("good0", "good0", "new1"))
+    )
     mixed = with_state(mixed, good=each(version, "good0 good0 new1"))
     assert unfollowed.end_hold(changed(URGENT, observation=mixed)).change.why == RETIRES
 
@@ -119,31 +121,31 @@ IS_HELD = f"Deployment r-1 is held: it is late. Next: {HELD.explain_hold_options
 
 def test_a_held_rollback_only_needs_an_execution_again():
     known = changed(holding(RESTORING), urgent_maintenance=RETIRES)
-    after = changed(known, notes={"hold_goes_back": True, "news": (GOES_BACK,)})
+    after = changed(known, notes={"hold_rolls_back": True, "news": (GOES_BACK,)})
     assert unfollowed.end_hold(known) == DutyResult(after)
 
 
 CONDEMNED = replace(HELD, ended_by=EndedBy.CHECK)
 ENDING = changed(
-    holding(), notes={"hold_ends_because": RETIRES}, applied=Applied(GuardState(CONDEMNED))
+    holding(), notes={"hold_ends_because": RETIRES}, applied=AppliedChange(GuardState(CONDEMNED))
 )
 
 
 @rows(
     "applied, words",
     {
-        "rolled back": (Applied(GuardState(RUNNING), rolls_back=True), GOES_BACK),
+        "rolled back": (AppliedChange(GuardState(RUNNING), rolls_back=True), GOES_BACK),
         "withdrawn": (
-            Applied(GuardState(HELD), withdrawn=("s0", "s1")),
+            AppliedChange(GuardState(HELD), withdrawn=("s0", "s1")),
             "was withdrawn from s0 and s1 because AWS",
         ),
         "held as bad": (ENDING.applied, IS_HELD),
     },
 )
 def test_what_has_become_of_a_hold_is_reported(applied, words):
-    notes = unfollowed.report_end_of_hold(changed(ENDING, applied=applied)).known.notes
+    notes = unfollowed.report_end_of_hold(changed(ENDING, applied=applied)).context.notes
     assert words in notes.news[0]
-    assert notes.hold_goes_back is applied.rolls_back
+    assert notes.hold_rolls_back is applied.rolls_back
 
 
 @rows(
@@ -152,10 +154,10 @@ def test_what_has_become_of_a_hold_is_reported(applied, words):
         "it was not ended": {"notes": {"hold_ends_because": ""}},
         "nothing was saved": {"applied": None},
         "it had no record": {"observation": HEALTHY},
-        "the record is gone": {"applied": Applied(GuardState())},
-        "it is as before": {"applied": Applied(GuardState(HELD))},
+        "the record is gone": {"applied": AppliedChange(GuardState())},
+        "it is as before": {"applied": AppliedChange(GuardState(HELD))},
         "somebody has ended it": {
-            "applied": Applied(GuardState(replace(CONDEMNED, status=RecordStatus.SUPERSEDED)))
+            "applied": AppliedChange(GuardState(replace(CONDEMNED, status=RecordStatus.SUPERSEDED)))
         },
     },
 )
@@ -199,9 +201,9 @@ FROZEN = observed(ONE_NEW, replace(HELD, frozen=True))
     },
 )
 def test_no_orphan_is_ended_or_reported(known):
-    assert unfollowed.end_orphan(changed(known, applied=Applied(GuardState(HELD)))) == DutyResult(
-        known
-    )
+    assert unfollowed.end_orphan(
+        changed(known, applied=AppliedChange(GuardState(HELD)))
+    ) == DutyResult(known)
     assert unfollowed.report_orphan(known) is None
 
 
@@ -227,7 +229,7 @@ def test_a_deployment_that_has_just_ended_is_no_orphan(newest):
 )
 def test_an_orphan_is_reported_unless_it_has_ended_well(status, news):
     state = GuardState(replace(HELD, status=status))
-    known = reconciling(applied=Applied(state))
+    known = reconciling(applied=AppliedChange(state))
     assert unfollowed.report_orphan(known) == DutyResult(
         changed(known, state=state, notes={"news": news})
     )
@@ -247,18 +249,21 @@ def after_record(targets, deployment):
     {
         "a new deployment": alone(NEW, last_deploy=replace(ENDED, started=500)),
         "newer than the last follower": alone(NEW, last_deploy=replace(FOLLOWER, started=99)),
-        "not in that one's record": alone(after_record("fix1", id_for(ARN)), last_deploy=FOLLOWER),
+        "not in that one's record": alone(
+            after_record("fix1", derive_record_id(ARN)), last_deploy=FOLLOWER
+        ),
         "the schedule repeats it": alone(NEW, last_deploy=FOLLOWER, invocation=SCHEDULED),
         "that one has no end": alone(
             NEW, last_deploy=replace(FOLLOWER, stopped=None), invocation=SCHEDULED, now=60
         ),
         "a freeze has ended": alone(
             observed(
-                "good0 > new1", record(status=RecordStatus.HELD, held_at=("new1",), frozen=True)
+                "good0 > new1",
+                record(status=RecordStatus.HELD, primaries_when_held=("new1",), frozen=True),
             )
         ),
         "a hold goes back": alone(
-            URGENT.observation, notes={"hold_goes_back": True}, services=TURNED
+            URGENT.observation, notes={"hold_rolls_back": True}, services=TURNED
         ),
         "an orphan goes back": alone(DEPLOYING, services=TURNED),
         "its record is gone": alone(DEPLOYING, services=TURNED, state=GuardState()),
@@ -277,14 +282,14 @@ def test_a_follower_is_started(known):
     {
         "no deployment": reconciling(),
         "a hold": reconciling(URGENT.observation),
-        "a freeze": reconciling(replace(FROZEN, frozen="It is Friday")),
+        "a freeze": reconciling(replace(FROZEN, freeze_reason="It is Friday")),
         "an orphan is held": alone(DEPLOYING, state=GuardState(HELD)),
         "an orphan is back": alone(DEPLOYING, services=HEALTHY.services),
         "an event repeats none": alone(NEW, last_deploy=FOLLOWER),
         "the last has just failed": alone(NEW, last_deploy=FOLLOWER, invocation=SCHEDULED, now=999),
         "the record is another's": alone(after_record("fix1", "r-1"), last_deploy=FOLLOWER),
         "the last took it in later": alone(
-            after_record("new1", id_for(ARN)), last_deploy=replace(FOLLOWER, started=99)
+            after_record("new1", derive_record_id(ARN)), last_deploy=replace(FOLLOWER, started=99)
         ),
     },
 )

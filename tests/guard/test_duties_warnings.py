@@ -38,21 +38,21 @@ def sent(plan):
 
 
 def test_an_approval_is_stored_before_it_is_asked_for():
-    known = polling(decision={"ask": TRAFFIC})
+    known = polling(decision={"approval_to_request": TRAFFIC})
     text = "Waiting for your approval before replacing the first node."
-    question = HookResult("Pause before-traffic", True, text, {TRAFFIC.asks: ""})
+    question = HookResult("Pause before-traffic", True, text, {TRAFFIC.request_key: ""})
     actions = [
         AddEvidence("r-1", question),
         Waits("r-1", Headline(Event.APPROVAL, "waits for your approval"), text, TRAFFIC),
     ]
-    asked = changed(known, poll={"checks": (question,)}, memory={"notified": (TRAFFIC.name,)})
+    asked = changed(known, poll={"checks": (question,)}, history={"notified": (TRAFFIC.name,)})
     assert warnings.ask_for_approval(known) == DutyResult(asked, actions)
     assert warnings.ask_for_approval(asked).actions == actions[:1]
     assert warnings.ask_for_approval(changed(known, next_round_seconds=0)) is None
     assert warnings.ask_for_approval(polling()) is None
 
 
-FROZEN = polling(replace(DEPLOYING, frozen="It is Friday"), poll={"rule": Rule.FREEZE})
+FROZEN = polling(replace(DEPLOYING, freeze_reason="It is Friday"), poll={"rule": Rule.FREEZE})
 LACKING = polling(
     observed(BEGUN, replace(RUNNING, lacks_snapshot="Full.")), poll={"rule": Rule.SNAPSHOT}
 )
@@ -62,7 +62,7 @@ def test_a_freeze_is_reported_once():
     plan = warnings.warn_of_gate(FROZEN)
     assert sent(plan) == "paused: It is Friday. The deployment will continue when the freeze ends."
     assert plan.actions[0].headline.event == "delayed"
-    assert not sent(warnings.warn_of_gate(plan.known))
+    assert not sent(warnings.warn_of_gate(plan.context))
 
 
 @rows(
@@ -70,14 +70,17 @@ def test_a_freeze_is_reported_once():
     {
         "none was tried": {},
         "it has failed": {"snapshot": SavedSnapshot(error="Full.")},
-        "the second has not come": {"snapshot": SavedSnapshot("s3://a"), "first": LACKING.poll},
+        "the second has not come": {
+            "snapshot": SavedSnapshot("s3://a"),
+            "initial_poll": LACKING.poll,
+        },
     },
 )
 def test_a_missing_snapshot_is_reported(invocation):
     plan = warnings.warn_of_gate(changed(LACKING, invocation=invocation))
     assert sent(plan).startswith("waits for a snapshot: Full. Next: fix the snapshot error")
     assert plan.actions[0].headline.event == "waits"
-    assert plan.known.poll.memory.notified == ("snapshot",)
+    assert plan.context.poll.history.notified == ("snapshot",)
 
 
 @rows(
@@ -95,13 +98,15 @@ def test_no_gate_is_reported(known):
     assert warnings.warn_of_gate(known) is None
 
 
-BY_TOOL = polling(observed(BEGUN, record("new1 new2", started_externally=True)), memory={"left": 2})
+BY_TOOL = polling(
+    observed(BEGUN, record("new1 new2", started_externally=True)), history={"outdated_count": 2}
+)
 """Its first service was updated at second 100."""
 ONE_DONE = {"checked": ("a",)}
 
 
 @rows(
-    "seconds, memory, tools",
+    "seconds, history, tools",
     {
         "early": (899, {}, ()),
         "after three quarters": (900, {}, ("Terraform",)),
@@ -116,12 +121,12 @@ ONE_DONE = {"checked": ("a",)}
         "the bake has just begun": (500, ONE_DONE | {"bake": Bake("a", 590)}, ("Terraform",)),
     },
 )
-def test_a_timeout_of_the_tool_is_announced_once_it_is_likely(seconds, memory, tools):
+def test_a_timeout_of_the_tool_is_announced_once_it_is_likely(seconds, history, tools):
     known = changed(
-        BY_TOOL, poll={"at": 100 + seconds}, memory=memory, limits={"bake_seconds": 300}
+        BY_TOOL, poll={"at": 100 + seconds}, history=history, settings={"bake_seconds": 300}
     )
     plan = warnings.warn_of_tool_timeout(known)
-    assert (plan.known.poll.memory.notified if plan else ()) == tools
+    assert (plan.context.poll.history.notified if plan else ()) == tools
 
 
 def test_the_announcement_says_how_much_is_left_and_the_next_tool_follows():
@@ -137,7 +142,7 @@ def test_the_announcement_says_how_much_is_left_and_the_next_tool_follows():
         "our own deployment": {"decision": {"state": GuardState(RUNNING)}},
         "no record": {"decision": {"state": GuardState()}},
         "no target yet": {"decision": {"state": GuardState(record("", started_externally=True))}},
-        "no node is left": {"memory": {"left": 0}},
+        "no node is left": {"history": {"outdated_count": 0}},
         "a rollback": {
             "decision": {
                 "state": GuardState(record(started_externally=True, ignores_alarms_and_freeze=True))
@@ -150,7 +155,9 @@ def test_no_timeout_is_announced(changes):
     assert warnings.warn_of_tool_timeout(changed(BY_TOOL, **changes)) is None
 
 
-BLOCKED = polling(observed(BEGUN, RUNNING, **NO_QUORUM), memory={"down_since": 955, "left": 3})
+BLOCKED = polling(
+    observed(BEGUN, RUNNING, **NO_QUORUM), history={"down_since": 955, "outdated_count": 3}
+)
 STARTING = observed(ALL_NEW, RUNNING, **NO_QUORUM | {"n1": DOWN | UNLOCKED, "n2": DOWN | UNLOCKED})
 
 
@@ -158,9 +165,13 @@ STARTING = observed(ALL_NEW, RUNNING, **NO_QUORUM | {"n1": DOWN | UNLOCKED, "n2"
     "changes, start, end",
     {
         "static": ({}, "s1 and s2 are unhealthy or unreachable.", "and asks for confirmation."),
-        "the last nodes hang": ({"memory": {"left": 0}}, "s1 and s2", "and asks for confirmation."),
+        "the last nodes hang": (
+            {"history": {"outdated_count": 0}},
+            "s1 and s2",
+            "and asks for confirmation.",
+        ),
         "managed": (
-            {"limits": {"managed": True}},
+            {"settings": {"managed": True}},
             "Too few voters are responding to form a quorum.",
             "the data would be lost.",
         ),
@@ -169,7 +180,7 @@ STARTING = observed(ALL_NEW, RUNNING, **NO_QUORUM | {"n1": DOWN | UNLOCKED, "n2"
 def test_an_outage_is_reported_when_two_observations_show_it(changes, start, end):
     first = warnings.warn_of_outage(changed(BLOCKED, **changes))
     assert not sent(first)
-    plan = warnings.warn_of_outage(first.known)
+    plan = warnings.warn_of_outage(first.context)
     assert plan.actions[0].headline.event == "outage"
     message = sent(plan)
     assert message.startswith(f"waits for nodes that are unreachable or not ready: {start}")
@@ -179,21 +190,24 @@ def test_an_outage_is_reported_when_two_observations_show_it(changes, start, end
 @rows(
     "changes",
     {
-        "there is none": {"memory": {"down_since": None}},
-        "it is young": {"memory": {"down_since": 956}},
+        "there is none": {"history": {"down_since": None}},
+        "it is young": {"history": {"down_since": 956}},
         "a node was just released": {"poll": {"steps": (done(StepKind.RELEASE, 956),)}},
         "unlocked": {"observation": with_state(BLOCKED.observation, unlock=UNLOCK)},
         "between two steps": {"next_round_seconds": 0},
         "no advice": {"observation": DEPLOYING},
-        "no managed node is left": {"memory": {"left": 0}, "limits": {"managed": True}},
-        "the last tasks start": {"memory": {"left": 0}, "observation": STARTING},
+        "no managed node is left": {
+            "history": {"outdated_count": 0},
+            "settings": {"managed": True},
+        },
+        "the last tasks start": {"history": {"outdated_count": 0}, "observation": STARTING},
     },
 )
 def test_no_outage_is_reported(changes):
     assert warnings.warn_of_outage(changed(BLOCKED, **changes)) is None
 
 
-LATE = polling(memory={"progress_at": 100}, poll={"waits_for": "It is full."})
+LATE = polling(history={"progress_at": 100}, poll={"waits_for": "It is full."})
 LOADS = {"loading": Loading("n2", 999), "awaited_since": 100}
 NEEDED = {
     "observation": observed(BEGUN, RUNNING, n1=says(needed="has the only copy")),
@@ -218,7 +232,7 @@ NEEDED = {
         ),
         "the server needs the node": (NEEDED, "can spare no node", "It is full."),
         "loading, but not awaited": (
-            {"memory": LOADS | {"awaited_since": None}},
+            {"history": LOADS | {"awaited_since": None}},
             "waits",
             "is full",
         ),
@@ -228,24 +242,24 @@ def test_a_delay_is_reported_once_for_each_node(changes, title, words):
     plan = warnings.warn_of_delay(changed(LATE, **changes))
     assert plan.actions[0].headline == Headline(Event.WAITS, title)
     assert words in sent(plan)
-    assert not sent(warnings.warn_of_delay(plan.known))
-    assert sent(warnings.warn_of_delay(changed(plan.known, memory={"left": 1})))
+    assert not sent(warnings.warn_of_delay(plan.context))
+    assert sent(warnings.warn_of_delay(changed(plan.context, history={"outdated_count": 1})))
 
 
 def test_a_node_that_loads_for_long_is_reported():
-    plan = warnings.warn_of_delay(changed(LATE, memory=LOADS))
+    plan = warnings.warn_of_delay(changed(LATE, history=LOADS))
     assert "n2 is still loading its data after 15 minutes" in sent(plan)
-    assert plan.known.poll.memory.notified == ("loading",)
+    assert plan.context.poll.history.notified == ("loading",)
 
 
 @rows(
     "changes",
     {
-        "in time": {"memory": {"progress_at": 101}},
+        "in time": {"history": {"progress_at": 101}},
         "a step was taken": {"next_round_seconds": 0},
-        "it loads in time": {"memory": LOADS | {"awaited_since": 101}},
-        "it has stopped loading": {"memory": LOADS | {"loading": Loading("n2", 100)}},
-        "an outage": {"memory": {"down_since": 990}},
+        "it loads in time": {"history": LOADS | {"awaited_since": 101}},
+        "it has stopped loading": {"history": LOADS | {"loading": Loading("n2", 100)}},
+        "an outage": {"history": {"down_since": 990}},
         "a snapshot": {"poll": {"rule": Rule.SNAPSHOT}},
     },
 )

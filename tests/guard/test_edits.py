@@ -42,7 +42,7 @@ def others(edit, *each):
 
 
 def second(nodes):
-    return nodes.registrations()["node-2"].contents
+    return nodes.plan_registrations()["node-2"].contents
 
 
 EDITS = {
@@ -61,12 +61,12 @@ def test_a_setting_is_added_changed_and_removed_on_every_node(place):
     edit = EDITS[place] | {"image": "etcd:2"}
     assert second(others(edit)) == definition("node-2", **edit)
     assert second(others({}, edit, edit, edit)) == definition("node-2")
-    assert others(edit).warnings(every_node=True) == []
+    assert others(edit).list_warnings(every_node=True) == []
 
 
 @pytest.mark.parametrize("place", EDITS)
 def test_an_edit_of_the_first_node_alone_names_the_nodes_that_lack_it(place):
-    (warning,) = others(EDITS[place], {}, EDITS[place]).warnings(every_node=False)
+    (warning,) = others(EDITS[place], {}, EDITS[place]).list_warnings(every_node=False)
     assert "not to node-3: " in warning
     assert place in warning
 
@@ -74,7 +74,7 @@ def test_an_edit_of_the_first_node_alone_names_the_nodes_that_lack_it(place):
 def test_an_image_and_what_ecs_fills_in_are_no_edit():
     filled = {"cpu": 0, "essential": True, "mountPoints": []}
     nodes = others({"image": "etcd:2"}, filled, filled | {"image": "etcd:0"})
-    assert nodes.warnings(every_node=False) == []
+    assert nodes.list_warnings(every_node=False) == []
     assert second(nodes) == definition("node-2", **filled, image="etcd:2")
 
 
@@ -103,8 +103,8 @@ def test_the_pin_of_a_rollback_is_no_setting_of_its_node():
 def test_a_nodes_own_setting_is_never_overwritten_or_quoted(edit, today, place):
     nodes = others(edit, *today)
     with pytest.raises(DeploymentRefused, match=place) as refusal:
-        nodes.registrations()
-    (warning,) = nodes.warnings(every_node=False)
+        nodes.plan_registrations()
+    (warning,) = nodes.list_warnings(every_node=False)
     assert "--every-node" not in warning
     assert "hunter2" not in f"{refusal.value}{warning}"
 
@@ -112,4 +112,4 @@ def test_a_nodes_own_setting_is_never_overwritten_or_quoted(edit, today, place):
 def test_a_setting_that_the_first_node_had_before_stays_its_own_with_a_warning():
     nodes = others(EDITS["memory"], EDITS["memory"])
     assert second(nodes) == definition("node-2")
-    assert "still differ from node-1 in memory, because" in nodes.warnings(every_node=True)[0]
+    assert "still differ from node-1 in memory, because" in nodes.list_warnings(every_node=True)[0]

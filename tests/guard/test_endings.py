@@ -5,11 +5,11 @@ from dataclasses import replace
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.errors import DeploymentHeld, RollbackFailed
 from quorumshift.domain.last_execution import LastExecution
-from quorumshift.domain.messages.failure import LOOK_OUTSIDE, ways_out
+from quorumshift.domain.messages.failure import LOOK_OUTSIDE, explain_how_to_end_hold
 from quorumshift.guard.decisions import endings, verdict
-from quorumshift.guard.decisions.endings import Left
+from quorumshift.guard.decisions.endings import FailureOutcome
 from quorumshift.guard.model.events import Expiring, FailureDetected, Orphaned, Stopped, Stuck
-from quorumshift.guard.model.record import RecordStatus, id_for
+from quorumshift.guard.model.record import RecordStatus, derive_record_id
 from tests.guard.knowledge import ARN, ENDED, HELD, RUNNING, RUNS, execution_data, polling, rows
 from tests.guard.situations import record
 
@@ -21,7 +21,7 @@ def failure(name="Bug"):
 
 
 def ended(error, cause="why", **changes):
-    poll = {"assessment": verdict.fault(error, cause), "health": "s1 is down."}
+    poll = {"assessment": verdict.build_fault(error, cause), "health": "s1 is down."}
     return polling(poll=poll, **changes).poll
 
 
@@ -54,11 +54,11 @@ def test_a_failure_of_the_guard_rolls_back_without_blame(keys, last, why):
 
 
 def test_a_rollback_goes_on_while_its_poll_finds_no_danger():
-    assert endings.end_of_rollback(polling().poll) is None
-    assert endings.end_of_rollback(polling(poll={"assessment": None}).poll) is None
+    assert endings.find_rollback_failure(polling().poll) is None
+    assert endings.find_rollback_failure(polling(poll={"assessment": None}).poll) is None
 
 
-RESTART = record(restarts="s0", ended_by=EndedBy.CHECK, message="it crashed.")
+RESTART = record(restarted_service="s0", ended_by=EndedBy.CHECK, message="it crashed.")
 IN_VAIN = f"it crashed. The deployment was stopped: {verdict.NOTHING_TO_UNDO}"
 
 
@@ -93,7 +93,7 @@ IN_VAIN = f"it crashed. The deployment was stopped: {verdict.NOTHING_TO_UNDO}"
     },
 )
 def test_a_rollback_that_cannot_go_on_is_held_and_fails_its_execution(poll, why, kind, end):
-    event, error = endings.end_of_rollback(poll)
+    event, error = endings.find_rollback_failure(poll)
     assert (event, type(error)) == (Stuck("r-1", why), kind)
     assert str(error).endswith(end)
 
@@ -108,38 +108,38 @@ def test_only_the_errors_of_a_hold_say_that_it_has_been_held():
 @rows(
     "keys, newest, left",
     {
-        "superseded": (BEGAN, RUNNING, Left.LOCKED),
-        "a request": ({}, None, Left.UNTOUCHED),
-        "another follows": ({"follow": True}, RUNNING, Left.UNTOUCHED),
+        "superseded": (BEGAN, RUNNING, FailureOutcome.LOCKED),
+        "a request": ({}, None, FailureOutcome.UNTOUCHED),
+        "another follows": ({"follow": True}, RUNNING, FailureOutcome.UNTOUCHED),
         "nobody follows": ({"follow": True}, HELD, None),
         "the first follower": ({"follow": True}, None, None),
     },
 )
 def test_a_failed_execution_without_a_record_ends_only_what_nobody_follows(keys, newest, left):
-    assert endings.left_without_record(execution_data(**keys), newest) is left
+    assert endings.find_outcome_without_record(execution_data(**keys), newest) is left
 
 
 def test_a_failed_execution_blames_the_version_only_if_a_poll_has():
     event = endings.event_after_failure(execution_data(**failure()))
-    assert event == FailureDetected(id_for(ARN), "it broke", blameless=True)
+    assert event == FailureDetected(derive_record_id(ARN), "it broke", blameless=True)
     event = endings.event_after_failure(
         execution_data(observation={"meaning": {"cause": "a crash"}})
     )
-    assert event == FailureDetected(id_for(ARN), "its Step Functions execution failed")
+    assert event == FailureDetected(derive_record_id(ARN), "its Step Functions execution failed")
 
 
 @rows(
     "newest, left",
     {
-        "none": (None, Left.LOCKED),
-        "another's": (replace(HELD, id="r-2"), Left.LOCKED),
-        "held": (HELD, Left.HELD),
-        "rolling back": (record(status=RecordStatus.ROLLING_BACK), Left.ROLLING_BACK),
-        "succeeded": (record(status=RecordStatus.SUCCEEDED), Left.ENDED),
+        "none": (None, FailureOutcome.LOCKED),
+        "another's": (replace(HELD, id="r-2"), FailureOutcome.LOCKED),
+        "held": (HELD, FailureOutcome.HELD),
+        "rolling back": (record(status=RecordStatus.ROLLING_BACK), FailureOutcome.ROLLING_BACK),
+        "succeeded": (record(status=RecordStatus.SUCCEEDED), FailureOutcome.ENDED),
     },
 )
 def test_the_newest_record_says_how_a_deployment_was_left(newest, left):
-    assert endings.left_by(newest, "r-1") is left
+    assert endings.get_recorded_outcome(newest, "r-1") is left
 
 
 ADVISED = {"observation": {"advice": "unlock", "ifHeld": "read the log"}}
@@ -152,12 +152,12 @@ CRASHES = {"rollback": {"poll": {"failures": ["task"], "advice": "wait"}}}
     {
         "no advice": ({}, RESTART, False, RESTART.explain_hold_options()),
         "twins": (TWINS, HELD, False, HELD.explain_hold_options(twins=True)),
-        "twins and no record": (TWINS, None, False, ways_out(False, twins=True)),
+        "twins and no record": (TWINS, None, False, explain_how_to_end_hold(False, twins=True)),
         "a freeze and no record": (
             {"observation": {"meaning": {"error": verdict.FROZEN}}},
             None,
             False,
-            ways_out(True),
+            explain_how_to_end_hold(True),
         ),
         "it may be the fix": (ADVISED, HELD, False, "unlock"),
         "a bad version": (ADVISED, RESTART, False, "read the log"),
@@ -181,7 +181,7 @@ CRASHES = {"rollback": {"poll": {"failures": ["task"], "advice": "wait"}}}
     },
 )
 def test_the_way_out_of_a_hold_fits_its_cause(keys, held, managed, ways):
-    assert endings.ways_out_of_hold(execution_data(**keys), held, managed=managed) == ways
+    assert endings.describe_hold_options(execution_data(**keys), held, managed=managed) == ways
 
 
 @rows(

@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.rules import Rule
-from quorumshift.guard.decisions.change.transitions import advance
+from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.events import (
     AtRest,
     Completed,
@@ -20,8 +20,8 @@ from quorumshift.guard.model.events import (
     Straggling,
     Stuck,
     Unlocked,
-    Unwatched,
     Updated,
+    WatchEnded,
 )
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import Watch
@@ -36,13 +36,19 @@ OBSERVED, CRASHED = Observed("r-1"), FailureDetected("r-1", "it crashed.")
 URGENT = replace(CRASHED, urgent=True)
 MIXED = "good0 new1 > new1"
 RESTORING = {"started_externally": True, "ignores_alarms_and_freeze": True}
-AT_START = {"static": True, "one_way": IrreversibleUpgrades(("etcd",), MINOR, at_first_start=True)}
-AT_END = {"static": True, "one_way": IrreversibleUpgrades(("etcd",), MINOR, at_first_start=False)}
+AT_START = {
+    "static": True,
+    "irreversible_upgrades": IrreversibleUpgrades(("etcd",), MINOR, at_first_start=True),
+}
+AT_END = {
+    "static": True,
+    "irreversible_upgrades": IrreversibleUpgrades(("etcd",), MINOR, at_first_start=False),
+}
 
 
 def outcome(last, event, text, pins="", **keys):
     known = replace(state(pins=pins), record=last, good=last.versions)
-    return advance(known, event, situation(text, **keys))
+    return apply_event(known, event, situation(text, **keys))
 
 
 def after(last, event, text, **keys):
@@ -54,7 +60,7 @@ def two(targets="new1 new1", **fields):
 
 
 def on_hold(text="new1", **fields):
-    return record(text, status=HELD, held_at=tuple(text.split()), **fields)
+    return record(text, status=HELD, primaries_when_held=tuple(text.split()), **fields)
 
 
 def turned(targets="new1", **fields):
@@ -104,11 +110,11 @@ def test_our_last_deployment_of_a_pinned_revision_is_noted_at_once(known, sent):
     ],
 )
 def test_it_remembers_what_its_targets_have_pulled(last, text, tried):
-    assert after(last, Unwatched(), text).target_versions.get("s0") == tried
+    assert after(last, WatchEnded(), text).target_versions.get("s0") == tried
 
 
 def test_a_record_remembers_pulled_images_after_an_untargeted_service_and_for_a_late_target():
-    assert after(two("- new1"), Unwatched(), f"good0 | {MIXED}").target_versions == each(
+    assert after(two("- new1"), WatchEnded(), f"good0 | {MIXED}").target_versions == each(
         version, "- new1"
     )
     assert after(two(), OBSERVED, f"{MIXED} | {MIXED}").target_versions == each(
@@ -136,7 +142,7 @@ def test_a_record_remembers_pulled_images_after_an_untargeted_service_and_for_a_
     ],
 )
 def test_a_record_remembers_whether_its_upgrade_is_irreversible(last, text, keys, final, converted):
-    found = after(last, Unwatched(), text, **keys)
+    found = after(last, WatchEnded(), text, **keys)
     assert (found.metadata.irreversible, found.converted) == (final, converted)
 
 
@@ -144,7 +150,7 @@ def test_a_disk_that_ends_with_its_task_is_not_converted():
     at = situation("good0 > new1", **AT_START)
     (service,) = at.services
     service = replace(service, tasks=(), planned=replace(service.planned, keeps_data=False))
-    found = advance(
+    found = apply_event(
         state(record=record(irreversible=True)), CRASHED, replace(at, services=[service])
     )
     assert found.state.record.converted == ""
@@ -168,8 +174,12 @@ def test_a_service_that_is_updated_late_is_taken_in_unless_it_is_bad():
     [
         (two("", started_externally=True), "good0 > new1 | good0 > new2", "new1"),
         (two("", started_externally=True), "good0 | good0", ""),
-        (two("good1", restarts="s0"), "good0 > good1 | good0 > new2 | good0 > fix3", "new2"),
-        (two("good1", restarts="s0"), "good0 > good1 | good0", ""),
+        (
+            two("good1", restarted_service="s0"),
+            "good0 > good1 | good0 > new2 | good0 > fix3",
+            "new2",
+        ),
+        (two("good1", restarted_service="s0"), "good0 > good1 | good0", ""),
         (two(), "good0 > new1 | good0 > fix2", "fix2"),
         (two("- new1"), "good0 | good0 > fix2", "fix2"),
         (record("good1"), "good0 > good2", "good2"),
@@ -441,7 +451,7 @@ def test_what_has_ended_stays_so(event):
         (turned(), {"succeeded": True}, "new1", SUPERSEDED),
         (turned(), {}, MIXED, SUPERSEDED),
         (turned(), {}, "new1 > good2", SUPERSEDED),
-        (turned(held_at=("new1",)), {}, "good0", SUPERSEDED),
+        (turned(primaries_when_held=("new1",)), {}, "good0", SUPERSEDED),
         (two(status=ROLLING_BACK), {}, "good0 | new1", SUPERSEDED),
     ],
 )
@@ -472,12 +482,12 @@ def test_a_deadline_does_not_hold_what_somebody_has_just_stopped():
         (FAILED, True, HELD),
         (FAILED, False, ROLLING_BACK),
         (replace(FAILED, failure=""), True, ROLLING_BACK),
-        (replace(FAILED, no_way_back=True), True, ROLLING_BACK),
+        (replace(FAILED, rollback_is_futile=True), True, ROLLING_BACK),
     ],
 )
 def test_an_alarm_does_not_bring_a_failing_version_back(watch, of_cluster, status):
     known, event = state(record=record(), watch=watch), replace(CRASHED, of_cluster=of_cluster)
-    assert advance(known, event, situation(MIXED)).state.record.status is status
+    assert apply_event(known, event, situation(MIXED)).state.record.status is status
 
 
 @pytest.mark.parametrize(
@@ -498,7 +508,7 @@ def test_an_alarm_does_not_bring_a_failing_version_back(watch, of_cluster, statu
 )
 def test_it_is_noted_when_tasks_of_the_good_version_fail(last, event, text, fails):
     watch = outcome(last, event, text).state.watch
-    assert bool(watch and watch.failure and watch.no_way_back) is fails
+    assert bool(watch and watch.failure and watch.rollback_is_futile) is fails
 
 
 @pytest.mark.parametrize(
@@ -522,8 +532,8 @@ UNLOCK = Unlock(900.0, 2000.0, {"s0": ()}, "kim")
 
 def test_while_nodes_are_unlocked_only_the_operator_rolls_back():
     def sent(last, event):
-        known = advance(state(record=last), Unlocked(UNLOCK), situation(MIXED)).state
-        return advance(known, event, situation(MIXED))
+        known = apply_event(state(record=last), Unlocked(UNLOCK), situation(MIXED)).state
+        return apply_event(known, event, situation(MIXED))
 
     held = sent(record(), URGENT).state.record
     assert held.status is HELD
@@ -553,7 +563,7 @@ def test_a_new_version_is_watched_for_half_an_hour():
 
 
 ON = Watch("r-0", 1001.0, voters=("other",))
-OF_RESTART = Watch("r-1", 2800.0, voters=("s0/good1/0",), since=100.0, no_way_back=True)
+OF_RESTART = Watch("r-1", 2800.0, voters=("s0/good1/0",), since=100.0, rollback_is_futile=True)
 EXTENDED = Watch("r-1", 2800.0, voters=OF_RESTART.voters)
 ENDINGS = {
     "a restart": (record("good1"), None, "good1", OF_RESTART),
@@ -576,7 +586,7 @@ ENDINGS = {
 @pytest.mark.parametrize(("last", "before", "text", "watch"), ENDINGS.values(), ids=ENDINGS)
 def test_the_watch_follows_every_ending(last, before, text, watch):
     known = state(record=last, watch=before)
-    assert advance(known, Completed("r-1"), situation(text)).state.watch == watch
+    assert apply_event(known, Completed("r-1"), situation(text)).state.watch == watch
 
 
 def test_a_pinned_version_that_has_become_good_is_ours():
@@ -585,14 +595,14 @@ def test_a_pinned_version_that_has_become_good_is_ours():
 
 
 def test_an_event_without_a_record_changes_nothing():
-    assert advance(state(), CRASHED, situation("good0")).state == state().with_good_versions(
+    assert apply_event(state(), CRASHED, situation("good0")).state == state().with_good_versions(
         situation("good0").services
     )
 
 
 def test_a_failure_outlasts_the_watch():
     for watch, left in ((FAILED, FAILED), (Watch("r-1", 2000.0), None)):
-        assert advance(state(watch=watch), Unwatched(), situation("good0")).state.watch == left
+        assert apply_event(state(watch=watch), WatchEnded(), situation("good0")).state.watch == left
 
 
 @pytest.mark.parametrize(
@@ -611,10 +621,10 @@ def test_at_rest_a_held_version_that_runs_steadily_everywhere_becomes_good(
     last, text, steady, good
 ):
     event = AtRest(facts(), steady=True) if steady else AtRest(facts())
-    assert advance(state(record=last), event, situation(text)).state.good == each(version, good)
+    assert apply_event(state(record=last), event, situation(text)).state.good == each(version, good)
 
 
 def test_at_rest_the_watch_goes_on():
     known = state(watch=Watch("r-1", 2000.0, voters=("s0/good0/1",)))
-    found = advance(known, AtRest(facts()), situation("good0 good0:failed"))
+    found = apply_event(known, AtRest(facts()), situation("good0 good0:failed"))
     assert found.state.watch.failure == "a task in s0 stopped: it exited"

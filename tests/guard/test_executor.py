@@ -4,10 +4,10 @@ import json
 from types import SimpleNamespace
 
 from quorumshift.domain.errors import Transient
-from quorumshift.guard.aws.action_log import OF_COMMANDS, ActionLog
+from quorumshift.guard.aws.action_log import COMMAND_LOGGER, ActionLog
 from quorumshift.guard.aws.store import Store
 from quorumshift.guard.decisions.duties.reconciler import share_observation
-from quorumshift.guard.decisions.results import after_action
+from quorumshift.guard.decisions.results import record_action_result
 from quorumshift.guard.executor import Executor
 from quorumshift.guard.model.actions import Bootstrap, ForgetBootstrap
 from quorumshift.usecases.bootstrap import Bootstrapper
@@ -47,10 +47,10 @@ class Retries(OneItem):
 def gets_turn(table, now=1000.0):
     clock = SimpleNamespace(now=lambda: now)
     store = Store(table, None, "group", clock)
-    executor = Executor(None, None, store, None, clock, None, ActionLog(store, OF_COMMANDS))
-    known = reconciling(limits={"services": 10}, now=now)
+    executor = Executor(None, None, store, None, clock, None, ActionLog(store, COMMAND_LOGGER))
+    known = reconciling(settings={"service_count": 10}, now=now)
     (claim,) = share_observation(known).actions
-    return after_action(known, claim, executor.execute(claim)).notes.has_turn
+    return record_action_result(known, claim, executor.execute(claim)).notes.has_turn
 
 
 def test_only_the_first_reconciler_of_a_burst_gets_the_turn():
@@ -84,17 +84,19 @@ def test_a_bootstrap_is_logged_when_it_changes_its_record(caplog):
     clock = SimpleNamespace(now=lambda: 1000.0)
     bootstrapper = Bootstrapper(
         service=None,
-        observer=SimpleNamespace(observe=lambda deployment: observation("good0").facts.observation),
+        observer=SimpleNamespace(
+            observe=lambda deployment: observation("good0").analysis.observation
+        ),
         store=SimpleNamespace(read=lambda: records[-1], write=records.append),
         tasks=SimpleNamespace(statuses=lambda _: {}, send=lambda *_: ()),
         notifier=None,
         sent=None,
         clock=clock,
     )
-    log = ActionLog(SimpleNamespace(has_table=False), OF_COMMANDS)
+    log = ActionLog(SimpleNamespace(has_table=False), COMMAND_LOGGER)
     ports = SimpleNamespace(bootstrapper=bootstrapper)
     executor = Executor(None, None, None, None, clock, ports, log)
-    with caplog.at_level("INFO", OF_COMMANDS.name):
+    with caplog.at_level("INFO", COMMAND_LOGGER.name):
         for action in (Bootstrap(), Bootstrap(), ForgetBootstrap(), ForgetBootstrap()):
             executor.execute(action)
     assert [(line["action"], line["why"]) for line in map(json.loads, caplog.messages)] == [

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.guard.decisions.change.transitions import advance
+from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.events import Expiring, Stopped, Updated
 from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.unlocking import Unlock
@@ -13,14 +13,14 @@ from tests.guard.test_events import HELD, ROLLING_BACK, RUNNING, SUCCEEDED, two
 from tests.guard.test_requests import begun, followed, requested
 
 HALF, MIXED, WITHDRAWN = "new1 | good0 > new1", "new1 | good0 new1 > new1", "new1 | good0"
-HOLD = {"status": HELD, "held_at": ("new1", "new1")}
+HOLD = {"status": HELD, "primaries_when_held": ("new1", "new1")}
 
 
 def expired(last, text=HALF, *, completed="good0", unlock=None, **keys):
     at = situation(text, **keys)
     shown = [with_deployment(one, completed, rolloutState="COMPLETED") for one in at.services]
-    known = replace(GuardState.of(last), unlock=unlock)
-    return advance(known, Expiring("r-1", "the locks run out"), replace(at, services=shown))
+    known = replace(GuardState.from_record(last), unlock=unlock)
+    return apply_event(known, Expiring("r-1", "the locks run out"), replace(at, services=shown))
 
 
 CASES = {
@@ -72,22 +72,24 @@ def test_it_is_withdrawn_from_untouched_services_or_rolled_back(last, text, keys
 def test_a_withdrawn_deployment_is_held_until_somebody_deploys():
     known = expired(two(), "good0 > new1 | good0 > new1").state
     assert known.record.overdue
-    assert known.record.holds_mixed(services("good0 | good0"))
-    assert [*known.changed(services("good0 | good0"))] == ["s0", "s1"]
-    assert [*known.changed(services("good0 > fix2 | good0"))] == ["s0"]
+    assert known.record.is_held_partway(services("good0 | good0"))
+    assert [*known.find_deployments_to_follow(services("good0 | good0"))] == ["s0", "s1"]
+    assert [*known.find_deployments_to_follow(services("good0 > fix2 | good0"))] == ["s0"]
 
 
 def test_resume_deploys_again_what_was_withdrawn():
     at = situation(WITHDRAWN)
-    known = advance(expired(two()).state, followed(automatic=False), at).state
+    known = apply_event(expired(two()).state, followed(automatic=False), at).state
     found = known.record
     assert (found.status, [*found.targets], [*found.withdrawn]) == (RUNNING, ["s0"], ["s1"])
-    assert not advance(known, Updated(found.id, each(target, "- new2")), at).state.record.withdrawn
+    assert not apply_event(
+        known, Updated(found.id, each(target, "- new2")), at
+    ).state.record.withdrawn
 
 
 def test_a_fix_or_a_stop_forgets_what_was_withdrawn():
     known = expired(two()).state
     assert not begun(requested("fix"), WITHDRAWN, known).withdrawn
     assert not begun(followed("fix"), "new1 > fix2 | good0", known).withdrawn
-    stopped = advance(known, Stopped("r-1"), situation(WITHDRAWN)).state.record
+    stopped = apply_event(known, Stopped("r-1"), situation(WITHDRAWN)).state.record
     assert (stopped.status, stopped.withdrawn, stopped.overdue) == (ROLLING_BACK, {}, False)

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.deployment.progress import EndedBy
-from quorumshift.guard.decisions.change.transitions import advance
+from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.events import Observed, Orphaned, Updated
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import GuardState
@@ -24,7 +24,7 @@ IN_OUTAGE = {"target_versions": "good1", "started_externally": True, "old_versio
 
 
 def test_a_poll_records_an_outage_an_unfit_service_and_the_edits():
-    event = Observed("r-1", unfit="it surges", old_version_is_down=True)
+    event = Observed("r-1", unguardable_reason="it surges", old_version_is_down=True)
     updated = after(record(), event, MIXED)
     assert (updated.old_version_was_down, updated.unguardable_reason) == (True, "it surges")
     assert updated.edits == ("image",)
@@ -76,7 +76,7 @@ def test_a_leftover_that_ecs_rolls_back_is_not_adopted():
 @pytest.mark.parametrize(("second", "judged"), [("good2", ["s0"]), ("moved2", ["s0", "s1"])])
 def test_a_fix_is_not_judged_by_the_rollback_that_it_took_over(second, judged):
     running = two(f"fix3 {second}", rollback_deployments=f"- {second}")
-    assert list(running.judged_targets(services(f"fix3 | {second}"))) == judged
+    assert list(running.find_targets_to_assess(services(f"fix3 | {second}"))) == judged
 
 
 def test_a_rollback_stops_aiming_for_a_setting_that_ecs_rejected():
@@ -100,7 +100,7 @@ def test_a_rollback_stops_aiming_for_a_setting_that_ecs_rejected():
 def test_a_stop_that_only_restored_the_revision_is_completed(fields, settings, is_resent):
     stopped = turned(**{"ended_by": EndedBy.REQUEST, "rollback_deployments": "good2"} | fields)
     shown = (with_deployment(service("new1 > good2"), "good2", **settings), service("good0", "s1"))
-    result = advance(
-        GuardState.of(stopped), Orphaned("r-1"), replace(situation(MIXED), services=shown)
+    result = apply_event(
+        GuardState.from_record(stopped), Orphaned("r-1"), replace(situation(MIXED), services=shown)
     )
     assert result.rolls_back is is_resent

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.observation import MemberListSource
-from quorumshift.guard.decisions.identity import identity_of, recognised
+from quorumshift.guard.decisions.identity import check_identity, identity_of
 from quorumshift.guard.model.journals import Identity
 from tests.domain.handover.model.worlds import ETCD
 from tests.guard.observations import DOWN, LEARNS, observation, says
@@ -17,10 +17,10 @@ BY_TERM = {"can": replace(ETCD, index_restarts_each_term=True)}
 
 
 def test_a_healthy_cluster_has_an_id_its_voters_and_the_length_of_its_log():
-    facts = observation(THREE, n0=says(cluster="c-1", last_index=120)).facts
+    facts = observation(THREE, n0=says(cluster="c-1", last_index=120)).analysis
     turned = replace(facts.observation, nodes=facts.observation.nodes[::-1])
     assert identity_of(replace(facts, observation=turned)) == KNOWN
-    assert identity_of(observation(THREE, **BY_TERM).facts) == Identity(
+    assert identity_of(observation(THREE, **BY_TERM).analysis) == Identity(
         members=MEMBERS, log=(7, 100)
     )
 
@@ -35,12 +35,12 @@ def test_a_healthy_cluster_has_an_id_its_voters_and_the_length_of_its_log():
     ],
 )
 def test_no_other_is_remembered(keys):
-    assert identity_of(observation(THREE, **keys).facts) is None
+    assert identity_of(observation(THREE, **keys).analysis) is None
 
 
 def why_not(known=KNOWN, text=THREE, *, static=False, **keys):
     seen = observation(text, **keys)
-    return " ".join(recognised(seen.facts, known, seen.tasks if static else ()).unsupported)
+    return " ".join(check_identity(seen.analysis, known, seen.tasks if static else ()).unsupported)
 
 
 STRANGERS = replace(KNOWN, members=("id-x",))

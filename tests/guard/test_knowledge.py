@@ -17,13 +17,13 @@ def test_a_reading_that_is_absent_says_its_name():
 
 def test_a_round_keeps_only_the_poll_the_notes_and_the_identity():
     known = polling(
-        identity=IDENTITY, next_round_seconds=1, must_be_thorough=True, must_ask_table=True
+        identity=IDENTITY, next_round_seconds=1, must_list_tasks=True, must_read_table=True
     )
     after = known.with_news("It is held.").next_round()
     assert (after.poll, after.notes.news) == (known.poll, ("It is held.",))
     assert after.inputs == {"identity": IDENTITY}
     assert not any(
-        (after.has_decided, after.next_round_seconds, after.must_be_thorough, after.must_ask_table)
+        (after.has_decided, after.next_round_seconds, after.must_list_tasks, after.must_read_table)
     )
 
 
@@ -31,4 +31,4 @@ def test_an_invocation_begins_as_an_event_that_has_noted_nothing():
     assert not any(astuple(Invocation(0.0, None)))
     assert not any(astuple(Notes(allowed_steps=())))
     known = reconciling()
-    assert LoopContext(known.limits, known.policy, known.invocation, 0, known.poll).inputs == {}
+    assert LoopContext(known.settings, known.policy, known.invocation, 0, known.poll).inputs == {}

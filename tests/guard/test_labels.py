@@ -7,8 +7,8 @@ import pytest
 
 from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift.guard.decisions.labels import in_names, labels_of
-from quorumshift.guard.decisions.verdict import fault
+from quorumshift.guard.decisions.labels import build_labels, use_node_names
+from quorumshift.guard.decisions.verdict import build_fault
 from quorumshift.guard.model.poll_state import WAIT, DoneStep, Label, PollState, UnhealthyPeriod
 from tests.guard.observations import DEAD, observation
 from tests.guard.test_decision import BAD, BEGUN, MANAGED, OLD, ONE, STATIC, decided, three
@@ -18,15 +18,15 @@ UNPLACED = "(service s1) was unable to place a task."
 
 
 def names(seen, before=None):
-    return {key: one.name for key, one in labels_of(seen, before or {}).items()}
+    return {key: one.name for key, one in build_labels(seen, before or {}).items()}
 
 
 def with_member(seen, address):
     """With a further voter, which has no task."""
-    cluster = seen.facts.observation
+    cluster = seen.analysis.observation
     member = replace(cluster.nodes[0], **DEAD, address=address, raft_id="9")
     cluster = replace(cluster, nodes=(*cluster.nodes, member))
-    return replace(seen, facts=replace(seen.facts, observation=cluster))
+    return replace(seen, analysis=replace(seen.analysis, observation=cluster))
 
 
 def test_what_an_earlier_release_has_stored_has_no_names_and_no_advice():
@@ -35,7 +35,7 @@ def test_what_an_earlier_release_has_stored_has_no_names_and_no_advice():
 
 
 def test_a_label_has_the_nodes_task_and_version():
-    found = labels_of(observation("good0 | good0 new1 > new1", three(), desired=1), {})
+    found = build_labels(observation("good0 | good0 new1 > new1", three(), desired=1), {})
     assert (found["n2"], found["n2"].node) == (Label("s1/1", "1", "app:2", new=True), "s1")
     assert (found["n0"].name, found["n0"].revision, found["n0"].new) == ("s0", "app:1", False)
 
@@ -54,33 +54,33 @@ def test_a_task_that_has_failed_keeps_its_name_and_so_does_its_member():
 
 def test_a_member_without_a_task_belongs_to_the_service_that_has_none():
     assert names(with_member(observation("good0 | > good0"), "far")) == {"n0": "s0", "far": "s1"}
-    absent = labels_of(with_member(observation("good0 | > good0"), "far"), {})["far"]
+    absent = build_labels(with_member(observation("good0 | > good0"), "far"), {})["far"]
     assert (absent.task, absent.revision, absent.new) == ("", "", False)
     assert "far" not in names(with_member(observation("good0 good0"), "far"))
     assert "far" not in names(with_member(observation("good0 good0", n0=DEAD, n1=DEAD), "s0"))
 
 
-def stages(text, known=None, limits=STATIC, **keys):
-    found = decided(text, known, limits, **keys).poll.deployment.stages
+def stages(text, known=None, settings=STATIC, **keys):
+    found = decided(text, known, settings, **keys).poll.deployment.stages
     return " ".join(f"{one.name}:{one.status}" for one in found)
 
 
 def test_the_stage_that_has_failed_is_that_of_the_blamed_node():
-    assert stages(CRASHED, memory={"fault": BAD}) == "s1:failed s2:pending s0:pending"
+    assert stages(CRASHED, history={"fault": BAD}) == "s1:failed s2:pending s0:pending"
     assert stages(CRASHED) == "s1:running s2:pending s0:pending"
     unwell = {"fault": BAD, "unhealthy_periods": {"s2/new1/0": UnhealthyPeriod(1.0, 1, 999.0)}}
-    assert stages(ONE, memory=unwell) == "s2:failed s1:pending s0:pending"
-    assert stages(ONE, memory={"fault": BAD, "checked": ()}).startswith("s2:failed s1:pending")
+    assert stages(ONE, history=unwell) == "s2:failed s1:pending s0:pending"
+    assert stages(ONE, history={"fault": BAD, "checked": ()}).startswith("s2:failed s1:pending")
     two = "new1:failed > new1 | new1:failed > new1"
-    assert stages(two, three("new1 new1"), memory={"fault": BAD}) == "s0:failed s1:failed"
+    assert stages(two, three("new1 new1"), history={"fault": BAD}) == "s0:failed s1:failed"
 
 
 def test_in_one_service_a_new_task_takes_the_stage_of_an_old_one():
     assert stages("good0 good0 new1 > new1") == "2:done 1:running 0:pending"
     assert stages("good0 good0 good0 new1 > new1", None, MANAGED) == "3:done 2:running 0:pending"
     crashes = "good0 good0 good0 new1:failed new1:failed new1:failed > new1"
-    assert stages(crashes, None, MANAGED, memory={"fault": BAD}) == "5:failed 2:pending 0:pending"
-    alone = stages("new1 " * 9, desired=9, memory={"checked": ()})
+    assert stages(crashes, None, MANAGED, history={"fault": BAD}) == "5:failed 2:pending 0:pending"
+    alone = stages("new1 " * 9, desired=9, history={"checked": ()})
     assert alone == "0:running " + " ".join(f"{n}:pending" for n in range(1, 9))
 
 
@@ -106,8 +106,10 @@ def told(text=CRASHED, seen=None, **fields):
     poll = decided(text).poll
     failed = [task for one in seen.services for task in one.tasks if task.failure]
     fields = {"failures": tuple(TaskFailure(one.arn, "it exited", 1) for one in failed)} | fields
-    memory = replace(poll.memory, fault=fields.pop("fault", None))
-    return in_names(replace(poll, labels=labels_of(seen, {}), memory=memory, **fields), seen)
+    history = replace(poll.history, fault=fields.pop("fault", None))
+    return use_node_names(
+        replace(poll, labels=build_labels(seen, {}), history=history, **fields), seen
+    )
 
 
 @pytest.mark.parametrize("field", ["waits_for", "health", "advice", "if_held"])
@@ -131,8 +133,8 @@ def test_each_sentence_names_its_nodes(field):
     ],
 )
 def test_a_cause_names_the_node_unless_it_is_in_the_teams_words(text, error, cause, said):
-    found = told(text, fault=fault(error, cause), assessment=fault(error, cause))
-    assert found.assessment == found.memory.fault == fault(error, said)
+    found = told(text, fault=build_fault(error, cause), assessment=build_fault(error, cause))
+    assert found.assessment == found.history.fault == build_fault(error, said)
 
 
 def test_a_node_is_blamed_only_for_a_bad_version_and_if_it_has_its_own_service():
@@ -164,4 +166,4 @@ def test_a_wait_has_ecss_newest_event_if_that_explains_it(text, surges, events, 
     seen = replace(seen, services=(service,), tasks=(replace(tasks, surges=surges),))
     found = told(OLD, seen, waits_for="It waits.")
     assert found.waits_for == "It waits." + (f" ECS event: {events[0]}" if says else "")
-    assert in_names(found, seen) == found
+    assert use_node_names(found, seen) == found

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.request.request import Request
-from quorumshift.guard.decisions.change.transitions import advance
+from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.events import (
     Completed,
     FailureDetected,
@@ -55,11 +55,11 @@ KEYS = {
     "gone": {"image_gone": "the image is gone"},
     "converts": {
         "static": True,
-        "one_way": IrreversibleUpgrades(("etcd",), MINOR, at_first_start=True),
+        "irreversible_upgrades": IrreversibleUpgrades(("etcd",), MINOR, at_first_start=True),
     },
     "one-way": {
         "static": True,
-        "one_way": IrreversibleUpgrades(("etcd",), MINOR, at_first_start=False),
+        "irreversible_upgrades": IrreversibleUpgrades(("etcd",), MINOR, at_first_start=False),
     },
 }
 
@@ -70,12 +70,14 @@ def play(steps="", keys="", first="begun"):
     state = GuardState().with_good_versions(
         situation("|".join(["good0"] * len(shown.split("|")))).services
     )
-    found = advance(state, follow("first", shown.split()[-1][:-1]), situation(shown, **keys))
+    found = apply_event(state, follow("first", shown.split()[-1][:-1]), situation(shown, **keys))
     for name, shown in map(str.split, filter(None, steps.split(","))):
         event, at = EVENTS[name](found.state.record.id), situation(SHOWN[shown], **keys)
-        found = advance(found.state, event, at)
+        found = apply_event(found.state, event, at)
         if name != "orphan":  # the next one is of its rollback
-            assert advance(found.state, event, at).state.record.status is found.state.record.status
+            assert (
+                apply_event(found.state, event, at).state.record.status is found.state.record.status
+            )
     return found
 
 
@@ -132,7 +134,7 @@ def test_transition(row):
 
 def test_a_rollback_aims_at_the_good_version_however_many_tries_came_between():
     steps, keys, _ = ROWS["a second try fails"]
-    assert play(steps, keys).state.record.good("s0").images[0].digest == "sha256:good"
+    assert play(steps, keys).state.record.get_good_version("s0").images[0].digest == "sha256:good"
 
 
 def test_a_service_that_ecs_has_finished_is_not_good_before_all_are():
@@ -144,12 +146,12 @@ def test_the_same_revision_with_another_digest_is_no_way_back():
     found = play("condemn moved", first="moved")
     assert summary(found) == "rollingBack, good, sends"
     again = situation("good0 moved1 > moved2").services[0]
-    assert not found.state.record.is_back(again)
+    assert not found.state.record.is_on_good_version(again)
 
 
 def test_an_event_of_an_earlier_deployment_changes_nothing():
     state = play().state
-    assert advance(state, Stopped("r-earlier"), situation(SHOWN["begun"])).state == state
+    assert apply_event(state, Stopped("r-earlier"), situation(SHOWN["begun"])).state == state
 
 
 def test_only_new_tasks_are_watched():
@@ -162,8 +164,8 @@ def test_during_an_unlock_a_rollback_that_has_begun_is_left_alone():
     turned = record(
         status=RecordStatus.ROLLING_BACK, failed_deployment_ids=("new1",), target_versions="new1"
     )
-    state = replace(GuardState.of(turned), unlock=Unlock(0, 2000, {}))
-    after = advance(
+    state = replace(GuardState.from_record(turned), unlock=Unlock(0, 2000, {}))
+    after = apply_event(
         state, FailureDetected("r-1", "it crashed"), situation("good0 new1 > good2")
     ).state
     assert (after.record.status, after.record.rollback_deployments["s0"].id) == (
@@ -175,19 +177,19 @@ def test_during_an_unlock_a_rollback_that_has_begun_is_left_alone():
 @pytest.mark.parametrize("error", ["", "it is full"], ids=["saved", "failed"])
 def test_an_outdated_snapshot_is_lacking_until_the_next_try(error):
     shown = situation(SHOWN["begun"])
-    state = advance(GuardState.of(record()), SnapshotOutdated("r-1"), shown).state
+    state = apply_event(GuardState.from_record(record()), SnapshotOutdated("r-1"), shown).state
     assert (
         state.record.lacks_snapshot
         == "the previous snapshot became outdated while the deployment was waiting"
     )
     assert state.record.snapshot_is_old
-    after = advance(state, SnapshotTried("r-1", error), shown).state.record
+    after = apply_event(state, SnapshotTried("r-1", error), shown).state.record
     assert (after.lacks_snapshot, after.snapshot_is_old) == (error, False)
 
 
 def test_the_snapshot_of_a_rollback_is_not_outdated():
-    state = GuardState.of(record(status=RecordStatus.ROLLING_BACK))
-    after = advance(state, SnapshotOutdated("r-1"), situation(SHOWN["back"])).state.record
+    state = GuardState.from_record(record(status=RecordStatus.ROLLING_BACK))
+    after = apply_event(state, SnapshotOutdated("r-1"), situation(SHOWN["back"])).state.record
     assert (after.lacks_snapshot, after.snapshot_is_old) == ("", False)
 
 
@@ -210,5 +212,5 @@ def test_a_service_that_goes_back_shows_a_failure_unless_it_had_a_leftover(first
         started_externally=True,
     )
     state = GuardState(record=running, good=running.versions)
-    outcome = advance(state, Observed("r-1"), situation(f"good0 > {first} | new1 > good3"))
+    outcome = apply_event(state, Observed("r-1"), situation(f"good0 > {first} | new1 > good3"))
     assert outcome.state.record.status is status

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from quorumshift.guard.decisions.gaps import gaps_of_hold
-from quorumshift.guard.model.services import running_text
+from quorumshift.guard.decisions.gaps import find_hold_gaps
+from quorumshift.guard.model.services import describe_running_versions
 from tests.guard.situations import services
 from tests.guard.test_advice import HELD, ONE, STATIC, gaps, three
 from tests.pages.playground import playground
@@ -13,12 +13,12 @@ from tests.pages.playground import playground
 
 def test_a_hold_reminder_has_one_sentence_for_each_reason():
     cluster = {"unknown": ("no quorum confirmed the list", "The member list may be old.")}
-    found = gaps(lambda seen: gaps_of_hold(seen, STATIC), ONE, three(**HELD), cluster=cluster)
+    found = gaps(lambda seen: find_hold_gaps(seen, STATIC), ONE, three(**HELD), cluster=cluster)
     assert ". No quorum confirmed the list. The member list may be old" in found["held-r-1"].cause
 
 
 def test_revisions_that_share_an_image_show_its_digest_once():
-    assert running_text(services("good0 | pin1 | copy2"), None).count("sha256:") == 1
+    assert describe_running_versions(services("good0 | pin1 | copy2"), None).count("sha256:") == 1
 
 
 @pytest.mark.extended

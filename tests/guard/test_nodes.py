@@ -8,11 +8,11 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Colour, MemberListSource, Replacement
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.rules import Gate, ReplacementReason, Rule
 from quorumshift.guard.decisions import membership
 from quorumshift.guard.decisions.nodes import next_move
-from quorumshift.guard.model.observation import health_text
+from quorumshift.guard.model.observation import describe_cluster_health
 from tests.domain.handover.model.worlds import ETCD
 from tests.guard.observations import (
     DEAD,
@@ -57,7 +57,7 @@ def moved(text, gate=None, *, managed=True, odd=(), proving=(), service=None, **
         return replace(one, **fields)
 
     each, proving = list(map(changed, seen.tasks)), [tasks[one] for one in proving]
-    return next_move(seen.facts, each, gate, managed=managed, odd=odd, proving=proving)
+    return next_move(seen.analysis, each, gate, managed=managed, odd=odd, proving=proving)
 
 
 def step(*arguments, **keys):
@@ -83,7 +83,7 @@ def flags(*arguments, **keys):
 
 def health(text, **keys):
     seen = observation(text, **keys)
-    return health_text(seen.facts, seen.tasks)
+    return describe_cluster_health(seen.analysis, seen.tasks)
 
 
 def test_the_health_in_words():
@@ -109,9 +109,11 @@ def test_the_health_in_words():
 
 def test_the_health_text_lists_unresponsive_nodes_in_order():
     seen = observation(f"{STEADY} {STEADY}", n4=DOWN, n5=DOWN)
-    turned = dict(reversed(seen.facts.health.complaints.items()))
-    facts = replace(seen.facts, health=replace(seen.facts.health, complaints=turned))
-    assert health_text(facts, seen.tasks).endswith("n4 did not respond and n5 did not respond.")
+    turned = dict(reversed(seen.analysis.health.complaints.items()))
+    facts = replace(seen.analysis, health=replace(seen.analysis.health, complaints=turned))
+    assert describe_cluster_health(facts, seen.tasks).endswith(
+        "n4 did not respond and n5 did not respond."
+    )
     assert next_move(facts, seen.tasks, None, managed=False).reason.startswith("n4 ")
 
 
@@ -551,8 +553,8 @@ def test_while_tasks_are_outdated_any_new_one_may_be_the_successor():
 
 def test_the_order_in_which_they_were_listed_does_not_matter():
     seen = observation(SPARES, desired=3, n3=OUTSIDE, n4=OUTSIDE)
-    turned = replace(seen.facts.observation, nodes=seen.facts.observation.nodes[::-1])
-    move = next_move(replace(seen.facts, observation=turned), seen.tasks, None, managed=True)
+    turned = replace(seen.analysis.observation, nodes=seen.analysis.observation.nodes[::-1])
+    move = next_move(replace(seen.analysis, observation=turned), seen.tasks, None, managed=True)
     assert move.step.address == "n3"
 
 
@@ -564,7 +566,9 @@ def test_only_a_voter_that_is_down_and_due_makes_room_for_a_learner_without_a_sl
 
 def test_the_planner_gets_the_locks_as_given_so_it_changes_only_members(monkeypatch):
     asked = []
-    monkeypatch.setattr(membership, "plan", lambda *given: asked.append(given) or plan(*given))
+    monkeypatch.setattr(
+        membership, "plan_handover", lambda *given: asked.append(given) or plan_handover(*given)
+    )
     text = "good0 good0 good0 new1 new1 good0:failed > new1"
     foreign = OUTSIDE | {"locked_until": LATER, "colour": Colour.GREEN} | PINNED
     moved(text, n2=UNLOCKED, n3=OUTSIDE | {"colour": Colour.GREEN}, n4=foreign, n5=DEAD | LEARNS)
@@ -702,7 +706,7 @@ def test_it_is_only_the_first_node_that_it_speaks_of():
 
 
 def test_all_services_may_be_gone():
-    move = next_move(observation("good0:failed").facts, [], None, managed=True)
+    move = next_move(observation("good0:failed").analysis, [], None, managed=True)
     assert (move.step, move.due) == (None, ())
 
 

@@ -15,11 +15,11 @@ from quorumshift.guard.aws.alerts import send
 from quorumshift.guard.model import alerts
 from quorumshift.guard.model import notifications as actions
 from quorumshift.guard.model.state import Watch
-from quorumshift.guard.views.messages import GuardMessages, sender_of, word
+from quorumshift.guard.views.messages import GuardMessages, build_sender, compose_for_action
 from tests.guard.knowledge import HEALTHY, OUTAGE, UNLOCK, execution_data
 from tests.sample import SETTINGS
 
-SENDER = sender_of(SETTINGS)
+SENDER = build_sender(SETTINGS)
 MESSAGES = GuardMessages(SENDER)
 DATA = execution_data()
 PARTIAL = {"leftOut": ["s1"]}
@@ -39,7 +39,7 @@ def runbook_section(notification):
         (actions.NodesDown("", leaderless=True), "outage", guard.QUORUM_LOST),
         (actions.NodesDown("", leaderless=False), "outage", guard.QUORUM_LOST),
         (
-            actions.QuorumLost(find_lost_quorum(OUTAGE.facts.observation)),
+            actions.QuorumLost(find_lost_quorum(OUTAGE.analysis.observation)),
             "outage",
             guard.QUORUM_LOST,
         ),
@@ -52,7 +52,7 @@ def runbook_section(notification):
         (actions.HealthChanged("", "", is_well=False), "unhealthy", guard.NODE_DOWN),
         (actions.FailedLate(Watch("r-1", 0), "", ""), "failed-late", guard.NODE_DOWN),
         (
-            actions.FailedLate(Watch("r-1", 0, no_way_back=True), "", ""),
+            actions.FailedLate(Watch("r-1", 0, rollback_is_futile=True), "", ""),
             "failed-late",
             guard.NODE_DOWN,
         ),
@@ -64,7 +64,7 @@ def runbook_section(notification):
     ],
 )
 def test_an_alert_has_its_event_and_runbook_section(action, event, section):
-    sent = word(action, SETTINGS, HEALTHY)
+    sent = compose_for_action(action, SETTINGS, HEALTHY)
     assert (sent.event, sent.resolved, runbook_section(sent)) == (event, False, section)
 
 
@@ -77,16 +77,16 @@ def test_an_alert_has_its_event_and_runbook_section(action, event, section):
     ],
 )
 def test_a_resolved_notification_has_the_event_of_its_alert(action, event):
-    sent = word(action, SETTINGS, HEALTHY)
+    sent = compose_for_action(action, SETTINGS, HEALTHY)
     assert (sent.event, sent.resolved, runbook_section(sent)) == (event, True, "")
 
 
 @pytest.mark.parametrize(
     ("sent", "event"),
     [
-        (notice.no_cluster(SENDER, "any wording", ""), "outage"),
-        (notice.unreconciled(SENDER, ""), "unhealthy"),
-        (notice.kept(SENDER, ()), "cleaned-up"),
+        (notice.build_no_cluster_notice(SENDER, "any wording", ""), "outage"),
+        (notice.build_unreconciled_notice(SENDER, ""), "unhealthy"),
+        (notice.build_periodic_cleanup_notice(SENDER, ()), "cleaned-up"),
         (MESSAGES.started(DATA), "started"),
         (MESSAGES.rolling_back(DATA, Policy()), "rolling-back"),
         (MESSAGES.rolling_back(NOTHING_TO_UNDO, Policy()), "rolling-back"),

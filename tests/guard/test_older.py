@@ -8,7 +8,7 @@ from quorumshift.domain.deployment.metadata import DeploymentMetadata
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.guard.decisions import legacy_records
 from quorumshift.guard.model.record import RecordStatus
-from quorumshift.guard.model.state import Earlier, GuardState, Migration
+from quorumshift.guard.model.state import EarlierVersion, GuardState, Migration
 from quorumshift.guard.model.versions import Image, Version
 from tests.guard.situations import each, record, version
 
@@ -32,8 +32,8 @@ def test_each_record_counts_as_it_was_written_last():
 
 
 def test_each_names_the_one_before_it():
-    assert [one.after for one in legacy_records.linked([line("b"), line("a")])] == ["a", ""]
-    assert legacy_records.linked([]) == []
+    assert [one.after for one in legacy_records.link_records([line("b"), line("a")])] == ["a", ""]
+    assert legacy_records.link_records([]) == []
 
 
 def test_the_state_has_the_newest_record_and_what_the_successful_ones_replaced():
@@ -41,13 +41,13 @@ def test_the_state_has_the_newest_record_and_what_the_successful_ones_replaced()
         line("b", SUCCEEDED, "good1"),
         line("c", SUCCEEDED, "good1", metadata=DeploymentMetadata("1", 1, previous_digest="x")),
     )
-    found = legacy_records.state_of([line("a"), again, moved, *[line("d", SUCCEEDED)] * 5])
+    found = legacy_records.build_state([line("a"), again, moved, *[line("d", SUCCEEDED)] * 5])
     assert found.record == replace(line("a"), versions=BEFORE, after="b")
     served = {"s0": Version("arn/app:1", (Image("", "", "x"),))}
-    assert found.earlier == (Earlier(served), *[Earlier(BEFORE)] * 4)
-    assert legacy_records.state_of([]) == GuardState()
-    assert legacy_records.state_of([record()]).record == record()
-    assert legacy_records.state_of([replace(moved, before={})]).record.versions == {}
+    assert found.earlier == (EarlierVersion(served), *[EarlierVersion(BEFORE)] * 4)
+    assert legacy_records.build_state([]) == GuardState()
+    assert legacy_records.build_state([record()]).record == record()
+    assert legacy_records.build_state([replace(moved, before={})]).record.versions == {}
 
 
 def test_an_older_command_reads_a_record_without_the_later_keys():
@@ -56,8 +56,8 @@ def test_an_older_command_reads_a_record_without_the_later_keys():
 
 
 def test_an_open_record_that_another_follows_was_superseded():
-    assert legacy_records.ended(line(), "r-2") == line(status=SUPERSEDED, message="r-2")
-    assert legacy_records.ended(line(status=HELD), "r-2") == line(status=HELD)
+    assert legacy_records.supersede_if_open(line(), "r-2") == line(status=SUPERSEDED, message="r-2")
+    assert legacy_records.supersede_if_open(line(status=HELD), "r-2") == line(status=HELD)
 
 
 def test_the_fingerprint_does_not_depend_on_the_order_of_keys():
@@ -71,16 +71,21 @@ def test_the_fingerprint_does_not_depend_on_the_order_of_keys():
 
 
 OURS = record(target_versions="new1", after="r-0")
-MIGRATED = GuardState(OURS, OURS.versions, (Earlier({}),), migration=Migration(5.0))
+MIGRATED = GuardState(OURS, OURS.versions, (EarlierVersion({}),), migration=Migration(5.0))
 
 
 def test_nothing_is_taken_from_the_log_twice_nor_after_the_migration():
     stopped = line(status=ROLLING_BACK)
-    once = legacy_records.caught_up(MIGRATED, [OURS, stopped, line()])
+    once = legacy_records.import_legacy_writes(MIGRATED, [OURS, stopped, line()])
     assert once.record == replace(OURS, status=ROLLING_BACK)
-    assert legacy_records.caught_up(later := replace(once, record=OURS), [stopped]) == later
-    assert legacy_records.caught_up(over := replace(MIGRATED, migration=None), [stopped]) == over
-    assert legacy_records.caught_up(MIGRATED, [OURS]) == MIGRATED
+    assert (
+        legacy_records.import_legacy_writes(later := replace(once, record=OURS), [stopped]) == later
+    )
+    assert (
+        legacy_records.import_legacy_writes(over := replace(MIGRATED, migration=None), [stopped])
+        == over
+    )
+    assert legacy_records.import_legacy_writes(MIGRATED, [OURS]) == MIGRATED
 
 
 @pytest.mark.parametrize(
@@ -96,7 +101,7 @@ def test_nothing_is_taken_from_the_log_twice_nor_after_the_migration():
 )
 def test_what_an_old_function_writes_of_our_record_counts_unless_it_is_behind(ours, written, taken):
     known = replace(OURS, status=ours)
-    found = legacy_records.caught_up(replace(MIGRATED, record=known), [written]).record
+    found = legacy_records.import_legacy_writes(replace(MIGRATED, record=known), [written]).record
     changed = replace(known, status=written.status, message="x", began=written.began)
     assert found == (changed if taken else known)
 
@@ -104,7 +109,7 @@ def test_what_an_old_function_writes_of_our_record_counts_unless_it_is_behind(ou
 @pytest.mark.parametrize(("ours", "after"), [(OURS, "r-1"), (None, "")])
 def test_a_later_deployment_of_an_old_function_is_taken_over(ours, after):
     later = line("r-2", began=1001.0)
-    found = legacy_records.caught_up(replace(MIGRATED, record=ours), [later])
+    found = legacy_records.import_legacy_writes(replace(MIGRATED, record=ours), [later])
     assert (found.record, found.good) == (
         replace(later, versions=BEFORE, after=after),
         OURS.versions,
@@ -112,11 +117,16 @@ def test_a_later_deployment_of_an_old_function_is_taken_over(ours, after):
 
 
 def test_after_its_success_the_services_must_tell_the_good_version():
-    found = legacy_records.caught_up(MIGRATED, [line(status=SUCCEEDED)])
+    found = legacy_records.import_legacy_writes(MIGRATED, [line(status=SUCCEEDED)])
     assert found.record == replace(OURS, status=SUCCEEDED)
-    assert (found.good, found.earlier) == ({}, (Earlier(each(version, "good0")), Earlier({})))
+    assert (found.good, found.earlier) == (
+        {},
+        (EarlierVersion(each(version, "good0")), EarlierVersion({})),
+    )
     assert (
-        legacy_records.caught_up(MIGRATED, [line(status=SUCCEEDED, targets="good1")]).good
+        legacy_records.import_legacy_writes(
+            MIGRATED, [line(status=SUCCEEDED, targets="good1")]
+        ).good
         == OURS.versions
     )
 
@@ -147,4 +157,4 @@ CAUSED = record("good1", id="b", started_externally=True, leftover_deployment_id
     ],
 )
 def test_which_deployment_an_old_commands_stop_is_about(logged, ours, stops):
-    assert legacy_records.stops(logged, ours) is stops
+    assert legacy_records.is_legacy_stop(logged, ours) is stops

@@ -7,7 +7,7 @@ import pytest
 from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Phase
-from quorumshift.guard.decisions.outage import Outage, known_broken, outage
+from quorumshift.guard.decisions.outage import Outage, detect_outage, list_confirmed_broken_nodes
 from quorumshift.guard.decisions.rescue import RESCUED, release_broken_node, release_for_fix
 from quorumshift.guard.model.poll_state import WAIT, Bake, DoneStep, Loading, UnhealthyPeriod
 from quorumshift.guard.model.unlocking import Unlock
@@ -42,7 +42,7 @@ FAILED = {"fault": BAD, "fault_at": 1000.0}
 
 def found(text=WAITS, **keys):
     seen = observation(text, **keys)
-    return outage(seen.facts.observation, seen.tasks)
+    return detect_outage(seen.analysis.observation, seen.tasks)
 
 
 def test_an_outage_is_when_no_majority_answers():
@@ -54,7 +54,7 @@ def test_an_outage_is_when_no_majority_answers():
     )
     assert not found("good0 | good0 | > good0", n1=DOWN).leaderless
     assert found(**TWO, cluster={"unsupported": ("It is odd.",)}) is None
-    assert outage(observation("good0:failed").facts.observation, []) is None
+    assert detect_outage(observation("good0:failed").analysis.observation, []) is None
     assert (found(BEGUN, **TWO).of_old_nodes, found(BEGUN, **STALLED).of_old_nodes) == (True, False)
 
 
@@ -66,8 +66,8 @@ def test_an_outage_is_when_no_majority_answers():
 def test_a_confirmed_member_list_rules_out_an_outage(nodes):
     assert found(**nodes, cluster=LOCAL)
     confirmed = observation(WAITS, **nodes, cluster={"membership": MemberListSource.CONFIRMED})
-    assert outage(confirmed.facts.observation, confirmed.tasks) is None
-    assert known_broken(confirmed.facts.observation, confirmed.services) == []
+    assert detect_outage(confirmed.analysis.observation, confirmed.tasks) is None
+    assert list_confirmed_broken_nodes(confirmed.analysis.observation, confirmed.services) == []
     assert "A quorum confirmed the member list" in confirmed.health
 
 
@@ -94,8 +94,8 @@ def test_two_declared_nodes_that_are_not_ready_are_an_outage():
 def test_what_is_unlocked_or_bad_keeps_no_deployment_waiting():
     seen = observation(WAITS, **TWO)
     bad = [replace(one, may_retire=False) for one in seen.tasks]
-    for each in (Unlock(0, 1, {"s1": ()}).mark_tasks(seen.tasks), bad):
-        assert outage(seen.facts.observation, each).waiting == ()
+    for each in (Unlock(0, 1, {"s1": ()}).annotate_tasks(seen.tasks), bad):
+        assert detect_outage(seen.analysis.observation, each).waiting == ()
 
 
 def test_it_says_what_is_down_with_ecss_own_reason():
@@ -111,8 +111,8 @@ def test_it_says_what_is_down_with_ecss_own_reason():
     assert found(**TWO).text() == "s1 and s2 are unhealthy or unreachable."
 
 
-def released(text=BEGUN, known=None, *, memory=LASTS, **keys):
-    step = decided(text, known, memory=memory, **keys).move.step
+def released(text=BEGUN, known=None, *, history=LASTS, **keys):
+    step = decided(text, known, history=history, **keys).move.step
     return step.address if step and step.kind is StepKind.RELEASE else None
 
 
@@ -140,15 +140,15 @@ def test_a_node_that_is_known_to_be_broken_is_released_for_a_fix(text, keys, nod
 
 
 def test_a_broken_node_is_released_only_in_a_lasting_unrelated_outage_if_no_rule_forbids_it():
-    assert released(memory={**LASTS, "down_since": 971.0}, **SAID) is None
-    assert released(ONE, memory={"down_since": 900.0}, **STALLED) is None
+    assert released(history={**LASTS, "down_since": 971.0}, **SAID) is None
+    assert released(ONE, history={"down_since": 900.0}, **STALLED) is None
     assert (
-        released(ONE, memory={"down_since": 900.0, "outage_is_unrelated": True}, **STALLED) == "n0"
+        released(ONE, history={"down_since": 900.0, "outage_is_unrelated": True}, **STALLED) == "n0"
     )
     assert released(known=three(paused="kim"), **SAID) is None
     assert released(known=three(failed_deployment_ids=("new1",)), **SAID) is None
     assert released(known=three(unguardable_reason="It is odd."), **SAID) is None
-    assert released(limits=MANAGED, **SAID) is None
+    assert released(settings=MANAGED, **SAID) is None
     for at, node in ((971.0, None), (970.0, "n1")):
         last = (DoneStep(at, StepKind.RELEASE, "n2", ""),)
         assert released(poll={"steps": last}, **SAID) == node
@@ -189,13 +189,13 @@ def test_a_released_node_that_still_responds_is_not_locked_again_before_ecs_can_
     last, known, others, step
 ):
     keys = {**others, "n0": {**others.get("n0", {}), **UNLOCKED}}
-    found = decided(BEGUN, known, memory=LASTS, poll={"steps": (last,)}, **keys).move.step
+    found = decided(BEGUN, known, history=LASTS, poll={"steps": (last,)}, **keys).move.step
     assert (found and found.kind) is step
 
 
 def test_a_rollback_releases_the_broken_nodes_of_the_bad_version():
     text = "good0 | new1 > good2 | new1 > good2"
-    assert released(text, turned(), memory={"down_since": 900.0}, **SAID) == "n1"
+    assert released(text, turned(), history={"down_since": 900.0}, **SAID) == "n1"
 
 
 @pytest.mark.parametrize("which", ["old", "new"])
@@ -216,19 +216,21 @@ def test_no_node_is_released_whose_data_would_end_with_it(which):
 
 def test_an_outage_of_the_old_nodes_counts_not_against_the_new_one():
     new = "s2/new1/0"
-    memory = {
+    history = {
         "voted": {new: 900.0},
         "missed": (new,),
         "unhealthy_periods": {new: UnhealthyPeriod(59.5, 9, 999.0)},
         "bake": Bake(new, 900.0, 7, setbacks=1),
         "elections": (990.0, 995.0, 998.0),
     }
-    old = decided(ONE, limits=BAKES, memory=memory, n0=DOWN, n1=DOWN, n2=ALONE).poll.memory
+    old = decided(ONE, settings=BAKES, history=history, n0=DOWN, n1=DOWN, n2=ALONE).poll.history
     assert (old.outage_is_unrelated, old.fault, old.bake) == (True, None, None)
-    own = decided(ONE, limits=BAKES, memory=memory, **STALLED).poll.memory
+    own = decided(ONE, settings=BAKES, history=history, **STALLED).poll.history
     assert (own.outage_is_unrelated, own.fault.error) == (False, "VoterUnhealthy")
-    assert decided(BEGUN, **STALLED).poll.memory.outage_is_unrelated
-    assert not decided(BEGUN, memory={"outage_is_unrelated": True}).poll.memory.outage_is_unrelated
+    assert decided(BEGUN, **STALLED).poll.history.outage_is_unrelated
+    assert not decided(
+        BEGUN, history={"outage_is_unrelated": True}
+    ).poll.history.outage_is_unrelated
 
 
 @pytest.mark.parametrize(
@@ -243,8 +245,10 @@ def test_an_outage_of_the_old_nodes_counts_not_against_the_new_one():
 )
 def test_what_only_our_locks_keep_out_waits_and_is_held_at_its_deadline(text, keys, waits):
     def error(deadline):
-        memory = {**LASTS, "progress_at": 0.0, "awaited_since": 1.0}
-        fault = decided(text, memory=memory, poll={"deadline": deadline}, **keys).poll.memory.fault
+        history = {**LASTS, "progress_at": 0.0, "awaited_since": 1.0}
+        fault = decided(
+            text, history=history, poll={"deadline": deadline}, **keys
+        ).poll.history.fault
         return fault and fault.error
 
     expected = [None, "DeadlinePassed"] if waits else ["NodeNotReplaced"] * 2
@@ -255,8 +259,8 @@ def test_a_deployment_ends_beside_a_node_that_hangs_and_is_none_of_its_own():
     text, known = "new1 | good0 | good0", three("new1 - -")
     before = {"inherited": ("s0/new1/0", "s1/good0/0", "s2/good0/0")}
 
-    def phase(memory=before, **keys):
-        return decided(text, known, memory=memory, **keys).poll.phase
+    def phase(history=before, **keys):
+        return decided(text, known, history=history, **keys).poll.phase
 
     assert phase(n1=DOWN) is Phase.DEPLOYED
     assert phase({**before, "steady_since": 941.0}, n1=DOWN) is Phase.REPLACING
@@ -265,16 +269,16 @@ def test_a_deployment_ends_beside_a_node_that_hangs_and_is_none_of_its_own():
         phase(n1={**DOWN, **UNLOCKED}) is phase(n1=says(unhealthy_reason="lags")) is Phase.REPLACING
     )
     assert phase(n0=DOWN, leader="n1") is phase(**TWO) is Phase.REPLACING
-    assert decided(text, known).poll.memory.inherited == before["inherited"]
+    assert decided(text, known).poll.history.inherited == before["inherited"]
 
 
 def test_a_rollback_that_has_nothing_to_replace_ends_also_without_a_quorum():
-    def phase(known, since=940.0, limits=STATIC):
-        memory = {"inherited": tuple(f"s{n}/good0/0" for n in range(3)), "down_since": since}
-        return decided(OLD, known, limits, memory=memory, n0=DOWN, **TWO).poll.phase
+    def phase(known, since=940.0, settings=STATIC):
+        history = {"inherited": tuple(f"s{n}/good0/0" for n in range(3)), "down_since": since}
+        return decided(OLD, known, settings, history=history, n0=DOWN, **TWO).poll.phase
 
     assert phase(turned()) is Phase.ROLLED_BACK
-    assert phase(turned(), 941.0) is phase(turned(), limits=MANAGED) is Phase.ROLLING_BACK
+    assert phase(turned(), 941.0) is phase(turned(), settings=MANAGED) is Phase.ROLLING_BACK
     assert phase(three("good0 good0 good0", **RESTORING)) is Phase.DEPLOYED
     assert phase(three("good0 - -")) is phase(three("- - -")) is Phase.REPLACING
 
@@ -290,14 +294,14 @@ def test_a_rollback_that_has_nothing_to_replace_ends_also_without_a_quorum():
 )
 def test_a_node_that_still_loads_is_not_stopped_to_load_again(node, applied, waits):
     def fault(deadline=3600, **more):
-        memory = {
+        history = {
             "progress_at": 0.0,
             "awaited_since": 1.0,
             "applied": {"s2/new1/0": applied},
             **more,
         }
-        found = decided(ONE, memory=memory, poll={"deadline": deadline}, n2=node).poll
-        return found.memory.fault.error if found.memory.fault else found.assessment
+        found = decided(ONE, history=history, poll={"deadline": deadline}, n2=node).poll
+        return found.history.fault.error if found.history.fault else found.assessment
 
     assert [fault(), fault(60)] == ([WAIT, "DeadlinePassed"] if waits else ["NodeNotReplaced"] * 2)
     assert fault(loading=Loading("n2", 881.0)) == WAIT
@@ -310,7 +314,9 @@ def test_of_two_voters_none_may_be_down():
 
 def test_a_task_that_ecs_has_not_started_is_not_known_to_be_broken():
     seen = observation("good0:pending | good0:sick | good0")
-    assert [one.address for one in known_broken(seen.facts.observation, seen.services)] == ["n1"]
+    assert [
+        one.address for one in list_confirmed_broken_nodes(seen.analysis.observation, seen.services)
+    ] == ["n1"]
 
 
 def test_nobody_is_released_while_a_service_lacks_one_of_its_tasks():
@@ -319,19 +325,19 @@ def test_nobody_is_released_while_a_service_lacks_one_of_its_tasks():
 
 def test_a_rescue_keeps_the_order_of_the_nodes_and_waits_for_no_other_step():
     locked = {"steps": (DoneStep(999.0, StepKind.LOCK, "n0", ""),)}
-    move = decided(BEGUN, memory=LASTS, poll=locked, **SAID).move
+    move = decided(BEGUN, history=LASTS, poll=locked, **SAID).move
     assert (move.step.reason, len(move.due)) == (RESCUED, 3)
 
 
 def test_a_rollback_rescues_no_managed_member_and_none_once_it_has_failed():
     text, keys = "good0 | new1:sick > good2 | new1:sick > good2", {"n0": DOWN, **TWO}
     assert released(text, turned(), **keys) == "n1"
-    assert released(text, turned(), limits=MANAGED, **keys) is None
-    assert released(text, turned(), memory=LASTS | FAILED, **keys) is None
+    assert released(text, turned(), settings=MANAGED, **keys) is None
+    assert released(text, turned(), history=LASTS | FAILED, **keys) is None
 
 
 @pytest.mark.parametrize(
-    ("text", "limits", "keys", "lost"),
+    ("text", "settings", "keys", "lost"),
     [
         (BEGUN, STATIC, SAID, "s1 and s2 are unhealthy or unreachable."),
         (BEGUN, STATIC, TWO, ""),
@@ -342,8 +348,8 @@ def test_a_rollback_rescues_no_managed_member_and_none_once_it_has_failed():
         (SWAP, MANAGED, {**SAID, "n3": OUTSIDE, "cluster": LOCAL | {"unsupported": ("Odd.",)}}, ""),
     ],
 )
-def test_a_wait_for_the_quorum_names_the_nodes_that_cost_it(text, limits, keys, lost):
-    waits_for = decided(text, None, limits, **{"cluster": LOCAL} | keys).poll.waits_for
+def test_a_wait_for_the_quorum_names_the_nodes_that_cost_it(text, settings, keys, lost):
+    waits_for = decided(text, None, settings, **{"cluster": LOCAL} | keys).poll.waits_for
     assert waits_for.partition("Quorum lost: ")[2] == lost
 
 
@@ -354,7 +360,7 @@ def test_a_poll_has_the_advice_for_now_and_for_a_hold():
 
 
 @pytest.mark.parametrize(
-    ("text", "memory", "blameless"),
+    ("text", "history", "blameless"),
     [
         (BEGUN, {}, True),
         (ONE, {"checked": ()}, False),
@@ -363,9 +369,9 @@ def test_a_poll_has_the_advice_for_now_and_for_a_hold():
     ],
 )
 def test_an_outage_is_not_the_versions_only_if_it_began_before_its_first_member(
-    text, memory, blameless
+    text, history, blameless
 ):
-    assert decided(text, memory=memory, **STALLED).poll.memory.outage_is_unrelated is blameless
+    assert decided(text, history=history, **STALLED).poll.history.outage_is_unrelated is blameless
 
 
 @pytest.mark.parametrize(
@@ -380,13 +386,13 @@ def test_an_outage_is_not_the_versions_only_if_it_began_before_its_first_member(
 def test_what_no_lock_keeps_out_is_late_unless_the_guard_may_only_be_blind(
     text, known, first, error
 ):
-    memory = {**LASTS, "progress_at": 0.0, "awaited_since": 1.0}
-    fault = decided(text, known, memory=memory, n0=first, **TWO).poll.memory.fault
+    history = {**LASTS, "progress_at": 0.0, "awaited_since": 1.0}
+    fault = decided(text, known, history=history, n0=first, **TWO).poll.history.fault
     assert (fault and fault.error) == error
 
 
 @pytest.mark.parametrize(
-    ("last", "memory", "keys", "ends"),
+    ("last", "history", "keys", "ends"),
     [
         ("good0", {"steady_since": 940.0}, {}, True),
         ("good0", {}, {"n1": ALONE}, True),
@@ -401,22 +407,22 @@ def test_what_no_lock_keeps_out_is_late_unless_the_guard_may_only_be_blind(
     ],
 )
 def test_a_deployment_ends_despite_an_already_broken_node_only_if_nothing_else_is_wrong(
-    last, memory, keys, ends
+    last, history, keys, ends
 ):
     text = f"new1 | good0 | good0 | good0 | {last}"
     known = record("new1", "good0 " * 5)
-    memory = {"inherited": tuple(f"s{n}/good0/0" for n in range(1, 5)), **memory}
-    phase = decided(text, known, memory=memory, **{"n1": DOWN} | keys).poll.phase
+    history = {"inherited": tuple(f"s{n}/good0/0" for n in range(1, 5)), **history}
+    phase = decided(text, known, history=history, **{"n1": DOWN} | keys).poll.phase
     assert (phase is Phase.DEPLOYED) is ends
 
 
 def test_a_rollback_that_has_failed_does_not_end_well_for_want_of_a_quorum():
-    memory = {"inherited": tuple(f"s{n}/good0/0" for n in range(3)), "down_since": 900.0, **FAILED}
-    assert decided(OLD, turned(), memory=memory, n0=DOWN, **TWO).poll.phase is Phase.ROLLING_BACK
+    history = {"inherited": tuple(f"s{n}/good0/0" for n in range(3)), "down_since": 900.0, **FAILED}
+    assert decided(OLD, turned(), history=history, n0=DOWN, **TWO).poll.phase is Phase.ROLLING_BACK
 
 
 def test_the_tasks_from_before_are_in_order_so_that_nothing_is_stored_anew():
-    inherited = decided("good0 " * 12 + "> new1", desired=12).poll.memory.inherited
+    inherited = decided("good0 " * 12 + "> new1", desired=12).poll.history.inherited
     assert inherited == tuple(sorted(f"s0/good0/{n}" for n in range(12)))
 
 
@@ -464,11 +470,14 @@ SERIAL_FIXES = {
     ("text", "targets", "keys", "node"), SERIAL_FIXES.values(), ids=SERIAL_FIXES
 )
 def test_a_serial_fix_gets_one_node_at_a_time(text, targets, keys, node):
-    assert released(text, three(targets), memory=LASTS | {"down_since": 900.0}, **keys) == node
+    assert released(text, three(targets), history=LASTS | {"down_since": 900.0}, **keys) == node
 
 
 def test_the_guards_own_restart_keeps_the_last_healthy_node():
-    assert released("good0 > good1 | good0 | good0", three("good1", restarts="s0"), **SAID) is None
+    assert (
+        released("good0 > good1 | good0 | good0", three("good1", restarted_service="s0"), **SAID)
+        is None
+    )
 
 
 def test_an_earlier_rescue_does_not_overrule_a_node_that_reports_a_leader():

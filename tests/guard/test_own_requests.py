@@ -9,7 +9,7 @@ from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions import requests
 from quorumshift.guard.model.actions import Overrule
 from quorumshift.guard.model.events import Requested
-from quorumshift.guard.model.record import id_for
+from quorumshift.guard.model.record import derive_record_id
 from quorumshift.guard.model.state import GuardState, Watch
 from tests.guard.knowledge import ARN, execution_data, rows
 from tests.guard.situations import record, situation
@@ -104,15 +104,15 @@ def test_the_first_event_has_all_that_the_execution_has_found():
     data = execution_data(
         "follow-1", {"irreversible": True}, follow=True, revision=revision, due=DUE
     )
-    assert requests.requested(data, {"5xx": 50.0}) == Requested(
+    assert requests.build_requested_event(data, {"5xx": 50.0}) == Requested(
         ARN,
         replace(data.request, follow=True),
         "new",
         automatic=True,
         irreversible=True,
-        unfit="twins",
+        unguardable_reason="twins",
         due=DUE,
-        firing=("5xx",),
+        firing_alarms=("5xx",),
         firing_since={"5xx": 50.0},
     )
 
@@ -126,7 +126,10 @@ def test_the_first_event_has_all_that_the_execution_has_found():
     },
 )
 def test_the_first_event_says_why_a_snapshot_is_lacking(keys, why):
-    assert requests.requested(execution_data(snapshot=True, **keys), {}).lacks_snapshot == why
+    assert (
+        requests.build_requested_event(execution_data(snapshot=True, **keys), {}).lacks_snapshot
+        == why
+    )
 
 
 def test_what_an_operator_overrules_is_logged_with_the_reason():
@@ -142,8 +145,8 @@ def test_what_an_operator_overrules_is_logged_with_the_reason():
         "ignore alarms": "fix",
         "override freeze": "urgent",
     }
-    expected = [Overrule(how, node=id_for(ARN), why=why) for how, why in reasons.items()]
-    assert requests.overrules(execution_data(request=asked, follow=True)) == expected
+    expected = [Overrule(how, node=derive_record_id(ARN), why=why) for how, why in reasons.items()]
+    assert requests.list_overrules(execution_data(request=asked, follow=True)) == expected
 
 
 @rows(
@@ -155,7 +158,7 @@ def test_what_an_operator_overrules_is_logged_with_the_reason():
     },
 )
 def test_nothing_is_overruled(data):
-    assert requests.overrules(data) == []
+    assert requests.list_overrules(data) == []
 
 
 @rows(
@@ -195,7 +198,7 @@ def test_the_first_message_promises_only_what_will_happen(fields, text, keys, di
         "converts": False,
         "bakeSeconds": 300,
     }
-    promises = requests.promises(
+    promises = requests.build_start_details(
         record(good="good0 good0", **fields), situation(text, bake_seconds=300, **keys)
     )
     assert promises == usual | differences

@@ -6,11 +6,11 @@ import pytest
 
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.request.request import Request
-from quorumshift.guard.decisions.change.rejections import remember
-from quorumshift.guard.decisions.change.transitions import advance
+from quorumshift.guard.decisions.change.rejections import update_rejected_version
+from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.events import FailureDetected
 from quorumshift.guard.model.record import RecordStatus
-from quorumshift.guard.model.state import GuardState, Rejected
+from quorumshift.guard.model.state import GuardState, RejectedVersion
 from tests.guard.situations import each, follow, record, services, situation, target, version
 from tests.guard.test_decision import BEGUN, ONE, decided, step, three
 
@@ -20,7 +20,7 @@ BAD = {
     "started_externally": True,
     "target_versions": "new1",
 }
-ONCE = Rejected(each(version, "new1"), "r-0")
+ONCE = RejectedVersion(each(version, "new1"), "r-0")
 
 
 @pytest.mark.parametrize(
@@ -37,7 +37,7 @@ ONCE = Rejected(each(version, "new1"), "r-0")
             6,
         ),
         (ONCE, {"status": RecordStatus.SUCCEEDED, "ignores_alarms_and_freeze": True}, 1),
-        (ONCE, {"status": RecordStatus.SUCCEEDED, "restarts": "s0"}, 1),
+        (ONCE, {"status": RecordStatus.SUCCEEDED, "restarted_service": "s0"}, 1),
         (replace(ONCE, failed_in=("s1",)), {"status": RecordStatus.SUCCEEDED}, 1),
         (replace(ONCE, failed_in=("s0",)), {"status": RecordStatus.SUCCEEDED}, 0),
         (None, {"target_versions": "good1"}, 0),
@@ -49,7 +49,7 @@ ONCE = Rejected(each(version, "new1"), "r-0")
     ],
 )
 def test_each_rollback_of_somebody_elses_bad_version_counts_once(known, fields, tries):
-    found = remember(known, record(**BAD | fields), ())
+    found = update_rejected_version(known, record(**BAD | fields), ())
     assert (found.tries if found else 0) == tries
 
 
@@ -60,7 +60,7 @@ def test_each_rollback_of_somebody_elses_bad_version_counts_once(known, fields, 
 def test_the_third_try_is_marked_unless_the_operator_asks(to, tries, automatic, repeats):
     state = GuardState(good=each(version, "good0"), rejected=replace(ONCE, tries=tries))
     event = follow("third", to, automatic=automatic)
-    after = advance(state, event, situation(f"good0 > {to}3")).state
+    after = apply_event(state, event, situation(f"good0 > {to}3")).state
     assert (after.record.repeats, bool(after.rejected)) == (repeats, automatic)
 
 
@@ -70,35 +70,37 @@ def test_the_third_attempt_at_a_version_is_held_before_its_first_node():
 
 
 def test_a_deployment_that_still_bakes_clears_no_count():
-    assert remember(ONCE, record(), ()) == ONCE
+    assert update_rejected_version(ONCE, record(), ()) == ONCE
 
 
 def test_the_verdict_is_what_counts_a_try():
-    state = GuardState.of(record(started_externally=True, target_versions="new1"))
+    state = GuardState.from_record(record(started_externally=True, target_versions="new1"))
     at = situation("good0 new1 > new1", roll_back_others=True)
-    assert advance(state, FailureDetected("r-1", "it crashed"), at).state.rejected.tries == 1
+    assert apply_event(state, FailureDetected("r-1", "it crashed"), at).state.rejected.tries == 1
 
 
 def test_a_deployment_of_our_own_clears_no_count():
     state = GuardState(good=each(version, "good0"), rejected=ONCE)
     ours = replace(follow("ours", "fix", automatic=False), request=Request("rolling"))
-    assert advance(state, ours, situation("good0")).state.rejected == ONCE
+    assert apply_event(state, ours, situation("good0")).state.rejected == ONCE
 
 
 def test_the_way_back_to_the_good_version_is_never_held():
     state = GuardState(
-        good=each(version, "good0"), rejected=Rejected(each(version, "good0"), "r-0", 2)
+        good=each(version, "good0"), rejected=RejectedVersion(each(version, "good0"), "r-0", 2)
     )
     assert (
-        advance(state, follow("back", "good"), situation("new1 > good3")).state.record.repeats == 0
+        apply_event(state, follow("back", "good"), situation("new1 > good3")).state.record.repeats
+        == 0
     )
 
 
 def test_a_tool_that_asks_for_the_moved_tag_by_our_pinned_copy_is_recognised():
-    rejected = Rejected(each(version, "moved1"), "r-0", 2)
+    rejected = RejectedVersion(each(version, "moved1"), "r-0", 2)
     state = GuardState(good=each(version, "good0"), pins=each(target, "pin2"), rejected=rejected)
     assert (
-        advance(state, follow("third", "pin"), situation("pin2 > pin3")).state.record.repeats == 2
+        apply_event(state, follow("third", "pin"), situation("pin2 > pin3")).state.record.repeats
+        == 2
     )
 
 
@@ -106,7 +108,10 @@ def test_a_tool_that_asks_for_the_moved_tag_by_our_pinned_copy_is_recognised():
     ("text", "names"), [("good0 > new1 | new1:failed", ("s1",)), ("good0 | good0", ("s2",))]
 )
 def test_a_version_has_failed_where_it_had_a_task_or_else_where_it_did_before(text, names):
-    assert remember(None, three(**BAD, failed_in=("s2",)), services(text)).failed_in == names
+    assert (
+        update_rejected_version(None, three(**BAD, failed_in=("s2",)), services(text)).failed_in
+        == names
+    )
 
 
 @pytest.mark.parametrize(
@@ -116,7 +121,7 @@ def test_a_version_has_failed_where_it_had_a_task_or_else_where_it_did_before(te
 def test_another_service_is_known_to_get_it_by_its_images_and_edits(to, edits, names):
     rejected = replace(ONCE, failed_in=("s0",), edits=edits)
     state = GuardState(good=each(version, "good0 good0"), rejected=rejected)
-    found = advance(state, follow("next", to), situation(f"good0 | good0 > {to}3"))
+    found = apply_event(state, follow("next", to), situation(f"good0 | good0 > {to}3"))
     assert found.state.record.failed_in == names
 
 
@@ -128,7 +133,7 @@ def test_a_version_goes_first_to_the_service_in_which_it_has_failed():
 @pytest.mark.parametrize(("began", "error"), [(941.0, ""), (940.0, "DeploymentHeld")])
 def test_without_that_service_it_gets_no_node_and_is_held_after_a_minute(began, error):
     known = three("- new1", failed_in=("s2",))
-    found = decided("good0 | good0 > new1 | good0", known, memory={"began": began})
+    found = decided("good0 | good0 > new1 | good0", known, history={"began": began})
     assert (found.poll.assessment.error, found.move.step) == (error, None)
 
 
@@ -139,4 +144,4 @@ def test_what_an_earlier_deployment_has_tried_in_another_service_is_not_the_bad_
         "ended_by": EndedBy.CHECK,
     }
     bad = record("new2", "good0 good0", target_versions="new2 good1", **ended)
-    assert [*remember(None, bad, ()).versions] == ["s0"]
+    assert [*update_rejected_version(None, bad, ()).versions] == ["s0"]

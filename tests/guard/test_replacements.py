@@ -8,7 +8,7 @@ from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.storage import Storage, StorageChange
 from quorumshift.guard.decisions.replacements import list_revisions, mark_tasks
 from quorumshift.guard.model.record import RecordStatus
-from quorumshift.guard.model.state import Earlier, GuardState
+from quorumshift.guard.model.state import EarlierVersion, GuardState
 from quorumshift.guard.service_requirements import read_storage
 from tests.guard.situations import each, record, services, version
 from tests.sample import SETTINGS
@@ -141,6 +141,6 @@ def test_only_a_forward_change_is_checked(text, newest, moves, unproven):
     ],
 )
 def test_the_rollback_of_a_finished_deployment_waits_only_for_a_known_move(original, moves):
-    state = GuardState(SUCCEEDED, each(version, "new1"), (Earlier(each(version, "good0")),))
+    state = GuardState(SUCCEEDED, each(version, "new1"), (EarlierVersion(each(version, "good0")),))
     assert bool(mark("new1 > good2", state, original).explain_data_move()) == moves
     assert mark("new1 > good2", replace(state, earlier=()), original).explain_data_move()

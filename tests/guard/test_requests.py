@@ -8,9 +8,9 @@ from quorumshift.domain.deployment.metadata import build_metadata
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.request.request import Request
 from quorumshift.domain.rules import ReplacementReason, Rule
-from quorumshift.guard.decisions.change.transitions import advance
+from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.events import Requested
-from quorumshift.guard.model.record import RecordStatus, id_for
+from quorumshift.guard.model.record import RecordStatus, derive_record_id
 from tests.guard.situations import each, record, situation, target, version
 from tests.guard.test_state import FAILED, state
 
@@ -24,12 +24,12 @@ def requested(revision="new", *, event=None, **keys):
 
 
 def followed(revision="new", *, automatic=True, event=None, **keys):
-    event = {"automatic": automatic, "firing": ("5xx",), **(event or {})}
+    event = {"automatic": automatic, "firing_alarms": ("5xx",), **(event or {})}
     return requested(revision, event=event, follow=True, **keys)
 
 
 def begun(event, text="good0", known=None, **keys):
-    found = advance(known or state(), event, situation(text, **keys))
+    found = apply_event(known or state(), event, situation(text, **keys))
     assert (found.refusal, found.rolls_back) == ("", False)
     return found.state.record
 
@@ -39,7 +39,7 @@ def held(text="new1", **fields):
     primaries = tuple(text.split())
     usual = {
         "status": RecordStatus.HELD,
-        "held_at": primaries,
+        "primaries_when_held": primaries,
         "failed_deployment_ids": primaries,
         "target_versions": text,
     }
@@ -49,11 +49,17 @@ def held(text="new1", **fields):
 def test_the_first_record_has_what_a_rollback_needs():
     due = {"task": ReplacementReason.DRAINING}
     event = requested(approval=ASKS, irreversible=True)
-    event = replace(event, irreversible=True, unfit="why", due=due, firing=("5xx",))
+    event = replace(
+        event, irreversible=True, unguardable_reason="why", due=due, firing_alarms=("5xx",)
+    )
     known = state("good1", "older0", record=record(status=RecordStatus.SUCCEEDED))
     mark = build_metadata(ARN, "arn/app:2", "arn/app:1", irreversible=True, approve=ASKS)
     expected = record(
-        "", "good1", id=id_for(ARN), metadata=replace(mark, previous_digest="sha256:good"), due=due
+        "",
+        "good1",
+        id=derive_record_id(ARN),
+        metadata=replace(mark, previous_digest="sha256:good"),
+        due=due,
     )
     expected = replace(expected, unguardable_reason="why", irreversible=True, after="r-1")
     assert begun(event, "good1", known) == expected
@@ -83,14 +89,14 @@ def test_the_mark_names_what_ecs_has_if_the_request_deploys_nothing_new():
 
     assert marked(followed("fix"), "good0 > new1 | good0 > fix2") == 2
     assert marked(requested("fix", restart="s1"), "good0 | copy1") == 1
-    assert begun(requested(restart="s0")).restarts == "s0"
-    assert begun(requested()).restarts == ""
+    assert begun(requested(restart="s0")).restarted_service == "s0"
+    assert begun(requested()).restarted_service == ""
 
 
 def test_only_a_deployment_of_our_own_forgets_the_pins():
     known = state("pin1", pins="pin1")
-    assert advance(known, requested(), situation("pin1")).state.pins == {}
-    assert advance(known, followed("pin"), situation("pin1 > pin2")).state.pins == known.pins
+    assert apply_event(known, requested(), situation("pin1")).state.pins == {}
+    assert apply_event(known, followed("pin"), situation("pin1 > pin2")).state.pins == known.pins
 
 
 @pytest.mark.parametrize(
@@ -115,16 +121,18 @@ def test_only_a_deployment_of_our_own_forgets_the_pins():
     ],
 )
 def test_refusals(known, event, text, why):
-    found = advance(known, event, situation(text))
+    found = apply_event(known, event, situation(text))
     assert why in found.refusal
     assert (
-        bool(found.refusal) == bool(why) != (getattr(found.state.record, "id", "") == id_for(ARN))
+        bool(found.refusal)
+        == bool(why)
+        != (getattr(found.state.record, "id", "") == derive_record_id(ARN))
     )
 
 
 def test_a_refusal_names_the_services_in_order():
     at = situation("good0 > new1 | good0 > new1")
-    found = advance(state(), requested(), replace(at, services=at.services[::-1]))
+    found = apply_event(state(), requested(), replace(at, services=at.services[::-1]))
     assert "s0 and s1" in found.refusal
 
 
@@ -292,7 +300,7 @@ def test_only_the_operator_may_go_on_with_it():
 
 
 def test_nothing_is_taken_over_once_ecs_is_back_at_the_good_version():
-    assert not begun(requested(), "good0", held(converted="s0", held_at=())).converted
+    assert not begun(requested(), "good0", held(converted="s0", primaries_when_held=())).converted
 
 
 def test_a_skipped_rule_stays_skipped_only_if_the_operator_resumes_that_deployment():

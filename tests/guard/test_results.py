@@ -5,7 +5,7 @@ from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Rule
-from quorumshift.guard.decisions.results import after_action, after_event
+from quorumshift.guard.decisions.results import record_action_result, record_event_result
 from quorumshift.guard.model.actions import (
     AddEvidence,
     Append,
@@ -18,9 +18,9 @@ from quorumshift.guard.model.actions import (
     StartExecution,
     TakeStep,
 )
-from quorumshift.guard.model.cache import Applied
+from quorumshift.guard.model.cache import AppliedChange
 from quorumshift.guard.model.journals import Journal
-from quorumshift.guard.model.poll_state import Compared
+from quorumshift.guard.model.poll_state import ComparisonHistory
 from quorumshift.guard.model.state import GuardState
 from tests.guard.knowledge import (
     DEPLOYING,
@@ -34,18 +34,20 @@ from tests.guard.knowledge import (
     step,
 )
 
-CLUSTER = DEPLOYING.facts.observation
+CLUSTER = DEPLOYING.analysis.observation
 CHECK = HookResult("s2", False, "It is slow.")
 REMOVAL = TakeStep(step(StepKind.REMOVE), CLUSTER, 1005, node="s1", why="It is due.")
 AGREE = Comparison(Agreement.AGREE, "their hashes")
-COMPARED = Compared.after(None, AGREE, DEPLOYING.facts, 1001)
+COMPARED = ComparisonHistory.from_result(None, AGREE, DEPLOYING.analysis, 1001)
 FAILURE = Result(1001, error=Transient("down"))
 
 
 def test_an_execution_keeps_the_record_of_an_event():
-    applied = Applied(GuardState(HELD))
-    assert after_event(polling(), applied) == polling(applied=applied, cache={"record": HELD})
-    assert after_event(reconciling(), applied) == reconciling(applied=applied)
+    applied = AppliedChange(GuardState(HELD))
+    assert record_event_result(polling(), applied) == polling(
+        applied=applied, cache={"record": HELD}
+    )
+    assert record_event_result(reconciling(), applied) == reconciling(applied=applied)
 
 
 @rows(
@@ -65,7 +67,7 @@ def test_an_execution_keeps_the_record_of_an_event():
         "comparison": (
             CompareCopies(CLUSTER),
             AGREE,
-            {"memory": {"copies": COMPARED}, "next_round_seconds": 0},
+            {"history": {"copies": COMPARED}, "next_round_seconds": 0},
         ),
         "no comparison": (CompareCopies(CLUSTER), None, {}),
         "done": (Append(Journal.DONE, "r-1 held"), None, {"notes": {"done": ("sent done",)}}),
@@ -75,36 +77,40 @@ def test_an_execution_keeps_the_record_of_an_event():
             {"notes": {"done": ("started due-1",)}},
         ),
         "check": (CheckNode("n2", None, None), CHECK, {"notes": {"unstored_check": CHECK}}),
-        "bootstrap": (Bootstrap(), "no task", {"notes": {"no_cluster": "no task"}}),
+        "bootstrap": (Bootstrap(), "no task", {"notes": {"no_cluster_reason": "no task"}}),
     },
 )
 def test_the_value_of_an_action_is_noted(action, value, changes):
-    assert after_action(polling(), action, Result(1001, value)) == polling(**changes)
+    assert record_action_result(polling(), action, Result(1001, value)) == polling(**changes)
 
 
 def test_a_reconciler_knows_the_identity_only_if_it_was_stored():
     action = Append(Journal.IDENTITY, IDENTITY)
-    assert after_action(reconciling(), action, Result(1001)) == reconciling(identity=IDENTITY)
-    assert after_action(reconciling(), action, FAILURE) == reconciling()
+    assert record_action_result(reconciling(), action, Result(1001)) == reconciling(
+        identity=IDENTITY
+    )
+    assert record_action_result(reconciling(), action, FAILURE) == reconciling()
 
 
 def test_an_execution_does_without_a_table_that_has_failed():
-    after = after_action(polling(), AddEvidence("r-1", CHECK), FAILURE)
+    after = record_action_result(polling(), AddEvidence("r-1", CHECK), FAILURE)
     assert after == polling(cache={"read_at": 1081})
 
 
 def test_a_failed_renewal_of_observed_locks_holds_nothing_up():
-    assert after_action(polling(), RenewLocks(("a",)), FAILURE) == polling()
+    assert record_action_result(polling(), RenewLocks(("a",)), FAILURE) == polling()
 
 
 def test_a_repeated_step_is_listed_once_and_followed_by_a_pause():
     known = polling(poll={"steps": (done(StepKind.REMOVE, 999),)})
-    assert after_action(known, REMOVAL, Result(1001)) == changed(known, next_round_seconds=0.5)
+    assert record_action_result(known, REMOVAL, Result(1001)) == changed(
+        known, next_round_seconds=0.5
+    )
 
 
 def test_only_the_last_hundred_steps_are_kept():
     known = polling(poll={"steps": (done(StepKind.LOCK, 999),) * 100}, move={"rescues": True})
-    kept = after_action(known, REMOVAL, Result(1001)).poll.steps
+    kept = record_action_result(known, REMOVAL, Result(1001)).poll.steps
     assert (len(kept), kept[-1].kind, kept[-1].rescues) == (100, StepKind.REMOVE, True)
 
 
@@ -117,7 +123,7 @@ def test_only_the_last_hundred_steps_are_kept():
     },
 )
 def test_a_failed_step_says_why_and_is_tried_again(error, progress_at, rule, pause):
-    known = polling(memory={"progress_at": progress_at})
+    known = polling(history={"progress_at": progress_at})
     why = "remove s1 failed: no"
     after = changed(
         known,
@@ -125,4 +131,4 @@ def test_a_failed_step_says_why_and_is_tried_again(error, progress_at, rule, pau
         notes={"failed": (why,)},
         next_round_seconds=pause,
     )
-    assert after_action(known, REMOVAL, Result(1001, error=error)) == after
+    assert record_action_result(known, REMOVAL, Result(1001, error=error)) == after

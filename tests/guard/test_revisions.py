@@ -7,19 +7,19 @@ from quorumshift.domain.rules import Phase
 from quorumshift.guard.decisions import revisions
 from quorumshift.guard.model.actions import Deploy, RegisterUnpinned, RegisterWithImage
 from quorumshift.guard.model.record import RecordStatus
-from quorumshift.guard.model.state import Earlier, GuardState
+from quorumshift.guard.model.state import EarlierVersion, GuardState
 from tests.guard.knowledge import execution_data, polling, rows
 from tests.guard.situations import each, record, services, target, version
 
 OLDER, GOOD, NEW, FIX = (version(name).revision for name in ("older", "good", "new", "fix"))
 STATE = GuardState(
-    good=each(version, "good0 good0"), earlier=(Earlier(each(version, "older0 fix0")),)
+    good=each(version, "good0 good0"), earlier=(EarlierVersion(each(version, "older0 fix0")),)
 )
 WITHDRAWN = record(
     "new1 new1",
     "good0 good0",
     status=RecordStatus.HELD,
-    held_at=("new1", "new1"),
+    primaries_when_held=("new1", "new1"),
     withdrawn=each(version, "new1"),
 )
 
@@ -58,7 +58,9 @@ DEPLOY = Deploy(NEW, node="s0", why="a fix")
 )
 def test_a_retry_does_not_deploy_twice(text, is_retry, planned):
     data = execution_data(request={"description": "a fix"})
-    first = revisions.first_deployments(data, STATE, services(text), {"s0": NEW}, is_retry=is_retry)
+    first = revisions.plan_first_deployments(
+        data, STATE, services(text), {"s0": NEW}, is_retry=is_retry
+    )
     assert first == {"s0": planned}
 
 
@@ -69,7 +71,9 @@ def test_a_retry_does_not_deploy_twice(text, is_retry, planned):
 def test_a_stored_version_is_deployed_with_its_setup(last, setups):
     state = GuardState(last, setups={version("new").setup: '{"platformVersion": "1.3.0"}'})
     data = execution_data(revision={"setups": setups})
-    first = revisions.first_deployments(data, state, services("good0"), {"s0": NEW}, is_retry=False)
+    first = revisions.plan_first_deployments(
+        data, state, services("good0"), {"s0": NEW}, is_retry=False
+    )
     assert first["s0"].parameters == {"platformVersion": "1.3.0"}
 
 
@@ -82,7 +86,7 @@ def test_a_stored_version_is_deployed_with_its_setup(last, setups):
     },
 )
 def test_only_what_ecs_deploys_counts_as_updated(last, text, names):
-    updated = revisions.updated_by_tool(replace(STATE, record=last), services(text))
+    updated = revisions.list_externally_updated(replace(STATE, record=last), services(text))
     assert [one.name for one in updated] == names
 
 
@@ -97,9 +101,11 @@ def test_only_what_ecs_deploys_counts_as_updated(last, text, names):
     },
 )
 def test_a_service_is_judged_when_a_tool_has_just_updated_it(fields, poll, names):
-    last = polling(poll=poll, memory={"targets": each(target, "new1")}).poll
+    last = polling(poll=poll, history={"targets": each(target, "new1")}).poll
     shown = services("good0 > new1 | good0 > new2 | good0")
-    updated = revisions.newly_updated(last, record(**{"started_externally": True} | fields), shown)
+    updated = revisions.list_newly_updated(
+        last, record(**{"started_externally": True} | fields), shown
+    )
     assert [one.name for one in updated] == names
 
 
@@ -127,7 +133,7 @@ BAD = record(good="good0 good0", failed_deployment_ids=("new1",))
 )
 def test_a_follower_names_the_change_that_it_guards(last, text, automatic, new):
     state = replace(STATE, record=last, pins=each(target, "pin1"))
-    assert revisions.followed_change(state, services(text), automatic=automatic) == (GOOD, new)
+    assert revisions.find_followed_change(state, services(text), automatic=automatic) == (GOOD, new)
 
 
 @rows(
@@ -143,16 +149,19 @@ def test_a_follower_names_the_change_that_it_guards(last, text, automatic, new):
 )
 def test_a_request_that_goes_back_takes_the_other_services_along(keys, text, revision, versions):
     request = Request("rolling", **{"task_definition": revision} | keys)
-    assert revisions.versions_beside(STATE, services(text), request, revision) == each(
+    assert revisions.find_rollback_versions(STATE, services(text), request, revision) == each(
         version, versions
     )
 
 
 def test_a_rollback_leaves_out_the_services_that_run_its_version():
-    assert revisions.changing(services("good0 | new1 | good0"), STATE.good) == ["s1", "s2"]
+    assert revisions.list_services_to_roll_back(services("good0 | new1 | good0"), STATE.good) == [
+        "s1",
+        "s2",
+    ]
 
 
 def test_the_previous_revision_is_the_newest_good_one_that_does_not_run():
-    assert revisions.previous(STATE, services("good0 | good0")) == OLDER
-    assert revisions.previous(STATE, services("good0 | new1")) == GOOD
-    assert revisions.previous(GuardState(), services("good0")) == ""
+    assert revisions.find_previous_revision(STATE, services("good0 | good0")) == OLDER
+    assert revisions.find_previous_revision(STATE, services("good0 | new1")) == GOOD
+    assert revisions.find_previous_revision(GuardState(), services("good0")) == ""

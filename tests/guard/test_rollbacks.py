@@ -2,7 +2,11 @@
 
 from dataclasses import replace
 
-from quorumshift.guard.decisions.rollbacks import attempts, send_back, withdrawals
+from quorumshift.guard.decisions.rollbacks import (
+    list_rollback_attempts,
+    plan_withdrawals,
+    send_back,
+)
 from quorumshift.guard.model.actions import Abandon, Deploy, RegisterVersion
 from quorumshift.guard.model.events import Outcome
 from quorumshift.guard.model.state import GuardState
@@ -55,7 +59,9 @@ def test_ecs_must_not_resolve_a_tag_anew(good, limit):
 
 def test_a_withdrawal_abandons_the_deployment_and_says_why():
     why = "Withdrawing the deployment before the locks expire, because ECS is not renewing them."
-    assert withdrawals(Outcome(GuardState(), withdraws=("s1",))) == [Abandon(node="s1", why=why)]
+    assert plan_withdrawals(Outcome(GuardState(), withdraws=("s1",))) == [
+        Abandon(node="s1", why=why)
+    ]
 
 
 WITH_VOLUME = replace(DEPLOY, parameters={**SAFE, "volumeConfigurations": []})
@@ -72,4 +78,7 @@ WITHOUT_VOLUME = (replace(DEPLOY, parameters=SAFE), ("volumeConfigurations",))
     },
 )
 def test_a_rollback_is_retried_without_a_rejected_setting(action, restores_revision, retries):
-    assert attempts(action, restores_revision=restores_revision) == [(action, ()), *retries]
+    assert list_rollback_attempts(action, restores_revision=restores_revision) == [
+        (action, ()),
+        *retries,
+    ]

@@ -28,7 +28,7 @@ from quorumshift.guard.model.notifications import (
 )
 from quorumshift.guard.model.state import GuardState, Watch
 from quorumshift.guard.observer import Observer
-from quorumshift.guard.views.messages import word
+from quorumshift.guard.views.messages import compose_for_action
 from tests.guard.knowledge import (
     HEALTHY,
     IDENTITY,
@@ -46,7 +46,7 @@ from tests.sample import SETTINGS
 def test_each_reading_has_a_method_of_the_observer():
     readings = {name for name, value in vars(LoopContext).items() if isinstance(value, LazyInput)}
     methods = {name for name in vars(Observer) if not name.startswith("_")}
-    assert readings == methods - {"begin", "read"}
+    assert readings == methods - {"build_context", "load_input"}
 
 
 def test_each_duty_is_in_a_routine():
@@ -70,7 +70,7 @@ def test_each_message_has_a_wording():
         UnlockChanged(UNLOCK, is_on=True),
         UnlockChanged(UNLOCK, is_on=False),
         NodesDown("s1 is down.", leaderless=True),
-        QuorumLost(find_lost_quorum(OUTAGE.facts.observation)),
+        QuorumLost(find_lost_quorum(OUTAGE.analysis.observation)),
         NotGuarded((ProtectionGap("code", "It is gone", "look"),)),
         HealthChanged("s1 is down.", "look", is_well=False),
         FailedLate(Watch("r-1", 2000), "s1 is down.", "look"),
@@ -81,7 +81,9 @@ def test_each_message_has_a_wording():
     ]
     unworded = {kind.__name__ for kind in Notify.__subclasses__()}
     assert {type(example).__name__ for example in examples} == unworded
-    assert len({word(example, SETTINGS, HEALTHY).message for example in examples}) == len(examples)
+    assert len(
+        {compose_for_action(example, SETTINGS, HEALTHY).message for example in examples}
+    ) == len(examples)
 
 
 def test_the_schedule_renews_the_locks_before_all_else():
@@ -98,6 +100,6 @@ def test_the_schedule_renews_the_locks_before_all_else():
 )
 def test_the_routine_without_the_table_is_given_all_that_it_would_read_there(known, identity):
     known = changed(known, notes={"has_renewed": True, "tried_steps": (step(StepKind.LOCK),)})
-    given = routines.without_table(known, (StepKind.LOCK,))
+    given = routines.build_context_without_table(known, (StepKind.LOCK,))
     assert given.inputs == {"state": GuardState(), "identity": identity}
     assert given.notes == Notes(allowed_steps=(StepKind.LOCK,), has_renewed=True)

@@ -10,14 +10,14 @@ import pytest
 from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
-from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.maintenance.plan import (
     Circumstances,
     DuePlan,
     DueVoter,
     Placement,
-    plan_due,
+    plan_due_replacements,
 )
 from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.guard.decisions import copies
@@ -39,7 +39,7 @@ def facts(down=(), membership=MemberListSource.CONFIRMED, **changes):
         return replace(node, report=node.report and replace(node.report, **says), **fields)
 
     seen = cluster(down=down, membership=membership)
-    return derive_facts(replace(seen, nodes=tuple(map(changed, seen.nodes))), ETCD, Policy())
+    return analyse_cluster(replace(seen, nodes=tuple(map(changed, seen.nodes))), ETCD, Policy())
 
 
 def services(current=(), **changes):
@@ -125,9 +125,11 @@ def test_successor_not_ready():
 )
 def test_copies(agreement, rule):
     seen, each = facts(), services()
-    compared = copies.Compared.after(None, Comparison(agreement, "keys"), seen, 1000.0)
+    compared = copies.ComparisonHistory.from_result(
+        None, Comparison(agreement, "keys"), seen, 1000.0
+    )
     move = next_move(seen, each, None, managed=False)
-    move = copies.checked(move, seen, each, compared, undo=False)
+    move = copies.require_consistent_copies(move, seen, each, compared, undo=False)
     assert move.rule == rule
     assert (move.step is None) == (rule is not None)
 
@@ -143,14 +145,17 @@ def test_copies(agreement, rule):
 )
 def test_a_node_that_aws_is_going_to_stop(given, rule):
     draining = [Placement("arn:task/b2", "b2", 0.0, draining=True)]
-    assert plan_due(facts(), draining, (), given).rule is rule
+    assert plan_due_replacements(facts(), draining, (), given).rule is rule
 
 
 @pytest.mark.parametrize(("failing", "rule"), [(True, Rule.BACKOFF), (False, None)])
 def test_a_replacement_that_has_time_waits_while_new_tasks_fail(failing, rule):
     seen = facts(b1={"zone": "a"}, b2={"zone": "a"}, b3={"zone": "b"})
     crowded = [Placement("arn:task/b2", "b2", 0.0, unbalanced=True)]
-    assert plan_due(seen, crowded, (), Circumstances(enabled=True, failing=failing)).rule is rule
+    assert (
+        plan_due_replacements(seen, crowded, (), Circumstances(enabled=True, failing=failing)).rule
+        is rule
+    )
 
 
 @pytest.mark.parametrize(("deadline", "has_time"), [(None, True), (1500.0, True), (1499.0, False)])

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, answered
+from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, build_approval_decision
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.rules import Gate, Phase, Rule
 from quorumshift.guard.decisions import verdict
@@ -14,7 +14,7 @@ from quorumshift.guard.decisions.rules import (
     RULES,
     During,
     Row,
-    place_of,
+    describe_approval_point,
     row_of,
 )
 from quorumshift.guard.model.record import RecordStatus
@@ -72,7 +72,7 @@ def test_an_approval_and_a_freeze_have_phases_of_their_own():
 
 def progress(observation=DEPLOYING, **changes):
     known = polling(
-        observation, memory={"left": 2, "targets": RUNNING.targets, "steady_since": 990}
+        observation, history={"outdated_count": 2, "targets": RUNNING.targets, "steady_since": 990}
     )
     return GateContext(observation, changed(known, **changes).poll, observation.record)
 
@@ -89,15 +89,15 @@ def troubled(left=2, status=RecordStatus.RUNNING, **poll):
     """Every gate has its cause."""
     record = replace(HELD, status=status, metadata=ASKS, paused="Kim", lacks_snapshot="it is full.")
     observation = with_state(observed(ONE_NEW, record), unlock=UNLOCK)
-    observation = replace(observation, missing=("s3",), frozen="It is Friday")
-    fault = verdict.fault("VoterCrashed", "it crashed")
-    memory = {
-        "left": left,
+    observation = replace(observation, missing_services=("s3",), freeze_reason="It is Friday")
+    fault = verdict.build_fault("VoterCrashed", "it crashed")
+    history = {
+        "outdated_count": left,
         "targets": each(target, "- new1 new1") if status is RecordStatus.RUNNING else {},
         "steady_since": 991,
         "fault": fault,
     }
-    return replace(progress(observation, poll=poll, memory=memory), why_baking="n2 bakes.")
+    return replace(progress(observation, poll=poll, history=history), why_baking="n2 bakes.")
 
 
 def test_the_gates_of_a_deployment_say_why_they_hold_and_the_snapshot_comes_last():
@@ -128,12 +128,12 @@ def test_the_gates_of_a_deployment_say_why_they_hold_and_the_snapshot_comes_last
             "service-missing held not-followed stabilising",
         ),
         "no node is left": (troubled(left=0), "bad-version not-followed stabilising checks baking"),
-        "at rest": (progress(HEALTHY, memory={"left": 0}), ""),
+        "at rest": (progress(HEALTHY, history={"outdated_count": 0}), ""),
         "outdated tasks and no record": (progress(HEALTHY), "not-followed"),
-        "an orphan": (progress(poll=NO_EXECUTION, memory={"left": 0}), "not-followed"),
+        "an orphan": (progress(poll=NO_EXECUTION, history={"outdated_count": 0}), "not-followed"),
         "the new node is down": (progress(observed(ONE_NEW, RUNNING, n2=DOWN)), ""),
         "it was checked": (
-            progress(observed(ONE_NEW, RUNNING), memory={"checked": ("s2/new1/0",)}),
+            progress(observed(ONE_NEW, RUNNING), history={"checked": ("s2/new1/0",)}),
             "",
         ),
     },
@@ -143,7 +143,7 @@ def test_only_the_gates_of_the_situation_hold(given, rules):
 
 
 def test_without_a_record_nothing_is_asked_of_a_deployment():
-    given = progress(replace(HEALTHY, frozen="It is Friday"))
+    given = progress(replace(HEALTHY, freeze_reason="It is Friday"))
     assert given.during is During.IDLE
     assert not any((given.why_bad, given.why_no_snapshot, given.paused_by, given.is_frozen))
 
@@ -158,7 +158,7 @@ def test_the_bake_waits_for_the_checks_and_goes_on_during_a_pause():
     assert [stops_bake(Gate(rule, "")) for rule in rules] == [True, False, False]
 
 
-QUESTION = HookResult("Pause", True, "", {TRAFFIC.asks: ""})
+QUESTION = HookResult("Pause", True, "", {TRAFFIC.request_key: ""})
 ASKING = observed(BEGUN, replace(RUNNING, metadata=ASKS))
 
 
@@ -171,9 +171,9 @@ ASKING = observed(BEGUN, replace(RUNNING, metadata=ASKS))
     },
 )
 def test_each_approval_is_due_at_its_place(approved, checked, missing):
-    checks = (QUESTION, answered(TRAFFIC, approved=approved, who="Kim"))
-    given = progress(ASKING, poll={"checks": checks}, memory={"checked": checked})
-    assert [*map(place_of, given.unapproved)] == missing
+    checks = (QUESTION, build_approval_decision(TRAFFIC, approved=approved, who="Kim"))
+    given = progress(ASKING, poll={"checks": checks}, history={"checked": checked})
+    assert [*map(describe_approval_point, given.unapproved)] == missing
 
 
 @rows(
@@ -185,5 +185,5 @@ def test_each_approval_is_due_at_its_place(approved, checked, missing):
     },
 )
 def test_an_approval_is_asked_for_until_it_is_stored_and_sent(checks, notified, pause):
-    given = progress(ASKING, poll={"checks": checks}, memory={"notified": notified})
+    given = progress(ASKING, poll={"checks": checks}, history={"notified": notified})
     assert approval_to_ask(given) is pause

@@ -10,8 +10,8 @@ from quorumshift.guard.model.services import (
     EcsDeploymentRef,
     ServiceState,
     ServiceTasks,
-    running_text,
-    serving_revision,
+    describe_running_versions,
+    find_serving_revision,
     why_twins,
 )
 from quorumshift.guard.model.versions import Version
@@ -70,7 +70,7 @@ def test_before_that_only_the_revision_tells():
 
 def test_the_failures_are_those_of_one_deployment():
     found = service("good0:failed new1 new1:failed > new1")
-    assert [one.task for one in found.failures("new1")] == ["s0/new1/2"]
+    assert [one.task for one in found.list_task_failures("new1")] == ["s0/new1/2"]
 
 
 @pytest.mark.parametrize(
@@ -85,12 +85,14 @@ def test_the_failures_are_those_of_one_deployment():
 )
 def test_ecs_falls_back_to_the_last_completed_deployment(text, completed, fallback):
     done = {name: {"rolloutState": "COMPLETED"} for name in completed.split()}
-    assert with_deployments(service(text), **done).fallback == (fallback and of_task(fallback))
+    assert with_deployments(service(text), **done).ecs_rollback_version == (
+        fallback and of_task(fallback)
+    )
 
 
 def test_the_replaced_deployments_are_those_with_tasks_oldest_first():
     found = service("new2:pending good1 older0:failed > fix3")
-    assert found.replaced == (target("good1"), target("new2"))
+    assert found.outdated_deployments == (target("good1"), target("new2"))
 
 
 @pytest.mark.parametrize(
@@ -102,7 +104,7 @@ def test_the_replaced_deployments_are_those_with_tasks_oldest_first():
     ],
 )
 def test_what_served_is_the_oldest_that_ecs_has_not_given_up(text, given_up, serving):
-    assert service(text, given_up=given_up).serving == version(serving).revision
+    assert service(text, given_up=given_up).baseline_revision == version(serving).revision
 
 
 @pytest.mark.parametrize(
@@ -115,14 +117,14 @@ def test_what_served_is_the_oldest_that_ecs_has_not_given_up(text, given_up, ser
     ],
 )
 def test_it_runs_twice_with_two_deployments_and_a_task_too_many(text, desired, twice):
-    assert service(text, desired=desired).runs_twice is twice
+    assert service(text, desired=desired).has_overlapping_tasks is twice
 
 
 def test_ecs_may_leave_the_counts_out():
     found = service("good0 > new1")
     old, new = found.described["deployments"]
     new = {key: one for key, one in new.items() if not key.endswith("Count")}
-    assert not described(found, deployments=[old, new]).runs_twice
+    assert not described(found, deployments=[old, new]).has_overlapping_tasks
 
 
 def test_the_counts_show_each_task_that_starts_or_stops():
@@ -149,16 +151,16 @@ def test_why_ecs_gave_a_deployment_up():
 def test_the_events_still_tell_once_it_is_not_listed():
     found = described(service("good0"), events=events("steady", GAVE_UP))
     assert (found.why_failed("new1"), found.why_failed("fix2")) == ("tasks failed to start.", "")
-    assert [found.given_up_since(at) for at in (500, 501)] == [GAVE_UP, ""]
-    assert service("good0").given_up_since(0) == ""
+    assert [found.find_failure_event_since(at) for at in (500, 501)] == [GAVE_UP, ""]
+    assert service("good0").find_failure_event_since(0) == ""
 
 
 def test_a_description_from_before_a_deployment_does_not_know_it():
-    assert not service("good0").has_known(target("new1"))
-    assert not service("good1").has_known(target("new1"))
-    assert service("good0 new1 > good0").has_known(target("new1"))
-    assert service("fix2").has_known(target("new1"))
-    assert described(service("good0"), events=events(GAVE_UP)).has_known(target("new1"))
+    assert not service("good0").was_read_after(target("new1"))
+    assert not service("good1").was_read_after(target("new1"))
+    assert service("good0 new1 > good0").was_read_after(target("new1"))
+    assert service("fix2").was_read_after(target("new1"))
+    assert described(service("good0"), events=events(GAVE_UP)).was_read_after(target("new1"))
 
 
 @pytest.mark.parametrize(
@@ -182,7 +184,9 @@ def test_a_description_from_before_a_deployment_does_not_know_it():
     ],
 )
 def test_only_healthy_tasks_say_which_revision_serves(text, serves):
-    assert serving_revision(services(text), None) == (version(serves).revision if serves else "")
+    assert find_serving_revision(services(text), None) == (
+        version(serves).revision if serves else ""
+    )
 
 
 def test_a_sidecar_does_not_make_a_revision_serve():
@@ -195,24 +199,24 @@ def test_a_sidecar_does_not_make_a_revision_serve():
         return replace(found, tasks=tasks, planned=with_sidecar(found.planned))
 
     found = list(map(changed, services("good0 > new1 | new3 | good0")))
-    assert serving_revision(found, None) == version("new1").revision
+    assert find_serving_revision(found, None) == version("new1").revision
     found = list(map(changed, services("good0 > new1 | good0")))
-    assert serving_revision(found, None) == version("good0").revision
+    assert find_serving_revision(found, None) == version("good0").revision
 
 
 def test_a_task_whose_revision_was_deleted_proves_no_image():
     first, other = services("good0 good0 > new1 | fix2")
     tasks = tuple(replace(one, version=Version("arn/app:3")) for one in other.tasks)
-    assert serving_revision([first, replace(other, tasks=tasks)], None) == "arn/app:1"
+    assert find_serving_revision([first, replace(other, tasks=tasks)], None) == "arn/app:1"
 
 
 def test_the_nodes_own_health_counts_if_it_is_known():
     found = services("pin2 good0 good0 new1 > new1")
     healthy = {one.arn for one in found[0].tasks[:3]}
-    assert running_text(found, healthy) == (
+    assert describe_running_versions(found, healthy) == (
         "Now running: app:1 at sha256:good (2 tasks) and app:5 (1 task)"
     )
-    assert running_text(found, set()) == "No healthy tasks are running"
+    assert describe_running_versions(found, set()) == "No healthy tasks are running"
 
 
 def test_a_digest_is_shortened_as_docker_does():
@@ -220,7 +224,7 @@ def test_a_digest_is_shortened_as_docker_does():
     (task,) = found.tasks
     images = (replace(task.version.images[0], digest=f"sha256:{'0123456789' * 6}"),)
     found = replace(found, tasks=(replace(task, version=replace(task.version, images=images)),))
-    assert "at sha256:012345678901 (1 task)" in running_text([found], None)
+    assert "at sha256:012345678901 (1 task)" in describe_running_versions([found], None)
 
 
 @pytest.mark.parametrize(

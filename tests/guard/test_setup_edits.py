@@ -47,5 +47,5 @@ def test_removing_a_setting_is_an_edit():
 def test_a_version_stored_by_an_earlier_release_is_compared_whole_until_it_is_read_again():
     in_a, in_b = (replace(one.version, setup_hashes="") for one in (IN_A, IN_B))
     assert edit_hash(in_a, network("a", "sg-2")) != edit_hash(in_b, network("b", "sg-2"))
-    assert IN_A.as_read_now(in_a) == IN_A.version
-    assert IN_A.as_read_now(in_b) == in_b
+    assert IN_A.refresh_fingerprints(in_a) == IN_A.version
+    assert IN_A.refresh_fingerprints(in_b) == in_b

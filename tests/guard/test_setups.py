@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.guard.model import service_settings
-from quorumshift.guard.model.state import Earlier, GuardState
+from quorumshift.guard.model.state import EarlierVersion, GuardState
 from tests.guard.situations import record, service, version, with_deployment
 from tests.guard.test_state import state
 
@@ -20,7 +20,7 @@ def test_a_setup_is_stored_in_order_and_without_its_empty_parts():
     described = {**OLD, "loadBalancers": [{"b": [2, 1], "a": 2}, {"a": 1}]}
     primary = {**NEW, "id": "good1", CONNECT: {"enabled": False}, "networkConfiguration": {}}
     stored = '{"loadBalancers":[{"a":1},{"a":2,"b":[1,2]}],"platformVersion":"1.4.0"}'
-    assert service_settings.read(described, primary) == stored
+    assert service_settings.extract_setup(described, primary) == stored
 
 
 @pytest.mark.parametrize(
@@ -35,7 +35,9 @@ def test_a_setup_is_stored_in_order_and_without_its_empty_parts():
     ],
 )
 def test_a_rollback_names_each_part_that_has_changed(now, wanted, parameters):
-    assert service_settings.parameters(json.dumps(now), json.dumps(wanted)) == parameters
+    assert (
+        service_settings.build_update_parameters(json.dumps(now), json.dumps(wanted)) == parameters
+    )
 
 
 @pytest.mark.parametrize(
@@ -44,14 +46,14 @@ def test_a_rollback_names_each_part_that_has_changed(now, wanted, parameters):
 def test_another_setup_is_another_version(fields, differs):
     before = replace(BEFORE.version, **fields)
     assert before.differs(AFTER.version) is AFTER.version.differs(before) is differs
-    assert AFTER.edits(before) == ({"setup"} if differs else set())
+    assert AFTER.find_edited_settings(before) == ({"setup"} if differs else set())
 
 
 def test_the_edits_of_a_revision_are_known_if_both_were_read():
     new = {"arn/app:2": frozenset({("cpu", "2"), ("memory", "1")})}
     old = {"arn/app:1": frozenset({("user", "app"), ("memory", "1")})}
     found = [
-        replace(service("new1"), revisions=read).edits(version("good0"))
+        replace(service("new1"), revisions=read).find_edited_settings(version("good0"))
         for read in (new, old | new)
     ]
     assert found == [{"image"}, {"image", "cpu", "user"}]
@@ -64,7 +66,7 @@ USED = {"s0": BEFORE.version}
     ("fields", "parameters"),
     [
         ({"good": USED}, OLD),
-        ({"earlier": (Earlier(USED),)}, OLD),
+        ({"earlier": (EarlierVersion(USED),)}, OLD),
         ({"record": record(versions=USED)}, OLD),
         ({"record": record(withdrawn=USED)}, OLD),
         ({}, {}),
@@ -73,7 +75,8 @@ USED = {"s0": BEFORE.version}
 def test_a_setup_is_kept_while_a_stored_version_has_it(fields, parameters):
     known = replace(state(), setups=GuardState().with_good_versions([BEFORE]).setups, **fields)
     assert (
-        known.with_good_versions([AFTER]).parameters_for(AFTER, BEFORE.version.setup) == parameters
+        known.with_good_versions([AFTER]).build_setup_parameters(AFTER, BEFORE.version.setup)
+        == parameters
     )
 
 
@@ -92,7 +95,9 @@ def test_a_setup_is_kept_while_a_stored_version_has_it(fields, parameters):
     ],
 )
 def test_a_rejected_rollback_is_retried_with_fewer_settings(names, restores_revision, omitted):
-    retries = service_settings.omissions(names.split(), restores_revision=restores_revision)
+    retries = service_settings.list_retry_omissions(
+        names.split(), restores_revision=restores_revision
+    )
     assert [" ".join(retry) for retry in retries] == omitted
 
 

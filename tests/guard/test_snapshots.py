@@ -10,7 +10,7 @@ from quorumshift.domain.execution_state import SavedSnapshot
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions import snapshots
-from quorumshift.guard.decisions.duties.deployment import outdate_snapshot, store_snapshot
+from quorumshift.guard.decisions.duties.deployment import outdate_snapshot, store_snapshot_result
 from quorumshift.guard.model.actions import Result, SaveSnapshot
 from quorumshift.guard.model.duty_result import DutyResult
 from quorumshift.guard.model.events import SnapshotOutdated, SnapshotTried
@@ -49,9 +49,9 @@ def test_the_first_snapshot_is_kept_if_a_new_node_has_joined_during_the_wait():
     known = polling(
         invocation={"snapshot": SAVED},
         cache={"record": LACKING},
-        memory={"outdated_snapshot": SAVED.at, "checked": ("s2/new1/0",)},
+        history={"outdated_snapshot": SAVED.at, "checked": ("s2/new1/0",)},
     )
-    assert store_snapshot(known) == DutyResult(known, change=SnapshotTried("r-1", ""))
+    assert store_snapshot_result(known) == DutyResult(known, change=SnapshotTried("r-1", ""))
 
 
 FAILED = SavedSnapshot(error="full", at=880.0)
@@ -60,7 +60,7 @@ OUTDATED = {"outdated_snapshot": 880.0}
 
 def test_the_cause_of_a_failed_snapshot_is_stored():
     known = polling(invocation={"snapshot": FAILED}, cache={"record": LACKING})
-    assert store_snapshot(known) == DutyResult(known, change=SnapshotTried("r-1", "full"))
+    assert store_snapshot_result(known) == DutyResult(known, change=SnapshotTried("r-1", "full"))
 
 
 @rows(
@@ -70,12 +70,12 @@ def test_the_cause_of_a_failed_snapshot_is_stored():
         "no record yet": (SAVED, {"cache": None}),
         "skipped": (FAILED, {"cache": {"record": RUNNING}}),
         "the same error": (replace(FAILED, error="it is old"), {}),
-        "from before the wait": (SAVED, {"memory": OUTDATED}),
+        "from before the wait": (SAVED, {"history": OUTDATED}),
     },
 )
 def test_a_snapshot_without_news_is_not_stored(snapshot, changes):
     known = polling(invocation={"snapshot": snapshot}, cache={"record": LACKING})
-    assert store_snapshot(changed(known, **changes)) is None
+    assert store_snapshot_result(changed(known, **changes)) is None
 
 
 PAUSED = polling(invocation={"snapshot": SAVED}, poll={"rule": Rule.PAUSED})
@@ -85,8 +85,8 @@ PAUSED = polling(invocation={"snapshot": SAVED}, poll={"rule": Rule.PAUSED})
 def test_a_long_wait_before_the_first_node_outdates_the_snapshot_once(rule):
     known = changed(PAUSED, poll={"rule": rule, "steps": (done(StepKind.LOCK, 950),)})
     plan = outdate_snapshot(known)
-    assert plan == DutyResult(changed(known, memory=OUTDATED), change=SnapshotOutdated("r-1"))
-    assert outdate_snapshot(plan.known) is None
+    assert plan == DutyResult(changed(known, history=OUTDATED), change=SnapshotOutdated("r-1"))
+    assert outdate_snapshot(plan.context) is None
 
 
 @rows(
@@ -104,7 +104,7 @@ def test_a_snapshot_is_not_outdated(changes):
 
 
 @rows(
-    "rule, last, memory, is_due",
+    "rule, last, history, is_due",
     {
         "failed two minutes ago": (Rule.SNAPSHOT, FAILED, {}, True),
         "failed since": (Rule.SNAPSHOT, replace(FAILED, at=881.0), {}, False),
@@ -114,8 +114,8 @@ def test_a_snapshot_is_not_outdated(changes):
         "never tried": (Rule.SNAPSHOT, None, {}, False),
     },
 )
-def test_a_snapshot_is_tried_again_only_while_the_nodes_wait_for_it(rule, last, memory, is_due):
-    assert snapshots.is_due(polling(poll={"rule": rule}, memory=memory).poll, last) is is_due
+def test_a_snapshot_is_tried_again_only_while_the_nodes_wait_for_it(rule, last, history, is_due):
+    assert snapshots.is_due(polling(poll={"rule": rule}, history=history).poll, last) is is_due
 
 
 @rows(

@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 
 from quorumshift.domain.serialization import from_json, to_json
-from quorumshift.guard.decisions.change.comparison import left_behind
+from quorumshift.guard.decisions.change.comparison import find_lagging_services
 from quorumshift.guard.decisions.change.history import accept_as_good
-from quorumshift.guard.decisions.change.transitions import advance
+from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.events import Observed
 from quorumshift.guard.model.record import RecordStatus
-from quorumshift.guard.model.state import Earlier, GuardState, Watch
+from quorumshift.guard.model.state import EarlierVersion, GuardState, Watch
 from quorumshift.guard.model.versions import Image, Version
 from tests.guard.situations import (
     each,
@@ -30,14 +30,14 @@ FAILED = Watch("r-1", 2000.0, failure="a task stopped")
 
 def state(good="good0", *earlier, pins="", **fields):
     """``earlier``: newest first."""
-    before = (Earlier(each(version, one)) for one in earlier)
+    before = (EarlierVersion(each(version, one)) for one in earlier)
     return GuardState(
         good=each(version, good), earlier=tuple(before), pins=each(target, pins), **fields
     )
 
 
 def test_a_record_alone_knows_the_good_version():
-    assert GuardState.of(record()) == state(record=record(), serial=0)
+    assert GuardState.from_record(record()) == state(record=record(), serial=0)
 
 
 @pytest.mark.parametrize(
@@ -51,19 +51,21 @@ def test_a_record_alone_knows_the_good_version():
     ],
 )
 def test_a_deployment_needs_an_execution_unless_it_is_done_and_good(text, changed):
-    assert state("good0 good0").changed(services(text)) == each(target, changed)
+    assert state("good0 good0").find_deployments_to_follow(services(text)) == each(target, changed)
 
 
 def test_a_held_deployments_rollback_needs_an_execution_even_if_ecs_finished_it_at_once():
-    last = record("new1 -", status=RecordStatus.SUPERSEDED, held_at=("new1", "good0"))
+    last = record("new1 -", status=RecordStatus.SUPERSEDED, primaries_when_held=("new1", "good0"))
 
     def changed(last, text="good2 | good0"):
-        return state("good0 good0", record=last).changed(services(text))
+        return state("good0 good0", record=last).find_deployments_to_follow(services(text))
 
     assert changed(last) == each(target, "good2 -")
     assert changed(last, "good2 | fix3") == each(target, "- fix3")
     assert (
-        changed(replace(last, held_at=())) == changed(replace(last, status=RecordStatus.HELD)) == {}
+        changed(replace(last, primaries_when_held=()))
+        == changed(replace(last, status=RecordStatus.HELD))
+        == {}
     )
 
 
@@ -80,8 +82,8 @@ def test_a_held_deployments_rollback_needs_an_execution_even_if_ecs_finished_it_
     ],
 )
 def test_whoever_deploys_our_pinned_revision_again_wants_its_tag(pins, text, asks):
-    assert state(pins=pins).asks_for_tag(service(text)) is asks
-    assert not asks or state(pins=pins).changed(services(text))
+    assert state(pins=pins).needs_unpinning(service(text)) is asks
+    assert not asks or state(pins=pins).find_deployments_to_follow(services(text))
 
 
 def test_an_unpinned_sidecar_may_have_any_digest_then():
@@ -89,7 +91,7 @@ def test_an_unpinned_sidecar_may_have_any_digest_then():
     (task,) = found.tasks
     images = (*task.version.images, Image("logs", "agent:1", "sha256:agent"))
     found = replace(found, tasks=(replace(task, version=replace(task.version, images=images)),))
-    assert state(pins="pin1").asks_for_tag(found)
+    assert state(pins="pin1").needs_unpinning(found)
 
 
 @pytest.mark.parametrize(
@@ -103,7 +105,7 @@ def test_an_unpinned_sidecar_may_have_any_digest_then():
 def test_in_the_first_half_minute_of_a_rollback_it_may_be_our_own(status, later, asks):
     pins = {"s0": replace(target("pin1"), at=target("pin2").at - later)}
     known = replace(state(record=record(status=status)), pins=pins)
-    assert known.asks_for_tag(service("pin2")) is asks
+    assert known.needs_unpinning(service("pin2")) is asks
 
 
 @pytest.mark.parametrize(("later", "ours"), [(29, "pin1"), (30, "pin2")])
@@ -117,15 +119,15 @@ def test_a_deployment_that_closely_follows_the_guards_pinned_one_does_not_replac
 
 def test_the_ways_back_are_the_good_versions_that_ecs_does_not_head_for():
     def ways(known, text):
-        return [one["s0"].deployment for one in known.ways_back(services(text))]
+        return [one["s0"].deployment for one in known.iter_rollback_versions(services(text))]
 
     known = state("good1", "older0")
     assert (ways(known, "good1"), ways(known, "new2")) == (["older0"], ["good1", "older0"])
     assert ways(known, "new2 | new2") == []
     assert ways(replace(known, record=record()), "good1 > copy2") == ["older0"]
-    held = replace(known, record=record(status=RecordStatus.HELD, held_at=("copy2",)))
+    held = replace(known, record=record(status=RecordStatus.HELD, primaries_when_held=("copy2",)))
     assert ways(held, "good1 > copy2") == ["good1", "older0"]
-    held = replace(known, record=record(status=RecordStatus.HELD, held_at=("older2",)))
+    held = replace(known, record=record(status=RecordStatus.HELD, primaries_when_held=("older2",)))
     assert ways(held, "good1 > older2") == ["good1"]
 
 
@@ -190,7 +192,12 @@ def test_a_new_guard_takes_what_serves_for_good():
     ("text", "status", "more", "good"),
     [
         ("good0:stopping new1 > new1", RecordStatus.RUNNING, {}, of_task("good0")),
-        ("good0:stopping new1 > new1", RecordStatus.HELD, {"held_at": ("new1",)}, of_task("good0")),
+        (
+            "good0:stopping new1 > new1",
+            RecordStatus.HELD,
+            {"primaries_when_held": ("new1",)},
+            of_task("good0"),
+        ),
         ("good0:stopping new1 > fix2", RecordStatus.SUPERSEDED, {}, of_task("good0")),
         ("good0:stopping new1 > new1", RecordStatus.SUPERSEDED, {}, version("new1")),
         ("good0:stopping new1 > fix2", RecordStatus.SUCCEEDED, {}, of_task("new1")),
@@ -249,7 +256,7 @@ def test_it_knows_its_own_deployment_of_a_pinned_revision(known, text, pins):
     ],
 )
 def test_a_service_is_left_behind_if_another_has_moved_on_from_its_images(known, behind):
-    assert left_behind(known) == each(version, behind)
+    assert find_lagging_services(known) == each(version, behind)
 
 
 @pytest.mark.parametrize(
@@ -267,8 +274,10 @@ def test_a_rollback_undoes_a_service_that_caught_up_together_with_the_others(tex
 def test_a_stale_fingerprint_of_a_revision_is_no_change_and_is_renewed(text, settings):
     stale = replace(version("good0"), settings="stale")
     assert not stale.differs(version("good1"))
-    known = GuardState.of(record(versions={"s0": stale})).with_good_versions(services(text))
-    assert known.good["s0"].settings == known.record.good("s0").settings == settings
+    known = GuardState.from_record(record(versions={"s0": stale})).with_good_versions(
+        services(text)
+    )
+    assert known.good["s0"].settings == known.record.get_good_version("s0").settings == settings
 
 
 def leaves(value, path=""):
@@ -282,7 +291,7 @@ def test_a_state_of_0_4_0_is_read_and_written_back_whole():
     """That release's own serializer has written the file."""
     item = json.loads(Path(__file__).with_name("state-0.4.0.json").read_text())
     assert leaves(item).keys() >= {"/record/bakes", "/record/earlier/0", "/earlier/0/undone"}
-    known = advance(
+    known = apply_event(
         from_json(GuardState, item), Observed("r-1"), situation("good0 new1 > new1")
     ).state
     assert known.record.target_versions == each(version, "new1")

@@ -7,7 +7,7 @@ import pytest
 from quorumshift.domain.deployment.progress import EndedBy, TaskFailure
 from quorumshift.domain.rules import DueNode, Gate, ReplacementReason, Rule
 from quorumshift.guard.decisions import baking, unblocking, verdict
-from quorumshift.guard.decisions.advice import if_held, next_step
+from quorumshift.guard.decisions.advice import advise_if_held, next_step
 from quorumshift.guard.model.moves import Move
 from quorumshift.guard.model.poll_state import PollHistory, PollState
 from quorumshift.guard.model.record import RecordStatus
@@ -22,7 +22,7 @@ FIRST_ONLY = "good0 > new1 | good0 | good0"
 
 
 @pytest.mark.parametrize(
-    ("memory", "nodes", "is_outage"),
+    ("history", "nodes", "is_outage"),
     [
         ({}, {}, False),
         ({}, FULL, True),
@@ -32,8 +32,8 @@ FIRST_ONLY = "good0 > new1 | good0 | good0"
         ({"none_ready_since": 821.0}, {}, False),
     ],
 )
-def test_an_outage_must_outlast_an_election_or_a_restart(memory, nodes, is_outage):
-    assert unblocking.is_outage(observation(ONE, **nodes), PollHistory(0.0, **memory)) is is_outage
+def test_an_outage_must_outlast_an_election_or_a_restart(history, nodes, is_outage):
+    assert unblocking.is_outage(observation(ONE, **nodes), PollHistory(0.0, **history)) is is_outage
 
 
 @pytest.mark.parametrize(
@@ -56,7 +56,7 @@ def test_an_outage_must_outlast_an_election_or_a_restart(memory, nodes, is_outag
     ],
 )
 def test_each_lasting_rule_has_a_command_while_writes_are_rejected(rule, move, nodes, command):
-    advice = unblocking.advice(
+    advice = unblocking.advise_unblocking(
         observation(ONE, **nodes), PollHistory(0.0), rule and Gate(rule, ""), move
     )
     assert f"`{command}`" in advice if command else advice == ""
@@ -69,9 +69,14 @@ def test_the_poll_carries_both():
 
 
 def test_without_a_ready_node_an_unlock_is_only_offered_for_a_waiting_deployment():
-    memory = PollHistory(0.0, none_ready_since=1.0)
-    assert unblocking.advice(observation(OLD), memory, None, Move("")) == unblocking.READ_LOGS
-    assert "`unlock s0`" in unblocking.advice(observation(ONE, three()), memory, None, WAITING)
+    history = PollHistory(0.0, none_ready_since=1.0)
+    assert (
+        unblocking.advise_unblocking(observation(OLD), history, None, Move(""))
+        == unblocking.READ_LOGS
+    )
+    assert "`unlock s0`" in unblocking.advise_unblocking(
+        observation(ONE, three()), history, None, WAITING
+    )
 
 
 @pytest.mark.parametrize(
@@ -130,12 +135,12 @@ def test_replace_is_not_recommended_twice(exited, desired, is_second_try):
 )
 def test_a_rollback_whose_own_node_fails_needs_a_fix(text, fields, nodes, needs_fix):
     held = turned(status=RecordStatus.HELD, ended_by=EndedBy.CHECK, **fields)
-    advice = if_held(observation(text, held, **nodes), STATIC)
+    advice = advise_if_held(observation(text, held, **nodes), STATIC)
     assert ("didn't recover on the old version" in advice) is needs_fix
 
 
 @pytest.mark.parametrize(
-    ("text", "memory", "nodes", "unlock", "is_down"),
+    ("text", "history", "nodes", "unlock", "is_down"),
     [
         (BEGUN, {}, SAID, None, True),
         (BEGUN, {"down_since": 971.0}, SAID, None, False),
@@ -146,13 +151,13 @@ def test_a_rollback_whose_own_node_fails_needs_a_fix(text, fields, nodes, needs_
     ],
 )
 def test_an_outage_counts_against_the_old_version_once_confirmed(
-    text, memory, nodes, unlock, is_down
+    text, history, nodes, unlock, is_down
 ):
     record = three(leftover_deployment_ids=("fix0",))
     seen = observation(text, record, **nodes)
     seen = replace(seen, state=replace(seen.state, unlock=unlock))
-    memory = PollHistory(0.0, **{"outage_is_unrelated": True, "down_since": 970.0} | memory)
-    assert verdict.is_old_version_down(memory, seen, record) is is_down
+    history = PollHistory(0.0, **{"outage_is_unrelated": True, "down_since": 970.0} | history)
+    assert verdict.is_old_version_down(history, seen, record) is is_down
 
 
 @pytest.mark.parametrize(
@@ -168,7 +173,7 @@ def test_an_outage_counts_against_the_old_version_once_confirmed(
 def test_a_healthy_node_skips_the_bake_only_for_a_trusted_rollback(record, failures, exempt):
     seen = observation("good0 | good2 | new1 > good2", record)
     poll = replace(PollState.without_execution(1000.0), failures=failures)
-    assert baking.exempt(seen, poll, record) == exempt
+    assert baking.find_exempt_tasks(seen, poll, record) == exempt
 
 
 def test_a_node_that_keeps_crashing_is_replaced_first_even_while_it_is_up():

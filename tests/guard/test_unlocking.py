@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.guard.model.state import GuardState
-from quorumshift.guard.model.unlocking import ENDED, TAG, WHO_TAG, Unlock, current
+from quorumshift.guard.model.unlocking import ENDED, TAG, WHO_TAG, Unlock, resolve_unlock
 from tests.guard.situations import services
 
 BOTH = Unlock(900.0, 4600.0, {"s0": (), "s1": ("ab12cd34", "ef")}, "kim@host", "it hangs.")
@@ -18,9 +18,9 @@ def tagged(*each):
 
 
 def test_the_tags_say_all_of_it():
-    assert BOTH.tags("s0") == {TAG: "until:4600 tasks:all", WHO_TAG: "kim@host: it hangs."}
+    assert BOTH.build_tags("s0") == {TAG: "until:4600 tasks:all", WHO_TAG: "kim@host: it hangs."}
     assert (TAG, WHO_TAG) == ("quorumshift:unlocked", "quorumshift:unlocked-by")
-    assert current(None, tagged(BOTH.tags("s0"), BOTH.tags("s1")), 900.0) == BOTH
+    assert resolve_unlock(None, tagged(BOTH.build_tags("s0"), BOTH.build_tags("s1")), 900.0) == BOTH
     said = "kim@host unlocked s0, ab12cd34 and ef until 1970-01-01 01:16 UTC: it hangs."
     assert BOTH.text == said
     assert Unlock(0, 0, {"s0": ()}).text == "Someone unlocked s0 until 1970-01-01 00:00 UTC."
@@ -28,11 +28,11 @@ def test_the_tags_say_all_of_it():
 
 def test_a_reason_that_ecs_would_refuse_stays_whole_in_the_table():
     stored = replace(BOTH, reason="(50 %) " * 50)
-    tags = stored.tags("s0")
+    tags = stored.build_tags("s0")
     assert tags[WHO_TAG][:21] == "kim@host:  50     50 "
     assert len(tags[WHO_TAG]) <= 256
-    assert current(stored, tagged(tags), 1000.0) == stored
-    assert replace(BOTH, reason="").tags("s0")[WHO_TAG] == "kim@host"
+    assert resolve_unlock(stored, tagged(tags), 1000.0) == stored
+    assert replace(BOTH, reason="").build_tags("s0")[WHO_TAG] == "kim@host"
 
 
 def test_it_covers_whole_services_or_some_tasks():
@@ -43,8 +43,8 @@ def test_it_covers_whole_services_or_some_tasks():
 def test_a_later_one_keeps_the_nodes_of_the_earlier():
     later = Unlock(1000.0, 5000.0, {"s0": ("aa",), "s1": ("aa",), "s2": ()})
     tasks = {"s0": (), "s1": ("aa", "ab12cd34", "ef"), "s2": ()}
-    assert later.after(BOTH) == replace(later, tasks=tasks)
-    assert replace(later, tasks={"s1": ()}).after(BOTH).tasks == {"s0": (), "s1": ()}
+    assert later.merge_with(BOTH) == replace(later, tasks=tasks)
+    assert replace(later, tasks={"s1": ()}).merge_with(BOTH).tasks == {"s0": (), "s1": ()}
 
 
 @pytest.mark.parametrize(
@@ -62,31 +62,33 @@ def test_a_later_one_keeps_the_nodes_of_the_earlier():
     ],
 )
 def test_what_is_stored_holds_unless_a_tag_says_otherwise(tags, now, until):
-    found = current(BOTH, tagged(*tags), now)
+    found = resolve_unlock(BOTH, tagged(*tags), now)
     assert (found and found.until) == until
-    assert (BOTH.is_on(4599.0), BOTH.is_on(4600.0)) == (True, False)
+    assert (BOTH.is_active(4599.0), BOTH.is_active(4600.0)) == (True, False)
 
 
 def test_a_service_whose_own_tag_has_run_out_is_locked_again():
-    found = current(BOTH, tagged(BOTH.tags("s0"), {TAG: "until:950 tasks:all"}), 1000.0)
+    found = resolve_unlock(
+        BOTH, tagged(BOTH.build_tags("s0"), {TAG: "until:950 tasks:all"}), 1000.0
+    )
     assert found == replace(BOTH, tasks={"s0": ()})
 
 
 def test_the_state_heeds_the_tags_until_their_time():
     state = GuardState().with_unlock_tags(tagged({TAG: "until:2000 tasks:all"})[::-1], 1000.0)
-    assert (state.unlocked(1999.0), state.unlocked(2000.0)) == (
+    assert (state.get_active_unlock(1999.0), state.get_active_unlock(2000.0)) == (
         Unlock(1000, 2000, {"s0": ()}),
         None,
     )
 
 
 def test_the_nodes_are_named_in_order():
-    both = current(None, tagged(BOTH.tags("s0"), BOTH.tags("s1"))[::-1], 900.0)
-    many = replace(BOTH, tasks={"s1": tuple("hgfedc")}).after(BOTH)
+    both = resolve_unlock(None, tagged(BOTH.build_tags("s0"), BOTH.build_tags("s1"))[::-1], 900.0)
+    many = replace(BOTH, tasks={"s1": tuple("hgfedc")}).merge_with(BOTH)
     assert (both.nodes, many.tasks["s1"]) == (BOTH.nodes, ("ab12cd34", *"cde", "ef", *"fgh"))
 
 
 def test_the_ended_tag_of_another_service_ends_nothing():
     first = replace(BOTH, tasks={"s0": ()})
-    assert current(first, tagged({}, {TAG: ENDED}), 1000.0) == first
-    assert current(None, tagged({TAG: ENDED}), 1000.0) is None
+    assert resolve_unlock(first, tagged({}, {TAG: ENDED}), 1000.0) == first
+    assert resolve_unlock(None, tagged({TAG: ENDED}), 1000.0) is None

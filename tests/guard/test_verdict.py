@@ -13,7 +13,7 @@ from quorumshift.guard.decisions import node_history, verdict
 from quorumshift.guard.model.observation import GuardSettings
 from quorumshift.guard.model.poll_state import (
     Bake,
-    Compared,
+    ComparisonHistory,
     DoneStep,
     PollHistory,
     PollState,
@@ -32,7 +32,7 @@ STEADY = PollHistory(
     TARGETS,
     (*OLD, NEW),
     steady_since=900.0,
-    left=2,
+    outdated_count=2,
     progress_at=900.0,
     voted=dict.fromkeys((*OLD, NEW), 900.0),
     leader=OLD[0],
@@ -49,9 +49,9 @@ FULL = says(alarms=("NOSPACE", "CORRUPT"))
 RESTORING = {"started_externally": True, "ignores_alarms_and_freeze": True}
 
 
-def poll(memory=None, **fields):
-    first = PollState.first("r-1", 999.0, 3600, Phase.REPLACING)
-    return replace(first, memory=replace(STEADY, **memory or {}), **fields)
+def poll(history=None, **fields):
+    first = PollState.create_initial("r-1", 999.0, 3600, Phase.REPLACING)
+    return replace(first, history=replace(STEADY, **history or {}), **fields)
 
 
 def changes(before, after):
@@ -61,21 +61,23 @@ def changes(before, after):
 
 def of_cluster(last, text=MIXED, known=None, **keys):
     seen = observation(text, known or record(), **keys)
-    return changes(last.memory, node_history.remember_cluster(last, seen))
+    return changes(last.history, node_history.remember_cluster(last, seen))
 
 
 def test_a_steady_cluster_changes_nothing():
     assert of_cluster(poll()) == of_cluster(poll(), **UNKNOWN, term=8) == {}
     last = poll()
-    assert node_history.remember_cluster(last, observation(MIXED)) == last.memory
+    assert node_history.remember_cluster(last, observation(MIXED)) == last.history
 
 
 @pytest.mark.parametrize(("misses", "is_steady"), [(1, True), (2, False)])
 def test_one_missed_reply_does_not_unsettle_it(misses, is_steady):
     last = poll()
     for keys in [{"n2": DOWN}] * misses + [{}]:
-        last = replace(last, memory=node_history.remember_cluster(last, observation(MIXED, **keys)))
-    assert (last.memory == poll().memory) is is_steady
+        last = replace(
+            last, history=node_history.remember_cluster(last, observation(MIXED, **keys))
+        )
+    assert (last.history == poll().history) is is_steady
 
 
 def test_another_set_of_healthy_voters_is_not_steady_yet():
@@ -94,14 +96,14 @@ def test_the_voters_are_in_order():
 
 
 def test_the_tasks_of_an_unfinished_deployment_unsettle_nothing():
-    back, last = "good0 good0 new1 > good0", poll({"voters": OLD, "left": 1})
+    back, last = "good0 good0 new1 > good0", poll({"voters": OLD, "outdated_count": 1})
     assert of_cluster(last, back, n2=DOWN) == of_cluster(last, back, **NOBODY) == {}
     assert of_cluster(last, back, term=8) == {"term": 8}
 
 
 def test_each_replaced_node_is_progress_and_forgets_the_elections():
-    found = of_cluster(poll({"left": 3, "elections": (990.0,)}))
-    assert found == {"left": 2, "progress_at": 1000.0, "elections": ()}
+    found = of_cluster(poll({"outdated_count": 3, "elections": (990.0,)}))
+    assert found == {"outdated_count": 2, "progress_at": 1000.0, "elections": ()}
 
 
 def test_an_election_counts_for_five_minutes():
@@ -150,8 +152,8 @@ def test_a_poll_remembers_the_data_that_only_one_member_had_when_it_last_respond
     assert "sole_copies" not in of_cluster(last, n0=OUTSIDE, n1=OUTSIDE, n2=OUTSIDE)
 
 
-def of_version(memory=None, gap=2.0, known=None, **keys):
-    before, known = replace(STEADY, **memory or {}), known or record()
+def of_version(history=None, gap=2.0, known=None, **keys):
+    before, known = replace(STEADY, **history or {}), known or record()
     after = node_history.remember_version(before, observation(MIXED, known, **keys), known, gap)
     return changes(before, after)
 
@@ -212,7 +214,7 @@ def test_a_reply_that_an_old_voter_has_missed_is_remembered_for_five_minutes():
 
 
 @pytest.mark.parametrize(
-    ("memory", "keys", "earlier"),
+    ("history", "keys", "earlier"),
     [
         ({"earlier_alarms": None}, {"n2": OUTSIDE}, ("CORRUPT", "NOSPACE")),
         ({"earlier_alarms": None}, {}, ()),
@@ -225,9 +227,9 @@ def test_a_reply_that_an_old_voter_has_missed_is_remembered_for_five_minutes():
         ({"earlier_alarms": ("old",)}, {}, ("old",)),
     ],
 )
-def test_the_clusters_alarms_from_before_the_new_version_do_not_count(memory, keys, earlier):
-    found = of_version({"voted": {}, **memory}, n0=FULL, **keys)
-    assert found.get("earlier_alarms", memory["earlier_alarms"]) == earlier
+def test_the_clusters_alarms_from_before_the_new_version_do_not_count(history, keys, earlier):
+    found = of_version({"voted": {}, **history}, n0=FULL, **keys)
+    assert found.get("earlier_alarms", history["earlier_alarms"]) == earlier
 
 
 def test_elections_from_before_the_new_version_do_not_count_against_it():
@@ -237,10 +239,10 @@ def test_elections_from_before_the_new_version_do_not_count_against_it():
     assert node_history.remember_version(replace(STEADY, **before), seen, record(), 1.0).elections
 
 
-def fault(last=None, text=MIXED, known=None, limits=LIMITS, **keys):
+def fault(last=None, text=MIXED, known=None, settings=LIMITS, **keys):
     """``Error: cause``, or empty."""
     known = known or record()
-    found = verdict.find_fault(last or poll(), observation(text, known, **keys), known, limits)
+    found = verdict.find_fault(last or poll(), observation(text, known, **keys), known, settings)
     return f"{found.error}: {found.cause}" if found else ""
 
 
@@ -254,7 +256,7 @@ def test_the_teams_alarm_condemns_it_unless_it_cannot_be_undone():
 
 
 def test_a_fault_may_have_no_advice():
-    assert verdict.fault("DeploymentRefused", "it surges").advice == ""
+    assert verdict.build_fault("DeploymentRefused", "it surges").advice == ""
 
 
 def test_a_rollback_fails_only_by_tasks_that_do_not_start_and_by_time():
@@ -268,7 +270,7 @@ def test_a_rollback_fails_only_by_tasks_that_do_not_start_and_by_time():
 
 
 @pytest.mark.parametrize(
-    ("since", "known", "limits", "error"),
+    ("since", "known", "settings", "error"),
     [
         (990.0, record(), STATIC, "TwinsStarted"),
         (991.0, record(), STATIC, ""),
@@ -277,14 +279,14 @@ def test_a_rollback_fails_only_by_tasks_that_do_not_start_and_by_time():
         (990.0, record(), LIMITS, "ClusterUnsupported"),
     ],
 )
-def test_twins_and_what_else_cannot_be_guarded(since, known, limits, error):
+def test_twins_and_what_else_cannot_be_guarded(since, known, settings, error):
     last = poll({"unsupported_since": since})
     twins = "good0 new1 > new1 | good0 > new1"
-    assert fault(last, twins, known, limits, desired=1, **UNSUPPORTED).partition(":")[0] == error
+    assert fault(last, twins, known, settings, desired=1, **UNSUPPORTED).partition(":")[0] == error
 
 
 def test_an_unsupported_cluster_without_twins_says_why():
-    found = fault(poll({"unsupported_since": 900.0}), limits=STATIC, **UNSUPPORTED)
+    found = fault(poll({"unsupported_since": 900.0}), settings=STATIC, **UNSUPPORTED)
     assert found == "ClusterUnsupported: It is odd."
 
 
@@ -292,7 +294,7 @@ def test_data_are_lost_with_the_task_that_had_the_only_copy():
     last, text = poll({"sole_copies": {"id-n1": ("orders",)}}), "good0 good0:failed new1 > new1"
     lost = "DataLost: n1 stopped while holding the only copy of orders"
     assert fault(last, text, n1=DEAD) == lost
-    assert fault(last, text, limits=STATIC, n1=DEAD) == fault(poll(), text, n1=DEAD) == ""
+    assert fault(last, text, settings=STATIC, n1=DEAD) == fault(poll(), text, n1=DEAD) == ""
     assert fault(last, text, n1={"task": None}) == fault(last, n1=DOWN) == ""
 
 
@@ -304,7 +306,7 @@ def test_a_new_node_must_use_the_directory_that_has_the_only_copy(has_only_copy,
     old = says(data_places=(1,), must_keep_places=has_only_copy)
     last = poll(of_cluster(poll(), "good0 > new1 | good0 | good0", n0=old, desired=1))
     new = says(data_places=new_places)
-    found = fault(last, "new1 | good0 | good0", limits=STATIC, n0=new, desired=1)
+    found = fault(last, "new1 | good0 | good0", settings=STATIC, n0=new, desired=1)
     assert found.partition(":")[0] == error
 
 
@@ -388,7 +390,7 @@ def test_a_new_node_without_room_counts_unless_the_cluster_had_that_before():
 def compared(odd, *, majority=True, spare=(), before=(), at=1000.0):
     found = Comparison(Agreement.DIFFER, "keys", odd=odd, majority=majority, spare=spare)
     tasks = frozenset((*OLD, NEW))
-    return poll({"copies": Compared(found, at, tasks, odd_before=frozenset(before))})
+    return poll({"copies": ComparisonHistory(found, at, tasks, odd_before=frozenset(before))})
 
 
 @pytest.mark.parametrize(
@@ -413,7 +415,7 @@ def short_lock(minutes, **more):
 
 def test_the_locks_of_outdated_tasks_must_not_run_out():
     def after(seconds, **keys):
-        return fault(poll({"short_since": 1000.0 - seconds}), **keys)
+        return fault(poll({"renewal_overdue_since": 1000.0 - seconds}), **keys)
 
     said = (
         "LocksRunOut: ECS is not renewing the lock on n0, n1 and will stop that voter in 1.5 hours"
@@ -421,7 +423,7 @@ def test_the_locks_of_outdated_tasks_must_not_run_out():
     assert after(180, n0=short_lock(179.9), n1=short_lock(90)) == said
     assert after(180, n0=short_lock(9.001)).endswith("0.2 hours")
     assert after(180, n0=short_lock(180), n2=short_lock(1)) == ""
-    assert after(180, n0=short_lock(1), limits=replace(LIMITS, roll_back_others=False)) == ""
+    assert after(180, n0=short_lock(1), settings=replace(LIMITS, roll_back_others=False)) == ""
     assert after(180, n1=short_lock(1, role=RaftRole.LEARNER)) == ""
     assert after(180, n1={"locked_until": None}) == ""
     assert after(179, n0=short_lock(90)) == fault(n0=short_lock(90)) == ""
@@ -432,13 +434,18 @@ def test_the_locks_of_outdated_tasks_must_not_run_out():
 )
 def test_a_short_lock_is_remembered_until_it_is_renewed(before, minutes, since):
     seen = observation(MIXED, n0=short_lock(minutes))
-    assert node_history.remember_cluster(poll({"short_since": before}), seen).short_since == since
+    assert (
+        node_history.remember_cluster(
+            poll({"renewal_overdue_since": before}), seen
+        ).renewal_overdue_since
+        == since
+    )
 
 
 def test_nodes_with_expiring_locks_are_listed_in_order():
     seen = observation(MIXED, n0=short_lock(1), n1=short_lock(1))
-    turned = replace(seen.facts.observation, nodes=seen.facts.observation.nodes[::-1])
-    seen = replace(seen, facts=replace(seen.facts, observation=turned))
+    turned = replace(seen.analysis.observation, nodes=seen.analysis.observation.nodes[::-1])
+    seen = replace(seen, analysis=replace(seen.analysis, observation=turned))
     assert "on n0, n1 and" in node_history.why_locks_run_out(seen)
 
 
@@ -452,20 +459,20 @@ def test_a_node_has_node_minutes():
     automatic = {"can": replace(ETCD, automatic_promotion=True)}
     assert fault(late, **NOBODY, **automatic).startswith("DeploymentHeld: no node is responding")
     assert fault(late, **NOBODY) == fault(late, n2=DOWN, **automatic) == said
-    assert fault(late, limits=STATIC, **NOBODY, **automatic) == said
+    assert fault(late, settings=STATIC, **NOBODY, **automatic) == said
 
 
 @pytest.mark.parametrize(
-    ("memory", "seconds"),
+    ("history", "seconds"),
     [
         ({}, 3600),
         ({"bake": Bake(NEW, 1.0)}, 3900),
         ({"bake": Bake(NEW, 1.0, done=True), "baked": ("one", "other")}, 4200),
     ],
 )
-def test_each_bake_adds_to_the_deadline(memory, seconds):
+def test_each_bake_adds_to_the_deadline(history, seconds):
     said = "DeadlinePassed: the deployment timed out after 60 minutes: "
-    assert [fault(poll(memory, waited=n)) for n in (seconds - 1, seconds)] == ["", said]
+    assert [fault(poll(history, waited=n)) for n in (seconds - 1, seconds)] == ["", said]
 
 
 @pytest.mark.parametrize(
@@ -479,7 +486,7 @@ def test_each_bake_adds_to_the_deadline(memory, seconds):
     ],
 )
 def test_a_freeze_may_be_why_it_has_passed(known, phase, error):
-    seen = replace(observation(MIXED, known), frozen="It is Friday")
+    seen = replace(observation(MIXED, known), freeze_reason="It is Friday")
     assert verdict.find_fault(poll(waited=3600, phase=phase), seen, known, LIMITS).error == error
 
 

@@ -10,7 +10,7 @@ from quorumshift.guard.model.versions import (
     Image,
     IrreversibleUpgrades,
     Version,
-    differ,
+    versions_differ,
 )
 from tests.guard.situations import each, version
 
@@ -69,14 +69,14 @@ def test_only_a_tag_has_a_digest_that_is_worth_naming():
 
 def test_the_key_of_the_images_ignores_their_order_and_the_settings():
     turned = with_images(SIDECAR, *version("tuned1").images)
-    assert with_images(*GOOD.images, SIDECAR).key_of_images == turned.key_of_images
+    assert with_images(*GOOD.images, SIDECAR).images_fingerprint == turned.images_fingerprint
     named = [version("good0", pulled=False), version("new1", pulled=False), version("moved1")]
-    assert len({one.key_of_images for one in (GOOD, *named)}) == 4
+    assert len({one.images_fingerprint for one in (GOOD, *named)}) == 4
 
 
 def test_clusters_differ_by_any_service_that_both_have():
-    assert differ(each(version, "good0 new1"), each(version, "good0 good0"))
-    assert not differ(each(version, "good0 new1"), each(version, "good0"))
+    assert versions_differ(each(version, "good0 new1"), each(version, "good0 good0"))
+    assert not versions_differ(each(version, "good0 new1"), each(version, "good0"))
 
 
 @pytest.mark.parametrize(

@@ -38,7 +38,7 @@ def due(*rules):
     ],
 )
 def test_a_lack_of_capacity_counts_only_if_the_change_may_be_why(reason, fields, counts):
-    assert waits.counts_against(TaskFailure("t", reason), record(**fields)) is counts
+    assert waits.counts_against_version(TaskFailure("t", reason), record(**fields)) is counts
 
 
 @pytest.mark.parametrize(
@@ -52,13 +52,13 @@ def test_a_lack_of_capacity_counts_only_if_the_change_may_be_why(reason, fields,
     ],
 )
 def test_a_service_may_lack_a_task_that_the_next_step_needs(text, last, names):
-    assert waits.unplaced(last, observation(text, desired=3)) == names
+    assert waits.list_services_awaiting_placement(last, observation(text, desired=3)) == names
 
 
 def awaits(text, last, known=None, *, managed=True, **keys):
     known = known or record()
     seen = observation(text, known, desired=3, **keys)
-    new = new_nodes(seen, known, last.memory)
+    new = new_nodes(seen, known, last.history)
     return waits.awaits_version(last, seen, known, new, managed=managed)
 
 
@@ -105,7 +105,7 @@ def test_a_delay_counts_only_if_the_new_task_may_be_why(text, last, keys, counts
     ],
 )
 def test_only_a_lasting_interruption_restarts_the_wait_for_a_version(interrupted, has_waited):
-    memory = PollHistory(0.0)
+    history = PollHistory(0.0)
     for now in sorted({100, 600, 1000, *interrupted}):
-        memory = waits.remember_wait(memory, now, awaits=now not in interrupted)
-    assert waits.has_waited(memory, 1000, 900) is has_waited
+        history = waits.remember_wait(history, now, awaits=now not in interrupted)
+    assert waits.has_waited(history, 1000, 900) is has_waited

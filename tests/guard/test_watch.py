@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.guard.decisions.advice import next_step
-from quorumshift.guard.decisions.watch import observed
+from quorumshift.guard.decisions.watch import update_watch
 from quorumshift.guard.model.observation import GuardSettings
 from quorumshift.guard.model.state import Watch
 from tests.guard.observations import DOWN, OUTSIDE, observation, says
@@ -18,13 +18,13 @@ FAILED = replace(WATCH, failure="a task stopped")
 
 def after(watch, text=THREE, **keys):
     seen = observation(text, **keys)
-    return observed(watch, seen.facts, seen.services)
+    return update_watch(watch, seen.analysis, seen.services)
 
 
 def test_it_ends_at_its_time():
     assert (after(WATCH, at=1999.0), after(WATCH, at=2000.0)) == (WATCH, None)
     assert after(WATCH, at=2000.0, n2=DOWN) is None
-    assert (WATCH.is_on(1.0), FAILED.is_on(1.0), WATCH.irreversible) == (True, False, False)
+    assert (WATCH.is_active(1.0), FAILED.is_active(1.0), WATCH.irreversible) == (True, False, False)
 
 
 def test_a_task_that_is_still_starting_has_not_failed():
@@ -35,7 +35,7 @@ def test_a_task_that_is_still_starting_has_not_failed():
 def test_the_voters_are_in_order_so_that_nothing_is_stored_anew():
     seen = observation("new1 | new1 | new1 | new1 | new1", n3=DOWN, n4=DOWN)
     every = tuple(f"s{n}/new1/0" for n in range(5))
-    found = observed(replace(WATCH, voters=every), seen.facts, seen.services[::-1])
+    found = update_watch(replace(WATCH, voters=every), seen.analysis, seen.services[::-1])
     assert (found.voters, found.unwell) == (every, every[3:])
 
 

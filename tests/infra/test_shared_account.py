@@ -12,7 +12,7 @@ from quorumshift import starter
 from quorumshift.config import load
 from quorumshift.config.reading import as_stored
 from quorumshift.domain.errors import InvalidConfiguration
-from quorumshift.domain.messages.console import dashboard_page
+from quorumshift.domain.messages.console import link_to_dashboard
 from tests.install.test_template import properties, stack
 from tests.synthesized import GUARDS_NINE, IN_A_COMPANY, ROLLING, SMALLEST, synthesized
 
@@ -83,15 +83,16 @@ def test_names_for_the_whole_account_have_the_region_only_if_the_file_says_so():
 
 def test_a_message_links_to_the_dashboard_of_its_region():
     machine = "arn:aws:states:eu-west-1:123456789012:stateMachine:shop-deploy"
-    assert dashboard_page("shop", machine, by_region=True).endswith("/dashboard/shop-eu-west-1")
+    assert link_to_dashboard("shop", machine, by_region=True).endswith("/dashboard/shop-eu-west-1")
 
 
 @pytest.mark.parametrize(
-    ("server", "engine"), [*((server, "rolling") for server in starter.servers()), ("etcd", "")]
+    ("server", "engine"),
+    [*((server, "rolling") for server in starter.list_servers()), ("etcd", "")],
 )
 def test_a_new_file_has_the_region_in_its_names(tmp_path, server, engine):
     file = tmp_path / starter.CONFIGURATION
-    file.write_bytes(starter.files(server, "shop", engine)[file.name])
+    file.write_bytes(starter.build_files(server, "shop", engine)[file.name])
     assert load(file).names.by_region
 
 

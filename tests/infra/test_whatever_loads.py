@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from infra.bundled_node import use_bundled_node
 from quorumshift.config import checked, load
-from quorumshift.config.settings import RESOURCES, Settings
+from quorumshift.config.settings import RESOURCE_FIELDS, Settings
 from tests.config.generated import CHANGES, FILES, VALUES, accepted
 from tests.infra.template import Template, merged
 from tests.synthesized import AT_THE_LIMITS, SMALLEST, synthesized
@@ -28,7 +28,7 @@ NOT_OURS = ("W", "E1029", "E1150", "E1151", "E1154")
 def test_a_file_is_refused_or_reaches_the_functions(file, changes):
     found = load(file, accepted(file, changes))
     assert checked(found) == found
-    given = Settings.of(found, **dict.fromkeys(RESOURCES[:6], "x"))
+    given = Settings.of(found, **dict.fromkeys(RESOURCE_FIELDS[:6], "x"))
     assert Settings.read(given.environment()) == given
 
 
@@ -57,7 +57,9 @@ def test_every_file_that_loads_synthesizes(tmp_path):
         note(f"accepted: {kept}")
         found = load(file, kept)
         app = App(outdir=tempfile.mkdtemp(dir=tmp_path), analytics_reporting=False)
-        add_stacks(app, found, Artifacts(built.code(found), WORKFLOWS, built.layer(found)))
+        add_stacks(
+            app, found, Artifacts(built.build_code(found), WORKFLOWS, built.build_layer(found))
+        )
         app.synth()
 
     synthesizes()

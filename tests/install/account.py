@@ -7,7 +7,7 @@ import json
 from quorumshift.config import load
 from quorumshift.config.reading import as_stored
 from quorumshift.config.settings import Settings
-from quorumshift.names import GUARDS, PLACE, STORED
+from quorumshift.names import CDK_PATH_KEY, GUARD_CONFIG_KEY, GUARD_DESCRIPTION_SUFFIX
 from tests.adapters.aws.api import refusal
 from tests.engines.rolling.accounts import RollingAccount
 
@@ -18,7 +18,11 @@ def template_of(configuration, *, stored=True, place=""):
     """What the commands read of a guard's template. ``test_template.py`` has the real one."""
     names, variables = configuration.names, Settings.unprovisioned(configuration).environment()
     function = {"FunctionName": names.function("Observe"), "Environment": {"Variables": variables}}
-    notes = {STORED: as_stored(configuration), PLACE: place + names.stack} if stored else {}
+    notes = (
+        {GUARD_CONFIG_KEY: as_stored(configuration), CDK_PATH_KEY: place + names.stack}
+        if stored
+        else {}
+    )
     return {"Resources": {"Observe": {"Properties": function}, "Table": {"Metadata": notes}}}
 
 
@@ -26,7 +30,7 @@ def stack_of(name):
     return {
         "StackId": f"arn:{name}",
         "StackName": f"{name}-deployment",
-        "Description": f"Service {name}: {GUARDS}",
+        "Description": f"Service {name}: {GUARD_DESCRIPTION_SUFFIX}",
         "CreationTime": "2027-01-01",
         "StackStatus": "CREATE_COMPLETE",
         "Outputs": [{"OutputKey": "DeploymentVersion", "OutputValue": "0.3.0"}],

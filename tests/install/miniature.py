@@ -24,7 +24,7 @@ from quorumshift.config.reading import as_stored
 from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.install.assembly import BUCKET, Stack, packed
-from quorumshift.names import BLUE_GREEN_DEPLOYMENTS, STORED_BLUE_GREEN
+from quorumshift.names import BLUE_GREEN_CONFIG_KEY, BLUE_GREEN_DESCRIPTION_SUFFIX
 from quorumshift.report.nodes import NodeRow
 
 REFUSED = 4
@@ -138,7 +138,7 @@ class Miniature:
         stacks = []
         for part, resources in self.resources.items():
             is_pipeline = part == "deployment"
-            description = BLUE_GREEN_DEPLOYMENTS if is_pipeline else part
+            description = BLUE_GREEN_DESCRIPTION_SUFFIX if is_pipeline else part
             template = {
                 "Description": f"Service {self.name}: {description}",
                 "Parameters": {BUCKET: {"Type": "String"}},
@@ -166,7 +166,7 @@ class Miniature:
             )
             for name in ("Observe", "Keep", "SaveSnapshot")
         }
-        resources["Observe"]["Metadata"] = {STORED_BLUE_GREEN: as_stored(configuration)}
+        resources["Observe"]["Metadata"] = {BLUE_GREEN_CONFIG_KEY: as_stored(configuration)}
         for machine in ("deploy", "handover"):
             resources[machine] = resource(
                 "StepFunctions::StateMachine",
@@ -197,7 +197,7 @@ def miniature(world, engine, role, tmp_path, capsys, monkeypatch):
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "test")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "test")
     monkeypatch.setattr(installer.Installer, "synthesize", lambda _: (0, stacks.synthesize()))
-    monkeypatch.setattr(blue_green.doctor, "diagnosis", lambda _: stacks.doctor_groups)
+    monkeypatch.setattr(blue_green.doctor, "run_checks", lambda _: stacks.doctor_groups)
     monkeypatch.setattr(blue_green, "wait_for_cluster", stacks.wait_for_cluster)
     monkeypatch.setattr(Service, "describe_pending_settings", lambda _: "")
     monkeypatch.setattr("quorumshift.install.stacks.PAUSE_SECONDS", 0.2)
@@ -210,4 +210,4 @@ def answer_prompt(monkeypatch, answer):
     """Pretend to have a terminal, and call ``answer`` instead of asking for confirmation."""
     monkeypatch.setattr("sys.stdin.isatty", lambda: True)
     monkeypatch.setattr("sys.stderr.isatty", lambda: True)
-    monkeypatch.setattr(installer, "confirmed", lambda _: answer())
+    monkeypatch.setattr(installer, "ask_yes_no", lambda _: answer())

@@ -10,7 +10,7 @@ from greenlet import getcurrent
 
 from quorumshift.adapters.aws.guards import InstalledGuard
 from quorumshift.adopt.unguarded import find_unguarded
-from quorumshift.cli.listing import rows_of
+from quorumshift.cli.listing import read_guard_rows
 from quorumshift.domain.overview import Unguarded
 from tests.adapters.aws.api import Api, refusal
 from tests.crash.faults import Fault
@@ -29,7 +29,7 @@ def rows(at, *more):
 
     def read():
         world.functions.running[id(getcurrent())] = Invocation("command", world.hub.now)
-        return rows_of(guards, lambda name, *_: world.calls.client(name))
+        return read_guard_rows(guards, lambda name, *_: world.calls.client(name))
 
     with mock.patch("quorumshift.cli.listing.ThreadPoolExecutor") as made:
         made.return_value = contextlib.nullcontext(pool)

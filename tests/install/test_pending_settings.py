@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.cli.commands import deploy
 from quorumshift.cli.commands.install import settings
-from quorumshift.cli.main import parser
+from quorumshift.cli.main import build_parser
 from quorumshift.config import load
 from quorumshift.config.effects import find_effect
 from quorumshift.config.reading import differences
@@ -26,14 +26,14 @@ def offer(monkeypatch):
             return deploy_exit_code
 
         monkeypatch.setattr(deploy, "run", record_deployment)
-        monkeypatch.setattr(deploy, "confirmed", lambda _: answer)
+        monkeypatch.setattr(deploy, "ask_yes_no", lambda _: answer)
         monkeypatch.setattr(settings.StackSettings, "describe_pending", lambda _: pending)
         service = SimpleNamespace(
-            options=parser("install").parse_args(["install", *options.split()]),
+            options=build_parser("install").parse_args(["install", *options.split()]),
             definitions=SimpleNamespace(live=lambda: "orders:1"),
             describe_pending_settings=lambda: pending,
         )
-        return *settings.offer_settings(service), deployments
+        return *settings.offer_pending_settings(service), deployments
 
     return run
 

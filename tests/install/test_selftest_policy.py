@@ -5,16 +5,16 @@ import fnmatch
 import pytest
 from policy_sentry.shared.iam_data import get_service_prefix_data
 
-from quorumshift.install.policy_splitting import MANAGED, size
+from quorumshift.install.policy_splitting import MAX_MANAGED_CHARACTERS, count_policy_characters
 from quorumshift.selftest.names import RunNames
-from quorumshift.selftest.policy import selftest_policy
+from quorumshift.selftest.policy import build_selftest_policy
 from tests.install.test_policies import PREFIX, allows, needed
 
-POLICY = selftest_policy(PREFIX)
+POLICY = build_selftest_policy(PREFIX)
 
 
 def test_it_is_one_managed_policy_with_all_that_the_commands_need():
-    assert size(POLICY) <= MANAGED
+    assert count_policy_characters(POLICY) <= MAX_MANAGED_CHARACTERS
     actions = needed("selftest", "init", "install", "status", "unlock")
     # Its guard has no build and no snapshots for `doctor` to check.
     actions -= {"codebuild:BatchGetProjects", "s3:GetBucketPublicAccessBlock"}
@@ -65,5 +65,5 @@ def test_each_action_without_a_resource_type_is_granted_on_every_resource():
     ],
 )
 def test_it_allows_a_change_only_to_what_has_a_runs_name(action, resource):
-    assert allows(POLICY, action, resource.format(RunNames.new(quick=False).root))
+    assert allows(POLICY, action, resource.format(RunNames.generate(quick=False).root))
     assert not allows(POLICY, action, resource.format("main"))

@@ -7,8 +7,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from quorumshift.adapters.aws.guards import guard_in
-from quorumshift.cli.installed import changed_keys, configuration_of, key_lines
+from quorumshift.adapters.aws.guards import parse_guard_template
+from quorumshift.cli.installed import (
+    find_changed_keys,
+    find_stored_configuration,
+    format_changed_keys,
+)
 from quorumshift.config import Environment, load
 from quorumshift.config.settings import evidence_group
 from quorumshift.install.assembly import stacks_of
@@ -42,15 +46,15 @@ def properties(keys, kind=""):
 @pytest.mark.parametrize("keys", [{}, GUARDS_ONE, GUARDS_NINE, READY_BY_HTTP, IN_A_COMPANY])
 def test_the_stack_says_what_it_guards_and_keeps_its_configuration(keys):
     written = load(ROLLING, keys)
-    guard = guard_in(stack(keys).template, written.names.root)
+    guard = parse_guard_template(stack(keys).template, written.names.root)
     assert (guard.cluster, guard.services) == (written.names.cluster, written.ecs_services)
     assert (guard.store, guard.in_own_app) == (written.names.store, False)
-    assert configuration_of(guard) == written
+    assert find_stored_configuration(guard) == written
 
 
 def test_a_change_is_shown_key_by_key():
     new = {"deployment.approve": ["before-handover"], "environment.tags": {"team": "Zoë"}}
-    assert sorted(key_lines(changed_keys(load(ROLLING), load(ROLLING, new)))) == [
+    assert sorted(format_changed_keys(find_changed_keys(load(ROLLING), load(ROLLING, new)))) == [
         '  deployment.approve: [] → ["before-handover"]',
         '  environment.tags.team: not set → "Zoë"',
     ]
@@ -59,7 +63,7 @@ def test_a_change_is_shown_key_by_key():
 def test_in_an_earlier_release_the_ids_tell_the_teams_own_app():
     text = json.dumps(stack({}).template).replace("quorumshift:", "unknown:")
     nested = text.replace("fromkeeperdeployment", "fromOrderskeeperdeployment")
-    found = [guard_in(json.loads(one), "keeper") for one in (text, nested)]
+    found = [parse_guard_template(json.loads(one), "keeper") for one in (text, nested)]
     assert [(one.stored, one.in_own_app) for one in found] == [("", False), ("", True)]
 
 
@@ -114,5 +118,5 @@ def test_a_companys_tags_role_and_key_reach_aws():
     assert tag in created["Tags"]
     assert [tag in one["Tagging"]["TagSet"] for one in s3.asked("put_bucket_tagging")] == [True]
     assert {one["SSEKMSKeyId"] for one in s3.asked("put_object")} == {environment.upload_key}
-    PackageBucket(account, "plain", Environment()).put({"key": b""})
+    PackageBucket(account, "plain", Environment()).upload_missing({"key": b""})
     assert s3.asked("put_object")[-1]["ServerSideEncryption"] == "AES256"

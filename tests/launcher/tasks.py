@@ -28,7 +28,7 @@ class Launchers(Fleet):
     def __init__(self, directory):
         super().__init__(directory)
         self.launcher = directory / starter.LAUNCHER
-        self.launcher.write_bytes(starter.launcher("etcd"))
+        self.launcher.write_bytes(starter.build_launcher("etcd"))
         self.disks = []
         self._reaper = Reaper()
 

@@ -8,7 +8,7 @@ import signal
 import pytest
 
 from quorumshift.servers.etcd.launcher.client import Member
-from quorumshift.servers.etcd.launcher.member import Start, admission
+from quorumshift.servers.etcd.launcher.member import InitialCluster, find_admission
 from tests.launcher.tasks import PYTHON, call, get, launched, put, run
 from tests.rehearsal.fleet import change, control, leader, members, status, until
 
@@ -19,8 +19,8 @@ VOTER = Member("1", "first", "10.0.0.1", learner=False)
 
 def test_a_new_learner_joins_with_exactly_the_listed_members():
     listed = [VOTER, Member("2", "", "10.0.0.2", learner=True)]
-    joins = Start({"10.0.0.1": "first", "10.0.0.2": "us"}, raft_id="2")
-    assert admission("10.0.0.2", "us", listed) == joins
+    joins = InitialCluster({"10.0.0.1": "first", "10.0.0.2": "us"}, raft_id="2")
+    assert find_admission("10.0.0.2", "us", listed) == joins
 
 
 @pytest.mark.parametrize(
@@ -33,7 +33,7 @@ def test_a_new_learner_joins_with_exactly_the_listed_members():
     ],
 )
 def test_nothing_else_is_an_admission(entry):
-    assert admission("10.0.0.2", "us", [VOTER, entry], removed={"9"}) is None
+    assert find_admission("10.0.0.2", "us", [VOTER, entry], removed={"9"}) is None
 
 
 def test_a_task_is_healthy_without_a_cluster_and_starts_none(tmp_path):

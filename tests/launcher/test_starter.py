@@ -42,7 +42,9 @@ def test_it_writes_a_configuration_for_the_launcher_beside_it(folder):
 def test_the_rolling_cluster_has_no_load_balancer_and_sends_clients_to_etcd_itself(folder):
     assert main(["init", "--server", "etcd", "--engine", "rolling", "--name", "orders"]) == 0
     assert listed(folder) == FILES
-    (folder / "usual.toml").write_bytes(starter.files("etcd", "orders")[starter.CONFIGURATION])
+    (folder / "usual.toml").write_bytes(
+        starter.build_files("etcd", "orders")[starter.CONFIGURATION]
+    )
     written, usual = load(folder / "quorumshift.toml"), load(folder / "usual.toml")
     assert (written.deployment.engine, written.load_balancer) == ("rolling", LoadBalancer())
     assert written.service == replace(usual.service, trial_path="", port=usual.raft.port)
@@ -95,10 +97,12 @@ def test_a_running_service_has_its_own_image(folder, capsys):
 
 
 def test_the_launcher_carries_the_licence_of_its_library():
-    assert b"MIT" in zipfile.ZipFile(io.BytesIO(starter.launcher("etcd"))).read("h11/LICENSE.txt")
+    assert b"MIT" in zipfile.ZipFile(io.BytesIO(starter.build_launcher("etcd"))).read(
+        "h11/LICENSE.txt"
+    )
 
 
 def test_the_launcher_does_not_change_with_the_time(monkeypatch):
-    first = starter.launcher("etcd")
+    first = starter.build_launcher("etcd")
     monkeypatch.setattr("time.time", lambda: 2e9)
-    assert starter.launcher("etcd") == first
+    assert starter.build_launcher("etcd") == first

@@ -33,7 +33,7 @@ def test_the_seeds_cover_every_operation():
     ("target", "bug", "operation", "failure"),
     [
         pytest.param(
-            "quorumshift.usecases.revisions.Revisions._keep_serving_image",
+            "quorumshift.usecases.revisions.RevisionChooser._keep_serving_image",
             lambda self, choice: choice,
             sequences.apply_settings,
             r"serving \[\('v1', 'changed",

@@ -18,7 +18,7 @@ from botocore.exceptions import ClientError
 from quorumshift.config.checks import OwnCheck
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.domain.messages.execution import Execution, Position
-from quorumshift.report.record import record
+from quorumshift.report.record import build_execution_record
 from tests.crash.faults import read
 from tests.crash.rolling.world import KINDS, ROLLING, RollingWorld
 from tests.crash.world import World
@@ -318,7 +318,7 @@ def told(what: str) -> tuple[Execution, Position]:
 
 def messages() -> str:
     """A paragraph for each failure."""
-    records = {what: record(*told(what), 0) for what in FAILURES}
+    records = {what: build_execution_record(*told(what), 0) for what in FAILURES}
     return "\n".join(
         f"{what}\n{one['error']}: {one['cause']}\nnext: {one['next']}\n"
         for what, one in records.items()

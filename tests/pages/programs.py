@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from quorumshift.cli.main import COMMANDS, parser
+from quorumshift.cli.main import COMMANDS, build_parser
 from tests.pages.blocks import ROOT
 from tests.parts.table import PARTS
 
@@ -52,7 +52,7 @@ def _quorumshift(words: list[str]) -> str:
 
 
 def _without_unknown(words: list[str]) -> None:
-    _, unknown = parser(words[0]).parse_known_args(words)
+    _, unknown = build_parser(words[0]).parse_known_args(words)
     if unknown:
         raise ValueError(f"unknown: {unknown}")
 

@@ -18,19 +18,19 @@ from typing import Any
 
 from infra.permissions import callers
 from infra.permissions.actions import WITHOUT_RESOURCE
-from quorumshift.cli.commands.manual import pages, resolve
-from quorumshift.cli.errors import code_of
-from quorumshift.cli.main import parser
+from quorumshift.cli.commands.manual import list_pages, resolve_link
+from quorumshift.cli.errors import exit_code_for
+from quorumshift.cli.main import build_parser
 from quorumshift.config.effects import list_tables
-from quorumshift.config.keys import PORT, KeyRule, keys_of, rule_of
-from quorumshift.config.schema import MOST_CHARACTERS, MOST_ITEMS, rooms
-from quorumshift.doctor.diagnose import all_queries
+from quorumshift.config.keys import PORT, KeyRule, get_key_fields, resolve_rule
+from quorumshift.config.schema import MAX_LIST_ITEMS, MAX_VALUE_CHARACTERS, load_extensions
+from quorumshift.doctor.diagnose import list_all_queries
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.releases import FORMAT
 from quorumshift.engines.rolling.config import _UNUSED
-from quorumshift.files import MOST_BYTES, MOST_LEVELS
-from quorumshift.function_specs import FunctionSpec, action_of
+from quorumshift.files import MAX_FILE_BYTES, MAX_NESTING_LEVELS
+from quorumshift.function_specs import FunctionSpec, strip_grant_suffix
 from tests.pages.blocks import ROOT
 from tests.pages.workflow import readme
 from tests.sample import EVERY_SPEC, FUNCTIONS_OF
@@ -58,7 +58,7 @@ def _markdown(text: str) -> str:
 
 def _linked(text: str) -> str:
     def link(named: re.Match[str]) -> str:
-        file = pages().get(resolve(named[0])[0], ROOT / named[0])
+        file = list_pages().get(resolve_link(named[0])[0], ROOT / named[0])
         return f"[{file.name}]({os.path.relpath(file, ROOT / 'docs' / 'reference')})"
 
     return re.sub(r"docs/[\w/-]+\.(?:md|yaml)", link, text)
@@ -70,7 +70,9 @@ def _codes(words: Iterable[str]) -> str:
 
 def command_parsers() -> dict[str, argparse.ArgumentParser]:
     """Command → its parser."""
-    (action,) = (one for one in parser()._actions if isinstance(one, argparse._SubParsersAction))
+    (action,) = (
+        one for one in build_parser()._actions if isinstance(one, argparse._SubParsersAction)
+    )
     return dict(action.choices)
 
 
@@ -116,7 +118,7 @@ def commands() -> str:
         )
         parts += [f"## {name}", _markdown(command.description or ""), "\n".join(own)]
         parts.append(f"{also} {codes}".strip())
-    endings = itertools.groupby(sorted(ExecutionResult, key=code_of), code_of)
+    endings = itertools.groupby(sorted(ExecutionResult, key=exit_code_for), exit_code_for)
     return _page(
         "Commands",
         "This page lists every command and its options. For examples, see "
@@ -174,17 +176,17 @@ def _allowed(rule: KeyRule) -> str:
 
 def _keys(table: str, kind: type[Any]) -> Iterator[str]:
     meanings = (docstrings(Policy) if table == "raft" else {}) | docstrings(kind)
-    for field in keys_of(kind).values():
+    for field in get_key_fields(kind).values():
         assert field.name in meanings, f"{table}.{field.name} needs a docstring below it"
         effect = f"*{field.metadata['effect']}*"
-        form = "; ".join(filter(None, (_default(field), _allowed(rule_of(field)), effect)))
+        form = "; ".join(filter(None, (_default(field), _allowed(resolve_rule(field)), effect)))
         meaning = _markdown(meanings[field.name]).replace(r"\*\*", "**")  # keep warnings bold
         yield f"- `{field.name}` ({form}): {meaning}"
 
 
 def _keys_of_a_guard() -> str:
     """Say which keys belong to which way to deploy, from the rules that refuse the others."""
-    engines = dict(rooms("deployment"))
+    engines = dict(load_extensions("deployment"))
     own = engines.pop("rolling").exclusive
     others = {key for engine in engines.values() for key in engine.exclusive}
     others |= {"checks.holds", "checks.when", *" ".join(_UNUSED.values()).split()}
@@ -223,10 +225,10 @@ def configuration() -> str:
         "case-sensitive. The container's environment variables and commands are passed on exactly "
         "as you write them, and can total 64 KiB. The one exception is a `{{resolve:…}}` reference "
         "in `[service]`, which CloudFormation expands. Any other value can have up to "
-        f"{MOST_CHARACTERS:,} characters, and a list can have up to {MOST_ITEMS:,} items.",
+        f"{MAX_VALUE_CHARACTERS:,} characters, and a list can have up to {MAX_LIST_ITEMS:,} items.",
         "This file, like any other that you pass to quorumshift, can be UTF-8 or UTF-16, with or "
         "without a byte-order mark, and can use any line endings. Files are limited to "
-        f"{MOST_BYTES // 2**20} MiB and {MOST_LEVELS} levels of nesting.",
+        f"{MAX_FILE_BYTES // 2**20} MiB and {MAX_NESTING_LEVELS} levels of nesting.",
         "## Which keys a guard reads",
         _keys_of_a_guard(),
         *parts,
@@ -241,26 +243,28 @@ def _actions(actions: Iterable[str]) -> str:
     )
 
 
-def _needs(needs: callers.Needs) -> str:
+def _needs(needs: callers.CallerPermissions) -> str:
     if needs.note.endswith("prints the whole policy."):
         return needs.note
     others = " and ".join(f"`{name}`" for name in needs.includes)
     includes = f"The permissions for {others}, plus " if others else ""
-    return f"{includes}{_actions(needs.each())}.\n\n{needs.note}".strip()
+    return f"{includes}{_actions(needs.list_actions())}.\n\n{needs.note}".strip()
 
 
-def _commands() -> dict[tuple[str, ...], callers.Needs]:
+def _commands() -> dict[tuple[str, ...], callers.CallerPermissions]:
     """Add the actions that the doctor's queries declare, unless `status` needs them too."""
     of_status = {
-        one for names in (("status", "plan"), ("verify",)) for one in callers.COMMANDS[names].each()
+        one
+        for names in (("status", "plan"), ("verify",))
+        for one in callers.COMMANDS[names].list_actions()
     }
-    declared = {action for query in all_queries() for action in query.actions} - of_status
+    declared = {action for query in list_all_queries() for action in query.actions} - of_status
     doctor = dataclasses.replace(callers.COMMANDS["doctor",], actions=" ".join(sorted(declared)))
     return {**callers.COMMANDS, ("doctor",): doctor}
 
 
 def _granted_actions(specs: Iterable[FunctionSpec]) -> set[str]:
-    return {action_of(action) for spec in specs for action in spec.actions}
+    return {strip_grant_suffix(action) for spec in specs for action in spec.actions}
 
 
 def _list_writes(specs: Iterable[FunctionSpec]) -> str:
@@ -282,7 +286,7 @@ def permissions() -> str:
         f"These commands don't need an AWS account: {_codes(callers.WITHOUT_AWS)}.",
         *(f"### {_codes(names)}\n\n{_needs(one)}" for names, one in _commands().items()),
         "### With the `ecs` engine",
-        f"Replace the CodeDeploy actions above with {_needs(callers.BY_ECS)}",
+        f"Replace the CodeDeploy actions above with {_needs(callers.ECS_ENGINE)}",
         "### With the guard",
         f"Replace the CodeDeploy and load balancer actions above with {_needs(callers.ROLLING)}",
         "## Functions",

@@ -3,7 +3,7 @@
 import re
 import subprocess
 
-from quorumshift.cli.commands.manual import sections
+from quorumshift.cli.commands.manual import split_sections
 from tests.pages.blocks import ROOT
 
 PATH = re.compile(r"(?<![\w/.-])(docs/[\w/-]+\.md)(?:#([\w-]+))?")
@@ -12,7 +12,9 @@ OLD_NAMES_ALLOWED = (":!tests/releases/[0-9]*", ":!tests/cli/test_manual.py", ":
 
 def exists(path, anchor):
     file = ROOT / path
-    return file.exists() and (not anchor or anchor in sections(file.read_text(encoding="utf-8")))
+    return file.exists() and (
+        not anchor or anchor in split_sections(file.read_text(encoding="utf-8"))
+    )
 
 
 def test_no_file_refers_to_a_page_that_has_moved():

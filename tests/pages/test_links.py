@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.cli.commands.manual import pages, resolve
+from quorumshift.cli.commands.manual import list_pages, resolve_link
 from tests.pages.blocks import PAGES, ROOT
 
 _FOLDERS = "benchmarks|docs|examples|infra|packages|quorumshift|tasks|tests|workflows"
@@ -49,7 +49,9 @@ def git(*arguments: str) -> list[str]:
 
 def is_there(path: str) -> bool:
     """Messages name a page without its folder, as `quorumshift manual` takes it."""
-    return (ROOT / path).exists() or (path.count("/") == 1 and resolve(path)[0] in pages())
+    return (ROOT / path).exists() or (
+        path.count("/") == 1 and resolve_link(path)[0] in list_pages()
+    )
 
 
 def test_every_page_that_the_source_names_is_there() -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.cli.commands.manual import sections
+from quorumshift.cli.commands.manual import split_sections
 from quorumshift.cli.main import main
 from quorumshift.config import load
 from quorumshift.domain.messages import guard
@@ -167,7 +167,7 @@ def test_the_runbook_shows_a_real_message_and_has_each_section_that_one_names(tm
         at.until_ended()
         assert at.world.aws.messages[-1][2].startswith(f"{shown_.text}\n\n")
     named = (guard.WAITS, guard.ROLLED_BACK, guard.NODE_DOWN, guard.QUORUM_LOST)
-    found = sections((ROOT / RUNBOOK).read_text())
+    found = split_sections((ROOT / RUNBOOK).read_text())
     restores = ("data-was-lost", guard.NO_SNAPSHOT)
     assert [*found] == ["runbook", *named, *restores, guard.HOTFIX, guard.BROKEN]
 

@@ -10,7 +10,7 @@ import pytest
 
 from infra.permissions import callers
 from quorumshift.config import load
-from quorumshift.domain.deployment.checks import Answer, event, read_answer
+from quorumshift.domain.deployment.checks import Answer, build_check_event, parse_function_response
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, Traffic
 from quorumshift.domain.messages.execution import ExecutionResult
 from tests.pages.blocks import ROOT, blocks
@@ -58,7 +58,7 @@ def test_every_command_says_what_its_caller_needs() -> None:
 def test_who_stops_a_deployment_of_ecs_is_told_what_that_needs() -> None:
     """The command makes the same calls as the state."""
     state = FUNCTIONS_OF["ecs"]["StopDeployment"]
-    assert set(state.actions) <= set(callers.BY_ECS.each())
+    assert set(state.actions) <= set(callers.ECS_ENGINE.list_actions())
 
 
 # The README's figures are those of docs/internals/performance.md.
@@ -89,14 +89,14 @@ def test_the_function_gets_what_the_page_says() -> None:
         traffic=Traffic(90, 10),
         revision=int(revision),
     )
-    assert event(service, service, told["testUrl"], rollout) == told
+    assert build_check_event(service, service, told["testUrl"], rollout) == told
 
 
 def test_what_the_page_lets_it_return_is_read() -> None:
     page = (ROOT / "docs" / "reference" / "checks.md").read_text(encoding="utf-8")
     yes, no = re.findall(r'`(\{"ok": .*?\})`', page)
-    assert read_answer(yes).ok is True
-    assert read_answer(no) == Answer(False, "3 of 40 payments failed")
+    assert parse_function_response(yes).ok is True
+    assert parse_function_response(no) == Answer(False, "3 of 40 payments failed")
 
 
 def test_the_checks_on_the_page_can_be_configured() -> None:

@@ -18,10 +18,10 @@ from quorumshift.domain.deployment import poll
 from quorumshift.domain.messages.execution import Event, EventType
 from quorumshift.domain.messages.failure import HOW_TO_END_A_HOLD
 from quorumshift.guard.decisions import verdict
-from quorumshift.report.github import as_markdown
-from quorumshift.report.record import as_text, failure_of, record
+from quorumshift.report.github import format_job_summary
+from quorumshift.report.record import build_execution_record, format_record, get_failure
 from quorumshift.report.timeline import Timeline
-from quorumshift.report.web.page import PageModel, as_html, without_advice_to_report
+from quorumshift.report.web.page import PageModel, remove_report_advice, render_html
 from tests.engines.rolling.terminal import ADDRESS
 from tests.pages.blocks import ROOT
 from tests.pages.failures import FAILURES, GOLDEN, after, messages, told
@@ -72,30 +72,32 @@ def test_every_output_has_the_name_the_evidence_what_was_done_and_the_next_comma
     assert execution.error == failure.name
     assert failure.seen in execution.cause
     assert failure.done in execution.cause
-    found, story = record(execution, place, 0), PageModel(Policy())
-    story.take(Event(1, execution.started, EventType.LEFT, place.state, place.document))
-    page = story.whole(execution, execution.started) | {"news": []}  # nobody has to read the log
+    found, story = build_execution_record(execution, place, 0), PageModel(Policy())
+    story.add_event(Event(1, execution.started, EventType.LEFT, place.state, place.document))
+    page = story.build_full_data(execution, execution.started) | {
+        "news": []
+    }  # nobody has to read the log
     sent = (_as_one_text(text) for _, _, text in after(what).aws.messages)
     message = next(text for text in sent if letters(execution.cause) in letters(text))
     outputs = {
         "message": message,
-        "terminal": as_text(found),
+        "terminal": format_record(found),
         "JSON": json.dumps(found),
-        "GitHub's summary": as_markdown(found, Timeline()),
+        "GitHub's summary": format_job_summary(found, Timeline()),
         "page": " ".join(str(page[key]) for key in ("title", "cause", "next")),
-        "report": as_html(page).replace(r"\n", " "),  # its data is JSON
+        "report": render_html(page).replace(r"\n", " "),  # its data is JSON
     }
     for output, text in outputs.items():
         for part in (failure.name, execution.cause, found["next"]):
             assert letters(part) in letters(text), output
     assert f"\nCommands:\n  {found['next']} " in message
-    assert "quorumshift report" not in json.dumps(without_advice_to_report(page))
+    assert "quorumshift report" not in json.dumps(remove_report_advice(page))
 
 
 @pytest.mark.parametrize("what", FAILURES)
 def test_the_text_names_no_other_command_than_the_next_one(what: str) -> None:
     execution, place = told(what)
-    failure = failure_of(execution, place)
+    failure = get_failure(execution, place)
     assert failure.state, "it is the stored value"
     text = failure.text().replace(HOW_TO_END_A_HOLD[1:], "")  # the operator chooses
     for named in re.findall(r"`(quorumshift \w+)", text):
@@ -107,7 +109,9 @@ def test_an_execution_of_a_release_that_stored_no_failure_reads_the_same(what: s
     execution, place = told(what)
     outcome = {key: value for key, value in place.document["outcome"].items() if key != "failure"}
     earlier = replace(place, document={**place.document, "outcome": outcome})
-    assert record(execution, earlier, 0) == record(execution, place, 0)
+    assert build_execution_record(execution, earlier, 0) == build_execution_record(
+        execution, place, 0
+    )
 
 
 def _as_one_text(message: str) -> str:

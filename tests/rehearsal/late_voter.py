@@ -6,7 +6,7 @@ It prints the result as JSON. A process of its own, because it has an embedded A
 import signal
 import threading
 
-from quorumshift.cli.main import parser
+from quorumshift.cli.main import build_parser
 from quorumshift_rehearsal.command.arguments import scale_of
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.run import Rehearsal
@@ -24,7 +24,7 @@ def stall_a_follower(rehearsal):
 
 
 def main():
-    options = Options(**scale_of(parser().parse_args(["rehearse"])), fault=None)
+    options = Options(**scale_of(build_parser().parse_args(["rehearse"])), fault=None)
     with Rehearsal(options) as rehearsal:
 
         def at_the_first_step(event):

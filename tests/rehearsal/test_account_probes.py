@@ -159,10 +159,10 @@ def reported(account: Account, number: int) -> list[tuple[tuple[str, str], str]]
             for answer in QUESTIONS[name].answers:
                 setting = {"true": True, "false": False}.get(answer.value, answer.value)
                 setattr(account.uncertain, name, setting)
-                found.append(((name, answer.value), probes.ask(name).answer))
+                found.append(((name, answer.value), probes.run_probe(name).answer))
             setattr(account.uncertain, name, before)
     finally:
-        assert removals.carry_out() == ()
+        assert removals.delete_all() == ()
     return found
 
 
@@ -174,12 +174,12 @@ def test_the_probes_of_the_guard_see_what_the_other_settings_do_to_it(account: A
     try:
         sandbox.build(account.subnets)
         uncertain.protected = "leave"
-        assert probes.ask("protects_in_rollback").answer == "true"
+        assert probes.run_probe("protects_in_rollback").answer == "true"
         uncertain.protected, uncertain.rollback = "end", "move-end-ask"
-        assert probes.ask("protects_in_rollback").answer == "false"
-        assert probes.ask("guards_rollback").answer == "false"
+        assert probes.run_probe("protects_in_rollback").answer == "false"
+        assert probes.run_probe("guards_rollback").answer == "false"
     finally:
-        assert removals.carry_out() == ()
+        assert removals.delete_all() == ()
 
 
 @pytest.mark.parametrize("name", [one for one in ROLLING if one != "protects_draining"])
@@ -205,9 +205,9 @@ def test_each_probe_of_rolling_deployments_reports_its_setting(
         sandbox.build(account.subnets)
         for value in values:
             setattr(account.uncertain, name, {"true": True, "false": False}.get(value, value))
-            found.append(RollingProbes(sandbox, clock, tell).ask(name).answer)
+            found.append(RollingProbes(sandbox, clock, tell).run_probe(name).answer)
     finally:
-        assert removals.carry_out() == ()
+        assert removals.delete_all() == ()
     assert (found, account.left()) == (values, [])
 
 
@@ -298,7 +298,7 @@ def test_what_is_left_is_named_with_a_command_that_removes_it(account: Account) 
 
     removals = Removals(Hurried(), tell)
     Builder(account.ask, f"{PREFIX}-left", removals, Hurried()).build(account.subnets)
-    left = removals.carry_out()
+    left = removals.delete_all()
     assert len(left) == len(account.left()) == 9
     for one in left:
         inner = re.findall(r'"\$\((.*)\)"', one.command)
@@ -306,5 +306,5 @@ def test_what_is_left_is_named_with_a_command_that_removes_it(account: Account) 
         assert [
             refusal(shlex.split(each)) for each in (*inner, *outer) if refusal(shlex.split(each))
         ] == []
-    assert removals.carry_out() == ()
+    assert removals.delete_all() == ()
     assert account.left() == []

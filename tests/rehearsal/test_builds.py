@@ -11,7 +11,7 @@ from awsstage.server import EmbeddedAws
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.codebuild import CodeBuilds
 from quorumshift.domain.errors import BuildFailed, InvalidRequest
-from quorumshift.domain.request.builds import BuildStatus, judge
+from quorumshift.domain.request.builds import BuildStatus, check_image_ready
 from quorumshift.domain.request.request import Source
 
 COMMIT = "0a1b2c3d" * 5
@@ -91,7 +91,7 @@ def test_a_commit_becomes_an_image_under_its_whole_name(
     first = builds.describe(build)
     assert (first.running, first.commit, first.image) == (True, "", "")
     seen = clock.until(lambda: builds.describe(build))
-    assert judge(seen, COMMIT[:7], 0, 3600)
+    assert check_image_ready(seen, COMMIT[:7], 0, 3600)
     assert (seen.commit, seen.image) == (COMMIT, f"{REPOSITORY}@{DIGEST}")
     assert pushed == [COMMIT]
     assert "/codebuild/123456789012/projects/" in seen.log
@@ -111,7 +111,7 @@ def test_a_build_that_fails_says_where_and_why(
     seen = clock.until(lambda: builds.describe(build))
     assert (seen.succeeded, seen.phase) == (False, phase)
     with pytest.raises(BuildFailed, match=says):
-        judge(seen, commit, 0, 3600)
+        check_image_ready(seen, commit, 0, 3600)
 
 
 def test_a_build_that_is_stopped_pushes_nothing(
@@ -122,7 +122,11 @@ def test_a_build_that_is_stopped_pushes_nothing(
     assert builds.stop("mark-2") == build
     assert builds.stop("mark-2") is None
     seen = builds.describe(build)
-    assert (seen.running, seen.phase, seen.said) == (False, "BUILD", "the build was stopped")
+    assert (seen.running, seen.phase, seen.failure_reason) == (
+        False,
+        "BUILD",
+        "the build was stopped",
+    )
     assert pushed == []
 
 

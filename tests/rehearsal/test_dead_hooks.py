@@ -6,19 +6,22 @@ import json
 
 from awsstage.core.world import World
 from awsstage.lambdas.code import packed
-from quorumshift.names import Names, module
+from quorumshift.names import Names, get_handler_module
 from quorumshift_rehearsal.faults.dead_hooks import SILENT_HOOK, silence_hook
 
 
 def test_a_silent_hook_asks_for_more_time_from_its_next_call_on(world: World, role: str) -> None:
     names, client = Names("silent"), world.client("lambda")
-    function, file = names.function(SILENT_HOOK), f"{module(SILENT_HOOK).replace('.', '/')}.py"
+    function, file = (
+        names.function(SILENT_HOOK),
+        f"{get_handler_module(SILENT_HOOK).replace('.', '/')}.py",
+    )
     code = "def handler(event, context): return {'hookStatus': 'SUCCEEDED'}"
     client.create_function(
         FunctionName=function,
         Role=role,
         Runtime="python3.12",
-        Handler=f"{module(SILENT_HOOK)}.handler",
+        Handler=f"{get_handler_module(SILENT_HOOK)}.handler",
         Code={"ZipFile": packed({file: code})},
     )
 

@@ -130,14 +130,14 @@ def test_patroni_keeps_every_write_with_only_two_nodes():
 
 @pytest.mark.slow
 def test_zookeeper_is_guarded_through_container_health_alone(tmp_path):
-    text, file = presets.whole_file("other", "zk"), tmp_path / "quorumshift.toml"
-    file.write_text(text.replace(presets.text("other", "zk"), BY_CONTAINER))
+    text, file = presets.render_example_file("other", "zk"), tmp_path / "quorumshift.toml"
+    file.write_text(text.replace(presets.render_tables("other", "zk"), BY_CONTAINER))
     result = rehearse("zookeeper", "--config", file, "--deployed-by", "outside")
     assert kept(result) == ("Deployed", 0, 0)
 
 
 def test_a_server_without_a_stand_in_is_refused_with_what_to_do(tmp_path, capsys):
-    (file := tmp_path / "quorumshift.toml").write_text(presets.whole_file("kafka", "log"))
+    (file := tmp_path / "quorumshift.toml").write_text(presets.render_example_file("kafka", "log"))
     assert main(["rehearse", "--config", str(file)]) == 2
     assert "raft check" in capsys.readouterr().err
 

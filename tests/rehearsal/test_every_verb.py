@@ -26,12 +26,12 @@ from awsstage.core.world import REGION
 from awsstage.testing.service import until
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
-from quorumshift.cli.action.aws_cli import History
+from quorumshift.cli.action.aws_cli import HistoryReader
 from quorumshift.cli.live_page import WebView
-from quorumshift.cli.main import main, parser
+from quorumshift.cli.main import build_parser, main
 from quorumshift.cli.service import Service
 from quorumshift.domain.deployment.approval import PAUSES
-from quorumshift.domain.messages.notice import answers_to
+from quorumshift.domain.messages.notice import list_approval_commands
 from quorumshift.report.forecast import NEW_IMAGE
 from quorumshift_rehearsal.samples import ETCD
 from quorumshift_rehearsal.used_actions import FILE
@@ -199,7 +199,7 @@ def what_was_deployed(stage: Stage) -> None:
     through_botocore = StepFunctionsExecutions(
         Client(lambda: stage.client("stepfunctions")), ""
     ).history(arn)
-    assert History(arn).read() == through_botocore, "the action's reader, through the AWS CLI"
+    assert HistoryReader(arn).read() == through_botocore, "the action's reader, through the AWS CLI"
 
 
 def a_report(stage: Stage, name: str) -> None:
@@ -470,7 +470,9 @@ def a_person_says(stage: Stage, verb: str, reason: str) -> None:
     assert f"the deployment in progress is {deployment['id']}, not d-NONE" in said
     who, comment = reason.split(" by ")[1].split(": ")
     where = ("--region", REGION, "--profile", "stage", "--debug")
-    advised = answers_to(deployment["id"], PAUSES["before-traffic"], "", "")[verb == "reject"]
+    advised = list_approval_commands(deployment["id"], PAUSES["before-traffic"], "", "")[
+        verb == "reject"
+    ]
     words = [verb, "--config", str(stage.described), "--comment", comment]
     words += ["--initiator", who, "--output", "json", *where]
     words += advised.line.removeprefix(f"quorumshift {verb} ").split()
@@ -482,11 +484,11 @@ def a_person_says(stage: Stage, verb: str, reason: str) -> None:
 
 def pressed(stage: Stage, action: str) -> str:
     """What a button of the latest deployment's page answers."""
-    service = Service(parser().parse_args(["watch", "--config", str(stage.described)]))
+    service = Service(build_parser().parse_args(["watch", "--config", str(stage.described)]))
     execution = next(service.executions.newest(1))
     with contextlib.closing(WebView(service, execution)) as view:
         for event in service.executions.history(execution.id):
-            view.model.take(event)
+            view.model.add_event(event)
         view.show(execution)
         address = urlsplit(view.url)
         origin = {"Origin": f"{address.scheme}://{address.netloc}"}
@@ -692,7 +694,9 @@ def test_against_what_is_packaged(step, shared, tmp_path, capsys):
 
 def test_every_verb_and_every_option_is_used_by_a_step():
     """That a step calls what it names is checked when it runs."""
-    (verbs,) = (one for one in parser()._actions if isinstance(one, argparse._SubParsersAction))
+    (verbs,) = (
+        one for one in build_parser()._actions if isinstance(one, argparse._SubParsersAction)
+    )
     offered = [
         " ".join((verb, *action.option_strings))
         for verb, its in verbs.choices.items()

@@ -47,7 +47,7 @@ def test_no_event_is_read_twice(world: World, machine: Machines) -> None:
 
     reader = StepFunctionsExecutions(SimpleNamespace(get_execution_history=page), arn)
     events, timeline = reader.history(execution, after=1), Timeline()
-    news = [one for event in events for one in timeline.take(event)]
+    news = [one for event in events for one in timeline.add_event(event)]
     assert [one.text for one in news if one.kind == "error"] == []
     numbers = [event.number for event in events]
     assert numbers == sorted(set(numbers))

@@ -9,7 +9,7 @@ pytestmark = pytest.mark.extended
 
 PROGRAM = """
 import signal, sys, threading, time
-from quorumshift.cli.signals import heed
+from quorumshift.cli.signals import enable_interrupts
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.run import Rehearsal
 from quorumshift_rehearsal.samples import ETCD
@@ -19,7 +19,7 @@ def signal_this_thread():
         time.sleep(0.01)
     signal.pthread_kill(threading.get_ident(), signal.SIGTERM)
 
-heed()
+enable_interrupts()
 with Rehearsal(Options(3, 20, 50, 60, None, ETCD.configuration)) as rehearsal:
     began = threading.Event()
     threading.Thread(target=lambda: began.wait() and signal_this_thread()).start()

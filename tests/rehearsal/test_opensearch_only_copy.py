@@ -59,8 +59,8 @@ def address(version, tmp_path):
 def test_a_node_may_stop_only_while_it_holds_no_only_copy(preset, address):
     table = declaration_of(preset, empty_disks=True)
     nodes = DeclaredNodes(table, PORT, Access(), KIND.full_capabilities)
-    until(lambda: nodes.ask("spare", address).yes, seconds=180)
-    assert nodes.ask("drained", address).yes
+    until(lambda: nodes.run_checks("spare", address).passed, seconds=180)
+    assert nodes.run_checks("drained", address).passed
 
     ask_json(address, PORT, "/orders", "PUT", {"settings": {"number_of_replicas": 1}})
 

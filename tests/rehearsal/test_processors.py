@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.cli.main import parser
+from quorumshift.cli.main import build_parser
 from quorumshift_rehearsal.command import arguments
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.processors import Processors
@@ -36,6 +36,6 @@ def test_all_but_waiting_counts_on_the_usable_processors(tmp_path: Path, monkeyp
     ],
 )
 def test_the_load_is_light_unless_more_is_asked_for(asked, rate, crowd) -> None:
-    scale = arguments.scale_of(parser().parse_args(["rehearse", *asked.split()]))
+    scale = arguments.scale_of(build_parser().parse_args(["rehearse", *asked.split()]))
     options = Options(**scale, fault=None)
     assert (options.rate, options.crowd(SNAKETRON)) == (rate, crowd)

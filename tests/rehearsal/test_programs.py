@@ -39,7 +39,7 @@ def script(file, text, mode=0o755):
 @pytest.fixture
 def started(tmp_path):
     """The configuration in a folder that ``init --server etcd`` has filled."""
-    for name, content in starter.files("etcd", "orders").items():
+    for name, content in starter.build_files("etcd", "orders").items():
         (tmp_path / name).write_bytes(content)
     return tmp_path / starter.CONFIGURATION
 
@@ -152,7 +152,7 @@ def test_a_program_that_dies_at_its_start_ends_the_rehearsal_with_its_last_words
 
 @pytest.mark.slow
 def test_a_command_is_deployed_and_its_writes_are_not_measured(tmp_path):
-    (tmp_path / "node.pyz").write_bytes(starter.launcher("etcd"))
+    (tmp_path / "node.pyz").write_bytes(starter.build_launcher("etcd"))
     # etcd's /health is a linearizable read, which a leadership transfer may fail.
     own = quick(ETCD, tmp_path, {"launcher = true": "", '"/health"': '"/version"'})
     ran = rehearse(own, [sys.executable, str(tmp_path / "node.pyz"), "etcd"])

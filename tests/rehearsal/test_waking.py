@@ -43,7 +43,7 @@ class Waiting:
 
     def saved(self, execution: str) -> int:
         """Wait for its end; by how many seconds the wait was shorter."""
-        return PollIntervals.of(
+        return PollIntervals.from_state(
             DeployState.read(json.loads(ended(self.world, execution)["output"]))
         ).seconds_saved
 
@@ -51,7 +51,9 @@ class Waiting:
         steps: Any = self.world.client("stepfunctions")
         events = map(read_event, steps.get_execution_history(executionArn=execution)["events"])
         timeline = Timeline()
-        return [one.text for event in events if event for one in timeline.take(event) if one.text]
+        return [
+            one.text for event in events if event for one in timeline.add_event(event) if one.text
+        ]
 
 
 @pytest.fixture

@@ -19,8 +19,8 @@ from awsstage.testing.machines import ended, kinds
 from awsstage.testing.made import function_arn
 from awsstage.testing.plugin import Functions
 from awsstage.testing.service import until
-from quorumshift.bundle import function_sources
-from quorumshift.states import HANDOVER, tasks
+from quorumshift.bundle import list_lambda_sources
+from quorumshift.states import HANDOVER, list_function_names
 from quorumshift_rehearsal.synthesis import ROOT
 from tests.sample import SETTINGS
 
@@ -57,7 +57,7 @@ def handover(world: World, role: str, functions: Functions, hold: Path) -> str:
     name = f"handover-{uuid.uuid4().hex[:8]}"
     made = functions(STAND_INS, "observe", "plan", "conclude", HOLD=str(hold))
     definition = GOLDEN.read_text(encoding="utf-8")
-    for state in tasks(HANDOVER):
+    for state in list_function_names(HANDOVER):
         stand_in = {"Observe": "observe", "Plan": "plan"}.get(state, "conclude")
         definition = definition.replace(f"${{{state}}}", function_arn(made[stand_in]))
     arn = world.client("stepfunctions").create_state_machine(
@@ -89,7 +89,7 @@ def package() -> bytes:
     """What goes to Lambda."""
     file = io.BytesIO()
     with zipfile.ZipFile(file, "w") as archive:
-        for name, path in function_sources(ROOT).items():
+        for name, path in list_lambda_sources(ROOT).items():
             archive.write(path, name)
     return file.getvalue()
 

@@ -30,9 +30,9 @@ from quorumshift import starter
 from quorumshift.cli.commands import manual
 from quorumshift.cli.documents import DOCUMENTS, schema
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.main import parser
-from quorumshift.config.keys import keys_of
-from quorumshift.config.schema import sections
+from quorumshift.cli.main import build_parser
+from quorumshift.config.keys import get_key_fields
+from quorumshift.config.schema import get_sections
 from quorumshift.domain import errors
 from quorumshift.domain.request.request import KEYS
 from quorumshift_rehearsal.faults.table import FAULTS
@@ -74,7 +74,9 @@ def interface() -> dict[str, set[str]]:
 
 
 def _commands() -> Promises:
-    (verbs,) = (one for one in parser()._actions if isinstance(one, argparse._SubParsersAction))
+    (verbs,) = (
+        one for one in build_parser()._actions if isinstance(one, argparse._SubParsersAction)
+    )
     for name, command in verbs.choices.items():
         for action in command._actions:
             for option in action.option_strings:
@@ -123,8 +125,8 @@ def _python() -> Promises:
         for place, one in enumerate(found):
             position = "" if one.kind is one.KEYWORD_ONLY else f"@{place}"
             yield f"python {name}", one.name + position
-    for table, (_, hint) in sections(quorumshift.config.Configuration).items():
-        for field in keys_of(getattr(hint, "__args__", [hint])[0]).values():
+    for table, (_, hint) in get_sections(quorumshift.config.Configuration).items():
+        for field in get_key_fields(getattr(hint, "__args__", [hint])[0]).values():
             yield f"table {table}", field.name
 
 
@@ -177,8 +179,8 @@ def table_writes() -> list[tuple[str, Any]]:
 def manual_names() -> str:
     """A line for each page: its name, and its anchors."""
     return "".join(
-        " ".join((name, *manual.sections(file.read_text(encoding="utf-8")))) + "\n"
-        for name, file in sorted(manual.pages().items())
+        " ".join((name, *manual.split_sections(file.read_text(encoding="utf-8")))) + "\n"
+        for name, file in sorted(manual.list_pages().items())
     )
 
 
@@ -188,8 +190,8 @@ def configurations() -> dict[str, str]:
     return {
         **{file.parent.name: file.read_text() for file in examples},
         "snaketron": (ROOT / "quorumshift.toml").read_text(),
-        "rolling": starter.files("etcd", "sample", "rolling")[starter.CONFIGURATION].decode(),
-        "declared": starter.files(PRESET, "sample")[starter.CONFIGURATION].decode(),
+        "rolling": starter.build_files("etcd", "sample", "rolling")[starter.CONFIGURATION].decode(),
+        "declared": starter.build_files(PRESET, "sample")[starter.CONFIGURATION].decode(),
     }
 
 

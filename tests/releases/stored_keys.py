@@ -27,9 +27,9 @@ from quorumshift.domain.request.request import Request
 from quorumshift.domain.serialization import aliases, key_of, stored_fields
 from quorumshift.guard.aws.setup_backup import SetupBackup
 from quorumshift.guard.aws.store import _JOURNALS
-from quorumshift.guard.model.alerts import Logged
+from quorumshift.guard.model.alerts import LoggedAlerts
 from quorumshift.guard.model.journals import Journal
-from quorumshift.guard.model.poll_state import PollState, Repairing
+from quorumshift.guard.model.poll_state import PollState, RepairLoopState
 from quorumshift.guard.model.state import GuardState
 from quorumshift.ports.deployments import StartedDeployment
 from quorumshift.updates.model import HealthCheck
@@ -48,7 +48,7 @@ ROOT_TYPES = {
     "table/notices": Retirement,
     "table/journals": Journal,
     **{f"table/{journal}": value_type for journal, (value_type, *_) in _JOURNALS.items()},
-    "log/actions": Logged,
+    "log/actions": LoggedAlerts,
     "deploy": DeployState,
     "deploy/request": Request,
     "deploy/room": Preemption,
@@ -61,7 +61,7 @@ ROOT_TYPES = {
     "handover/plan": Iteration,
     "handover/act": StepResult,
     "guard/observation": PollState,
-    "guard/repair": Repairing,
+    "guard/repair": RepairLoopState,
     "lambda/keep": PeriodicResult,
     "lambda/health-check": HealthCheck,
     "settings/checks": OwnCheck,

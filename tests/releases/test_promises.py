@@ -17,12 +17,12 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.functions import ObserveFunction
 from quorumshift.cli.preview import adapt_request_to_stacks
 from quorumshift.config import Deployment, load
-from quorumshift.domain.cluster.health import limited_nodes
+from quorumshift.domain.cluster.health import list_limited_nodes
 from quorumshift.domain.deployment.metadata import DeploymentMetadata, parse_metadata
 from quorumshift.domain.deployment.ownership import Owner
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import QuorumshiftError
-from quorumshift.domain.handover.lock_record import LockRecord, read_lock_record
+from quorumshift.domain.handover.lock_record import LockRecord, parse_lock_record
 from quorumshift.domain.releases import VERSION
 from quorumshift.domain.request.request import KEYS
 from quorumshift.domain.serialization import from_json, from_partial_json, stored_fields, to_json
@@ -120,7 +120,7 @@ def test_its_files_load_with_every_value(file):
                 "0123456789ab", 7, 6, irreversible=True, approve=("before-handover",)
             ),
         ),
-        (read_lock_record, "until:1790000000 before:-", LockRecord(1790000000.0)),
+        (parse_lock_record, "until:1790000000 before:-", LockRecord(1790000000.0)),
     ],
 )
 def test_marks_and_tags_keep_their_meaning(reader, text, means):
@@ -172,7 +172,7 @@ def unknown_keys(value):
 def look_at(answer):
     payload = io.BytesIO(json.dumps(answer).encode())
     lambdas = SimpleNamespace(invoke=lambda **_: {"Payload": payload})
-    return ObserveFunction(lambdas, None, Names("sample")).look(None)
+    return ObserveFunction(lambdas, None, Names("sample")).observe(None)
 
 
 @EACH
@@ -191,7 +191,7 @@ def test_a_node_that_was_stored_as_joins_only_is_limited():
     answer = stored(FORMAT_1)["observe"]
     nodes = answer["cluster"]["nodes"]
     marked = tuple(one["address"] for one in nodes if (one["report"] or {}).get("joinsOnly"))
-    assert limited_nodes(look_at(answer).cluster) == marked != ()
+    assert list_limited_nodes(look_at(answer).cluster) == marked != ()
 
 
 BACK = {"taskDefinition": "sample:1"}

@@ -8,7 +8,7 @@ from typing import Any
 
 from jsonschema import Draft202012Validator
 
-from quorumshift.cli.commands.tooling import document_of_another
+from quorumshift.cli.commands.tooling import find_plugin_output_type
 from quorumshift.cli.documents import DOCUMENTS, schema
 
 
@@ -25,7 +25,7 @@ def closed(schema: Any) -> Any:
 
 @functools.cache
 def validator(verb: str) -> Any:
-    found = schema(verb, DOCUMENTS.get(verb) or document_of_another(verb))
+    found = schema(verb, DOCUMENTS.get(verb) or find_plugin_output_type(verb))
     Draft202012Validator.check_schema(found)
     return Draft202012Validator(closed(found))
 

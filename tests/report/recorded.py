@@ -11,9 +11,14 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.adapters.aws.stepfunctions.history import read_event, read_execution
-from quorumshift.domain.messages.execution import Execution, ExecutionResult, ending
-from quorumshift.report.github import as_markdown
-from quorumshift.report.record import as_text, line, record, worth_a_line
+from quorumshift.domain.messages.execution import Execution, ExecutionResult, classify_execution
+from quorumshift.report.github import format_job_summary
+from quorumshift.report.record import (
+    build_execution_record,
+    format_entry,
+    format_record,
+    select_notable_entries,
+)
 from quorumshift.report.timeline import Timeline
 
 RECORDED = Path(__file__).parents[1] / "testdata" / "executions"
@@ -31,22 +36,24 @@ class Told:
 
     @property
     def ending(self) -> ExecutionResult:
-        return ending(self.execution.status, self.timeline.place)
+        return classify_execution(self.execution.status, self.timeline.position)
 
     @property
     def lines(self) -> list[str]:
-        return [line(news) for news in worth_a_line(self.timeline.entries)]
+        return [format_entry(news) for news in select_notable_entries(self.timeline.entries)]
 
     @property
     def record(self) -> dict[str, Any]:
-        return record(self.execution, self.timeline.place, self.execution.started + 60)
+        return build_execution_record(
+            self.execution, self.timeline.position, self.execution.started + 60
+        )
 
     @property
     def page(self) -> str:
-        return as_text(self.record)
+        return format_record(self.record)
 
     def markdown(self, console: str = "", footer: str = "") -> str:
-        return as_markdown(self.record, self.timeline, console, footer)
+        return format_job_summary(self.record, self.timeline, console, footer)
 
 
 def recording(name: str) -> dict[str, Any]:
@@ -59,7 +66,7 @@ def told(described: Mapping[str, Any], events: Events) -> Told:
     timeline = Timeline()
     for event in events:
         if read := read_event(event):
-            timeline.take(read)
+            timeline.add_event(read)
     return Told(read_execution(described), timeline)
 
 

@@ -14,19 +14,24 @@ from hypothesis import strategies as st
 from rich.console import Console
 
 from quorumshift.cli.documents import DOCUMENTS
-from quorumshift.cli.main import main, parser
+from quorumshift.cli.main import build_parser, main
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import Event, EventType, Execution
 from quorumshift.domain.serialization import to_json
-from quorumshift.report.github import as_markdown
-from quorumshift.report.record import as_text, line, record, worth_a_line
+from quorumshift.report.github import format_job_summary
+from quorumshift.report.record import (
+    build_execution_record,
+    format_entry,
+    format_record,
+    select_notable_entries,
+)
 from quorumshift.report.timeline import Timeline
-from quorumshift.report.watch_screen import Picture, scene
-from quorumshift.report.web.page import PageModel, as_html
+from quorumshift.report.watch_screen import Picture, build_scene
+from quorumshift.report.web.page import PageModel, render_html
 from tests.doctor.test_report import TREE, as_json
 from tests.report.matching import misfits
 from tests.report.recorded import NAMES, replayed
-from tests.report.test_plan import as_json as plan_as_json
+from tests.report.test_plan import format_plan_json as plan_as_json
 from tests.report.test_plan import prospect
 from tests.report.test_preview import PREVIEW
 from tests.report.web.histories import RESULTS
@@ -36,7 +41,9 @@ OF_THE_REHEARSAL = {"rehearse"}
 
 
 def test_every_verb_that_prints_json_has_a_schema() -> None:
-    (verbs,) = (one for one in parser()._actions if isinstance(one, argparse._SubParsersAction))
+    (verbs,) = (
+        one for one in build_parser()._actions if isinstance(one, argparse._SubParsersAction)
+    )
     prints = {
         verb
         for verb, its in verbs.choices.items()
@@ -160,15 +167,17 @@ def of_votes(document: dict[str, Any]) -> list[Event]:
 @given(documents(), st.sampled_from(["RUNNING", "FAILED", "ABORTED"]))
 def test_a_document_of_any_shape_can_be_shown(document: dict[str, Any], status: str) -> None:
     timeline = Timeline()
-    timeline.take(Event(1, 0.0, EventType.ENTERED, "FromTomorrow"))
-    news = timeline.take(Event(2, 1.0, EventType.LEFT, "FromTomorrow", document))
-    assert all(isinstance(line(one), str) for one in worth_a_line(news))
+    timeline.add_event(Event(1, 0.0, EventType.ENTERED, "FromTomorrow"))
+    news = timeline.add_event(Event(2, 1.0, EventType.LEFT, "FromTomorrow", document))
+    assert all(isinstance(format_entry(one), str) for one in select_notable_entries(news))
     execution = Execution("arn:e", "e", status, 0.0, None, {}, "", "")
-    found = record(execution, timeline.place, 2.0)
-    assert as_text(found)
-    assert as_markdown(found, timeline)
+    found = build_execution_record(execution, timeline.position, 2.0)
+    assert format_record(found)
+    assert format_job_summary(found, timeline)
     story = PageModel(Policy())
-    story.take_all([Event(2, 1.0, EventType.LEFT, "FromTomorrow", document)], of_votes(document))
-    assert as_html(story.whole(execution, 2.0))
+    story.add_histories(
+        [Event(2, 1.0, EventType.LEFT, "FromTomorrow", document)], of_votes(document)
+    )
+    assert render_html(story.build_full_data(execution, 2.0))
     console = Console(file=io.StringIO(), width=80)
-    console.print(Picture(scene(execution, timeline, 2.0), 2.0))
+    console.print(Picture(build_scene(execution, timeline, 2.0), 2.0))

@@ -14,27 +14,27 @@ from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState, parse_cluster_state
-from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.goal import goal_for
 from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import Iteration, IterationDecision
-from quorumshift.domain.handover.path import PlannerInput, present_row
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.path import PlannerInput, build_current_row
+from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.steps import LockCover, PathRow, PlanDecision, Step, StepKind
-from quorumshift.domain.recovery.repair import imagine_replacement
+from quorumshift.domain.recovery.repair import simulate_node_replacement
 from quorumshift.domain.serialization import from_json
-from quorumshift.function_specs import END_THE_LEADER
+from quorumshift.function_specs import STOP_LEADER
 from quorumshift.registry import server_kind
 from quorumshift.report.forecast import (
     Objective,
     PlanPreview,
     PredictedOutcome,
     TaskLoss,
-    caught_up,
-    changes,
-    forecast,
+    assume_caught_up,
+    list_deployment_changes,
+    predict_task_losses,
     preview_handover,
-    reached,
+    simulate_observation,
 )
 from tests.crash.faults import read
 from tests.crash.recording import reads
@@ -149,14 +149,14 @@ def check_rows(found: PlanPreview) -> None:
     """From the observation of each row the planner finds the rest of the path."""
     course = Objective(found.goal, found.dialect, found.policy)
     for row in found.plan.path:
-        then = reached(found.observation, row, course)
+        then = simulate_observation(found.observation, row, course)
         scene = PlannerInput(
-            derive_facts(then, found.dialect, found.policy),
-            course.voters(then),
+            analyse_cluster(then, found.dialect, found.policy),
+            course.choose_goal(then),
             found.dialect,
             found.policy,
         )
-        assert present_row(scene) == replace(row, step=None, point_of_no_return=False)
+        assert build_current_row(scene) == replace(row, step=None, point_of_no_return=False)
 
 
 def test_from_each_row_the_rest_of_the_path_is_planned() -> None:
@@ -165,7 +165,7 @@ def test_from_each_row_the_rest_of_the_path_is_planned() -> None:
         course = Objective(Colour.GREEN, ETCD, Policy())
         path = course.plan(seen).path
         for at, row in enumerate(path):
-            onward = course.plan(reached(seen, row, course))
+            onward = course.plan(simulate_observation(seen, row, course))
             assert kinds(onward.path[1:]) == kinds(path[at + 1 :])
 
 
@@ -180,7 +180,7 @@ def kinds(rows: tuple[PathRow, ...]) -> list[StepKind]:
 def later(found: PlanPreview, row: PathRow, death: TaskLoss) -> tuple[Iteration, Iteration]:
     """What the handover decides after this loss: at once, and after the deadline."""
     course = Objective(found.goal, found.dialect, found.policy)
-    seen = reached(found.observation, row, course)
+    seen = simulate_observation(found.observation, row, course)
     nodes = [
         replace(n, colour=Colour.NONE, task=None, ready=False, locked_until=None, report=None)
         if n.address == death.address
@@ -347,12 +347,17 @@ def test_at_a_later_row_all_went_well_but_for_unhealthy_voters(
 def at_row_of(then: ClusterObservation, now: ClusterObservation) -> ClusterObservation:
     """What is forecast ``now`` for a row at which the cluster stands as it does ``then``."""
     course = Objective(Colour.GREEN, ETCD, Policy(lock_minutes=120))
-    row = present_row(
+    row = build_current_row(
         PlannerInput(
-            derive_facts(then, ETCD, course.policy), course.voters(then), ETCD, course.policy
+            analyse_cluster(then, ETCD, course.policy),
+            course.choose_goal(then),
+            ETCD,
+            course.policy,
         )
     )
-    return reached(now, replace(row, step=Step(StepKind.LOCK, "b1", None, None, "")), course)
+    return simulate_observation(
+        now, replace(row, step=Step(StepKind.LOCK, "b1", None, None, "")), course
+    )
 
 
 def test_a_voter_in_an_old_term_does_not_learn_of_a_new_leader() -> None:
@@ -377,7 +382,7 @@ def test_an_election_does_not_reach_an_old_leader_that_is_cut_off() -> None:
 def test_a_lost_voter_is_no_silent_one_for_which_the_tolerance_is_given_up() -> None:
     seen = fleet(3, 1, voters="b1 b2 b3 g1")
     course = Objective(Colour.BLUE, ETCD, Policy(tolerance=2))
-    (losses,) = forecast(seen, ahead(seen).plan.path[:1], course)
+    (losses,) = predict_task_losses(seen, ahead(seen).plan.path[:1], course)
     assert losses[-1] == TaskLoss("g1", RaftRole.VOTER, 0, False, PredictedOutcome.STUCK)
 
 
@@ -385,9 +390,9 @@ def test_a_new_voter_catches_up_and_a_leader_that_was_ended_is_silent() -> None:
     seen, objective = fleet(5, 5), Objective(Colour.GREEN, NEITHER, Policy())
     rows = {row.step.kind: row for row in objective.plan(seen).path if row.step}
     admitted, ended = rows[StepKind.ADMIT], rows[StepKind.END]
-    assert (len(admitted.unhealthy), caught_up(admitted).unhealthy) == (1, ())
-    assert caught_up(ended).unhealthy == ("b1",)
-    then = reached(seen, ended, objective)
+    assert (len(admitted.unhealthy), assume_caught_up(admitted).unhealthy) == (1, ())
+    assert assume_caught_up(ended).unhealthy == ("b1",)
+    then = simulate_observation(seen, ended, objective)
     assert [one.address for one in then.voters if one.report is None] == ["b1"]
 
 
@@ -407,7 +412,7 @@ def test_blue_is_not_kept_unless_the_command_says_so() -> None:
 
 def test_a_replacement_is_one_ready_task_more_that_takes_the_vote() -> None:
     policy = Policy(voters="odd")
-    seen = imagine_replacement(fleet(3, 0, locked="b1 b2 b3"), "b2", policy)
+    seen = simulate_node_replacement(fleet(3, 0, locked="b1 b2 b3"), "b2", policy)
     assert (seen.desired, seen.desired_voters) == (4, 3)
     found = preview_handover(seen, Colour.BLUE, ETCD, policy).plan
     assert found.step == found.path[1].step
@@ -416,7 +421,7 @@ def test_a_replacement_is_one_ready_task_more_that_takes_the_vote() -> None:
 
 def test_the_plan_is_that_of_the_handover_also_if_it_locks_during_a_wait() -> None:
     seen = fleet(3, 3, unready="g1")
-    expected = plan(seen, goal_for(seen, Colour.GREEN), ETCD, Policy())
+    expected = plan_handover(seen, goal_for(seen, Colour.GREEN), ETCD, Policy())
     assert preview_handover(seen, Colour.GREEN, ETCD, Policy()).plan == expected
 
 
@@ -435,7 +440,13 @@ def test_a_commit_is_deployed_to_a_service_that_scales(engine: str) -> None:
         server_kind("etcd").capabilities(),
         world.settings.policy,
     )
-    listed = changes(found.plan.path, registry.engine(engine), builds=True, saves=False, asks=False)
+    listed = list_deployment_changes(
+        found.plan.path,
+        registry.engine(engine),
+        has_build=True,
+        saves_snapshots=False,
+        has_lambda_checks=False,
+    )
     by_lambda = set() if engine == "ecs" else {"lambda:invokefunction"}  # the hooks' destination
     assert {call.lower() for one in listed for call in one.calls} == by_lambda | {
         f"{call.api}:{call.operation}".replace("_", "").replace("stepfunctions", "states")
@@ -445,9 +456,16 @@ def test_a_commit_is_deployed_to_a_service_that_scales(engine: str) -> None:
 
 
 def test_what_only_some_services_do() -> None:
-    least = changes((), registry.engine("ecs"), builds=False, saves=False, asks=False)
-    most = changes(
-        (), registry.engine("ecs"), builds=True, saves=True, asks=True, runs_commands=True
+    least = list_deployment_changes(
+        (), registry.engine("ecs"), has_build=False, saves_snapshots=False, has_lambda_checks=False
+    )
+    most = list_deployment_changes(
+        (),
+        registry.engine("ecs"),
+        has_build=True,
+        saves_snapshots=True,
+        has_lambda_checks=True,
+        runs_commands=True,
     )
     assert [(one.calls, bool(one.only_if)) for one in most if one not in least] == [
         (("codebuild:StartBuild",), True),
@@ -459,9 +477,15 @@ def test_what_only_some_services_do() -> None:
 
 def test_a_raft_that_lacks_calls_is_not_asked_for_them() -> None:
     seen, raft = fleet(4, 4), server_kind("http").capabilities(("learners", "transfer"))
-    path = plan(seen, goal_for(seen, Colour.GREEN), raft, Policy()).path
-    listed = changes(path, registry.engine("ecs"), builds=False, saves=False, asks=False)
+    path = plan_handover(seen, goal_for(seen, Colour.GREEN), raft, Policy()).path
+    listed = list_deployment_changes(
+        path,
+        registry.engine("ecs"),
+        has_build=False,
+        saves_snapshots=False,
+        has_lambda_checks=False,
+    )
     assert [one.calls for one in listed[-4:-2]] == [
         ("states:StartExecution", "raft:admit", "raft:remove"),
-        END_THE_LEADER["Act"],
+        STOP_LEADER["Act"],
     ]

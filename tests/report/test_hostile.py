@@ -16,30 +16,30 @@ from rich.text import Text
 
 from awsstage.core.world import EventLog
 from quorumshift.cli import service
-from quorumshift.cli.commands.deploy import confirmed
-from quorumshift.cli.errors import ExitCode, broke, report_exit
+from quorumshift.cli.commands.deploy import ask_yes_no
+from quorumshift.cli.errors import ExitCode, report_exit, report_unexpected_error
 from quorumshift.cli.main import main
-from quorumshift.cli.output import put_out
+from quorumshift.cli.output import print_result
 from quorumshift.doctor import report as doctor
 from quorumshift.doctor.checks import Check as Finding
 from quorumshift.doctor.checks import CheckState, Group
-from quorumshift.domain.cluster.health import assess
+from quorumshift.domain.cluster.health import assess_health
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import TrafficStep
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.messages.notice import Notification, unreconciled
+from quorumshift.domain.messages.notice import Notification, build_unreconciled_notice
 from quorumshift.domain.messages.outcome import Messages
-from quorumshift.domain.messages.slack import as_slack
+from quorumshift.domain.messages.slack import build_slack_payload
 from quorumshift.domain.request.preview import Change, Preview
 from quorumshift.report import pages as history
 from quorumshift.report import pages as preview
 from quorumshift.report import pages as status
 from quorumshift.report import record as records
-from quorumshift.report.github import JobLog, as_markdown
-from quorumshift.report.nodes import node_rows
-from quorumshift.report.terminal import canvas
+from quorumshift.report.github import JobLog, format_job_summary
+from quorumshift.report.nodes import build_node_rows
+from quorumshift.report.terminal import live_display
 from quorumshift.report.timeline import Timeline
-from quorumshift.report.watch_screen import Picture, scene
+from quorumshift.report.watch_screen import Picture, build_scene
 from quorumshift_rehearsal.views.live import Kept, Log
 from tests.domain.strategies import fleet
 from tests.domain.test_shown import unsafe
@@ -49,7 +49,13 @@ ROOT = Path(__file__).parents[2]
 HOSTILE = (
     "\x1b]0;x\x07\x1b[2J\x9b31m\x7f\u202ehidden\u2066\ud800\r\n::add-mask::x\n##[error]y\u2028"
 )
-SAFE = ("page", "one_line", "as_json", "coloured", "fitted")
+SAFE = (
+    "escape_control_characters",
+    "one_line",
+    "as_json",
+    "escape_and_colour",
+    "wrap_for_terminal",
+)
 """What a print may be given: the value of one of these, which all escape."""
 
 
@@ -125,7 +131,7 @@ def record_of(told: Told) -> dict[str, Any]:
     """As the commands make it, with a hostile cause and request."""
     request = {"image": HOSTILE, "initiator": HOSTILE, "description": HOSTILE}
     execution = replace(told.execution, cause=f"it failed{HOSTILE}", request=request)
-    return records.record(execution, told.timeline.place, 2.0)
+    return records.build_execution_record(execution, told.timeline.position, 2.0)
 
 
 def plain(capsys: pytest.CaptureFixture[str], lines: bool = True) -> str:
@@ -141,8 +147,8 @@ def plain(capsys: pytest.CaptureFixture[str], lines: bool = True) -> str:
 @pytest.mark.parametrize("name", NAMES)
 def test_an_execution_as_page_table_and_json(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     record = record_of(told(name))
-    put_out(records.as_text(record))
-    put_out(history.history_page([record, record]))
+    print_result(records.format_record(record))
+    print_result(history.format_history_page([record, record]))
     rows = plain(capsys).splitlines()[-3:]
     assert rows[0].startswith("started")
     assert rows[1] == rows[2], "a word of one row makes no other row"
@@ -154,7 +160,7 @@ def test_an_execution_as_page_table_and_json(name: str, capsys: pytest.CaptureFi
 def test_a_line_of_news_is_one_line(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     news = told(name).timeline.entries
     for one in news:
-        service.tell(records.line(one))
+        service.tell(records.format_entry(one))
     assert len(plain(capsys).splitlines()) == len(news)
 
 
@@ -163,7 +169,7 @@ def test_a_jobs_log_and_its_summary(name: str, capsys: pytest.CaptureFixture[str
     found, stream = told(name), io.StringIO()
     log = JobLog(stream)
     log.show(found.timeline.entries, HOSTILE)
-    log.say(HOSTILE)
+    log.write_line(HOSTILE)
     log.error(HOSTILE, HOSTILE)
     log.notice(HOSTILE, HOSTILE)
     text = stream.getvalue()
@@ -171,7 +177,7 @@ def test_a_jobs_log_and_its_summary(name: str, capsys: pytest.CaptureFixture[str
     lines = (line.lstrip() for line in text.splitlines())
     commands = {line.split("::")[1].split(" ")[0] for line in lines if line.startswith("::")}
     assert commands <= {"group", "endgroup", "error", "notice"}
-    page = as_markdown(record_of(found), found.timeline)
+    page = format_job_summary(record_of(found), found.timeline)
     assert set(unsafe(page)) <= {"\n"}
     assert not any(line.startswith("::") for line in page.splitlines())
 
@@ -183,11 +189,11 @@ def test_a_picture_on_a_terminal(name: str) -> None:
     stream.isatty = lambda: True
     execution = replace(found.execution, cause=f"[/]{HOSTILE}", request={"image": f"[b]{HOSTILE}"})
     drawn = (
-        Picture(scene(execution, Timeline(), 1.0), 2.0),
-        Picture(scene(execution, found.timeline, 1.0), 2.0),
+        Picture(build_scene(execution, Timeline(), 1.0), 2.0),
+        Picture(build_scene(execution, found.timeline, 1.0), 2.0),
     )
     for picture in (*drawn, Text(HOSTILE)):
-        with canvas(stream, lambda picture=picture: picture, screen=True):
+        with live_display(stream, lambda picture=picture: picture, screen=True):
             pass
     shown = stream.getvalue()
     for bad in ("\x1b]", "\x07", "\x9b", "\x7f", "\u202e", "\u2066", "\ud800"):
@@ -196,8 +202,10 @@ def test_a_picture_on_a_terminal(name: str) -> None:
 
 
 def test_what_a_verb_finds(capsys: pytest.CaptureFixture[str]) -> None:
-    put_out(
-        status.verdict_as_text(replace(assess(fleet(3, 0), Policy()), reasons=(HOSTILE,)), HOSTILE)
+    print_result(
+        status.format_verdict(
+            replace(assess_health(fleet(3, 0), Policy()), reasons=(HOSTILE,)), HOSTILE
+        )
     )
     found: dict[str, Any] = {
         "service": "app",
@@ -211,10 +219,10 @@ def test_what_a_verb_finds(capsys: pytest.CaptureFixture[str]) -> None:
     }
     first, *rest = fleet(3, 0).nodes
     seen = replace(fleet(3, 0), nodes=(replace(first, zone=HOSTILE, address=HOSTILE), *rest))
-    put_out(status.status_page(found, node_rows(seen, Policy(), deploying=False)))
-    put_out(status.status_page({**found, "cluster": None}))
+    print_result(status.format_status_page(found, build_node_rows(seen, Policy(), deploying=False)))
+    print_result(status.format_status_page({**found, "cluster": None}))
     groups = [Group("Raft", (Finding("health", CheckState.FAIL, HOSTILE, HOSTILE),))]
-    put_out(doctor.as_text(groups))
+    print_result(doctor.as_text(groups))
     service.put("json", doctor.as_json(groups), str)
     change = (Change("app.image", HOSTILE, HOSTILE),)
     seen = Preview(
@@ -229,7 +237,7 @@ def test_what_a_verb_finds(capsys: pytest.CaptureFixture[str]) -> None:
         refusals=(HOSTILE,),
         notes=(HOSTILE,),
     )
-    service.tell(preview.preview_page(seen))
+    service.tell(preview.format_preview_page(seen))
     plain(capsys)
 
 
@@ -237,12 +245,12 @@ def test_an_error_a_question_and_bad_usage_are_one_line(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     report_exit("watch", HOSTILE, ExitCode.BROKEN)
-    broke("watch", ValueError(HOSTILE))
+    report_unexpected_error("watch", ValueError(HOSTILE))
     with contextlib.suppress(SystemExit):
         main(["watch", "--no-such-option", f"--{HOSTILE}"])
     assert len(plain(capsys).splitlines()) == 3
     monkeypatch.setattr("sys.stdin", io.StringIO("n\n"))
-    assert not confirmed(f"deploy {HOSTILE}? ")
+    assert not ask_yes_no(f"deploy {HOSTILE}? ")
     assert "\n" not in plain(capsys)
 
 
@@ -268,12 +276,12 @@ def test_a_rehearsals_events(view: Any) -> None:
 
 
 def test_messages_to_people() -> None:
-    for one in (notice(), unreconciled("app", HOSTILE)):
+    for one in (notice(), build_unreconciled_notice("app", HOSTILE)):
         assert unsafe(one.subject) == []
         assert set(unsafe(one.message)) <= {"\n"}
     alarm = {"AlarmName": HOSTILE, "NewStateReason": HOSTILE, "AlarmDescription": HOSTILE}
     for subject, message in ((HOSTILE, HOSTILE), ("", json.dumps(alarm))):
-        text = json.dumps(as_slack(subject, message), ensure_ascii=False)
+        text = json.dumps(build_slack_payload(subject, message), ensure_ascii=False)
         assert unsafe(text) == []
 
 

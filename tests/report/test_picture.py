@@ -9,16 +9,16 @@ from dataclasses import replace
 import pytest
 from rich.console import Console
 
-from quorumshift.domain.deployment.approval import asking_for_handover
+from quorumshift.domain.deployment.approval import build_handover_approval_request
 from quorumshift.domain.serialization import to_json
-from quorumshift.report.terminal import can_draw, canvas
+from quorumshift.report.terminal import can_draw, live_display
 from quorumshift.report.timeline import Timeline
-from quorumshift.report.watch_screen import Drawn, Picture, Scene, scene
+from quorumshift.report.watch_screen import Picture, Scene, WatchScreen, build_scene
 from tests.report.recorded import Told, is_as_kept, replayed
 
 
 def seen(told: Told) -> Scene:
-    return scene(told.execution, told.timeline, told.timeline.entries[-1].at)
+    return build_scene(told.execution, told.timeline, told.timeline.entries[-1].at)
 
 
 def drawn(seen: Scene, after: float = 1.0, width: int = 80, height: int = 40) -> str:
@@ -26,13 +26,13 @@ def drawn(seen: Scene, after: float = 1.0, width: int = 80, height: int = 40) ->
     console = Console(
         file=stream, width=width, height=height, force_terminal=True, color_system=None
     )
-    console.print(Picture(seen, seen.seen + after))
+    console.print(Picture(seen, seen.polled_at + after))
     return stream.getvalue()
 
 
 def test_before_anything_is_known() -> None:
     told = replayed("deployed", "Receive")
-    text = drawn(scene(told.execution, Timeline(), told.execution.started))
+    text = drawn(build_scene(told.execution, Timeline(), told.execution.started))
     assert "In progress" in text
     assert "image v1" in text
     assert "quorumshift stop github-1001-deploy" in text
@@ -56,7 +56,7 @@ def test_while_the_cluster_is_verified() -> None:
 def test_while_a_person_is_waited_for() -> None:
     told = replayed("deployed", "WaitForDeployment", times=8)
     stages = [{"name": "AfterAllowTraffic", "status": "running"}]
-    checks = [to_json(asking_for_handover("", 0))]
+    checks = [to_json(build_handover_approval_request("", 0))]
     told.timeline.document = {"observation": {"rollout": {"stages": stages}, "checks": checks}}
     wanted = "approval  waiting for `quorumshift approve` or `quorumshift reject`"
     assert wanted in drawn(seen(told))
@@ -167,7 +167,7 @@ def test_a_command_with_the_longest_name_stays_whole(monkeypatch) -> None:
     now, name, stream = seen(replayed("deployed", "VerifyRaft")), "n" * 80, io.StringIO()
     now = replace(now, execution=replace(now.execution, name=name))
     stream.isatty = lambda: True
-    with canvas(stream, lambda: Picture(now, now.seen), screen=True) as redraw:
+    with live_display(stream, lambda: Picture(now, now.polled_at), screen=True) as redraw:
         redraw()
         assert name in "".join(stream.getvalue().split())
     assert f"  next  quorumshift stop {name}\n" in stream.getvalue()
@@ -178,14 +178,14 @@ def test_the_picture_says_if_aws_is_slow_or_fails() -> None:
     told = replayed("deployed", "VerifyRaft")
     assert "No response from AWS" not in drawn(seen(told), after=9)
     assert "No response from AWS for 0:42" in drawn(seen(told), after=42)
-    view = Drawn(told.execution)
+    view = WatchScreen(told.execution)
     view.show(told.execution, told.timeline, [])
     view.complain("no reply from AWS")
     text = drawn(replace(seen(told), note="no reply from AWS"))
     assert "note     no reply from AWS" in text
-    assert "no reply from AWS" in drawn(view.picture().scene)
+    assert "no reply from AWS" in drawn(view.build_picture().scene)
     view.show(told.execution, told.timeline, [])
-    assert "no reply from AWS" not in drawn(view.picture().scene)
+    assert "no reply from AWS" not in drawn(view.build_picture().scene)
 
 
 def test_data_of_another_version_can_be_drawn() -> None:

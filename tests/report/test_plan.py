@@ -15,8 +15,14 @@ from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.serialization import from_json
 from quorumshift.registry import server_kind
 from quorumshift.report.forecast import PlanPreview, PredictedOutcome, TaskLoss, preview_handover
-from quorumshift.report.nodes import Nodes
-from quorumshift.report.plan import MEANINGS, WORDS, as_json, as_text, cell
+from quorumshift.report.nodes import NodeNames
+from quorumshift.report.plan import (
+    LOSS_LEGEND,
+    OUTCOME_LABELS,
+    format_handover_plan,
+    format_loss_cell,
+    format_plan_json,
+)
 from tests.domain import cases
 from tests.domain.strategies import ETCD, NEITHER, fleet
 
@@ -44,7 +50,7 @@ def prospect(name: str) -> PlanPreview:
     ],
 )
 def test_page(name: str, width: int) -> None:
-    page = as_text(prospect(name), width) + "\n"
+    page = format_handover_plan(prospect(name), width) + "\n"
     path = PAGES / f"{name}.{width}.txt"
     if os.environ.get("QUORUMSHIFT_REGENERATE"):
         path.write_text(page)
@@ -53,13 +59,13 @@ def test_page(name: str, width: int) -> None:
 
 @pytest.mark.parametrize("width", [80, 100, 120])
 def test_three_nodes_fit(width: int) -> None:
-    page = as_text(preview_handover(fleet(3, 0), Colour.GREEN, ETCD, Policy()), width)
+    page = format_handover_plan(preview_handover(fleet(3, 0), Colour.GREEN, ETCD, Policy()), width)
     assert max(len(line) for line in page.splitlines()) <= width
 
 
 @pytest.mark.extended
 def test_many_nodes_are_split_into_several_grids() -> None:
-    page = as_text(preview_handover(fleet(9, 9), Colour.GREEN, ETCD, Policy()), 100)
+    page = format_handover_plan(preview_handover(fleet(9, 9), Colour.GREEN, ETCD, Policy()), 100)
     grid = page[page.index("If a node fails") :]
     assert max(len(line) for line in grid.splitlines()) <= 100
     assert grid.count("step") >= 2
@@ -68,28 +74,28 @@ def test_many_nodes_are_split_into_several_grids() -> None:
 
 
 def test_a_line_stands_before_the_step_from_which_the_quorum_needs_green() -> None:
-    lines = as_text(prospect("locks-come-before-the-first-change")).splitlines()
+    lines = format_handover_plan(prospect("locks-come-before-the-first-change")).splitlines()
     (mark,) = [at for at, line in enumerate(lines) if "the quorum needs green" in line]
     assert "yes" in lines[mark - 1].split()
     assert lines[mark + 1].split()[-2:] == ["no", "no"]
 
 
 def test_a_line_stands_before_the_step_from_which_blue_is_a_quorum_again() -> None:
-    lines = as_text(prospect("back-past-the-point-of-no-return")).splitlines()
+    lines = format_handover_plan(prospect("back-past-the-point-of-no-return")).splitlines()
     (mark,) = [at for at, line in enumerate(lines) if "blue alone has a quorum again" in line]
     assert [lines[at].split()[-2] for at in (mark - 1, mark + 1)] == ["no", "yes"]
 
 
 def test_nodes_have_short_names_in_the_order_of_their_addresses() -> None:
     seen = fleet(11, 2, gone="b1")
-    nodes = Nodes(seen)
+    nodes = NodeNames(seen)
     assert nodes["b1"] == "x1"
     assert (nodes["b2"], nodes["b9"], nodes["b10"]) == ("b1", "b8", "b9")
     three = ["b2", "b3", "b4"]
-    assert nodes.group(three, {}) == "b1-b3"
-    assert nodes.group(three, {"b3": "*"}) == "b1 b2* b3"
-    assert nodes.group([*three, "g1"], dict.fromkeys(three, "*")) == "b1*-b3* g1"
-    assert nodes.group(["b2", "b4", "b5"], {}) == "b1 b3 b4"
+    assert nodes.format_group(three, {}) == "b1-b3"
+    assert nodes.format_group(three, {"b3": "*"}) == "b1 b2* b3"
+    assert nodes.format_group([*three, "g1"], dict.fromkeys(three, "*")) == "b1*-b3* g1"
+    assert nodes.format_group(["b2", "b4", "b5"], {}) == "b1 b3 b4"
 
 
 @pytest.mark.parametrize(
@@ -104,16 +110,16 @@ def test_nodes_have_short_names_in_the_order_of_their_addresses() -> None:
     ],
 )
 def test_a_cell(death: TaskLoss, says: str) -> None:
-    assert cell(death) == says
+    assert format_loss_cell(death) == says
 
 
 def test_every_word_of_the_grid_is_explained() -> None:
-    assert set(WORDS) == set(PredictedOutcome)
-    assert set(WORDS.values()) <= set(MEANINGS)
+    assert set(OUTCOME_LABELS) == set(PredictedOutcome)
+    assert set(OUTCOME_LABELS.values()) <= set(LOSS_LEGEND)
 
 
 def test_the_keys_of_the_json_do_not_change() -> None:
-    document = json.loads(as_json(prospect("locks-come-before-the-first-change")))
+    document = json.loads(format_plan_json(prospect("locks-come-before-the-first-change")))
     assert sorted(document) == [
         "bakeMinutes",
         "bakeSeconds",
@@ -153,7 +159,7 @@ def test_the_keys_of_the_json_do_not_change() -> None:
 def test_the_page_in_the_docs_is_what_the_command_says() -> None:
     seen = from_json(ClusterObservation, json.loads((PAGES / "nobody-deploys.json").read_text()))
     page = (
-        as_text(
+        format_handover_plan(
             preview_handover(seen, Colour.GREEN, server_kind("etcd").capabilities(), Policy()), 80
         )
         + "\n"
@@ -173,7 +179,7 @@ def test_the_page_in_the_docs_is_what_the_command_says() -> None:
 
 def test_the_page_names_the_step_after_which_a_deployment_cannot_be_undone() -> None:
     found = replace(preview_handover(fleet(3, 3), Colour.GREEN, ETCD, Policy()), irreversible=True)
-    page = " ".join(as_text(found).split())
+    page = " ".join(format_handover_plan(found).split())
     removals = [
         row.step is not None and row.step.kind is StepKind.REMOVE for row in found.plan.path
     ]
@@ -181,13 +187,15 @@ def test_the_page_names_the_step_after_which_a_deployment_cannot_be_undone() -> 
     assert f"cannot be rolled back once the last old voter is removed (step {last})." in page
     rest = replace(found.plan, path=found.plan.path[last:])
     over = replace(found, plan=rest, forecast=found.forecast[last:])
-    assert "this deployment can no longer be rolled back" in " ".join(as_text(over).split())
-    assert "be rolled back" not in as_text(replace(found, goal=Colour.BLUE))
+    assert "this deployment can no longer be rolled back" in " ".join(
+        format_handover_plan(over).split()
+    )
+    assert "be rolled back" not in format_handover_plan(replace(found, goal=Colour.BLUE))
 
 
 def test_the_page_says_what_it_costs_that_a_raft_lacks_calls() -> None:
     found = preview_handover(fleet(4, 4), Colour.GREEN, NEITHER, Policy())
-    page, ends = " ".join(as_text(found).split()), len(found.plan.path) - 2
+    page, ends = " ".join(format_handover_plan(found).split()), len(found.plan.path) - 2
     assert f"step {ends} stops the leader's task and writes pause for one election" in page
     assert "a new voter counts as failed until it has caught up" in page
     assert "The quorum survives a single node failure at every step" in page

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.deployment.progress import at_once, canary, linear
+from quorumshift.domain.deployment.progress import (
+    build_all_at_once_steps,
+    build_canary_steps,
+    build_linear_steps,
+)
 from quorumshift.domain.request.preview import Change, Preview
-from quorumshift.report.pages import preview_page
+from quorumshift.report.pages import format_preview_page
 
 PREVIEW = Preview(
     before="arn:aws:ecs:r:1:task-definition/app:3",
@@ -14,14 +18,14 @@ PREVIEW = Preview(
     image="app@sha256:2",
     changes=(Change("app.image", "app@sha256:1", "app@sha256:2"),),
     config="CodeDeployDefault.ECSLinear10PercentEvery1Minutes",
-    steps=linear(10, 1),
+    steps=build_linear_steps(10, 1),
     termination_minutes=5,
     handover="green votes, in 14 steps; tolerance never below 1; leadership moves once",
 )
 
 
 def test_the_whole_page() -> None:
-    assert preview_page(PREVIEW).splitlines() == [
+    assert format_preview_page(PREVIEW).splitlines() == [
         "from       app:3",
         "to         a new revision",
         "changes    app.image: app@sha256:1 → app@sha256:2",
@@ -33,7 +37,7 @@ def test_the_whole_page() -> None:
 
 
 def test_refusals_are_at_the_end() -> None:
-    page = preview_page(replace(PREVIEW, notes=("look",), refusals=("d-1 is under way",)))
+    page = format_preview_page(replace(PREVIEW, notes=("look",), refusals=("d-1 is under way",)))
     assert page.splitlines()[-2:] == ["note       look", "REFUSED    d-1 is under way"]
 
 
@@ -43,7 +47,7 @@ def test_changes_of_every_kind() -> None:
         Change("app.environment.B", None, "…"),
         Change("app.cpu", "1", None),
     )
-    page = preview_page(replace(PREVIEW, changes=some, steps=canary(10, 5)))
+    page = format_preview_page(replace(PREVIEW, changes=some, steps=build_canary_steps(10, 5)))
     assert "changes    app.environment.A: changed" in page
     assert "           app.environment.B: added (…)" in page
     assert "           app.cpu: removed (1)" in page
@@ -51,21 +55,25 @@ def test_changes_of_every_kind() -> None:
 
 
 def test_nothing_changes_or_nobody_knows_yet() -> None:
-    assert "the same revision is deployed again" in preview_page(replace(PREVIEW, changes=()))
-    assert "which has not been built yet" in preview_page(replace(PREVIEW, changes=None))
+    assert "the same revision is deployed again" in format_preview_page(
+        replace(PREVIEW, changes=())
+    )
+    assert "which has not been built yet" in format_preview_page(replace(PREVIEW, changes=None))
 
 
 def test_all_at_once() -> None:
-    assert "traffic    all to green at once (" in preview_page(replace(PREVIEW, steps=at_once()))
+    assert "traffic    all to green at once (" in format_preview_page(
+        replace(PREVIEW, steps=build_all_at_once_steps())
+    )
 
 
 def test_what_cannot_be_undone_is_said_before_the_notes() -> None:
-    page = preview_page(replace(PREVIEW, irreversible=True, notes=("look",)))
+    page = format_preview_page(replace(PREVIEW, irreversible=True, notes=("look",)))
     assert page.splitlines()[-3].startswith("CAUTION    this deployment is irreversible")
 
 
 def test_who_must_approve_it_is_said_before_the_traffic() -> None:
-    page = preview_page(replace(PREVIEW, approve=("before-traffic", "before-handover")))
+    page = format_preview_page(replace(PREVIEW, approve=("before-traffic", "before-handover")))
     assert page.index("traffic ") < page.index("within 15 minutes, before the votes move")
     assert page.index("approval   run `quorumshift approve`") < page.index("traffic ")
-    assert "approval" not in preview_page(PREVIEW)
+    assert "approval" not in format_preview_page(PREVIEW)

@@ -1,12 +1,12 @@
 """A failure that quotes a log, in the terminal."""
 
-from quorumshift.report.record import as_text
+from quorumshift.report.record import format_record
 from tests.report.recorded import replayed
 
 
 def test_each_quoted_log_line_gets_its_own_line():
     cause = "It ends\nwith:\n| step 1\n| cc: not found\nSee the log."
-    lines = as_text(replayed("stopped").record | {"cause": cause}).splitlines()
+    lines = format_record(replayed("stopped").record | {"cause": cause}).splitlines()
     start = lines.index("  execution  github-1003-deploy") + 1
     assert lines[start : start + 4] == [
         "  cause      It ends with:",

@@ -13,7 +13,7 @@ from quorumshift.domain.messages.rollback import without_repeated_digest
 from quorumshift.domain.serialization import to_json
 from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.versions import Image, Version
-from quorumshift.report.record import as_text, record, titled
+from quorumshift.report.record import build_execution_record, format_full_title, format_record
 from tests.pages.playground import playground
 from tests.report.recorded import replayed
 
@@ -43,8 +43,8 @@ def title_of(tried, state="RolledBack", status="FAILED", stored=(), **sections):
         "stop": {"wasRunning": True},
     }
     execution = Execution("arn", "follow-1", status, 0, 1, {}, "", "")
-    found = record(execution, Position(state, data | sections), 1)
-    return titled(found)
+    found = build_execution_record(execution, Position(state, data | sections), 1)
+    return format_full_title(found)
 
 
 @pytest.mark.parametrize(
@@ -96,7 +96,7 @@ def test_an_incomplete_rollback_does_not_claim_that_the_old_image_is_running():
 def test_a_superseded_deployment_does_not_claim_a_rollback():
     observation = {"rollout": {"replacedBy": "r-2"}}
     assert title_of(BAD, "Superseded", observation=observation) == "Superseded: etcd:bad"
-    assert " to " not in titled(replayed("rolled-back", error=REPLACED).record)
+    assert " to " not in format_full_title(replayed("rolled-back", error=REPLACED).record)
 
 
 @pytest.mark.parametrize("stored", [{"versions": {}, "tried": {}}, {"versions": 3}, {"id": None}])
@@ -106,7 +106,7 @@ def test_old_or_unreadable_data_gets_a_title_without_images(stored):
 
 
 def test_a_blue_green_rollback_names_both_revisions_and_the_new_image():
-    summary = as_text(replayed("rolled-back").record)
+    summary = format_record(replayed("rolled-back").record)
     assert re.match(r"Rolled back to revision \S+:1: revision \S+:2 \(sample:v2\)", summary)
     assert summary.count("sha256:") == 1
 
@@ -125,11 +125,11 @@ def test_a_real_rollback_has_one_title_and_repeats_no_digest(shape, tmp_path):
         at.somebody_deploys()
         at.until_ended()
         found = at.json(0, "history")[0]
-        title = titled(found)
+        title = format_full_title(found)
         assert re.fullmatch(r"Rolled back to \S+: \S+ failed on node-\d \(VoterCrashed\)", title)
         assert title in at.run(0, f"report -o {tmp_path}/page.html")
         assert "`quorumshift report`" not in (tmp_path / "page.html").read_text()
-        for summary in (as_text(found), at.message("rolled back")):
+        for summary in (format_record(found), at.message("rolled back")):
             assert " ".join(summary.split()).startswith(title)
             digests = re.findall(r"sha256:\w{12}", summary)
             assert len(digests) == len(set(digests)) == 2, summary
@@ -141,5 +141,7 @@ def test_a_rollback_to_an_old_version_that_no_longer_starts_is_reported_as_held(
         at.somebody_deploys()
         at.until_ended()
         found = at.json(0, "history")[0]
-    assert titled(found).startswith("Held while rolling back to sample:stable@sha256:2222")
+    assert format_full_title(found).startswith(
+        "Held while rolling back to sample:stable@sha256:2222"
+    )
     assert "node-2 didn't recover on the old version either" in found["cause"]

@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.cluster.health import assess
+from quorumshift.domain.cluster.health import assess_health
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.serialization import to_json
-from quorumshift.report.nodes import node_rows, node_table
-from quorumshift.report.pages import history_page as history
-from quorumshift.report.pages import last_rollback, status_page, verdict_as_text
-from quorumshift.report.status_summary import answers
+from quorumshift.report.nodes import build_node_rows, format_node_table
+from quorumshift.report.pages import describe_previous_rollback, format_status_page, format_verdict
+from quorumshift.report.pages import format_history_page as history
+from quorumshift.report.status_summary import summarize_status
 from tests.domain.strategies import fleet
 
 RECORD = {
@@ -36,14 +36,14 @@ FOUND: dict[str, Any] = {
     "deployment": None,
     "execution": None,
     "last": RECORD,
-    "cluster": {**to_json(assess(fleet(3, 0), Policy())), "reasons": ["All is well."]},
+    "cluster": {**to_json(assess_health(fleet(3, 0), Policy())), "reasons": ["All is well."]},
     "tasks": "3 tasks, 3 voting (target 3)",
     "trouble": "",
 }
 
 
 def test_nothing_is_under_way() -> None:
-    assert status_page(FOUND).splitlines() == [
+    assert format_status_page(FOUND).splitlines() == [
         "quorum     OK: 3 of 3 voters healthy (2 required)",
         "tolerance  1 more node can fail without losing quorum",
         "next       nothing",
@@ -66,7 +66,7 @@ def test_a_rollback_is_under_way() -> None:
         "traffic": {"blue": 90.0, "green": 10.0},
     }
     found = {**FOUND, "deployment": deployment, "execution": RECORD, "last": None}
-    page = status_page(found)
+    page = format_status_page(found)
     assert "deployment d-2 at the start, rolling back d-1\n" in page
     assert "traffic    blue 90%, green 10%\n" in page
     assert "execution  one at PollDeployment for 1:15: image v2, started by ada; " in page
@@ -76,7 +76,7 @@ def test_a_rollback_is_under_way() -> None:
 
 def test_a_cluster_that_nobody_can_ask() -> None:
     found = {**FOUND, "cluster": None, "tasks": "", "trouble": "no reply"}
-    page = status_page(found)
+    page = format_status_page(found)
     assert page.endswith("cluster    unknown: no reply")
 
 
@@ -93,16 +93,16 @@ def test_a_cluster_that_nobody_can_ask() -> None:
     ],
 )
 def test_the_first_three_answers(more, quorum, tolerance, then):
-    said = answers({**FOUND, **more})
+    said = summarize_status({**FOUND, **more})
     assert said["quorum"] == quorum
     assert said["tolerance"] == tolerance
     assert then in said["next"]
 
 
 def test_the_nodes_come_after_the_answers() -> None:
-    rows = node_rows(fleet(3, 0, locked="b1 b3"), Policy(), deploying=True)
-    lines = status_page(FOUND, rows, 80).splitlines()
-    assert lines[3:9] == ["", *node_table(rows), ""]
+    rows = build_node_rows(fleet(3, 0, locked="b1 b3"), Policy(), deploying=True)
+    lines = format_status_page(FOUND, rows, 80).splitlines()
+    assert lines[3:9] == ["", *format_node_table(rows), ""]
     assert lines[-2:] == [
         "locks      b2 is not locked: only a quorum of voters needs to be locked during a",
         "           deployment.",
@@ -110,18 +110,18 @@ def test_the_nodes_come_after_the_answers() -> None:
 
 
 def test_an_execution_that_has_no_deployment_yet() -> None:
-    page = status_page({**FOUND, "execution": RECORD, "last": None})
+    page = format_status_page({**FOUND, "execution": RECORD, "last": None})
     assert "deployment none right now\nexecution  one at PollDeployment" in page
     assert "last" not in page
 
 
 def test_a_verdict_while_a_deployment_is_under_way() -> None:
-    page = verdict_as_text(assess(fleet(3, 0), Policy()), "d-1")
+    page = format_verdict(assess_health(fleet(3, 0), Policy()), "d-1")
     assert page.endswith("\n  deployment d-1 is in progress, so a new deployment would be rejected")
 
 
 def test_the_first_deployment_of_all() -> None:
-    assert "last       nothing has been deployed yet" in status_page({**FOUND, "last": None})
+    assert "last       nothing has been deployed yet" in format_status_page({**FOUND, "last": None})
 
 
 def test_history_is_a_table() -> None:
@@ -136,9 +136,9 @@ def test_history_is_a_table() -> None:
 def test_a_version_that_was_rolled_back_is_remembered_until_it_is_deployed() -> None:
     bad = {**RECORD, "revision": {"image": "app@sha256:2"}, "error": "AlarmActive"}
     good = {**bad, "ending": "deployed", "error": ""}
-    assert last_rollback([RECORD, bad, good], "app@sha256:2") == (
+    assert describe_previous_rollback([RECORD, bad, good], "app@sha256:2") == (
         "this image was rolled back when it was deployed on 2026-11-23 06:48 UTC (AlarmActive); "
         "`quorumshift report one` shows what happened"
     )
-    assert last_rollback([RECORD, good, bad], "app@sha256:2") == ""
-    assert last_rollback([bad], "app@sha256:3") == ""
+    assert describe_previous_rollback([RECORD, good, bad], "app@sha256:2") == ""
+    assert describe_previous_rollback([bad], "app@sha256:3") == ""

@@ -7,21 +7,21 @@ import re
 
 import pytest
 
-from quorumshift.domain.cluster.health import assess
+from quorumshift.domain.cluster.health import assess_health
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position
 from quorumshift.domain.serialization import to_json
 from quorumshift.report.guard_view import GuardView
 from quorumshift.report.record import (
-    HEADS,
-    as_text,
-    clock,
-    facts,
-    line,
-    record,
-    title,
-    titled,
-    worth_a_line,
+    RESULT_HEADINGS,
+    build_execution_record,
+    describe_record_fields,
+    format_elapsed,
+    format_entry,
+    format_full_title,
+    format_record,
+    format_title,
+    select_notable_entries,
 )
 from tests.domain.strategies import fleet
 from tests.report.recorded import NAMES, is_as_kept, replayed
@@ -88,15 +88,15 @@ def test_the_record_is_plain_data() -> None:
     ("seconds", "text"), [(0, "0:00"), (65, "1:05"), (3600, "1:00:00"), (-1, "0:00")]
 )
 def test_the_clock(seconds: float, text: str) -> None:
-    assert clock(seconds) == text
+    assert format_elapsed(seconds) == text
 
 
 def test_every_ending_has_its_words() -> None:
     for ending in ExecutionResult:
-        assert titled({"ending": ending.value, "revision": {"to": "app:2"}}).startswith(
-            f"{HEADS[ending]}: app:2"
+        assert format_full_title({"ending": ending.value, "revision": {"to": "app:2"}}).startswith(
+            f"{RESULT_HEADINGS[ending]}: app:2"
         )
-    assert title({"ending": "refused"}) == "Refused (nothing was changed)"
+    assert format_title({"ending": "refused"}) == "Refused (nothing was changed)"
 
 
 @pytest.mark.parametrize(
@@ -111,8 +111,8 @@ def test_an_end_without_a_cause_is_given_one(status: str, cause: str) -> None:
 def test_the_end_of_a_stopped_deployment_reads_as_kept() -> None:
     told = replayed("stopped")
     began = told.execution.started
-    news = worth_a_line(told.timeline.entries)
-    lines = [f"{clock(one.at - began):>8}  {line(one)}" for one in news]
+    news = select_notable_entries(told.timeline.entries)
+    lines = [f"{format_elapsed(one.at - began):>8}  {format_entry(one)}" for one in news]
     page = "\n".join([*lines[-8:], told.page]) + "\n"
     is_as_kept("stopped.txt", page)
 
@@ -120,13 +120,13 @@ def test_the_end_of_a_stopped_deployment_reads_as_kept() -> None:
 def test_no_name_of_a_fact_runs_into_its_text() -> None:
     """``in a freeze`` did."""
     request = {"overrideFreeze": "a fix", "description": "why"}
-    found = record(
+    found = build_execution_record(
         Execution("arn:e", "e", "RUNNING", 0.0, None, request, "", ""),
         Position("", {}),
         1.0,
     )
-    assert "  freeze     overridden: a fix" in as_text(found).splitlines()
-    assert all(len(name) < 11 for name in facts(found))
+    assert "  freeze     overridden: a fix" in format_record(found).splitlines()
+    assert all(len(name) < 11 for name in describe_record_fields(found))
 
 
 def test_the_end_fits_a_narrow_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -138,5 +138,5 @@ def test_the_end_fits_a_narrow_terminal(monkeypatch: pytest.MonkeyPatch) -> None
 
 
 def test_a_guard_omits_the_leaders_address_before_nodes_have_names() -> None:
-    verdict = to_json(assess(fleet(3, 0), Policy()))
-    assert "healthy (one leader, term 7)" in GuardView({}).first_verdict(verdict)
+    verdict = to_json(assess_health(fleet(3, 0), Policy()))
+    assert "healthy (one leader, term 7)" in GuardView({}).describe_initial_health(verdict)

@@ -7,7 +7,12 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.messages.execution import Event, EventType, ExecutionResult, ending
+from quorumshift.domain.messages.execution import (
+    Event,
+    EventType,
+    ExecutionResult,
+    classify_execution,
+)
 from quorumshift.report.timeline import Timeline, TimelineEntry, Visit
 from tests.report.recorded import NAMES, entries, recording, replayed, told
 from workflows.rendered import machine
@@ -25,7 +30,7 @@ and NotifyRollingBack."""
 
 def poll(**observation: Any) -> list[TimelineEntry]:
     document = {"observation": observation}
-    return Timeline().take(Event(1, 0.0, EventType.LEFT, "PollDeployment", document))
+    return Timeline().add_event(Event(1, 0.0, EventType.LEFT, "PollDeployment", document))
 
 
 def test_news_is_told_once_and_in_order() -> None:
@@ -70,13 +75,13 @@ def test_an_alarm_that_becomes_quiet_again_is_news() -> None:
     ):
         seen = {"alarms": [{"name": "slow", "ringing": ringing, "reason": "r"}]}
         event = Event(1, 0.0, EventType.LEFT, "PollDeployment", {"observation": seen})
-        assert [one.text for one in timeline.take(event)] == says
+        assert [one.text for one in timeline.add_event(event)] == says
 
 
 def test_a_step_that_failed_and_is_tried_again_is_told() -> None:
     timeline = Timeline()
-    timeline.take(Event(1, 0.0, EventType.ENTERED, "VerifyRaft"))
-    news = timeline.take(
+    timeline.add_event(Event(1, 0.0, EventType.ENTERED, "VerifyRaft"))
+    news = timeline.add_event(
         Event(2, 0.0, EventType.FAILED, error="Transient", cause="nobody\nanswers")
     )
     assert [one.text for one in news] == ["VerifyRaft failed: Transient: nobody answers"]
@@ -96,13 +101,13 @@ def test_data_and_states_of_another_version_can_be_read(
     document: dict[str, Any],
 ) -> None:
     timeline = Timeline()
-    timeline.take(Event(1, 0.0, EventType.ENTERED, "StartBuild"))
-    news = timeline.take(Event(2, 1.0, EventType.ENTERED, "FromTomorrow"))
+    timeline.add_event(Event(1, 0.0, EventType.ENTERED, "StartBuild"))
+    news = timeline.add_event(Event(2, 1.0, EventType.ENTERED, "FromTomorrow"))
     assert [(one.kind, one.text, one.chapter) for one in news] == [
         ("state", "FromTomorrow", "Build")
     ]
-    assert timeline.take(Event(3, 2.0, EventType.LEFT, "FromTomorrow", document)) == []
-    assert ending("ABORTED", timeline.place) is ExecutionResult.REFUSED
+    assert timeline.add_event(Event(3, 2.0, EventType.LEFT, "FromTomorrow", document)) == []
+    assert classify_execution("ABORTED", timeline.position) is ExecutionResult.REFUSED
 
 
 def test_every_recording_follows_the_definition() -> None:
@@ -150,7 +155,7 @@ def test_a_redriven_execution_goes_on_in_the_state_where_it_had_ended(entered_an
 def test_before_the_first_event_nothing_is_known() -> None:
     timeline = Timeline()
     assert (timeline.state, timeline.chapter, timeline.visits) == ("", "", [])
-    timeline.take(Event(1, 0.0, EventType.ENTERED, "CreateDeployment"))
+    timeline.add_event(Event(1, 0.0, EventType.ENTERED, "CreateDeployment"))
     assert (timeline.state, timeline.chapter) == ("CreateDeployment", "Deployment")
 
 
@@ -163,7 +168,7 @@ def test_each_stay_is_a_visit_whatever_of_it_was_told() -> None:
         (3.0, EventType.LEFT, "VerifyRaft"),
         (4.0, EventType.LEFT, "VerifyRaft"),
     ):
-        timeline.take(Event(1, at, mark, state))
+        timeline.add_event(Event(1, at, mark, state))
     assert timeline.visits == [
         Visit("PollBuild", 0.0, 1.0),
         Visit("PollBuild", 2.0),
@@ -197,7 +202,7 @@ def test_what_the_engine_says_is_news_with_its_data() -> None:
             {"error": "Failed", "cause": "why"},
         ),
     ):
-        news = timeline.take(event)
+        news = timeline.add_event(event)
         assert [one.kind for one in news] == ([kind] if kind else [])
         for one in news:
             assert one.text == text.strip()
@@ -206,15 +211,15 @@ def test_what_the_engine_says_is_news_with_its_data() -> None:
 
 def test_an_event_without_data_keeps_the_known_data() -> None:
     timeline = Timeline()
-    timeline.take(Event(1, 0.0, EventType.LEFT, "StartBuild", {"build": {"id": "b:1"}}))
-    timeline.take(Event(2, 0.0, EventType.ENTERED, "VerifyRaft", {"build": {"id": "b:2"}}))
-    assert timeline.take(Event(3, 0.0, EventType.LEFT, "VerifyRaft", {})) == []
+    timeline.add_event(Event(1, 0.0, EventType.LEFT, "StartBuild", {"build": {"id": "b:1"}}))
+    timeline.add_event(Event(2, 0.0, EventType.ENTERED, "VerifyRaft", {"build": {"id": "b:2"}}))
+    assert timeline.add_event(Event(3, 0.0, EventType.LEFT, "VerifyRaft", {})) == []
     assert timeline.document == {"build": {"id": "b:1"}}
-    assert timeline.place.document == {"build": {"id": "b:1"}}
-    assert timeline.place.state == "VerifyRaft"
+    assert timeline.position.document == {"build": {"id": "b:1"}}
+    assert timeline.position.state == "VerifyRaft"
 
 
 def test_a_wait_that_no_event_ended_is_no_news() -> None:
     timeline = Timeline()
-    timeline.take(Event(1, 0.0, EventType.ENTERED, "WaitForDeployment", {}))
-    assert timeline.take(Event(2, 30.0, EventType.FAILED, "", {})) == []
+    timeline.add_event(Event(1, 0.0, EventType.ENTERED, "WaitForDeployment", {}))
+    assert timeline.add_event(Event(2, 30.0, EventType.FAILED, "", {})) == []

@@ -9,8 +9,13 @@ from hypothesis import strategies as st
 from rich.cells import cell_len
 
 from quorumshift.cli.service import tell
-from quorumshift.report.tables import stacked
-from quorumshift.report.wrapping import shortened, width, wrap_for_terminal, wrap_with_prefix
+from quorumshift.report.tables import lay_out_rows
+from quorumshift.report.wrapping import (
+    get_page_width,
+    truncate_words,
+    wrap_for_terminal,
+    wrap_with_prefix,
+)
 
 TERMINAL = SimpleNamespace(isatty=lambda: True)
 
@@ -43,7 +48,7 @@ def test_a_word_is_measured_as_it_shows(word, shown):
 
 
 def test_a_shortened_line_has_no_half_address():
-    assert shortened("voters 10.0.0.11, 10.0.0.123", 27) == "voters 10.0.0.11, …"
+    assert truncate_words("voters 10.0.0.11, 10.0.0.123", 27) == "voters 10.0.0.11, …"
 
 
 def test_only_a_terminal_gets_sentences_folded(monkeypatch):
@@ -57,7 +62,7 @@ def test_a_page_fits_the_terminal_behind_a_pipe(monkeypatch):
     monkeypatch.setenv("COLUMNS", "80")
     monkeypatch.setattr("sys.stdout", io.StringIO())
     monkeypatch.setattr("sys.stderr", TERMINAL)
-    assert width() == 80
+    assert get_page_width() == 80
 
 
 def test_a_line_and_its_end_are_one_write_so_that_threads_do_not_mix(monkeypatch):
@@ -70,6 +75,6 @@ def test_a_line_and_its_end_are_one_write_so_that_threads_do_not_mix(monkeypatch
 
 @given(st.lists(st.tuples(*[st.text("a-田", min_size=1, max_size=14)] * 6), min_size=1))
 def test_a_table_fits_and_keeps_every_cell(rows):
-    for row, lines in zip(rows, stacked(rows, 30), strict=True):
+    for row, lines in zip(rows, lay_out_rows(rows, 30), strict=True):
         assert tuple(" ".join(lines).split()) == row
         assert max(map(cell_len, lines)) <= 30

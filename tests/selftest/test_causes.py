@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorumshift.selftest.causes import likely_causes
+from quorumshift.selftest.causes import find_likely_causes
 
 
 @pytest.mark.parametrize(
@@ -20,4 +20,4 @@ from quorumshift.selftest.causes import likely_causes
     ],
 )
 def test_a_line_points_to_its_own_cause_only(line, kinds):
-    assert [cause.kind for cause in likely_causes(["", line])] == kinds
+    assert [cause.kind for cause in find_likely_causes(["", line])] == kinds

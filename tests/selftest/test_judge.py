@@ -41,11 +41,11 @@ IN_TURN, TWO_AT_ONCE = [(10, 20), (20, 30), (40, 50)], [(10, 20), (19.9, 30), (4
 @given(st.lists(st.tuples(st.integers(1, 9), st.integers(1, 9)), min_size=3, max_size=3))
 def test_the_most_nodes_down_are_those_of_the_worst_second(gaps):
     worst = max(sum(stops <= second < starts for stops, starts in gaps) for second in range(10))
-    assert assertions.most_down(at_rest(FIRST), replaced(*gaps)) == worst
+    assert assertions.count_max_nodes_down(at_rest(FIRST), replaced(*gaps)) == worst
 
 
 def test_an_outage_before_a_step_does_not_count_against_it():
-    assert assertions.most_down(replaced(*TWO_AT_ONCE), replaced(*TWO_AT_ONCE)) == 0
+    assert assertions.count_max_nodes_down(replaced(*TWO_AT_ONCE), replaced(*TWO_AT_ONCE)) == 0
 
 
 @pytest.mark.parametrize(
@@ -57,13 +57,13 @@ def test_an_outage_before_a_step_does_not_count_against_it():
     ],
 )
 def test_a_deployment_must_do_harm_only_without_the_guard(after, guarded, unguarded):
-    assert assertions.good_version(at_rest(FIRST), after).grade is guarded
-    assert assertions.unguarded(at_rest(FIRST), after).grade is unguarded
+    assert assertions.grade_good_version(at_rest(FIRST), after).grade is guarded
+    assert assertions.grade_unguarded(at_rest(FIRST), after).grade is unguarded
 
 
 def test_a_failed_host_is_not_blamed_on_the_guard():
     after = replaced(*TWO_AT_ONCE, stop_code="InfrastructureHealth")
-    assert assertions.good_version(at_rest(FIRST), after).grade is UNKNOWN
+    assert assertions.grade_good_version(at_rest(FIRST), after).grade is UNKNOWN
 
 
 def tried(node, at):
@@ -82,7 +82,7 @@ def tried(node, at):
     ],
 )
 def test_a_bad_version_must_reach_one_node_and_be_rolled_back(tasks, grade, says):
-    step = assertions.bad_version(at_rest(GOOD), observed(GOOD, *tasks, task("c", GOOD, 0)))
+    step = assertions.grade_bad_version(at_rest(GOOD), observed(GOOD, *tasks, task("c", GOOD, 0)))
     assert step.grade is grade
     assert says in step.observed
 
@@ -99,15 +99,15 @@ def test_a_bad_version_must_reach_one_node_and_be_rolled_back(tasks, grade, says
 )
 def test_a_lock_holds_only_if_it_made_the_difference(tasks, named, stop_seconds, grade):
     held = observed(FIRST, *tasks, waits_for_lock=named)
-    assert assertions.lock(held, tasks[0].arn, stop_seconds).grade is grade
+    assert assertions.grade_lock(held, tasks[0].arn, stop_seconds).grade is grade
 
 
 def test_a_renewal_must_move_the_end_of_the_lock():
-    assert [assertions.renewal("", gained).grade for gained in (60, 0)] == [OK, WARN]
+    assert [assertions.grade_renewal("", gained).grade for gained in (60, 0)] == [OK, WARN]
 
 
 def test_a_released_task_must_stop():
-    assert [assertions.release(seconds, 600).grade for seconds in (5, 300, None)] == [
+    assert [assertions.grade_release(seconds, 600).grade for seconds in (5, 300, None)] == [
         OK,
         WARN,
         FAIL,
@@ -117,12 +117,15 @@ def test_a_released_task_must_stop():
 @pytest.mark.parametrize(("created", "grade"), [(31, OK), (29, WARN), (None, UNKNOWN)])
 def test_a_slow_start_does_not_hide_an_overlap(created, grade):
     old, new = task("a", FIRST, 0, 10, exited=30), task("a", FIRST, 50, created=created)
-    assert assertions.overlap(old, new).grade is grade
+    assert assertions.grade_overlap(old, new).grade is grade
 
 
 @pytest.mark.parametrize(("seconds", "grade"), [(30, OK), (31, WARN)])
 def test_a_rollback_must_take_effect_while_the_guard_waits_for_it(seconds, grade):
-    assert assertions.rollback(task("a", FIRST, 0), "", seconds, deregistered=False).grade is grade
+    assert (
+        assertions.grade_rollback(task("a", FIRST, 0), "", seconds, deregistered=False).grade
+        is grade
+    )
 
 
 @pytest.mark.parametrize(
@@ -136,12 +139,16 @@ def test_a_rollback_must_take_effect_while_the_guard_waits_for_it(seconds, grade
     ],
 )
 def test_a_non_essential_container_must_fail_and_recover_in_one_task(statuses, stopping, grade):
-    assert assertions.readiness(task("a", FIRST, 0, stopping), statuses.split()).grade is grade
+    assert (
+        assertions.grade_readiness(task("a", FIRST, 0, stopping), statuses.split()).grade is grade
+    )
 
 
 def test_missing_capacity_explains_a_stuck_deployment_but_not_an_outage():
     def grade(after, at):
-        return assertions.good_version(rest, observed(GOOD, *after.tasks, lacked_capacity=at)).grade
+        return assertions.grade_good_version(
+            rest, observed(GOOD, *after.tasks, lacked_capacity_at=at)
+        ).grade
 
     rest = at_rest(FIRST)
     assert grade(rest, rest.at + 1) is UNKNOWN
@@ -152,21 +159,22 @@ def test_missing_capacity_explains_a_stuck_deployment_but_not_an_outage():
 def test_a_deletion_that_is_refused_or_leaves_the_task_gets_a_warning():
     cases = [(20, ""), (None, ""), (None, "no")]
     steps = [
-        assertions.deletion(task("a", FIRST, 0, stops), refusal, 45) for stops, refusal in cases
+        assertions.grade_deletion(task("a", FIRST, 0, stops), refusal, 45)
+        for stops, refusal in cases
     ]
     assert [step.grade for step in steps] == [OK, WARN, WARN]
 
 
 def test_install_and_uninstall_must_change_every_lock_and_restart_nothing():
     rest = at_rest(FIRST)
-    assert [assertions.installation(rest, rest, locks).grade for locks in (3, 2)] == [OK, FAIL]
-    assert [assertions.uninstallation(rest, rest, locks).grade for locks in (0, 1)] == [OK, FAIL]
-    assert assertions.installation(rest, replaced(*IN_TURN), 3).grade is FAIL
+    assert [assertions.grade_install(rest, rest, locks).grade for locks in (3, 2)] == [OK, FAIL]
+    assert [assertions.grade_uninstall(rest, rest, locks).grade for locks in (0, 1)] == [OK, FAIL]
+    assert assertions.grade_install(rest, replaced(*IN_TURN), 3).grade is FAIL
 
 
 def test_both_endings_must_be_reported():
-    assert assertions.messages({"started", "deployed", "rolled back"}).grade is OK
-    assert assertions.messages({"deployed", "rolling back"}).grade is FAIL
+    assert assertions.grade_notifications({"started", "deployed", "rolled back"}).grade is OK
+    assert assertions.grade_notifications({"deployed", "rolling back"}).grade is FAIL
 
 
 @pytest.mark.parametrize(
@@ -181,4 +189,4 @@ def test_both_endings_must_be_reported():
 )
 def test_it_holds_only_if_every_step_has_shown_something(grades, finished, verdict):
     steps = [StepResult("", grade, "") for grade in grades]
-    assert assertions.verdict(steps, finished=finished) is verdict
+    assert assertions.decide_verdict(steps, finished=finished) is verdict

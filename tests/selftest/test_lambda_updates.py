@@ -15,7 +15,7 @@ def release_hook(status):
     api = Api("lambda", update_function_configuration=UPDATING, get_function_configuration=status)
     sleeps = []
     clock = SimpleNamespace(now=lambda: sum(sleeps), sleep=sleeps.append)
-    EcsSandbox(lambda _: api, "cluster", "hook", None, clock).release()
+    EcsSandbox(lambda _: api, "cluster", "hook", None, clock).release_hook()
     return clock.now()
 
 

@@ -38,7 +38,8 @@ def deploy(steps, version, *_):
     input()
     return steps.observer.observe()
 
-guarded.GuardSteps._deploy, locks.WATCH_SECONDS, program.TOGGLE_SECONDS = deploy, 2, 12
+guarded.GuardSteps._deploy_and_wait = deploy
+locks.WATCH_SECONDS, program.TOGGLE_SECONDS = 2, 12
 sys.exit(main())
 """
 """The CLI, except that one input line starts the guarded deployment and another times it out.

@@ -152,7 +152,7 @@ def test_it_cleans_up_after_repeated_hangups_while_a_task_is_locked(typed, monke
         raise OSError
 
     def hang_up(*_):
-        monkeypatch.setattr("quorumshift.cli.commands.selftest.log_line", closed)
+        monkeypatch.setattr("quorumshift.cli.commands.selftest.format_log_line", closed)
         signal.raise_signal(signal.SIGHUP)
 
     signal.signal(signal.SIGHUP, signal.SIG_DFL)  # also under nohup
@@ -178,12 +178,12 @@ def test_a_locked_task_that_nobody_removes_ends_at_the_time_limit(typed, ecs, wo
     assert sandbox.LIMIT_SECONDS + sandbox.EXIT_SECONDS < 2 * 3600
     monkeypatch.setattr(sandbox, "LIMIT_SECONDS", 20)
     monkeypatch.setattr(sandbox, "EXIT_SECONDS", 3)
-    names, clock = RunNames.new(quick=True), SystemClock()
+    names, clock = RunNames.generate(quick=True), SystemClock()
     account = Account(names.guard, None, None)
     abandoned = sandbox.Sandbox(account, Remover(account, names, "", clock, print), clock, print)
     nodes = abandoned.build(choose_network(account.client("ec2"), ()), IMAGE)
     observer = Observer(account.client("ecs"), names, abandoned.ends_at, clock, print)
-    (task,) = observer.until_rest().tasks
+    (task,) = observer.wait_until_steady().tasks
     assert not nodes.lock(task.arn, 2880).refusal
 
     service = ecs.service(names.root, task.service)

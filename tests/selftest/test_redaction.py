@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.probe.questions import LeftoverResource
-from quorumshift.selftest.redaction import redacted
-from quorumshift.selftest.report import as_markdown
+from quorumshift.selftest.redaction import redact_result
+from quorumshift.selftest.report import format_markdown
 from quorumshift.selftest.result import (
     Cause,
     CauseKind,
@@ -60,7 +60,7 @@ def quoting(text):
 )
 def test_what_identifies_somebody_is_taken_out_of_every_text(text, private):
     result = quoting(text + " AccessDenied")
-    public = repr(redacted(result, "registry.acme.example/payroll/base:1"))
+    public = repr(redact_result(result, "registry.acme.example/payroll/base:1"))
     assert private not in public
     assert public.count("AccessDenied") == 7
 
@@ -68,6 +68,6 @@ def test_what_identifies_somebody_is_taken_out_of_every_text(text, private):
 def test_long_logs_keep_both_ends_and_fit_a_github_issue():
     entries = tuple(LogEntry(n, f"line {n}: {'x' * n}", 1) for n in range(1000))
     logs = (DiagnosticLog("events", entries, ""),) * 7
-    report = as_markdown(replace(quoting("x" * 2000), diagnostics=logs))
+    report = format_markdown(replace(quoting("x" * 2000), diagnostics=logs))
     assert len(report) < 65_536
     assert all(text in report for text in ("line 0:", "lines omitted", "line 999:"))

@@ -9,13 +9,13 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from quorumshift.domain.cluster.matching import combine
+from quorumshift.domain.cluster.matching import build_cluster_observation
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Task, quorum
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.iteration import next_iteration
-from quorumshift.domain.handover.locks import quorum_lock_step
+from quorumshift.domain.handover.locks import plan_quorum_lock
 from quorumshift.domain.handover.memory import Iteration, IterationDecision
 from quorumshift.domain.handover.steps import Step, StepKind
 from tests.servers.bench import RaftBench
@@ -59,7 +59,7 @@ class Handover:
             for address, colour in self.colours.items()
         ]
         view = self.bench.control.observe(list(self.colours))
-        return combine(at=time.time(), tasks=tasks, desired=SIZE, view=view)
+        return build_cluster_observation(at=time.time(), tasks=tasks, desired=SIZE, view=view)
 
     def turn(self) -> Iteration:
         seen = self.observe()
@@ -101,7 +101,7 @@ class Handover:
             change(step.raft_id, via)
 
     def run(self, until: Callable[[], bool] = lambda: False) -> None:
-        before = quorum_lock_step(self.observe(), self.policy)
+        before = plan_quorum_lock(self.observe(), self.policy)
         assert before is not None
         self.locks.act(before, self.policy.lock_minutes)
         deadline = time.monotonic() + DEADLINE_SECONDS

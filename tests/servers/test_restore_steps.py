@@ -7,7 +7,7 @@ import pytest
 
 from quorumshift import registry
 from quorumshift.domain.recovery.quorum_recovery import ManualStep
-from quorumshift.servers.restore import FILE, Target
+from quorumshift.servers.restore import SNAPSHOT_FILE, RestoreTarget
 
 SAVED = [
     name
@@ -18,7 +18,7 @@ SAVED = [
 
 def script(server, **containers):
     """The commands of all its steps."""
-    target = Target(containers, ManualStep("stop"), ManualStep("start"), "now")
+    target = RestoreTarget(containers, ManualStep("stop"), ManualStep("start"), "now")
     steps = import_module(f"{registry.SERVERS[server]}.restore").steps(target)
     return "\n".join(line for step in steps for line in step.commands)
 
@@ -27,7 +27,7 @@ def script(server, **containers):
 @pytest.mark.parametrize("server", SAVED)
 def test_each_server_with_snapshots_has_steps_that_a_shell_can_read(server, containers):
     commands = script(server, **containers)
-    assert FILE in commands
+    assert SNAPSHOT_FILE in commands
     subprocess.run(["sh", "-n", "-c", commands], check=True)
 
 

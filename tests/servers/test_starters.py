@@ -47,7 +47,7 @@ def test_each_starter_opens_the_ports_of_its_server(tmp_path):
     described = []
     for server in OFFICIAL:
         file = tmp_path / f"{server}.toml"
-        file.write_bytes(starter.files(server, "sample")[starter.CONFIGURATION])
+        file.write_bytes(starter.build_files(server, "sample")[starter.CONFIGURATION])
         saves = {"raft.snapshot_days": 7, "raft.secret": "nodes"} if server == "zookeeper" else {}
         described.append((file, saves))
     for (server, (_, ports)), folder in zip(

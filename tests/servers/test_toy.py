@@ -10,10 +10,10 @@ import pytest
 from awsstage.core.block import take_block
 from quorumshift import registry
 from quorumshift.config import load
-from quorumshift.config.settings import RESOURCES, Settings
+from quorumshift.config.settings import RESOURCE_FIELDS, Settings
 from quorumshift.doctor.checks import CheckState
 from quorumshift.doctor.diagnose import diagnose
-from quorumshift.domain.cluster.health import Decision, assess
+from quorumshift.domain.cluster.health import Decision, assess_health
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.ports.tasks import Roster
@@ -41,7 +41,7 @@ def file(tmp_path, monkeypatch):
 
 def observe(file, replicas):
     """Wire a function for the file, and observe three nodes with one group of so many replicas."""
-    resources = {name: getattr(SETTINGS, name) for name in RESOURCES}
+    resources = {name: getattr(SETTINGS, name) for name in RESOURCE_FIELDS}
     written = Settings.of(load(file, {"raft.port": PORT}), **resources).environment()
     wiring, block = Wiring(Settings.read(written), {}.get), take_block()
     addresses = [block.task(number) for number in range(3)]
@@ -69,7 +69,7 @@ def test_its_line_makes_its_keys_and_defaults_known(file, monkeypatch):
 @pytest.mark.parametrize(("replicas", "decision"), [(2, Decision.PROCEED), (1, Decision.ABORT)])
 def test_it_is_observed_and_judged_with_all_its_groups(file, replicas, decision):
     wiring, observation = observe(file, replicas)
-    verdict = assess(observation, wiring.policy)
+    verdict = assess_health(observation, wiring.policy)
     assert (len(observation.voters), verdict.decision) == (3, decision)
     assert ("The group orders lacks a replica" in verdict.sentence) == (replicas == 1)
 

@@ -17,7 +17,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorumshift.ports.traffic import LoadSeen, Reply, StatusSeen
+from quorumshift.ports.traffic import LoadProbeResult, Reply, StatusProbeResult
 from tests.crash.scripted import Stepped
 
 ECS_ENGINE = pytest.mark.parametrize("world", ["ecs"], indirect=True)
@@ -40,13 +40,13 @@ class FakeProbe:
     def __init__(self) -> None:
         self.requests: list[str] = []
         self.failing_url = self.host = ""
-        self.load_result = LoadSeen(200, (), 84)
+        self.load_result = LoadProbeResult(200, (), 84)
 
     def __call__(self, host: str) -> FakeProbe:
         self.host = host
         return self
 
-    def load(self, url: str, requests: int, seconds: int) -> LoadSeen:
+    def load(self, url: str, requests: int, seconds: int) -> LoadProbeResult:
         self.requests.append(f"{requests} in {seconds} s: {url}")
         return self.load_result
 
@@ -56,9 +56,9 @@ class FakeProbe:
 
     websocket = get
 
-    def status(self, url: str, seconds: float) -> StatusSeen:
+    def status(self, url: str, seconds: float) -> StatusProbeResult:
         self.requests.append(url)
-        return StatusSeen(200, f"GET {url}: 200")
+        return StatusProbeResult(200, f"GET {url}: 200")
 
 
 @pytest.fixture

@@ -8,10 +8,16 @@ from contextlib import suppress
 import pytest
 
 from quorumshift.config.checks import OwnCheck
-from quorumshift.domain.deployment.analysis import METRICS, Analysis, Comparison, Share, judge
-from quorumshift.domain.deployment.progress import HookResult, at_step
+from quorumshift.domain.deployment.analysis import (
+    METRICS,
+    Analysis,
+    Comparison,
+    ObservedStep,
+    evaluate_metric_check,
+)
+from quorumshift.domain.deployment.progress import HookResult, build_step_evidence
 from quorumshift.domain.errors import Transient
-from quorumshift.report.findings import findings
+from quorumshift.report.findings import list_findings
 from tasks.wiring import evidence
 from tests.crash.aws import when
 from tests.crash.scripted import AFTER_BAKE, DEPLOYMENT, SERVER_ERROR
@@ -101,7 +107,7 @@ def test_the_handover_waits_until_the_metrics_pass_with_all_traffic_on_green(can
     assert canary.list_percent_and_passed() == [(10, True)]
     assert canary.last_hook_starts_handover() is False
     (waiting_message,) = (
-        finding.text for finding in findings(canary.world.state) if finding.kind == "metrics"
+        finding.text for finding in list_findings(canary.world.state) if finding.kind == "metrics"
     )
     assert f"{ORDERS_CHECK.name}, {LATENCY_CHECK.name}" in waiting_message
     canary.poll_for_failure(minutes=1, green_percent=100)
@@ -118,7 +124,7 @@ def test_with_ecs_the_handover_waits_until_the_metrics_pass_with_all_traffic_on_
     world.deploy_until_last_hook()
     assert world.invoke_hook(**AFTER_BAKE) == "IN_PROGRESS"
     assert world.handovers == {}
-    evidence().write(DEPLOYMENT, HookResult(METRICS, True, "", at_step(100)))
+    evidence().write(DEPLOYMENT, HookResult(METRICS, True, "", build_step_evidence(100)))
     world.invoke_hook(**AFTER_BAKE)
     assert world.handovers
 
@@ -244,10 +250,14 @@ def test_data_between_two_polls_fails_only_if_it_violates_the_limits_of_both_tra
 ):
     """Green had 10% of the traffic at 60 s and 50% at 360 s, so the limit was either 10 or 50."""
     analysis = Analysis(
-        0, (Share(10, at=60, until=60, waited=0), Share(50, at=360, until=360, waited=300))
+        0,
+        (
+            ObservedStep(10, at=60, until=60, waited=0),
+            ObservedStep(50, at=360, until=360, waited=300),
+        ),
     )
     series = {"green.n": dict.fromkeys((120.0, 180.0, 240.0), value)}
-    answer, _ = judge(
+    answer, _ = evaluate_metric_check(
         Comparison("n", "green.n <= percent", minutes=2), series, analysis, waited=300
     )
     assert answer.ok is ok

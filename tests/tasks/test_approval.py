@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from quorumshift.adapters.aws.account import Account
-from quorumshift.cli.main import main, parser
-from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, answered
+from quorumshift.cli.main import build_parser, main
+from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, build_approval_decision
 from quorumshift.domain.errors import InvalidRequest, Transient
-from quorumshift.domain.messages.notice import handover_approval_wanted
+from quorumshift.domain.messages.notice import build_handover_approval_notice
 from quorumshift_rehearsal.samples import ETCD
 from tasks import wiring as functions
 from tasks.wiring import wiring
@@ -124,7 +124,9 @@ def test_an_opposite_decision_is_rejected_even_if_the_first_is_not_readable_yet(
 ):
     deploy_until_approval(world, hook)
     world.delay_logs(seconds=5)
-    functions.evidence().write(DEPLOYMENT, answered(pause, approved=first_approved, who="ada"))
+    functions.evidence().write(
+        DEPLOYMENT, build_approval_decision(pause, approved=first_approved, who="ada")
+    )
     with pytest.raises(InvalidRequest, match="ada"):
         submit_decision(approved=not first_approved, who="bob")
     assert world.reported_status == ""
@@ -197,8 +199,8 @@ def test_the_commands_in_the_notification_parse_even_if_the_id_starts_with_a_hyp
     verb, deployment
 ):
     """ECS deployment IDs are random. An irreversible (``final``) deployment gets different text."""
-    message = handover_approval_wanted("shop", deployment, "", final=False).message
-    options = parser(verb).parse_args(extract_command(message, verb))
+    message = build_handover_approval_notice("shop", deployment, "", final=False).message
+    options = build_parser(verb).parse_args(extract_command(message, verb))
     assert options.deployment == deployment
     assert options.at == HANDOVER.name
-    assert message != handover_approval_wanted("shop", deployment, "", final=True).message
+    assert message != build_handover_approval_notice("shop", deployment, "", final=True).message

@@ -8,8 +8,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from quorumshift.config.checks import OwnCheck, analysis_minutes
-from quorumshift.domain.deployment.budgets import EVENTS_PER_POLL, pace
+from quorumshift.config.checks import OwnCheck, compute_metric_wait_minutes
+from quorumshift.domain.deployment.budgets import EVENTS_PER_POLL, choose_poll_seconds
 from quorumshift.domain.deployment.metadata import build_metadata, parse_metadata
 from quorumshift.domain.errors import (
     ClusterUnsafe,
@@ -20,7 +20,7 @@ from quorumshift.domain.errors import (
     Transient,
 )
 from quorumshift.names import HOOKS, Names
-from quorumshift.usecases.recovering import Snapshots
+from quorumshift.usecases.recovering import SnapshotSaver
 from tasks.wiring import wiring
 from tests.adapters.aws.api import refusal
 from tests.crash.scripted import (
@@ -55,7 +55,11 @@ def test_a_long_deadline_slows_polling_to_stay_within_the_step_functions_history
     for minutes in range(7200, 7210):  # so that rounding hides nothing
         world.configure(deadline_minutes=minutes)
         timing = world.validate_request()["timing"]
-        assert timing["pollSeconds"] == pace(30, ((minutes * 60, EVENTS_PER_POLL),) * 2) > 30
+        assert (
+            timing["pollSeconds"]
+            == choose_poll_seconds(30, ((minutes * 60, EVENTS_PER_POLL),) * 2)
+            > 30
+        )
 
 
 def test_building_from_source_slows_polling_further_to_stay_within_the_history_limit(world):
@@ -82,7 +86,7 @@ def test_a_traffic_shift_that_would_outlast_the_deadline_is_rejected(world):
         world.validate_request(deploymentConfig="linear:10%/20m")
     checks = (OwnCheck("paid", holds="green.n > 0"),)
     world.configure(bake_minutes=30, checks=checks)
-    with pytest.raises(InvalidRequest, match=f" {95 - 30 - analysis_minutes(checks)}"):
+    with pytest.raises(InvalidRequest, match=f" {95 - 30 - compute_metric_wait_minutes(checks)}"):
         world.validate_request(deploymentConfig="linear:10%/10m")
 
 
@@ -351,7 +355,7 @@ def saved_snapshots(world):
     nodes = SimpleNamespace(snapshot=lambda address, seconds: [f"{address} {seconds:g}".encode()])
     services = wiring()
     bucket = MemorySnapshots()
-    services.snapshots = Snapshots(services.observer, nodes, bucket, services.policy)
+    services.snapshots = SnapshotSaver(services.observer, nodes, bucket, services.policy)
     return bucket.saved
 
 

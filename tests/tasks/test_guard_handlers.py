@@ -68,7 +68,7 @@ def test_locks_are_released_when_the_stack_is_deleted_but_not_during_a_stack_upd
     """CloudFormation sends the custom resource a Delete request in both cases."""
     failures = []
     monkeypatch.setattr(
-        release_locks.custom_resource, "answer", lambda _, reason: failures.append(reason)
+        release_locks.custom_resource, "send_response", lambda _, reason: failures.append(reason)
     )
     with terminal("static", tmp_path) as guard:
         stacks = {"Stacks": [{"StackStatus": stack_status}]}

@@ -7,7 +7,7 @@ import pytest
 from quorumshift.adapters import grpc
 from quorumshift.adapters.http import split_url
 from quorumshift.config.checks import OwnCheck
-from quorumshift.ports.traffic import LoadSeen, Reply
+from quorumshift.ports.traffic import LoadProbeResult, Reply
 from tests.crash.scripted import BLUE_1, BLUE_2, BLUE_3, GREEN, GREEN_1, GREEN_2, GREEN_3
 from tests.sample import DEFINITION, DIGEST, REPOSITORY, SETTINGS
 
@@ -149,7 +149,7 @@ def test_the_load_test_fails_the_hook_on_any_error_or_a_p99_above_the_limit(
 ):
     world.configure(trial_requests=200, trial_seconds=5, trial_p99_ms=500)
     world.deploy(until_hook=TEST_TRAFFIC_HOOK)
-    probe.load_result = LoadSeen(200, errors, p99_ms)
+    probe.load_result = LoadProbeResult(200, errors, p99_ms)
     assert world.invoke_hook() == hook_status
     assert probe.requests[-1] == f"200 in 5 s: {TEST_LISTENER}/health"
     assert world.evidence[0]["evidence"]["load"] == {"failed": len(errors), "p99Ms": p99_ms}

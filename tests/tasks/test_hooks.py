@@ -9,7 +9,7 @@ import pytest
 from quorumshift.domain.errors import (
     Transient,
 )
-from quorumshift.names import HOOKS, snake
+from quorumshift.names import HOOKS, to_snake_case
 from tasks.wiring import wiring
 from tests.adapters.aws.api import refusal
 from tests.crash.scripted import (
@@ -239,4 +239,4 @@ def test_the_last_hook_resumes_a_stopped_handover_using_only_calls_that_its_role
     assert world.handovers[HANDOVER_TO_GREEN].redrives == 1
     spec = FUNCTIONS_OF["ecs"][LAST_HOOK]
     calls = {name for name, _ in world.aws_calls if "execution" in name}
-    assert calls <= {snake(action.partition(":")[2]) for action in spec.actions}
+    assert calls <= {to_snake_case(action.partition(":")[2]) for action in spec.actions}

@@ -18,8 +18,8 @@ from quorumshift.cli.commands import status
 from quorumshift.cli.views import Views
 from quorumshift.domain.cluster.state import parse_cluster_state
 from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
-from quorumshift.domain.recovery.periodic import EVERY_SECONDS, WATCHDOG_GRACE_SECONDS
-from quorumshift.report.pages import status_page
+from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS, WATCHDOG_GRACE_SECONDS
+from quorumshift.report.pages import format_status_page
 from tasks.wiring import wiring
 from tests.crash.scripted import (
     ACCESS_DENIED,
@@ -162,13 +162,13 @@ def test_with_reconciliation_off_only_our_own_old_locks_are_released(world):
     world.lock(BLUE_1, BLUE_2, minutes=FULL_LOCK_MINUTES)
     world.service.lock(world.task(BLUE_3), world.now + 600 * 60)
     assert RELEASE_LOCKS not in run_reconciler(world).actions, "the locks are too recent"
-    world.sleep(EVERY_SECONDS)
+    world.sleep(RECONCILER_INTERVAL_SECONDS)
     handover = world.machines.start("handover", "reconcile-1", "{}")
     assert RELEASE_LOCKS not in run_reconciler(world).actions
     world.machines.stop(handover)
     assert RELEASE_LOCKS in run_reconciler(world).actions
     assert world.locked == {BLUE_3}
-    assert world.minutes_locked(BLUE_3) == 600 - EVERY_SECONDS // 60
+    assert world.minutes_locked(BLUE_3) == 600 - RECONCILER_INTERVAL_SECONDS // 60
 
 
 @pytest.mark.parametrize("desired", [0, 1, 2])
@@ -305,7 +305,7 @@ def test_status_reports_a_deployment_without_hooks_and_too_few_tasks_as_unguarde
     def init_cluster(self, _):
         self.policy, self.dialect = services.policy, services.dialect
         self._function = SimpleNamespace(
-            look=lambda deployment: parse_cluster_state(
+            observe=lambda deployment: parse_cluster_state(
                 world.call("Observe", {"deploymentId": deployment})
             )
         )
@@ -316,4 +316,4 @@ def test_status_reports_a_deployment_without_hooks_and_too_few_tasks_as_unguarde
     assert [gap["code"] for gap in report["gaps"]] == [f"no-hooks-{DEPLOYMENT}", "too-few-tasks"]
     empty_fields = dict.fromkeys(("service", "deployment", "execution", "last"))
     serving = {"taskDefinition": "sample:11", "image": "", "users": ""}
-    assert "unguarded" in status_page({**report, **empty_fields, "serving": serving})
+    assert "unguarded" in format_status_page({**report, **empty_fields, "serving": serving})

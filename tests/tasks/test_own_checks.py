@@ -9,7 +9,7 @@ import pytest
 from botocore.exceptions import ReadTimeoutError
 
 from quorumshift.config.checks import OwnCheck
-from quorumshift.ports.traffic import StatusSeen
+from quorumshift.ports.traffic import StatusProbeResult
 from tests.adapters.aws.api import refusal
 from tests.crash.scripted import DEPLOYMENT, SERVER_ERROR, run_deployment
 from tests.sample import SETTINGS
@@ -83,7 +83,7 @@ def test_a_check_that_takes_exactly_its_timeout_passes(world, probe):
 
     def respond_at_timeout(url, seconds):
         world.sleep(seconds)
-        return StatusSeen(200, url)
+        return StatusProbeResult(200, url)
 
     probe.status = respond_at_timeout
     assert world.invoke_hook() == "Succeeded"

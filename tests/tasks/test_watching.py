@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.deployment.budgets import MAX_EARLY_POLLS, woken_after
+from quorumshift.domain.deployment.budgets import MAX_EARLY_POLLS, build_wait_result
 from quorumshift.domain.errors import ChangeRefused, RollbackFailed, Transient
 from quorumshift.domain.handover.locks import RENEWALS_PER_LOCK
 from tests.crash.aws import ALARM
@@ -57,9 +57,9 @@ def test_a_failed_poll_keeps_the_last_observation_and_records_the_time_and_error
 @pytest.mark.parametrize(
     ("woken", "waited", "early"),
     [
-        pytest.param(woken_after(7.4), 7, 1, id="early event"),
-        pytest.param(woken_after(-2), 0, 1, id="clock skew"),
-        pytest.param(woken_after(31), 30, 0, id="late event"),
+        pytest.param(build_wait_result(7.4), 7, 1, id="early event"),
+        pytest.param(build_wait_result(-2), 0, 1, id="clock skew"),
+        pytest.param(build_wait_result(31), 30, 0, id="late event"),
         pytest.param({"Error": "States.Timeout", "Cause": None}, 30, 0, id="no event"),
     ],
 )
@@ -79,7 +79,7 @@ def test_a_flood_of_wake_up_events_cannot_postpone_the_deadline_forever(world):
     world.configure(deadline_minutes=10)
     world.deploy_until_last_hook()
     for _ in range(MAX_EARLY_POLLS + 20):
-        observation = poll_deployment(world, woken=woken_after(0))
+        observation = poll_deployment(world, woken=build_wait_result(0))
     assert observation["waited"] == 600
     assert observation["meaning"]["error"] == "DeadlinePassed"
 

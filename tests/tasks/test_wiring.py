@@ -27,12 +27,12 @@ from quorumshift.names import (
     RELEASE_LOCKS,
     SLACK,
     WAKE,
-    module,
+    get_handler_module,
 )
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.servers.snaketron.control import SnaketronRaft
 from quorumshift.states import DEPLOY, HANDOVER
-from quorumshift.states import tasks as task_states
+from quorumshift.states import list_function_names as task_states
 from quorumshift.wiring import Wiring
 from tests.adapters.aws.api import Api
 from tests.handlers import HANDLERS
@@ -107,7 +107,7 @@ def test_a_function_loads_no_server_kind_but_its_own() -> None:
 def list_loaded_modules(settings: Settings) -> set[str]:
     """Import every handler in a new process with these settings, and return the loaded modules."""
     process = subprocess.run(
-        [sys.executable, "-c", LIST_MODULES_SCRIPT, *map(module, FUNCTIONS)],
+        [sys.executable, "-c", LIST_MODULES_SCRIPT, *map(get_handler_module, FUNCTIONS)],
         cwd=ROOT,
         env={**settings.environment(), **NO_ACCOUNT, "AWS_DEFAULT_REGION": "us-east-1"},
         capture_output=True,
@@ -195,11 +195,13 @@ def list_handler_modules(folder: Path) -> set[str]:
 
 def test_every_handler_module_belongs_to_a_state_a_hook_or_a_standalone_function() -> None:
     states = {
-        module(name)
+        get_handler_module(name)
         for name in (*task_states(DEPLOY), *task_states(HANDOVER), *STANDALONE_FUNCTIONS)
     }
     assert list_handler_modules(ROOT / "tasks") == states | {"tasks.check_update"}
-    assert list_handler_modules(ROOT / "tasks" / "hooks") == {module(name) for name in HOOKS}
+    assert list_handler_modules(ROOT / "tasks" / "hooks") == {
+        get_handler_module(name) for name in HOOKS
+    }
 
 
 @pytest.mark.parametrize(("path", "name"), HANDLERS.items())
@@ -238,6 +240,6 @@ def test_a_ping_does_nothing(path: str) -> None:
 
 def test_no_handler_imports_the_table_of_states() -> None:
     """Lambda compiles every imported module at each cold start, and no handler needs this one."""
-    handlers = ", ".join(module(name) for name in FUNCTIONS)
+    handlers = ", ".join(get_handler_module(name) for name in FUNCTIONS)
     program = f"import sys, {handlers}; sys.exit('quorumshift.states' in sys.modules)"
     subprocess.run([sys.executable, "-c", program], check=True, cwd=ROOT)

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 import pytest
 
-from quorumshift.cli.main import parser
+from quorumshift.cli.main import build_parser
 from quorumshift_rehearsal.samples import ETCD
 from tests.rehearsal.quick import quick
 from tests.terminal.screen import ESCAPED, HOSTILE, Screen, faults
@@ -137,7 +137,9 @@ class Session:
 
 
 def test_no_command_is_left_out():
-    (commands,) = (one for one in parser()._actions if isinstance(one, argparse._SubParsersAction))
+    (commands,) = (
+        one for one in build_parser()._actions if isinstance(one, argparse._SubParsersAction)
+    )
     every = (PLAYGROUND, *GUARD, *BLUE_GREEN, RAFT_CHECK)
     assert {typed.line.split()[0] for typed in every} == {*commands.choices}
 

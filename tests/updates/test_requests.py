@@ -10,7 +10,7 @@ from quorumshift.config.effects import select_checked_keys
 from quorumshift.config.reading import as_stored
 from quorumshift.config.settings import Settings
 from quorumshift.domain.errors import InvalidRequest, Transient
-from quorumshift.names import STORED_BLUE_GREEN
+from quorumshift.names import BLUE_GREEN_CONFIG_KEY
 from quorumshift.updates import requests
 from quorumshift.updates.aws import parse_revision
 from quorumshift.updates.inspection import try_health_check
@@ -30,7 +30,7 @@ class Stack:
     def __init__(self):
         self.status = "UPDATE_IN_PROGRESS"
         self.service = FakeService()
-        self.metadata = {STORED_BLUE_GREEN: as_stored(load(SMALLEST))}
+        self.metadata = {BLUE_GREEN_CONFIG_KEY: as_stored(load(SMALLEST))}
         self.responses = []
         self.seconds = 0
 
@@ -70,7 +70,9 @@ def stack(monkeypatch):
     monkeypatch.setattr(check_update, "client", lambda _: stack)
     monkeypatch.setattr(check_update, "retry_budget", lambda _: RetryBudget(stack, 0))
     monkeypatch.setattr(requests, "AwsRunningService", lambda *_: stack.service)
-    monkeypatch.setattr(custom_resource, "answer", lambda _, reason: stack.responses.append(reason))
+    monkeypatch.setattr(
+        custom_resource, "send_response", lambda _, reason: stack.responses.append(reason)
+    )
     return stack
 
 

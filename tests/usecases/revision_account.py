@@ -11,13 +11,13 @@ from quorumshift.adapters.aws.ecr import EcrImages
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.adapters.aws.keep_revision import keep_revision
 from quorumshift.cli.documents import Revision
-from quorumshift.domain.deployment.metadata import build_metadata, describe, parse_metadata
-from quorumshift.domain.deployment.serving import Deployed
+from quorumshift.domain.deployment.metadata import append_metadata, build_metadata, parse_metadata
+from quorumshift.domain.deployment.serving import SuccessfulDeployment
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.request.provenance import RECORD_LABEL, STACK_TAG, name_record_family
 from quorumshift.domain.request.request import parse_request
 from quorumshift.domain.serialization import to_json
-from quorumshift.usecases.stack_settings import ADVICE_LIMIT, StackSettings
+from quorumshift.usecases.stack_settings import MAX_REVISIONS_FOR_ADVICE, StackSettings
 from tasks import register_task_definition
 from tests.adapters.aws.loopback import session
 
@@ -104,7 +104,9 @@ class Account:
 
     @property
     def pending(self):
-        return StackSettings(self.definitions, self.live, ADVICE_LIMIT).describe_pending()
+        return StackSettings(
+            self.definitions, self.live, MAX_REVISIONS_FOR_ADVICE
+        ).describe_pending()
 
     def deploy(self, **request):
         """The state's result. The deployment succeeds, and leaves its mark."""
@@ -120,11 +122,11 @@ class Account:
             irreversible=DeployState.read(state).irreversible,
             previous_digest=found.get("serves", ""),
         )
-        mark = parse_metadata(describe("x" * 200, mark))
+        mark = parse_metadata(append_metadata("x" * 200, mark))
         assert mark.unread == ()
         self.deployed.insert(
             0,
-            Deployed(
+            SuccessfulDeployment(
                 mark.revision, mark.previous_revision, mark.irreversible, mark.previous_digest
             ),
         )

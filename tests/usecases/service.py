@@ -149,7 +149,7 @@ class MemoryService:
         """The only deployment."""
         return self.rollout
 
-    def brief(self, deployment: str) -> Deployment:
+    def describe_briefly(self, deployment: str) -> Deployment:
         """The same."""
         return self.describe(deployment)
 
@@ -162,7 +162,7 @@ class MemoryService:
         """The deployment while it runs."""
         return self.rollout.id if self.rollout.progress is DeploymentStatus.RUNNING else None
 
-    def of_execution(self, execution: str, since: str) -> str | None:
+    def find_by_execution(self, execution: str, since: str) -> str | None:
         """Every execution started it."""
         return self.rollout.id
 

@@ -14,30 +14,30 @@ import pytest
 from quorumshift.domain.deployment.strategy import SHIFT
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.probe.account import AccountProbes
-from quorumshift.probe.questions import QUESTIONS, ROLLING, Evidence, Finding, Seen
-from quorumshift.probe.sandbox.port import BACK, GUARD, HANDOVER
+from quorumshift.probe.questions import QUESTIONS, ROLLING, Evidence, Finding, SandboxState
+from quorumshift.probe.sandbox.port import HANDOVER, ROLLBACK_SHIFT, ROLLBACK_TEST_SHIFT
 from tests.domain.cases import TESTDATA
 
 LOOKS = {
-    "starts": Seen("IN_PROGRESS", "SCALE_UP", 1, 1, 0),
-    "to-shift": Seen("IN_PROGRESS", SHIFT, 1, 1, 0),
-    "shifted": Seen("IN_PROGRESS", SHIFT, 1, 1, 100),
-    "held": Seen("IN_PROGRESS", HANDOVER, 1, 1, 100),
-    "bakes": Seen("IN_PROGRESS", "BAKE_TIME", 1, 1, 100),
-    "cleans": Seen("IN_PROGRESS", "CLEAN_UP", 1, 1, 100),
-    "old-gone": Seen("IN_PROGRESS", "", 0, 1, 100),
-    "done": Seen("SUCCESSFUL", "", 0, 1, 100),
-    "old-left": Seen("SUCCESSFUL", "", 1, 1, 100),
-    "turns": Seen("ROLLBACK_REQUESTED", "", 1, 1, 100),
-    "asks": Seen("ROLLBACK_IN_PROGRESS", "", 1, 1, 100),
-    "moved": Seen("ROLLBACK_IN_PROGRESS", "", 1, 1, 0),
-    "guards": Seen("ROLLBACK_IN_PROGRESS", "TEST_TRAFFIC_SHIFT", 1, 1, 0),
-    "cleans-new": Seen("ROLLBACK_IN_PROGRESS", "CLEAN_UP", 1, 1, 0),
-    "ended-first": Seen("ROLLBACK_IN_PROGRESS", "", 1, 0, 100),
-    "new-left": Seen("ROLLBACK_SUCCESSFUL", "", 1, 1, 0),
-    "new-gone": Seen("ROLLBACK_IN_PROGRESS", "", 1, 0, 0),
-    "back": Seen("ROLLBACK_SUCCESSFUL", "", 1, 0, 0),
-    "failed": Seen("ROLLBACK_FAILED", "BAKE_TIME", 1, 1, 100),
+    "starts": SandboxState("IN_PROGRESS", "SCALE_UP", 1, 1, 0),
+    "to-shift": SandboxState("IN_PROGRESS", SHIFT, 1, 1, 0),
+    "shifted": SandboxState("IN_PROGRESS", SHIFT, 1, 1, 100),
+    "held": SandboxState("IN_PROGRESS", HANDOVER, 1, 1, 100),
+    "bakes": SandboxState("IN_PROGRESS", "BAKE_TIME", 1, 1, 100),
+    "cleans": SandboxState("IN_PROGRESS", "CLEAN_UP", 1, 1, 100),
+    "old-gone": SandboxState("IN_PROGRESS", "", 0, 1, 100),
+    "done": SandboxState("SUCCESSFUL", "", 0, 1, 100),
+    "old-left": SandboxState("SUCCESSFUL", "", 1, 1, 100),
+    "turns": SandboxState("ROLLBACK_REQUESTED", "", 1, 1, 100),
+    "asks": SandboxState("ROLLBACK_IN_PROGRESS", "", 1, 1, 100),
+    "moved": SandboxState("ROLLBACK_IN_PROGRESS", "", 1, 1, 0),
+    "guards": SandboxState("ROLLBACK_IN_PROGRESS", "TEST_TRAFFIC_SHIFT", 1, 1, 0),
+    "cleans-new": SandboxState("ROLLBACK_IN_PROGRESS", "CLEAN_UP", 1, 1, 0),
+    "ended-first": SandboxState("ROLLBACK_IN_PROGRESS", "", 1, 0, 100),
+    "new-left": SandboxState("ROLLBACK_SUCCESSFUL", "", 1, 1, 0),
+    "new-gone": SandboxState("ROLLBACK_IN_PROGRESS", "", 1, 0, 0),
+    "back": SandboxState("ROLLBACK_SUCCESSFUL", "", 1, 0, 0),
+    "failed": SandboxState("ROLLBACK_FAILED", "BAKE_TIME", 1, 1, 100),
 }
 
 
@@ -55,7 +55,7 @@ class Account:
         self.log: list[str] = []
 
     def ask(self, question: str) -> Finding:
-        return AccountProbes(self, self, self.log.append).ask(question)
+        return AccountProbes(self, self, self.log.append).run_probe(question)
 
     def now(self) -> float:
         return self.time
@@ -69,19 +69,21 @@ class Account:
         self._do("DEPLOY", *held, f"{bake_minutes=}", f"{alarmed=}")
         return f"d-{self.deployments}"
 
-    def release(self) -> None:
+    def release_hook(self) -> None:
         self._do("RELEASE")
 
-    def look(self, deployment: str) -> Seen:
+    def observe(self, deployment: str) -> SandboxState:
         assert deployment == f"d-{self.deployments}"
         if self.course and self.course[0] in LOOKS:
             self.seen = LOOKS[self.course.pop(0)]
         return self.seen
 
-    def asked(self, moment: str) -> bool:
-        if moment == GUARD:
+    def was_hook_called(self, moment: str) -> bool:
+        if moment == ROLLBACK_TEST_SHIFT:
             return self.seen == LOOKS["guards"]
-        return moment == (BACK if self.seen.status == "ROLLBACK_IN_PROGRESS" else self.seen.stage)
+        return moment == (
+            ROLLBACK_SHIFT if self.seen.status == "ROLLBACK_IN_PROGRESS" else self.seen.stage
+        )
 
     def shows_details(self) -> bool:
         return self._do("DESCRIBE")
@@ -95,7 +97,7 @@ class Account:
     def protect(self, *, on: bool, new: bool = False) -> None:
         self._do("PROTECT" if on else "UNPROTECT", *["new"] * new)
 
-    def measure(self, *, bad: bool) -> bool:
+    def publish_metric(self, *, bad: bool) -> bool:
         if bad not in self.measured:
             self._do("MEASURE", "bad" if bad else "good")
         return self.time >= self.measured.setdefault(bad, self.time) + self.alarm_seconds
@@ -186,8 +188,10 @@ def test_a_probe_answers_by_what_it_sees_and_leaves_the_service_at_rest(question
     for course, answer in COURSES[question].items():
         account = Account(course, keeps=("first",))
         found = replace(account.ask(question), evidence=())
-        assert found == Finding(question, answer, QUESTIONS[question].means(answer), ()), course
-        assert account.seen.over, course
+        assert found == Finding(question, answer, QUESTIONS[question].explain_answer(answer), ()), (
+            course
+        )
+        assert account.seen.has_ended, course
         assert account.course == [], course
         lines += [f"# {course}", *account.log, f"{account.time - 1000:>6.0f} s  END", ""]
     path = TESTDATA / "probes" / f"{question}.txt"

@@ -7,7 +7,13 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.config.checks import OwnCheck
-from quorumshift.domain.deployment.analysis import Analysis, Metric, Series, Share, has_passed
+from quorumshift.domain.deployment.analysis import (
+    Analysis,
+    Metric,
+    ObservedStep,
+    Series,
+    has_passed,
+)
 from quorumshift.domain.deployment.poll import DeploymentObservation
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, HookResult, Traffic
 from quorumshift.domain.deployment.serving import ForwardedGroup
@@ -19,7 +25,7 @@ CHECKS = tuple(
     for name in ("paid", "sent")
 )
 ROLLOUT = Deployment("d-1", DeploymentStatus.RUNNING, traffic=Traffic(0, 100), revision=12)
-WAITING = Analysis(0, (Share(100, 60, 60, 0),), waits="waiting for data")
+WAITING = Analysis(0, (ObservedStep(100, 60, 60, 0),), waits="waiting for data")
 SEEN = DeploymentObservation(
     300, 240, 3600, ROLLOUT, cluster=cluster(green=("g1",)), analysis=WAITING
 )
@@ -42,7 +48,7 @@ class Account:
     def revisions(self) -> dict[str, str]:
         return self.tasks
 
-    def leads_to(self) -> tuple[ForwardedGroup, ...]:
+    def read_target_groups(self) -> tuple[ForwardedGroup, ...]:
         return (ForwardedGroup("two", 100, ("g1",)),)
 
     def write(self, _deployment: str, found: HookResult) -> None:
@@ -86,7 +92,7 @@ def test_tasks_of_both_colours_must_have_been_seen_once() -> None:
 def test_each_step_gets_its_own_yes_and_gets_it_once() -> None:
     account = Account(paid=1, sent=1)
     half = replace(ROLLOUT, traffic=Traffic(50, 50))
-    seen = replace(SEEN, deployment=half, analysis=Analysis(0, (Share(50, 60, 60, 0),)))
+    seen = replace(SEEN, deployment=half, analysis=Analysis(0, (ObservedStep(50, 60, 60, 0),)))
     seen = look(account, look(account, seen))
     last = look(account, replace(seen, deployment=ROLLOUT)).analysis
     assert [one.evidence["greenPercent"] for one in account.logged] == [50]

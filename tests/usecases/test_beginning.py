@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import pytest
 
 from quorumshift.domain.errors import DeploymentActive, Transient
-from quorumshift.usecases.starting import WAIT_SECONDS, Preflight
+from quorumshift.usecases.starting import HANDOVER_WAIT_SECONDS, Preflight
 
 
 class Moving:
@@ -24,7 +24,7 @@ class Moving:
     def running(self) -> tuple[str, ...]:
         return self._looks.pop(0) if len(self._looks) > 1 else self._looks[0]
 
-    def of_execution(self, execution: str, since: str) -> str | None:
+    def find_by_execution(self, execution: str, since: str) -> str | None:
         self.asked.append((execution, since))
         return self._own
 
@@ -58,14 +58,14 @@ def test_an_execution_that_already_has_a_deployment_goes_on() -> None:
 
 def test_votes_that_follow_their_tasks_are_waited_for() -> None:
     busy = ("reconcile-1",)
-    assert 0 < wait(Moving([busy, busy, busy, ()])) < WAIT_SECONDS
+    assert 0 < wait(Moving([busy, busy, busy, ()])) < HANDOVER_WAIT_SECONDS
 
 
 def test_a_longer_wait_is_tried_again() -> None:
     world = Moving([("reconcile-1",)])
     with pytest.raises(Transient, match="reconcile-1 is moving votes"):
         wait(world)
-    assert world.seconds == 1000 + WAIT_SECONDS
+    assert world.seconds == 1000 + HANDOVER_WAIT_SECONDS
 
 
 @pytest.mark.parametrize("others", [(), ("reconcile-1",)])

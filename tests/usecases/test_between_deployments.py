@@ -18,7 +18,7 @@ from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.reconciling import Reconciled, Reconciler
+from quorumshift.usecases.reconciling import Reconciler, ReconcileResult
 from quorumshift.usecases.vote_locks import VoteLocks
 from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import MemoryService
@@ -262,14 +262,14 @@ def test_without_reconcile_nothing_stays_locked() -> None:
     observer = Observer(service, service.raft, service.clock, policy)
     locks = VoteLocks(observer, service, policy)
     service.lock(["arn:b1", "arn:b2"], 60)
-    locks.keep_needed(observer.observe(None))
+    locks.keep_only_needed_locks(observer.observe(None))
     assert not service.locked
 
 
 # When a look between deployments starts an execution, and when it alarms people.
 
 
-def look(service: MemoryService) -> Reconciled:
+def look(service: MemoryService) -> ReconcileResult:
     executions: Any = Executions()
     return Reconciler(machine(service), executions, service.raft.dialect, POLICY).reconcile()
 
@@ -305,4 +305,4 @@ def test_a_raft_that_cannot_be_worked_with_is_alarming() -> None:
     service = quiet(3)
     view = replace(service.raft.observe(list(service.tasks)), unsupported=("It is too old.",))
     service.raft.observe = lambda addresses: view
-    assert look(service) == Reconciled("", "It is too old.", needs_alert=True, blocked=True)
+    assert look(service) == ReconcileResult("", "It is too old.", needs_alert=True, blocked=True)

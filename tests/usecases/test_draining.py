@@ -15,9 +15,9 @@ from quorumshift.domain.handover.iteration import (
     DRAIN_DEADLINE_SECONDS,
     DRAIN_PAUSE_SECONDS,
     DrainWait,
-    drain_wait,
+    count_blue_users,
+    decide_drain_wait,
     next_iteration,
-    users_of_blue,
 )
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import LONGEST_SECONDS, StepKind
@@ -100,23 +100,25 @@ def test_the_users_that_blue_reports_are_counted(
 def test_users_of_an_ended_task_do_not_count() -> None:
     lost = replace(node("b1", RaftRole.VOTER, leader="g1", gone=True), connections=99)
     seen = replace(HANDED_OVER, nodes=(lost, *HANDED_OVER.nodes[1:]))
-    assert users_of_blue(seen) is None
+    assert count_blue_users(seen) is None
 
 
 def test_without_a_wait_users_are_not_mentioned() -> None:
     silent = with_users(HANDED_OVER)
-    assert drain_wait(silent, POLICY, 0, 0) == DrainWait("", 0)
+    assert decide_drain_wait(silent, POLICY, 0, 0) == DrainWait("", 0)
     asked_for_nothing = replace(POLICY, drain_minutes=0)
-    assert drain_wait(with_users(HANDED_OVER, b1=99), asked_for_nothing, 0, 0) == DrainWait("", 0)
+    assert decide_drain_wait(with_users(HANDED_OVER, b1=99), asked_for_nothing, 0, 0) == DrainWait(
+        "", 0
+    )
 
 
 def test_that_time_is_up_is_said_only_if_users_are_left() -> None:
     many, few = with_users(HANDED_OVER, b1=99), with_users(HANDED_OVER, b1=1)
-    assert drain_wait(many, POLICY, 60, DRAIN_DEADLINE_SECONDS).text.endswith(
+    assert decide_drain_wait(many, POLICY, 60, DRAIN_DEADLINE_SECONDS).text.endswith(
         "Continuing now so that the lifecycle hook does not time out."
     )
-    assert drain_wait(many, POLICY, 120, DRAIN_DEADLINE_SECONDS).text.endswith("of 2 min.")
-    assert drain_wait(few, POLICY, 60, DRAIN_DEADLINE_SECONDS).text.endswith("of 2 min.")
+    assert decide_drain_wait(many, POLICY, 120, DRAIN_DEADLINE_SECONDS).text.endswith("of 2 min.")
+    assert decide_drain_wait(few, POLICY, 60, DRAIN_DEADLINE_SECONDS).text.endswith("of 2 min.")
 
 
 def test_the_wait_ends_when_few_users_are_left() -> None:

@@ -238,7 +238,7 @@ def test_a_deployment_that_is_known_is_not_looked_for_again() -> None:
     def refused(execution: str, since: str) -> str | None:
         raise Transient("AWS did not answer")
 
-    service.of_execution = refused
+    service.find_by_execution = refused
     ending = ending_of(service)
     assert not ending.after_failure("arn:one", "2026-11-22T10:00:00Z").touched
     left = ending.after_failure("arn:one", "2026-11-22T10:00:00Z", DEPLOYMENT)
@@ -300,7 +300,7 @@ class Balanced:
     def sleep(self, seconds: float) -> None:
         self.time += seconds
 
-    def leads_to(self) -> tuple[ForwardedGroup, ...]:
+    def read_target_groups(self) -> tuple[ForwardedGroup, ...]:
         return (ForwardedGroup("app-green", 100, ("g1",) if self.time >= self.healthy_at else ()),)
 
     def revisions(self) -> Mapping[str, str]:
@@ -342,7 +342,7 @@ def test_what_does_not_come_is_told_with_what_was_seen(revision: str, healthy_at
 
 def test_an_end_is_reached_whatever_cannot_be_measured() -> None:
     class Broken(Balanced):
-        def leads_to(self) -> tuple[ForwardedGroup, ...]:
+        def read_target_groups(self) -> tuple[ForwardedGroup, ...]:
             raise OSError("no answer")
 
     world = Broken(0)
@@ -359,7 +359,7 @@ def test_an_end_is_reached_whatever_cannot_be_measured() -> None:
 )
 def test_it_is_said_in_a_sentence(leads: tuple[ForwardedGroup, ...], said: str) -> None:
     class Leads(Balanced):
-        def leads_to(self) -> tuple[ForwardedGroup, ...]:
+        def read_target_groups(self) -> tuple[ForwardedGroup, ...]:
             return leads
 
     world = Leads(0)

@@ -39,7 +39,7 @@ class Service(MemoryService):
             else Deployment(deployment, DeploymentStatus.RUNNING)
         )
 
-    def brief(self, deployment: str) -> Deployment:
+    def describe_briefly(self, deployment: str) -> Deployment:
         return self.describe(deployment)
 
     def ends(self, progress: DeploymentStatus) -> None:

@@ -12,7 +12,11 @@ import pytest
 from quorumshift.domain.cluster.observation import Colour, Task, quorum
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.deployment.budgets import MAX_EARLY_POLLS, UNPAUSED_ITERATIONS, least_pause
+from quorumshift.domain.deployment.budgets import (
+    MAX_EARLY_POLLS,
+    MAX_UNPAUSED_ITERATIONS,
+    get_min_pause_seconds,
+)
 from quorumshift.domain.deployment.poll import DeploymentObservation
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.handover.iteration import next_iteration
@@ -131,7 +135,7 @@ def test_a_task_that_others_protect_takes_a_place_and_stays_protected(
         )
     policy = replace(POLICY, reconcile=False)
     observer = Observer(service, service.raft, service.clock, policy)
-    VoteLocks(observer, service, policy).keep_needed(observer.observe(None))
+    VoteLocks(observer, service, policy).keep_only_needed_locks(observer.observe(None))
     assert service.locked == theirs
 
 
@@ -322,11 +326,11 @@ def test_after_many_turns_it_slows_down_to_save_its_history() -> None:
     look = machine(service).observe(DEPLOYMENT)
     first = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
     assert (first.number, first.settle_seconds) == (1, 0)
-    for turns in (UNPAUSED_ITERATIONS - 1, UNPAUSED_ITERATIONS):
+    for turns in (MAX_UNPAUSED_ITERATIONS - 1, MAX_UNPAUSED_ITERATIONS):
         last = replace(first, number=turns)
         planned = next_iteration(look, Colour.GREEN, last, None, service.raft.dialect, POLICY)
         assert planned.number == turns + 1
-        assert planned.settle_seconds == least_pause(turns + 1)
+        assert planned.settle_seconds == get_min_pause_seconds(turns + 1)
     assert planned.settle_seconds > 0
 
 

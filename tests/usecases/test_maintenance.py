@@ -9,7 +9,7 @@ import pytest
 
 from quorumshift.adapters.aws.stepfunctions.sequence import StepFunctionsSequence
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.maintenance.plan import Circumstances, Placement
 from quorumshift.registry import server_kind
 from quorumshift.usecases.maintenance import Maintainer, build_redeploy_request
@@ -52,7 +52,7 @@ def started_after(*executions):
         clock=SimpleNamespace(now=lambda: NOW),
     )
     etcd = server_kind("etcd").full_capabilities
-    facts = derive_facts(replace(seen, nodes=tuple(nodes)), etcd, Policy())
+    facts = analyse_cluster(replace(seen, nodes=tuple(nodes)), etcd, Policy())
     maintainer.run(facts, build_redeploy_request, busy=False)
     return [json.loads(one["input"]) for one in steps.asked("start_execution")]
 

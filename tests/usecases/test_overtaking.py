@@ -27,7 +27,7 @@ class Engine(MemoryService):
         assert deployment == self.runs, "nothing else is asked for"
         return replace(Deployment(deployment, DeploymentStatus.RUNNING), undoes=self.undoes)
 
-    def brief(self, deployment: str) -> Deployment:
+    def describe_briefly(self, deployment: str) -> Deployment:
         return self.describe(deployment)
 
 

@@ -139,10 +139,10 @@ def test_if_all_is_lost_a_task_starts_from_the_last_snapshot(lost: MemoryService
     snapshots = MemorySnapshots({"s3://kept/old.db": b"old", "s3://kept/new.db": b"newer"})
     way = recovering(lost, tasks, executions, snapshots)
     plan = way.plan()
-    assert (plan.decision, plan.way) == (RecoveryDecision.RESTORE, "s3://kept/new.db")
+    assert (plan.decision, plan.confirmation_key) == (RecoveryDecision.RESTORE, "s3://kept/new.db")
     assert not way.recover("s3://kept/old.db", 900).done, "a person has seen another one"
     assert tasks.asked == []
-    assert way.recover(plan.way, 900).done
+    assert way.recover(plan.confirmation_key, 900).done
     assert tasks.asked == [plan.address]
     assert len(executions.started) == 1
     assert reconcile(lost).decision is IterationDecision.DONE

@@ -9,7 +9,7 @@ import pytest
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
 from quorumshift.domain.cluster.observation import Replacement, quorum
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.replacement import LONGEST_SECONDS, ReplacementProgress
+from quorumshift.domain.cluster.replacement import REPLACEMENT_TIMEOUT_SECONDS, ReplacementProgress
 from quorumshift.domain.handover.memory import IterationDecision
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.reconciling import NodeReplacer
@@ -121,7 +121,7 @@ def test_without_a_new_task_the_node_keeps_its_vote_and_the_number_comes_back() 
     assert service.voters() == {"b1", "b2", "b3"}
     began = service.replacement
     assert began is not None
-    service.replacement = replace(began, since=began.since - LONGEST_SECONDS - 1)
+    service.replacement = replace(began, since=began.since - REPLACEMENT_TIMEOUT_SECONDS - 1)
     assert finish(service, use, POLICY) is ReplacementProgress.LATE
     assert (service.size, service.replacement) == (3, None)
     assert service.voters() == set(service.tasks) == {"b1", "b2", "b3"}

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 import pytest
 
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.usecases.retries import PAUSE_SECONDS, RESERVE_SECONDS, RetryBudget
+from quorumshift.usecases.retries import RESERVE_SECONDS, RETRY_PAUSE_SECONDS, RetryBudget
 
 
 @dataclass
@@ -46,13 +46,15 @@ class Silent:
 
 
 def test_it_lasts_as_long_as_the_invocation_but_for_a_reserve() -> None:
-    assert RetryBudget.of(Context(900), Clock()).until == 1000 + 900 - RESERVE_SECONDS
+    assert (
+        RetryBudget.from_lambda_context(Context(900), Clock()).until == 1000 + 900 - RESERVE_SECONDS
+    )
 
 
 def test_without_an_invocation_there_is_one_try() -> None:
     clock, silent = Clock(), Silent(9)
     with pytest.raises(Transient, match="try 1"):
-        RetryBudget.of(None, clock).call(silent)
+        RetryBudget.from_lambda_context(None, clock).call(silent)
     assert (silent.asked, clock.time) == (1, 1000)
 
 
@@ -61,7 +63,7 @@ def test_it_is_tried_again_after_a_pause_until_it_is_answered(
 ) -> None:
     clock, silent = Clock(), Silent(3)
     assert RetryBudget(clock, until=2000).call(silent) == "done"
-    assert clock.time == 1000 + 3 * PAUSE_SECONDS
+    assert clock.time == 1000 + 3 * RETRY_PAUSE_SECONDS
     assert "no reply to try 3" in capsys.readouterr().err
 
 

@@ -264,9 +264,9 @@ def test_a_voter_is_silent_only_after_the_settle_deadline() -> None:
         UnhealthyMember("b2", "t2", votes=True, since=5.0),
     )
     memory = Memory(at=POLICY.settle_deadline_seconds + 5, unhealthy=unhealthy)
-    assert memory.unreachable(POLICY) == {"b1"}
-    assert memory.unconfirmed(POLICY) == []
-    assert replace(memory, at=6.0).unconfirmed(POLICY) == ["b2"]
+    assert memory.find_long_unhealthy_voters(POLICY) == {"b1"}
+    assert memory.list_newly_unhealthy_voters(POLICY) == []
+    assert replace(memory, at=6.0).list_newly_unhealthy_voters(POLICY) == ["b2"]
 
 
 # Defects that the reverse handover once had, put in again: its tests must find each of them.
@@ -279,25 +279,25 @@ BUGS: dict[str, tuple[Callable[[Patch], object], Callable[[], object]]] = {
         tests.test_if_tasks_never_come_it_says_so_and_keeps_all_voters,
     ),
     "whoever was taken out is admitted again": (
-        lambda patch: patch.setattr(goal, "excluded_nodes", lambda *_: frozenset()),
+        lambda patch: patch.setattr(goal, "find_excluded_nodes", lambda *_: frozenset()),
         tests.test_another_ready_task_takes_the_place_of_a_frozen_voter,
     ),
     "who answers is not silent": (
-        lambda patch: patch.setattr(Memory, "unreachable", lambda *_: frozenset()),
+        lambda patch: patch.setattr(Memory, "find_long_unhealthy_voters", lambda *_: frozenset()),
         tests.test_a_voter_that_answers_only_clients_is_replaced_too,
     ),
     "what is refused is tried for ever": (
-        lambda patch: patch.setattr(Memory, "lasting", lambda *_: frozenset()),
+        lambda patch: patch.setattr(Memory, "find_persistent_refusals", lambda *_: frozenset()),
         lambda: tests.test_an_unreachable_green_node_does_not_block_the_way_back(
             "b1 b3 g1 g2", "g2"
         ),
     ),
     "only the leader is ever asked": (
-        lambda patch: patch.setattr(turns, "_asked_before", lambda *_: 0),
+        lambda patch: patch.setattr(turns, "_count_unavoidable_refusals", lambda *_: 0),
         lambda: tests.test_an_unreachable_green_node_does_not_block_the_way_back("b1 b3 g1", "g1"),
     ),
     "what is answered as done is done": (
-        lambda patch: patch.setattr(standstill, "is_done", lambda *_: None),
+        lambda patch: patch.setattr(standstill, "is_step_done", lambda *_: None),
         lambda: tests.test_another_node_leads_if_the_first_choice_never_does("lying"),
     ),
     "nobody is told": (

@@ -6,11 +6,11 @@ import pytest
 from moto import mock_aws
 
 from quorumshift.adapters.aws.ecr import EcrImages
-from quorumshift.domain.deployment.serving import Deployed
+from quorumshift.domain.deployment.serving import SuccessfulDeployment
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.images import is_mutable
 from quorumshift.domain.request.request import parse_request
-from quorumshift.usecases.revisions import Revisions
+from quorumshift.usecases.revisions import RevisionChooser
 from tasks import register_task_definition
 from tests.usecases.revision_account import OWN, Account
 
@@ -80,7 +80,7 @@ def test_a_rollback_is_refused_if_the_image_that_served_has_expired(account):
 def test_without_a_record_a_rollback_that_changes_nothing_is_refused(account):
     account.push("new")
     account.deploy(image="latest")
-    account.deployed[:] = [Deployed(2, 1)]
+    account.deployed[:] = [SuccessfulDeployment(2, 1)]
     with pytest.raises(InvalidRequest, match="this deployment would change nothing"):
         account.deploy(taskDefinition="previous")
 
@@ -153,7 +153,7 @@ def test_which_tags_can_move(mutability, moves):
 )
 def test_a_file_that_ecs_would_not_take_is_refused(account, file, says):
     with pytest.raises(InvalidRequest, match=says) as refused:
-        account.definitions.container_of_file(file, "app.json")
+        account.definitions.validate_file(file, "app.json")
     assert "hidden" not in str(refused.value)
 
 
@@ -167,18 +167,18 @@ def test_a_file_is_registered_once(account):
 def choose(account, **request):
     """As the rolling engine does, with Docker Hub's official images allowed."""
     images = EcrImages(account.ecr, OWN, ("docker.io/library/*",), any_tag=True)
-    return Revisions(account.definitions, images).choose(parse_request(request, "config"))
+    return RevisionChooser(account.definitions, images).choose(parse_request(request, "config"))
 
 
 @pytest.mark.parametrize("image", ["zookeeper:3.9.3", "zookeeper", "app:3"])
 def test_a_tag_from_elsewhere_is_deployed_again_and_rolled_back_to(account, image):
     old, account.live = account.register(image), account.register("zookeeper:3.9.4")
-    account.deployed.append(Deployed(3, 2, False, ""))
+    account.deployed.append(SuccessfulDeployment(3, 2, False, ""))
     assert not choose(account).needs_copy
     back = choose(account, taskDefinition="previous")
     assert (back.base, back.needs_copy, back.refusals) == (old, False, ())
     assert f"mutable image tag: {image}" in back.warnings[-1]
-    account.deployed[0] = Deployed(3, 2, False, account.old)
+    account.deployed[0] = SuccessfulDeployment(3, 2, False, account.old)
     assert choose(account, taskDefinition="previous").image == f"{image}@{account.old}"
 
 

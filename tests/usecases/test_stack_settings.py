@@ -306,9 +306,9 @@ def test_pinning_images_does_not_change_the_settings(account, pinned_by):
     if pinned_by == "guard":
         images = (Image("app", f"{OWN}:old", digest), Image("agent", "agent:1", digest))
         pinner = Pinner(account.ecr, lambda _: account.definitions)
-        account.live = pinner.revision_for(Version(stack, images, ""))
+        account.live = pinner.ensure_revision(Version(stack, images, ""))
     else:
-        account.live = account.definitions.edited(
+        account.live = account.definitions.register_edited(
             stack, lambda container: container.update(image=f"{container['image']}@{digest}")
         )
     assert account.live != stack

@@ -22,7 +22,7 @@ from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.usecases.retries import IN_FLIGHT_SECONDS
 from quorumshift.usecases.stopping import (
-    CREATION_SECONDS,
+    CREATION_TIMEOUT_SECONDS,
     DeploymentStopper,
     StopEffect,
     StopResult,
@@ -82,7 +82,7 @@ class Account:
         self.execution = replace(self.execution, status="ABORTED")
         self.state = self.moves_to or self.state
 
-    def of_execution(self, execution: str, since: str) -> str | None:
+    def find_by_execution(self, execution: str, since: str) -> str | None:
         assert since == "1970-01-01T00:16:40+00:00"
         if self.creates_at is not None and self.time >= self.creates_at:
             self.rollout = Deployment("d-1", DeploymentStatus.RUNNING)
@@ -98,13 +98,16 @@ class Account:
 
 class Workflow:
     def __init__(self, account: Account) -> None:
-        self.describe, self.place = account.describe, account.place
+        self.describe, self.read_position = account.describe, account.place
         self.stop = account.stop_execution
 
 
 class Engine:
     def __init__(self, account: Account) -> None:
-        self.describe, self.of_execution = account.describe_deployment, account.of_execution
+        self.describe, self.find_by_execution = (
+            account.describe_deployment,
+            account.find_by_execution,
+        )
         self.stop = account.stop_deployment
 
     def active(self) -> str | None:
@@ -234,7 +237,7 @@ def test_a_creation_that_fails_is_not_waited_for() -> None:
 def test_a_creation_that_never_ends_is_given_up() -> None:
     account = Account(state="CreateDeployment")
     assert stop(account).effect is StopEffect.NOTHING
-    assert account.time == CREATION_SECONDS
+    assert account.time == CREATION_TIMEOUT_SECONDS
 
 
 @pytest.mark.parametrize(
@@ -283,7 +286,7 @@ def test_a_stop_that_the_engine_refuses_announces_no_rollback() -> None:
 
 def test_a_deployment_whose_mark_cannot_be_read_is_found_through_its_execution() -> None:
     class Unmarked(Account):
-        def of_execution(self, execution: str, since: str) -> str | None:
+        def find_by_execution(self, execution: str, since: str) -> str | None:
             return None
 
     account = Unmarked(state="PollDeployment", rollout=Deployment("d-1", DeploymentStatus.RUNNING))

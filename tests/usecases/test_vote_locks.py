@@ -114,5 +114,5 @@ def test_all_locks_are_given_back() -> None:
     policy = replace(POLICY, reconcile=False)
     observer = Observer(service, service.raft, service.clock, policy)
     for _ in range(2):
-        locks(service, policy).keep_needed(observer.observe(None))
+        locks(service, policy).keep_only_needed_locks(observer.observe(None))
         assert service.locked == set()

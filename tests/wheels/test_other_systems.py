@@ -17,7 +17,7 @@ import pytest
 
 from quorumshift.cli import installation
 from quorumshift.cli.main import main
-from quorumshift.cli.output import encode_everything, put_out
+from quorumshift.cli.output import configure_output_encoding, print_result
 from tests.pages.blocks import PAGES, ROOT
 
 pytestmark = pytest.mark.extended
@@ -98,8 +98,8 @@ def test_a_pipe_takes_every_character(monkeypatch, system, written):
         patch.setattr(sys, "stdout", io.TextIOWrapper(pipe, "cp1252"))
         patch.setattr(sys, "stderr", io.StringIO())
         patch.setattr(sys, "platform", system)
-        encode_everything()
-        put_out("é ✔")
+        configure_output_encoding()
+        print_result("é ✔")
         assert pipe.getvalue().startswith(written)
 
 
@@ -156,4 +156,4 @@ def test_a_hint_names_the_same_source_and_installer(monkeypatch, tmp_path, insta
     monkeypatch.setattr(sys, "prefix", str(tmp_path))
     monkeypatch.setattr("importlib.metadata.distribution", lambda _: PathDistribution(tmp_path))
     wanted = f'run: {line} "quorumshift[cdk] @ git+https://example.com/q@abc"'
-    assert installation.how_to_add("cdk") == wanted
+    assert installation.explain_how_to_install("cdk") == wanted

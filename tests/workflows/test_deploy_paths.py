@@ -10,8 +10,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from quorumshift.cli.commands.undo import _request as rollback_request
-from quorumshift.cli.main import parser
+from quorumshift.cli.commands.undo import _build_rollback_request as rollback_request
+from quorumshift.cli.main import build_parser
 from quorumshift.cli.views import Views
 from quorumshift.config import load
 from quorumshift.domain.deployment.budgets import MAX_FAILED_POLLS
@@ -404,7 +404,7 @@ def test_a_failed_snapshot_blocks_both_deploy_and_rollback_but_rollback_offers_t
         )
 
     def roll_back(*arguments):
-        options = parser("rollback").parse_args(["rollback", "--to", "sample:11", *arguments])
+        options = build_parser("rollback").parse_args(["rollback", "--to", "sample:11", *arguments])
         alarms, settings = SimpleNamespace(describe=list), SimpleNamespace(services=())
         service = SimpleNamespace(alarms=alarms, settings=settings, views=Views(None))
         service.configuration = load(ETCD.configuration)

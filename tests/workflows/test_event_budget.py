@@ -18,19 +18,19 @@ from quorumshift.domain.deployment.budgets import (
     EVENTS_PER_RETRIED_POLL,
     MAX_EARLY_POLLS,
     MAX_FAILED_POLLS,
-    MOST_EVENTS,
+    MAX_HISTORY_EVENTS,
+    MAX_UNPAUSED_ITERATIONS,
     OTHER_EVENTS,
     PREEMPTION_TIMEOUT_SECONDS,
-    SLOW_SECONDS,
-    UNPAUSED_ITERATIONS,
-    least_pause,
+    THROTTLE_SECONDS,
+    choose_poll_seconds,
+    get_min_pause_seconds,
     list_pre_deploy_loops,
-    pace,
 )
-from quorumshift.domain.deployment.ownership import LONGEST_STEPS_SECONDS
+from quorumshift.domain.deployment.ownership import MAX_FUNCTION_STEPS_SECONDS
 from quorumshift.domain.deployment.step_task import ECS_DELAY_SECONDS
 from quorumshift.domain.handover.steps import LONGEST_SECONDS
-from quorumshift.domain.recovery.rollback import ATTEMPTS
+from quorumshift.domain.recovery.rollback import MAX_REVERSE_HANDOVERS
 from quorumshift.domain.request.request import BUILD_DEADLINE_SECONDS
 from tests.workflows.event_costs import (
     BOTH_ENDS,
@@ -75,14 +75,16 @@ def count_longest_history(
 ) -> int:
     """Count the events of an execution that enters every state, and loops as long as it can."""
     rounds = {
-        "WaitForOtherSteps": math.ceil((LONGEST_STEPS_SECONDS + MAX_COMMAND_SECONDS) / interval),
+        "WaitForOtherSteps": math.ceil(
+            (MAX_FUNCTION_STEPS_SECONDS + MAX_COMMAND_SECONDS) / interval
+        ),
         "WaitForCommandStep": sum(
             math.ceil((seconds + ECS_DELAY_SECONDS) / interval) for seconds in COMMAND_TIMEOUTS
         ),
         "WaitForRoom": math.ceil(preemption_seconds / interval),
         "WaitForBuild": math.ceil(build_seconds / interval),
         "WaitForDeployment": math.ceil(deadline / interval) + MAX_EARLY_POLLS,
-        "WaitForRollback": math.ceil(deadline / interval) + MAX_EARLY_POLLS + ATTEMPTS,
+        "WaitForRollback": math.ceil(deadline / interval) + MAX_EARLY_POLLS + MAX_REVERSE_HANDOVERS,
     }
     assert sorted(rounds) == WAITS
     once = sum(
@@ -103,7 +105,7 @@ def choose_interval(
     rollout = (deadline, EVENTS_PER_POLL)
     before = [(seconds, EVENTS_PER_RETRIED_POLL) for seconds in (preemption_seconds, build_seconds)]
     before += list_pre_deploy_loops(COMMAND_TIMEOUTS)
-    return pace(configured_interval, (*before, rollout, rollout))
+    return choose_poll_seconds(configured_interval, (*before, rollout, rollout))
 
 
 def test_every_loop_can_reach_a_wait_and_only_the_expected_tasks_repeat() -> None:
@@ -154,14 +156,15 @@ def test_the_worst_build_rollout_and_rollback_fit_into_one_history(
     interval = choose_interval(configured_interval, preemption_seconds, build_seconds, deadline)
     assert interval >= configured_interval
     assert (
-        count_longest_history(interval, preemption_seconds, build_seconds, deadline) <= MOST_EVENTS
+        count_longest_history(interval, preemption_seconds, build_seconds, deadline)
+        <= MAX_HISTORY_EVENTS
     )
     if interval > configured_interval:  # polling 10% faster would come close to the limit
         assert (
             count_longest_history(
                 math.floor(interval * 0.9), preemption_seconds, build_seconds, deadline
             )
-            > 0.9 * MOST_EVENTS
+            > 0.9 * MAX_HISTORY_EVENTS
         )
 
 
@@ -173,18 +176,18 @@ def test_the_poll_interval_grows_as_soon_as_the_history_budget_is_exceeded() -> 
         MAX_FAILED_POLLS * sum(EVENTS_BY_FAILED_LOOP.values())
         + 2 * MAX_EARLY_POLLS * EVENTS_PER_POLL
     )
-    seconds = 7 * (MOST_EVENTS - OTHER_EVENTS - reserved_events - 2)
-    assert pace(5, ((seconds, 1), (0, 1))) == 7
-    assert pace(5, ((seconds, 1), (1, 1))) == 8
-    assert pace(9, ((seconds, 1), (1, 1))) == 9
+    seconds = 7 * (MAX_HISTORY_EVENTS - OTHER_EVENTS - reserved_events - 2)
+    assert choose_poll_seconds(5, ((seconds, 1), (0, 1))) == 7
+    assert choose_poll_seconds(5, ((seconds, 1), (1, 1))) == 8
+    assert choose_poll_seconds(9, ((seconds, 1), (1, 1))) == 9
 
 
 def test_a_handover_pauses_between_iterations_only_after_unusually_many() -> None:
     pauses = [
-        least_pause(iterations)
-        for iterations in (0, 1, UNPAUSED_ITERATIONS, UNPAUSED_ITERATIONS + 1)
+        get_min_pause_seconds(iterations)
+        for iterations in (0, 1, MAX_UNPAUSED_ITERATIONS, MAX_UNPAUSED_ITERATIONS + 1)
     ]
-    assert pauses == [0, 0, 0, SLOW_SECONDS]
+    assert pauses == [0, 0, 0, THROTTLE_SECONDS]
 
 
 def test_the_execution_timeout_exceeds_the_longest_deployment_and_rollback_by_a_day() -> None:
@@ -213,16 +216,16 @@ def test_a_handover_without_progress_reaches_its_deadline_before_the_history_lim
     while elapsed <= LONGEST_SECONDS:
         iterations += 1
         events += EVENTS_PER_ITERATION
-        elapsed += seconds + least_pause(iterations)
+        elapsed += seconds + get_min_pause_seconds(iterations)
     events += sum(
         count_worst_case_events(HANDOVER[name])
         for name in ("WhichGoal", "Conclude", "WasItAskedFor")
     )
-    assert events < MOST_EVENTS
+    assert events < MAX_HISTORY_EVENTS
 
 
 def test_the_longest_deadline_fits_the_history_limit_even_if_five_second_polls_are_configured() -> (
     None
 ):
     waits = (PREEMPTION_TIMEOUT_SECONDS, BUILD_DEADLINE_SECONDS, LONGEST_MINUTES * 60)
-    assert count_longest_history(choose_interval(5, *waits), *waits) <= MOST_EVENTS
+    assert count_longest_history(choose_interval(5, *waits), *waits) <= MAX_HISTORY_EVENTS

@@ -6,9 +6,9 @@ import pytest
 
 from quorumshift.domain.deployment.approval import APPROVALS
 from quorumshift.domain.deployment.metadata import (
-    LONGEST_DESCRIPTION,
+    MAX_CODEDEPLOY_DESCRIPTION_LENGTH,
+    append_metadata,
     build_metadata,
-    describe,
     parse_metadata,
 )
 from quorumshift.domain.request.request import parse_request
@@ -68,12 +68,12 @@ def test_ignore_firing_alarms_does_not_ignore_an_alarm_that_fires_later(engine, 
     ],
 )
 def test_for_a_new_version_both_ignore_keys_only_ignore_alarms_that_already_fire(key, target):
-    """Only a rollback (``goes_back``) may ignore every alarm."""
+    """Only a rollback (``is_explicit_rollback``) may ignore every alarm."""
     request = parse_request({**target, key: True}, "config", irreversible=True)
     assert request.ignore_firing_alarms is True
     assert request.irreversible is True
     assert request.ignore_alarms is False
-    assert request.goes_back is False
+    assert request.is_explicit_rollback is False
 
 
 def test_the_longest_mark_fits_into_a_codedeploy_description():
@@ -88,6 +88,6 @@ def test_the_longest_mark_fits_into_a_codedeploy_description():
         previous_digest=f"sha256:{'a' * 64}",
         ignored_alarms=[str(number) * 255 for number in range(10)],
     )
-    text = describe("x" * 200, mark)
-    assert len(text) <= LONGEST_DESCRIPTION
+    text = append_metadata("x" * 200, mark)
+    assert len(text) <= MAX_CODEDEPLOY_DESCRIPTION_LENGTH
     assert parse_metadata(text) == mark

@@ -7,7 +7,7 @@ import math
 import pytest
 
 from quorumshift.domain.cluster.observation import Replacement
-from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
 from tasks.wiring import wiring
 from tests.crash.scripted import (
     BLUE,
@@ -117,7 +117,7 @@ def test_the_reconciler_finishes_a_node_replacement_whose_cli_command_has_died(
     assert len(world.aws.suspended) == 3
     reported = []
     for _ in range(8):
-        world.sleep(EVERY_SECONDS)
+        world.sleep(RECONCILER_INTERVAL_SECONDS)
         reported += world.call("Keep")["news"]
         for handover in [
             handover for handover in world.handovers.values() if handover.status == "RUNNING"

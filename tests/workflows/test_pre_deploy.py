@@ -8,8 +8,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from quorumshift.cli.commands.undo import _request
-from quorumshift.cli.main import parser
+from quorumshift.cli.commands.undo import _build_rollback_request
+from quorumshift.cli.main import build_parser
 from quorumshift.cli.views import Views
 from quorumshift.config import OwnCheck, load
 from quorumshift.config.reading import as_stored
@@ -157,8 +157,12 @@ def test_the_rollback_command_skips_the_steps():
         configuration=load(ETCD.configuration, {"checks": [FUNCTION_STEP]}), views=Views(None)
     )
     service.alarms.describe.return_value = ()
-    options = parser("rollback").parse_args(["rollback", "--to", "sample:11"])
-    request = {key: value for key, value in _request(options, service, None).items() if value}
+    options = build_parser("rollback").parse_args(["rollback", "--to", "sample:11"])
+    request = {
+        key: value
+        for key, value in _build_rollback_request(options, service, None).items()
+        if value
+    }
     world, calls = deploy_with_steps(request=request)
     assert world.end == ("Deployed", "")
     assert calls == []

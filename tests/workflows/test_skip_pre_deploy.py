@@ -96,7 +96,7 @@ def test_the_option_does_not_block_a_rollback(account):
     [("app:v1", False, True), ("app:v1", True, False), ("app:v2", False, False)],
 )
 def test_without_a_digest_only_the_same_immutable_tag_is_unchanged(image, can_move, expected):
-    images = Mock(can_move=lambda _: can_move)
+    images = Mock(has_mutable_tag=lambda _: can_move)
     assert is_serving_image(images, image, "app:v1", serving_digest="") is expected
 
 

@@ -14,9 +14,9 @@ from awsstage.cloudwatch.metrics import STATISTICS
 from awsstage.core.preflight import CannotStart
 from awsstage.ecs.tasks.relocation import can_mount
 from quorumshift.config import Configuration, OwnCheck, load, override
-from quorumshift.config.checks import function_name
+from quorumshift.config.checks import parse_function_name
 from quorumshift.config.keys import TLS_OFF
-from quorumshift.domain.deployment.analysis import BALANCER, parse_metric
+from quorumshift.domain.deployment.analysis import LOAD_BALANCER_NAMESPACE, parse_metric
 from quorumshift.domain.serialization import to_json
 from quorumshift.files import BadFile, read_text, read_toml
 from quorumshift_rehearsal import ECS, ROLLING
@@ -204,7 +204,7 @@ class Options:
         """The team's checks that can be asked on this machine."""
         given = dict(self.functions)
         for check in plain.checks:
-            name = function_name(check.function)
+            name = parse_function_name(check.function)
             if name in given:
                 yield replace(check, function=name)
             elif check.command:
@@ -228,7 +228,8 @@ class Options:
         return (
             f"skipping [[checks]] that can't run locally: {', '.join(missing)}. Function checks "
             "need --function NAME=FILE, and commands need --run-pre-deploy. Path checks can use "
-            f"only {_DATA} and service.trial_path, and metric checks can use only {BALANCER} "
+            f"only {_DATA} and service.trial_path, "
+            f"and metric checks can use only {LOAD_BALANCER_NAMESPACE} "
             "metrics, without percentiles"
             if missing
             else ""
@@ -392,5 +393,7 @@ class Options:
 def _is_measured(check: OwnCheck) -> bool:
     """Whether it compares metrics, and only such as the embedded load balancer has."""
     metrics = [parse_metric(text) for text in check.metrics.values()]
-    known = (one.namespace == BALANCER and one.statistic in STATISTICS for one in metrics)
+    known = (
+        one.namespace == LOAD_BALANCER_NAMESPACE and one.statistic in STATISTICS for one in metrics
+    )
     return bool(metrics) and all(known)

@@ -12,7 +12,7 @@ from quorumshift.adapters.aws.stepfunctions.executions import (
     HandoverHistories,
     StepFunctionsExecutions,
 )
-from quorumshift.report.web.page import as_html, read_page_model, without_advice_to_report
+from quorumshift.report.web.page import read_page_model, remove_report_advice, render_html
 from quorumshift_rehearsal.deploying.execution import machine_arn
 
 if TYPE_CHECKING:
@@ -29,12 +29,14 @@ def write_page(world: World, configuration: Configuration, arn: str, load: LoadR
     executions = StepFunctionsExecutions(client, machine_arn(names.deploy))
     handovers = HandoverHistories(client, machine_arn(names.handover))
     story = read_page_model(executions, handovers, arn, configuration.raft.policy, names.cluster)
-    document = without_advice_to_report(story.whole(executions.describe(arn), time.time()))
+    document = remove_report_advice(story.build_full_data(executions.describe(arn), time.time()))
     if document["tasks"]:
         logs = _logs(world, configuration, str(story.document["revision"]["to"]))
-        document["tasks"] = [{**one, "log": logs.last(one["task"])} for one in document["tasks"]]
+        document["tasks"] = [
+            {**one, "log": logs.read_tail(one["task"])} for one in document["tasks"]
+        ]
     file = world.directory / NAME
-    html = as_html({**document, "load": seconds(load.began, load.timeline)})
+    html = render_html({**document, "load": seconds(load.began, load.timeline)})
     file.write_text(html, encoding="utf-8")
     return file
 

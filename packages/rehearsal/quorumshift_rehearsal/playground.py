@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable
 
 from awsstage.core.world import Event
 from awsstage.stage import Stage
-from quorumshift.report.wrapping import log_line
+from quorumshift.report.wrapping import format_log_line
 from quorumshift_rehearsal.folder import new_folder
 from quorumshift_rehearsal.prerequisites import check_first_tasks
 from quorumshift_rehearsal.programs.images import push_command, push_stock_etcd
@@ -99,10 +99,10 @@ def are_healthy(addresses: Iterable[str]) -> bool:
 def event_text(event: Event) -> str:
     """Render a task event, an error or a notification for the terminal."""
     if event.kind != "notification":
-        return log_line(f"{event.kind:<9}", event.text, sys.stderr)
+        return format_log_line(f"{event.kind:<9}", event.text, sys.stderr)
     lines = _readable(event.data["message"]).splitlines()
-    body = (log_line(f"{'':9}| ", line, sys.stderr) for line in lines)
-    return "\n".join([log_line("message  ", event.text, sys.stderr), *body])
+    body = (format_log_line(f"{'':9}| ", line, sys.stderr) for line in lines)
+    return "\n".join([format_log_line("message  ", event.text, sys.stderr), *body])
 
 
 def _readable(message: str) -> str:

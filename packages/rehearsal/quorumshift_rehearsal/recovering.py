@@ -31,6 +31,6 @@ def recover(
     if found.plan.can_be_saved:
         say(f"backed up the data on {found.plan.address}: {function.save(found.plan.address)}")
     say(f"an operator recovers the cluster from {found.plan.address}")
-    found = function.recover(found.plan.way)
+    found = function.recover(found.plan.confirmation_key)
     if not found.done:
         raise NotSeen(f"could not recover the cluster: {found.plan.reason}")

@@ -290,7 +290,7 @@ class Rehearsal:
     def _prepare_for_stacks(self) -> None:
         """Do the work that needs no templates, while the CDK app synthesizes them."""
         self._start_account()
-        self.aws.lambdas.precompile(bundle.function_sources(bundle.root()).values())
+        self.aws.lambdas.precompile(bundle.list_lambda_sources(bundle.root()).values())
 
     @property
     def _bake(self) -> Bake | None:

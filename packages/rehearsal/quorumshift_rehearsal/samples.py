@@ -92,7 +92,7 @@ class Sample:
         file = cache_folder() / "samples" / self.name / starter.CONFIGURATION
         file.parent.mkdir(parents=True, exist_ok=True)
         draft = file.with_name(f"{os.getpid()}.new")
-        draft.write_bytes(starter.files(self.name, "sample")[starter.CONFIGURATION])
+        draft.write_bytes(starter.build_files(self.name, "sample")[starter.CONFIGURATION])
         return draft.replace(file)
 
 

@@ -120,7 +120,7 @@ def _sources() -> dict[str, Path]:
     """The files that an assembly is made from, by their names below :data:`ROOT` or beside the
     product."""
     app = {file.relative_to(ROOT).as_posix(): file for one in _APP for file in ROOT.glob(one)}
-    shipped = bundle.function_sources(ROOT)
+    shipped = bundle.list_lambda_sources(ROOT)
     reading = shipped["quorumshift/config/settings.py"].with_name("reading.py")  # not for Lambda
     return app | shipped | {"quorumshift/config/reading.py": reading}
 

@@ -8,7 +8,7 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode, add_debug, report_exit
-from quorumshift.cli.output import put_out
+from quorumshift.cli.output import print_result
 from quorumshift.cli.service import add_web, tell
 from quorumshift.domain.text import escape_control_characters
 from quorumshift_rehearsal.between import scenarios
@@ -143,9 +143,11 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _playground(options: argparse.Namespace) -> int:
-    from quorumshift.cli.main import REHEARSE, parser
+    from quorumshift.cli.main import REHEARSE, build_parser
 
-    alone = vars(parser(REHEARSE).parse_args([REHEARSE, "--playground"])) | {"debug": options.debug}
+    alone = vars(build_parser(REHEARSE).parse_args([REHEARSE, "--playground"])) | {
+        "debug": options.debug
+    }
     if vars(options) != alone:
         return report_exit(
             "rehearse",
@@ -156,7 +158,7 @@ def _playground(options: argparse.Namespace) -> int:
     def play() -> int:
         from quorumshift_rehearsal import playground
 
-        playground.play(tell, put_out)
+        playground.play(tell, print_result)
         return ExitCode.OK
 
     return explained(play, options.debug)
@@ -211,4 +213,6 @@ def _run_one(options: argparse.Namespace) -> int:
 def _print(result: Result, options: argparse.Namespace) -> None:
     from quorumshift_rehearsal.views.outcome import as_json, as_text
 
-    put_out(as_json(result) if options.output == "json" else as_text(result, debug=options.debug))
+    print_result(
+        as_json(result) if options.output == "json" else as_text(result, debug=options.debug)
+    )

@@ -16,16 +16,16 @@ from quorumshift.adapters.aws.client import (
     Client,
     aws_error_code,
     aws_error_message,
-    missing_action,
+    find_denied_action,
 )
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed, QuorumshiftError
 from quorumshift.names import Names
 
-LONGEST = 600
-PATIENT_SECONDS = 75
+MAX_QUOTED_CHARACTERS = 600
+INVOKE_TIMEOUT_SECONDS = 75
 """A read timeout above the run time of any function that a command invokes (under a minute)."""
 _CONFIG = Config(retries={"mode": "standard", "total_max_attempts": 3}, connect_timeout=3)
-MISSING = (
+NOT_FOUND_CODES = (
     "ApplicationDoesNotExistException",
     "ClusterNotFoundException",
     "DeploymentGroupDoesNotExistException",
@@ -57,7 +57,7 @@ class Account:
             # Also for the clients that botocore makes itself, to assume a role or renew a login.
             self._session.set_config_variable("region", self._region)
 
-    def client(self, service: str, read_seconds: int = PATIENT_SECONDS) -> Client:
+    def client(self, service: str, read_seconds: int = INVOKE_TIMEOUT_SECONDS) -> Client:
         """Create a client with a read timeout of ``read_seconds``. Raises ``ObservationFailed``."""
         config = _CONFIG.merge(Config(read_timeout=read_seconds))
         with readable_errors(self._names):
@@ -136,12 +136,12 @@ def _raise_readable_error(error: botocore.exceptions.ClientError, names: Names) 
     detail = (
         f"{error.operation_name}: {aws_error_code(error)}: {one_line(aws_error_message(error))}"
     )
-    if aws_error_code(error) in MISSING:
+    if aws_error_code(error) in NOT_FOUND_CODES:
         raise ObservationFailed(
             f"service {names.service} is not deployed in this account and region ({detail}). Check "
             "the region, profile and --config, or deploy the stack"
         ) from error
-    if action := missing_action(error):
+    if action := find_denied_action(error):
         raise ObservationFailed(
             f"your credentials lack the {action} permission. Add it to your IAM policy "
             f"(docs/reference/permissions.md lists what each command needs). AWS rejected {detail}"
@@ -152,4 +152,4 @@ def _raise_readable_error(error: botocore.exceptions.ClientError, names: Names) 
 def one_line(text: object) -> str:
     """Collapse the text's whitespace, and truncate it for use in a message."""
     line = " ".join(str(text).split())
-    return line if len(line) <= LONGEST else f"{line[:LONGEST]}…"
+    return line if len(line) <= MAX_QUOTED_CHARACTERS else f"{line[:MAX_QUOTED_CHARACTERS]}…"

@@ -17,7 +17,7 @@ _MAX_NAMES_PER_CALL = 100
 _KINDS = ("MetricAlarms", "CompositeAlarms")
 
 
-def described(cloudwatch: Any, names: Sequence[str]) -> Iterator[dict[str, Any]]:
+def fetch_alarms(cloudwatch: Any, names: Sequence[str]) -> Iterator[dict[str, Any]]:
     """The alarms with these names that exist, as DescribeAlarms returns them."""
     for batch in chunks(names, _MAX_NAMES_PER_CALL):
         yield from paginate(
@@ -37,7 +37,7 @@ def find_serving_alarms(
         return []
     return [
         alarm["AlarmName"]
-        for alarm in described(cloudwatch, names)
+        for alarm in fetch_alarms(cloudwatch, names)
         if _list_target_groups(alarm) == serving
     ]
 
@@ -70,7 +70,7 @@ class AlarmConfiguration:
     off: bool
 
 
-def alarms_of(cloudwatch: Any, configuration: AlarmConfiguration) -> tuple[Alarm, ...]:
+def read_alarm_states(cloudwatch: Any, configuration: AlarmConfiguration) -> tuple[Alarm, ...]:
     """Read the state of these alarms. None of them fires if they are off."""
     return tuple(
         Alarm(
@@ -79,5 +79,5 @@ def alarms_of(cloudwatch: Any, configuration: AlarmConfiguration) -> tuple[Alarm
             reason=alarm.get("StateReason") or "",
             off=configuration.off,
         )
-        for alarm in described(cloudwatch, configuration.names)
+        for alarm in fetch_alarms(cloudwatch, configuration.names)
     )

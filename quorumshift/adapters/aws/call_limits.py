@@ -34,7 +34,7 @@ class CallLimits:
 
     def allows(self, attempts: int, waited: float) -> bool:
         """Whether there is time for another try, ``waited`` seconds after the first one began."""
-        return waited + pause(attempts) + self._max_attempt_seconds <= self.longest
+        return waited + max_backoff_seconds(attempts) + self._max_attempt_seconds <= self.longest
 
     @property
     def _max_attempt_seconds(self) -> float:
@@ -50,7 +50,7 @@ class CallLimits:
         )
 
 
-def pause(attempts: int) -> float:
+def max_backoff_seconds(attempts: int) -> float:
     """The longest pause after this many tries. botocore's standard mode pauses at most 1, 2, 4 …
     seconds and never more than 20, plus up to 5 seconds if the answer asks for it
     (``botocore.retries.standard.ExponentialBackoff``)."""
@@ -63,6 +63,6 @@ FUNCTION_LIMITS = CallLimits(connect=2, read=8, tries=3, longest=40)
 which tries again."""
 
 
-def once(read: int) -> CallLimits:
+def build_no_retry_limits(read: int) -> CallLimits:
     """Return limits for a call that waits ``read`` seconds for its answer, and is not repeated."""
     return CallLimits(connect=FUNCTION_LIMITS.connect, read=read, tries=1, longest=read)

@@ -11,9 +11,9 @@ from typing import Any
 from botocore.exceptions import BotoCoreError, ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, paginate
-from quorumshift.adapters.aws.functions import error
+from quorumshift.adapters.aws.functions import parse_function_error
 from quorumshift.domain.deployment.analysis import Metric, Series
-from quorumshift.domain.deployment.checks import Answer, read_answer, shortened
+from quorumshift.domain.deployment.checks import Answer, parse_function_response, shorten_reason
 from quorumshift.domain.errors import Transient
 
 _NOT_READY = (
@@ -24,7 +24,7 @@ _NOT_READY = (
     "ResourceNotReadyException",
 )
 """Invoke's errors for a function that is throttled, or inactive after a long idle period."""
-_READ = ("Complete", "PartialData")
+_SUCCESS_STATUSES = ("Complete", "PartialData")
 """With ``PartialData`` the rest is on the next page (API reference, MetricDataResult)."""
 
 
@@ -46,13 +46,17 @@ class LambdaCheckFunctions:
             cause = problem.__cause__ or problem
             not_ready = isinstance(cause, ClientError) and aws_error_code(cause) in _NOT_READY
             refused = not_ready or isinstance(problem, ClientError)  # server errors are Transient
-            reason = shortened(f"could not invoke {function}: {problem}")
+            reason = shorten_reason(f"could not invoke {function}: {problem}")
             return Answer(None, reason, never_started=not_ready, may_be_running=not refused)
         if response.get("FunctionError"):
             return Answer(
-                None, shortened(f"{function} failed: {': '.join(error(_parse_json_or_text(text)))}")
+                None,
+                shorten_reason(
+                    f"{function} failed: "
+                    f"{': '.join(parse_function_error(_parse_json_or_text(text)))}"
+                ),
             )
-        return read_answer(text)
+        return parse_function_response(text)
 
 
 def _parse_json_or_text(text: str) -> Any:
@@ -82,7 +86,7 @@ class CloudWatchMetrics:
         ):
             name = names[result["Id"]]
             status = result.get("StatusCode")
-            if status not in _READ:  # FILL would make unread data look like no errors
+            if status not in _SUCCESS_STATUSES:  # FILL would make unread data look like no errors
                 raise Transient(f"CloudWatch could not read {name}: {status}")
             times = (time.timestamp() for time in result.get("Timestamps", ()))
             series[name].update(zip(times, result.get("Values", ()), strict=True))

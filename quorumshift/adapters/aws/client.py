@@ -44,7 +44,7 @@ _TRANSIENT_CODES = frozenset(
         "TooManyRequestsException",
     }
 )
-ONCE = frozenset({"CreateDeployment", "RegisterTaskDefinition"})
+NON_RETRYABLE_OPERATIONS = frozenset({"CreateDeployment", "RegisterTaskDefinition"})
 """Operations that the SDK does not repeat after a lost reply, because AWS would do them twice, or
 refuse the second one. Our own next try first searches for what the earlier one did."""
 _NON_RETRYABLE_MARKERS = {"UpdateService": b"forceNewDeployment", "Invoke": b'{"way":'}
@@ -80,7 +80,7 @@ class AwsResponse(dict[str, Any]):
         raise Transient(f"the AWS response to {self._operation} is missing {key}; try again")
 
 
-def refuse_foreign_responses(
+def reject_non_aws_response(
     operation_model: Any, response_dict: Mapping[str, Any], **_: Any
 ) -> None:
     """A handler for botocore's event ``before-parse``. Raises ``Transient`` if the response cannot
@@ -160,25 +160,25 @@ class Client:
     def __getattr__(self, name: str) -> Any:
         if self._made is None:
             sdk_client = self._make()
-            self._listen(
+            self._register_handlers(
                 sdk_client.meta.events, sdk_client.meta.service_model.service_id.hyphenize()
             )
             self._made = sdk_client
         attribute = getattr(self._made, name)
         return _wrap_operation(name, attribute) if callable(attribute) else attribute
 
-    def _listen(self, events: Any, service: str) -> None:
+    def _register_handlers(self, events: Any, service: str) -> None:
         """Register for botocore's events around a call (``botocore/endpoint.py``)."""
-        newer_fields.listen(events)
-        events.register(f"before-call.{service}", self._begin)
-        events.register(f"before-parse.{service}", refuse_foreign_responses)
+        newer_fields.register_raw_json_handlers(events)
+        events.register(f"before-call.{service}", self._record_start_time)
+        events.register(f"before-parse.{service}", reject_non_aws_response)
         events.register(f"after-call.{service}", _add_iam_action)
-        events.register_first(f"needs-retry.{service}", self._judge_retry)
+        events.register_first(f"needs-retry.{service}", self._decide_retry)
 
-    def _begin(self, context: dict[str, Any], **_: Any) -> None:
+    def _record_start_time(self, context: dict[str, Any], **_: Any) -> None:
         context[_START_TIME_KEY] = self._clock()
 
-    def _judge_retry(
+    def _decide_retry(
         self, response: Any, operation: Any, attempts: int, request_dict: dict[str, Any], **_: Any
     ) -> bool | None:
         """Return ``False`` to forbid a retry, or ``None`` to let botocore decide.
@@ -208,7 +208,7 @@ def _add_iam_action(parsed: dict[str, Any], model: Any, **_: Any) -> None:
             error["Message"] = f"{message} ({parsed[_ACTION_KEY]} was denied)".strip()
 
 
-def missing_action(error: botocore.exceptions.ClientError) -> str:
+def find_denied_action(error: botocore.exceptions.ClientError) -> str:
     """Return the IAM action that was denied, or an empty string for any other error."""
     if aws_error_code(error) not in _ACCESS_DENIED_CODES:
         return ""
@@ -218,7 +218,9 @@ def missing_action(error: botocore.exceptions.ClientError) -> str:
 
 def _is_unsafe_to_repeat(operation: Any, request: dict[str, Any]) -> bool:
     marker = _NON_RETRYABLE_MARKERS.get(operation.name)
-    return operation.name in ONCE or (marker is not None and marker in (request["body"] or b""))
+    return operation.name in NON_RETRYABLE_OPERATIONS or (
+        marker is not None and marker in (request["body"] or b"")
+    )
 
 
 def _wrap_operation(name: str, operation: Callable[..., Any]) -> Callable[..., Any]:

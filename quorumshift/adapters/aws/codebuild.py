@@ -13,7 +13,7 @@ from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, p
 from quorumshift.adapters.aws.log_tail import read_log_tail
 from quorumshift.domain.errors import BuildFailed, InvalidRequest
 from quorumshift.domain.log_excerpt import keep_last_lines
-from quorumshift.domain.messages.console import build_page
+from quorumshift.domain.messages.console import link_to_build
 from quorumshift.domain.request.builds import BuildStatus
 
 if TYPE_CHECKING:
@@ -82,7 +82,9 @@ class CodeBuilds:
             commit=str(builds[0].get("resolvedSourceVersion") or ""),
             image=self._find_built_image(builds[0]),
             phase=phase or str(builds[0].get("currentPhase") or status),
-            said=": ".join(part for part in (_STATUS_MESSAGES.get(status), message) if part)
+            failure_reason=": ".join(
+                part for part in (_STATUS_MESSAGES.get(status), message) if part
+            )
             or status,
             log=_choose_log_link(builds[0]),
             log_tail="" if status in (_RUNNING, "SUCCEEDED") else self._read_output(builds[0]),
@@ -176,7 +178,7 @@ def _choose_log_link(build: Mapping[str, Any]) -> str:
     logs = build.get("logs") or {}
     if logs.get("streamName") and logs.get("deepLink"):
         return str(logs["deepLink"])
-    return build_page(str(build.get("arn") or ""))
+    return link_to_build(str(build.get("arn") or ""))
 
 
 def _find_mark(build: Mapping[str, Any]) -> str | None:

@@ -33,7 +33,7 @@ def _read_stack_status(cloudformation: Any, stack: str) -> str:
     return str(description["StackStatus"])
 
 
-def answer(request: Mapping[str, Any], failure: str) -> None:
+def send_response(request: Mapping[str, Any], failure: str) -> None:
     """Send the result; ``failure`` is empty for a success. The physical id never changes, so no
     update counts as a replacement."""
     body = {

@@ -11,16 +11,16 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.images import (
-    as_pulled,
-    complete,
     is_allowed_on_hub,
+    is_in_own_repository,
     is_mutable,
-    is_own,
-    private_registry,
+    parse_container_image,
+    parse_ecr_host,
+    qualify_image,
     refuse_archived,
-    refuse_stranger,
     refuse_unpinned,
-    with_tag,
+    require_allowed_repository,
+    with_default_tag,
 )
 from quorumshift.domain.request.request import ImageReference, parse_image
 
@@ -30,12 +30,12 @@ _INDEX_MEDIA_TYPES = [
 ]
 
 
-def tags_of(ecr: Any, region: str, image: str) -> list[str]:
+def fetch_image_tags(ecr: Any, region: str, image: str) -> list[str]:
     """Return the current tags of an image that's referenced only by digest. The list is empty for
     other references, and for images outside this region's ECR."""
     repository, _, digest = image.partition("@")
     host, _, name = repository.partition("/")
-    registry = private_registry(host)
+    registry = parse_ecr_host(host)
     if not digest or ":" in name or registry is None or registry.region != region:
         return []
     response = ecr.describe_images(
@@ -71,26 +71,28 @@ class EcrImages:
         allowed, or if it needs a digest that can't be looked up.
         """
         reference = (
-            as_pulled(image) if self._refers_to_docker_hub(image) else complete(image, self._own)
+            parse_container_image(image)
+            if self._refers_to_docker_hub(image)
+            else qualify_image(image, self._own)
         )
         self._require_allowed(reference, image)
-        if not is_own(reference, self._own):
+        if not is_in_own_repository(reference, self._own):
             return image
         return f"{reference.registry}/{reference.name}@{self._fetch_digest(image, reference)}"
 
     def can_look_up(self, image: str) -> bool:
         """Whether a task definition's image is in the service's own repository."""
-        return is_own(as_pulled(with_tag(image)), self._own)
+        return is_in_own_repository(parse_container_image(with_default_tag(image)), self._own)
 
     def check(self, image: str) -> None:
         """Raise ``InvalidRequest`` if a task definition's image may not be deployed, or has no
         digest by which :meth:`matches_digest` could recognise it."""
         reference = self._parse_reference(image)
         self._require_allowed(reference, image)
-        if is_own(reference, self._own):
+        if is_in_own_repository(reference, self._own):
             self._fetch_digest(image, reference)
 
-    def runs(self, image: str, digest: str) -> bool:
+    def matches_digest(self, image: str, digest: str) -> bool:
         """Whether a task's ``digest`` (empty if unknown) matches its task definition's ``image``.
 
         For a multi-platform image, ECS may report one platform's digest. If the digest is unknown
@@ -98,20 +100,20 @@ class EcrImages:
         verifies it, so nothing else can have been pulled.
         """
         reference = self._parse_reference(image)
-        if not digest or not is_own(reference, self._own):
+        if not digest or not is_in_own_repository(reference, self._own):
             return bool(reference.digest)
         expected_digest = reference.digest or self._fetch_digest(image, reference)
         return digest == expected_digest or digest in self._fetch_platform_digests(
             reference, expected_digest
         )
 
-    def can_move(self, image: str) -> bool:
+    def has_mutable_tag(self, image: str) -> bool:
         """Whether the image's tag is mutable. Assume that it is if ECR can't be queried."""
         try:
-            reference = as_pulled(image)
-            if not is_own(reference, self._own):
+            reference = parse_container_image(image)
+            if not is_in_own_repository(reference, self._own):
                 return True
-            arguments = self._repository(reference)
+            arguments = self._build_repository_arguments(reference)
             names = [arguments.pop("repositoryName")]
             response = self._ecr.describe_repositories(repositoryNames=names, **arguments)
             (repository,) = response["repositories"]
@@ -140,12 +142,12 @@ class EcrImages:
 
     def _parse_reference(self, image: str) -> ImageReference:
         """Parse a task definition's image. With ``any_tag``, a missing tag gets the default."""
-        return as_pulled(with_tag(image) if self._any_tag else image)
+        return parse_container_image(with_default_tag(image) if self._any_tag else image)
 
     def _require_allowed(self, reference: ImageReference, image: str) -> None:
         """Raise ``InvalidRequest`` if the repository isn't allowed, or a required digest is
         missing."""
-        refuse_stranger(reference, image, self._own, self._allow)
+        require_allowed_repository(reference, image, self._own, self._allow)
         if not self._any_tag:
             refuse_unpinned(reference, image, self._own)
 
@@ -154,7 +156,9 @@ class EcrImages:
             {"imageDigest": reference.digest} if reference.digest else {"imageTag": reference.tag}
         )
         try:
-            response = self._ecr.describe_images(**self._repository(reference), imageIds=[image_id])
+            response = self._ecr.describe_images(
+                **self._build_repository_arguments(reference), imageIds=[image_id]
+            )
             details = response["imageDetails"]
         except ClientError as error:
             if aws_error_code(error) not in (
@@ -180,7 +184,7 @@ class EcrImages:
         """
         try:
             images = self._ecr.batch_get_image(
-                **self._repository(reference),
+                **self._build_repository_arguments(reference),
                 imageIds=[{"imageDigest": index}],
                 acceptedMediaTypes=_INDEX_MEDIA_TYPES,
             )["images"]
@@ -196,7 +200,7 @@ class EcrImages:
             if part
         }
 
-    def _repository(self, reference: ImageReference) -> dict[str, str]:
-        private = private_registry(reference.registry)
+    def _build_repository_arguments(self, reference: ImageReference) -> dict[str, str]:
+        private = parse_ecr_host(reference.registry)
         account = {"registryId": private.account} if private else {}
         return {"repositoryName": reference.name, **account}

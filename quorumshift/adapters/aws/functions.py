@@ -17,8 +17,8 @@ from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.domain.cluster.state import COMPARE, ClusterState, parse_cluster_state
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.steps import HandoverInput
-from quorumshift.domain.recovery.quorum_recovery import Recovered, snapshot_name
-from quorumshift.domain.releases import StackRelease, unnumbered
+from quorumshift.domain.recovery.quorum_recovery import Recovered, build_recovery_snapshot_name
+from quorumshift.domain.releases import StackRelease, infer_early_release
 from quorumshift.domain.serialization import from_json, get_mapping
 from quorumshift.names import RECOVER, VARIABLES, Names
 from quorumshift.ports.deployments import DeploymentReader
@@ -35,13 +35,13 @@ _MAX_REACTIVATION_SECONDS = 600.0
 _PAUSE_SECONDS = 5.0
 
 
-def error(response: Any) -> tuple[str, str]:
+def parse_function_error(response: Any) -> tuple[str, str]:
     """Return the name and the text of the error in a function's response, without the traceback."""
     fields = response if isinstance(response, dict) else {}
     return fields.get("errorType") or "unknown error", fields.get("errorMessage") or str(response)
 
 
-def call(lambdas: Any, names: Names, function: str, request: str) -> Any:
+def invoke_function(lambdas: Any, names: Names, function: str, request: str) -> Any:
     """Invoke a function, such as ``Observe``, with a JSON request, and return its response.
     Raises ``ObservationFailed``."""
     name = names.function(function)
@@ -57,7 +57,7 @@ def call(lambdas: Any, names: Names, function: str, request: str) -> Any:
     return response
 
 
-def call_and_wait(
+def invoke_when_active(
     lambdas: Any, names: Names, function: str, request: str, tell: Callable[[str], None]
 ) -> Any:
     """Like :func:`invoke_function`, but wait up to ten minutes for Lambda to reactivate an idle
@@ -67,9 +67,9 @@ def call_and_wait(
     notified = False
     while True:
         try:
-            return call(lambdas, names, function, request)
+            return invoke_function(lambdas, names, function, request)
         except ObservationFailed as failure:
-            if error_code(failure) not in _INACTIVE or time.now() >= deadline:
+            if find_aws_error_code(failure) not in _INACTIVE or time.now() >= deadline:
                 raise
         if not notified:
             tell(
@@ -80,14 +80,14 @@ def call_and_wait(
         time.sleep(_PAUSE_SECONDS)
 
 
-def error_code(cause: BaseException | None) -> str:
+def find_aws_error_code(cause: BaseException | None) -> str:
     """Return the AWS error code in an exception's chain of causes, or an empty string."""
     while cause is not None and not isinstance(cause, ClientError):
         cause = cause.__cause__
     return aws_error_code(cause) if isinstance(cause, ClientError) else ""
 
 
-def other_version(function: str, error: ValueError) -> ObservationFailed:
+def build_version_mismatch_error(function: str, error: ValueError) -> ObservationFailed:
     """Build the error for a response that this version of the command cannot read."""
     return ObservationFailed(
         f"Lambda function {function} and this CLI are from different quorumshift versions "
@@ -96,7 +96,7 @@ def other_version(function: str, error: ValueError) -> ObservationFailed:
 
 
 def _describe_failure(function: str, response: Any) -> str:
-    kind, text = error(response)
+    kind, text = parse_function_error(response)
     return (
         f"Lambda function {function} failed with {kind}: {one_line(text)}; see log group "
         f"/aws/lambda/{function}"
@@ -130,7 +130,7 @@ class ObserveFunction:
             active = self._deployments.active()
             return None if active is None else self._deployments.describe(active).undoes or active
 
-    def look(self, deployment: str | None, *, compare: bool = False) -> ClusterState:
+    def observe(self, deployment: str | None, *, compare: bool = False) -> ClusterState:
         """Observe the cluster once. With ``compare``, also compare the members' data. Raises
         ``ObservationFailed``."""
         request = HandoverInput(deployment or "").text()
@@ -140,8 +140,8 @@ class ObserveFunction:
         try:
             state = parse_cluster_state(response)
         except ValueError as error:
-            raise other_version(OBSERVE, error) from None
-        self.release = state.release or unnumbered(response)
+            raise build_version_mismatch_error(OBSERVE, error) from None
+        self.release = state.release or infer_early_release(response)
         return replace(state, release=self.release)
 
     def read_variables(self) -> dict[str, Any]:
@@ -152,8 +152,8 @@ class ObserveFunction:
 
     def _call(self, request: str) -> Any:
         if self._tell is None:
-            return call(self._lambdas, self._names, OBSERVE, request)
-        return call_and_wait(self._lambdas, self._names, OBSERVE, request, self._tell)
+            return invoke_function(self._lambdas, self._names, OBSERVE, request)
+        return invoke_when_active(self._lambdas, self._names, OBSERVE, request, self._tell)
 
 
 class RecoverFunction:
@@ -182,13 +182,13 @@ class RecoverFunction:
         """Snapshot the voter at ``address`` (``RecoveryPlan.can_be_saved``); return the location.
         Raises ``ObservationFailed``."""
         now = datetime.now(UTC)
-        name = snapshot_name(f"{now:%H%M%S}", address)
+        name = build_recovery_snapshot_name(f"{now:%H%M%S}", address)
         request = {"execution": {"name": name, "startTime": now.isoformat()}, "address": address}
         response = self._call(SAVE_SNAPSHOT, json.dumps(request))
         return str(response["location"])
 
     def recover(self, way: str) -> Recovered:
-        """Run the recovery method from :meth:`plan` (``RecoveryPlan.way``), if it's still the only
+        """Run the recovery method from :meth:`plan` (``RecoveryPlan.confirmation_key``), if it's still the only
         option. Raises ``ObservationFailed``."""
         # An older function only accepts a member's ID, as "raftId".
         return self._recover({"way": way, "raftId": way})
@@ -197,7 +197,7 @@ class RecoverFunction:
         try:
             response = self._call(RECOVER, json.dumps(request | self._choice))
         except ObservationFailed as failure:
-            if error_code(failure) != "TooManyRequestsException":
+            if find_aws_error_code(failure) != "TooManyRequestsException":
                 raise
             raise ObservationFailed(
                 f"could not invoke {self._names.function(RECOVER)}. Either another `quorumshift "
@@ -208,7 +208,7 @@ class RecoverFunction:
         try:
             return from_json(Recovered, response)
         except ValueError as error:
-            raise other_version(RECOVER, error) from None
+            raise build_version_mismatch_error(RECOVER, error) from None
 
     def _call(self, function: str, request: str) -> Any:
-        return call_and_wait(self._lambdas, self._names, function, request, self._tell)
+        return invoke_when_active(self._lambdas, self._names, function, request, self._tell)

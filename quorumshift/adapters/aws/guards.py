@@ -17,7 +17,13 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.client import aws_error_code, chunks, paginate
 from quorumshift.config.settings import PREFIX
 from quorumshift.domain.serialization import get_mapping
-from quorumshift.names import GUARDS, PLACE, STORED, STORED_BLUE_GREEN, Names
+from quorumshift.names import (
+    BLUE_GREEN_CONFIG_KEY,
+    CDK_PATH_KEY,
+    GUARD_CONFIG_KEY,
+    GUARD_DESCRIPTION_SUFFIX,
+    Names,
+)
 from quorumshift.states import OBSERVE
 
 Json = Mapping[str, Any]
@@ -91,10 +97,10 @@ def read_guard(cloudformation: Any, name: str) -> InstalledGuard | None:
         if aws_error_code(error) == "ValidationError":  # which means that there is none
             return None
         raise
-    return guard_in(template, name) if isinstance(template, dict) else None
+    return parse_guard_template(template, name) if isinstance(template, dict) else None
 
 
-def guard_in(template: Json, name: str) -> InstalledGuard | None:
+def parse_guard_template(template: Json, name: str) -> InstalledGuard | None:
     """Return the guard that a template describes, or ``None`` if it has no ``Observe`` function."""
     resources = get_mapping(template, "Resources")
     properties = [get_mapping(resource, "Properties") for resource in resources.values()]
@@ -103,13 +109,13 @@ def guard_in(template: Json, name: str) -> InstalledGuard | None:
     if function is None:
         return None
     metadata = [get_mapping(resource, "Metadata") for resource in resources.values()]
-    blue_green = (entry.get(STORED_BLUE_GREEN) for entry in metadata)
-    config_metadata = next((entry for entry in metadata if STORED in entry), None)
+    blue_green = (entry.get(BLUE_GREEN_CONFIG_KEY) for entry in metadata)
+    config_metadata = next((entry for entry in metadata if GUARD_CONFIG_KEY in entry), None)
     return InstalledGuard(
         name,
         get_mapping(get_mapping(function, "Environment"), "Variables"),
-        stored=config_metadata[STORED] if config_metadata else "",
-        in_own_app="/" in config_metadata[PLACE]
+        stored=config_metadata[GUARD_CONFIG_KEY] if config_metadata else "",
+        in_own_app="/" in config_metadata[CDK_PATH_KEY]
         if config_metadata
         else _looks_nested(resources, name),
         stored_blue_green=next((value for value in blue_green if isinstance(value, str)), ""),
@@ -126,7 +132,7 @@ def _looks_nested(resources: Json, name: str) -> bool:
     return any(map(nested.search, resources)) or bool(tags - _OUR_TAGS)
 
 
-def every_guard(cloudformation: Any, lambdas: Any) -> list[InstalledGuard]:
+def list_guards(cloudformation: Any, lambdas: Any) -> list[InstalledGuard]:
     """List the region's guards, sorted by name. The variables come from Lambda because
     CloudFormation's rate limit is low, and are empty if the function doesn't exist."""
 
@@ -146,7 +152,7 @@ def every_guard(cloudformation: Any, lambdas: Any) -> list[InstalledGuard]:
 
 def _list_guard_stacks(cloudformation: Any) -> Iterator[Json]:
     for stack in paginate(cloudformation.describe_stacks, "Stacks", "NextToken"):
-        if stack.get("Description", "").endswith(f": {GUARDS}"):
+        if stack.get("Description", "").endswith(f": {GUARD_DESCRIPTION_SUFFIX}"):
             yield stack
 
 

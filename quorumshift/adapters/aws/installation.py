@@ -13,17 +13,17 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_message
-from quorumshift.adapters.aws.functions import error
+from quorumshift.adapters.aws.functions import parse_function_error
 from quorumshift.domain.cluster.observation import quorum
 from quorumshift.domain.cluster.state import parse_cluster_state
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.text import and_list
-from quorumshift.names import FIRST, MIGRATE
+from quorumshift.names import IS_NEW_STACK, MIGRATE
 from quorumshift.ports.system import Clock
 
 _PAUSE_SECONDS = 5.0
-_NO_ROUTE_ERRORS = (Transient.__name__, "Sandbox.Timedout", error(None)[0])
+_NO_ROUTE_ERRORS = (Transient.__name__, "Sandbox.Timedout", parse_function_error(None)[0])
 
 
 def why_unreached(lambdas: Any, function: str, clock: Clock, seconds: int, *, nodes: bool) -> str:
@@ -34,7 +34,9 @@ def why_unreached(lambdas: Any, function: str, clock: Clock, seconds: int, *, no
     node doesn't leave the others unguarded.
     """
     deadline = clock.now() + seconds
-    while (problem := _ask(lambdas, function, nodes=nodes)) and clock.now() < deadline:
+    while (
+        problem := _check_connectivity(lambdas, function, nodes=nodes)
+    ) and clock.now() < deadline:
         clock.sleep(_PAUSE_SECONDS)
     return problem
 
@@ -45,7 +47,7 @@ def why_not_migrated(
     """Have ``function`` fill the guard's table, retrying for ``seconds``. Return the last problem,
     or an empty string on success. ``first`` means that the stack is new."""
     deadline = clock.now() + seconds
-    event = {MIGRATE: True, FIRST: first}
+    event = {MIGRATE: True, IS_NEW_STACK: first}
     while (problem := _try_migration(lambdas, function, event)) and clock.now() < deadline:
         clock.sleep(_PAUSE_SECONDS)
     return problem
@@ -60,7 +62,7 @@ def _try_migration(lambdas: Any, function: str, event: dict[str, bool]) -> str:
         return f"Could not invoke Lambda function {function}: {message}"
     if not invocation.get("FunctionError"):
         return ""
-    _, text = error(json.loads(invocation["Payload"].read()))
+    _, text = parse_function_error(json.loads(invocation["Payload"].read()))
     if "DynamoDB" not in text:
         return f"Cannot migrate the guard's records: {text[:400]}"
     return (
@@ -70,7 +72,7 @@ def _try_migration(lambdas: Any, function: str, event: dict[str, bool]) -> str:
     )
 
 
-def _ask(lambdas: Any, function: str, *, nodes: bool) -> str:
+def _check_connectivity(lambdas: Any, function: str, *, nodes: bool) -> str:
     """Observe the cluster once through ``function``, and return the problem or an empty string."""
     try:
         invocation = lambdas.invoke(
@@ -81,7 +83,7 @@ def _ask(lambdas: Any, function: str, *, nodes: bool) -> str:
         return f"Could not invoke Lambda function {function}: {message}"
     response = json.loads(invocation["Payload"].read())
     if invocation.get("FunctionError"):
-        kind, text = error(response)
+        kind, text = parse_function_error(response)
         if kind in _NO_ROUTE_ERRORS:
             return (
                 f"The guard's Lambda functions cannot reach the AWS APIs ({text[:300]}). They have "

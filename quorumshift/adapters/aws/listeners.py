@@ -21,7 +21,7 @@ class _Listeners:
 
     _elbv2: Any
 
-    def _actions(self, arn: str) -> list[dict[str, Any]]:
+    def _read_actions(self, arn: str) -> list[dict[str, Any]]:
         """What a listener does by default, or what a rule does. Raises ``MissingResource``."""
         return self._describe(arn)[1]
 
@@ -49,7 +49,7 @@ class _Listeners:
             for rule in select_rules(rules, groups)
         }
 
-    def _healthy(self, group: str) -> tuple[str, ...]:
+    def _read_healthy_addresses(self, group: str) -> tuple[str, ...]:
         """Addresses of the healthy targets of a group (ARN)."""
         return self._read_group(group, 0).healthy
 
@@ -78,9 +78,11 @@ class RuleRoute(_Listeners):
 
     def healthy_targets(self) -> frozenset[str]:
         """Addresses that the rule sends requests to now. Raises ``MissingResource``."""
-        group_weights = weights(self._actions(self._rule()))
+        group_weights = parse_weights(self._read_actions(self._rule()))
         used = [arn for arn, weight in group_weights.items() if weight]
-        return frozenset(address for group in used for address in self._healthy(group))
+        return frozenset(
+            address for group in used for address in self._read_healthy_addresses(group)
+        )
 
 
 class ListenerRoute(_Listeners):
@@ -102,14 +104,18 @@ class ListenerRoute(_Listeners):
 
     def healthy_targets(self) -> frozenset[str]:
         """Addresses that the test listener sends requests to now. Raises ``MissingResource``."""
-        return frozenset(address for group in self._groups() for address in self._healthy(group))
+        return frozenset(
+            address
+            for group in self._list_used_groups()
+            for address in self._read_healthy_addresses(group)
+        )
 
-    def _groups(self) -> list[str]:
+    def _list_used_groups(self) -> list[str]:
         listener = self.describe_listener()
         routes = [listener["DefaultActions"]]
         if self._rule_groups:
             routes = [*self._find_rules(listener["ListenerArn"], self._rule_groups).values()]
-        return [arn for route in routes for arn, weight in weights(route).items() if weight]
+        return [arn for route in routes for arn, weight in parse_weights(route).items() if weight]
 
     def describe_listener(self) -> dict[str, Any]:
         """Find the test listener by its port. Raises ``MissingResource``."""
@@ -140,7 +146,7 @@ class ListenerReader(_Listeners):
         self._listener = listener
         self._rule_groups = rule_groups
 
-    def leads_to(self) -> tuple[ForwardedGroup, ...]:
+    def read_target_groups(self) -> tuple[ForwardedGroup, ...]:
         """The target groups that the listener sends requests to. Raises ``MissingResource``."""
         return merge_groups(self.read_routings({}))
 
@@ -153,7 +159,7 @@ class ListenerReader(_Listeners):
             routes = dict([self._describe(self._listener())])
         routings = []
         for arn, actions in routes.items():
-            shares = dict.fromkeys(_list_target_groups(service), 0) | weights(actions)
+            shares = dict.fromkeys(_list_target_groups(service), 0) | parse_weights(actions)
             groups = {group: self._read_group(group, weight) for group, weight in shares.items()}
             routings.append(Routing(arn, tuple(actions), groups))
         return tuple(routings)
@@ -168,7 +174,7 @@ def select_rules(
     def includes_ours(arns: Iterable[str]) -> bool:
         return any(group_name(arn) in groups for arn in arns)
 
-    attached = [rule for rule in rules if includes_ours(weights(rule.get("Actions") or ()))]
+    attached = [rule for rule in rules if includes_ours(parse_weights(rule.get("Actions") or ()))]
     service_rules = [rule for rule in attached if includes_ours(used_groups(rule))] or attached
     selected = [rule for rule in service_rules if not rule.get("IsDefault")]
     selected.sort(key=lambda rule: int(rule["Priority"]))
@@ -179,7 +185,7 @@ def select_rules(
 
 def used_groups(rule: Mapping[str, Any]) -> set[str]:
     """ARNs of the target groups to which a rule sends requests."""
-    return {arn for arn, weight in weights(rule.get("Actions") or ()).items() if weight}
+    return {arn for arn, weight in parse_weights(rule.get("Actions") or ()).items() if weight}
 
 
 def catches_all(rule: Mapping[str, Any]) -> bool:
@@ -215,7 +221,7 @@ def group_name(arn: str) -> str:
     return arn.rpartition("targetgroup/")[2].split("/")[0]
 
 
-def weights(actions: Iterable[Mapping[str, Any]]) -> dict[str, int]:
+def parse_weights(actions: Iterable[Mapping[str, Any]]) -> dict[str, int]:
     """Map each target group's ARN to its weight in a listener's or rule's actions."""
     group_weights: dict[str, int] = {}
     for action in actions:

@@ -10,7 +10,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message
-from quorumshift.domain.deployment.progress import HookResult, answers_that_count
+from quorumshift.domain.deployment.progress import HookResult, select_effective_results
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.ports.system import Clock
@@ -20,7 +20,7 @@ _MAX_PAGES = 1000
 for three months, which makes 650."""
 _MAX_EVENT_BYTES = 200_000
 """Bytes of one event; CloudWatch Logs takes up to 256 KiB."""
-LINES = 100
+TAIL_LINES = 100
 
 
 def event_pages(
@@ -57,7 +57,7 @@ def has_stream(logs: Any, group: str, stream: str) -> bool:
     return True
 
 
-def append(logs: Any, group: str, stream: str, line: str, at: float, *more: str) -> None:
+def append_log_lines(logs: Any, group: str, stream: str, line: str, at: float, *more: str) -> None:
     """Write one or more lines with the timestamp ``at`` (epoch seconds), creating the stream if
     needed."""
     try:
@@ -89,19 +89,19 @@ class EvidenceLog:
         line = json.dumps(to_json(check), ensure_ascii=False)
         if len(line.encode()) > _MAX_EVENT_BYTES:
             line = json.dumps(to_json(replace(check, reason=check.reason[:2000], evidence={})))
-        append(self._logs, self._group, deployment, line, self._clock.now())
+        append_log_lines(self._logs, self._group, deployment, line, self._clock.now())
 
     def read(self, deployment: str) -> tuple[HookResult, ...]:
         """The results so far, oldest first, one for each hook."""
         checks: list[HookResult] = []
-        for line in self._lines(deployment):
+        for line in self._read_lines(deployment):
             try:
                 checks.append(from_json(HookResult, json.loads(line)))
             except ValueError:
                 continue  # not written by us: operators can write to this group too
-        return answers_that_count(checks)
+        return select_effective_results(checks)
 
-    def _lines(self, deployment: str) -> list[str]:
+    def _read_lines(self, deployment: str) -> list[str]:
         """Read the log's lines in order of arrival. The stream's own order is that of the writers'
         clocks, and an operator's may be behind."""
         events: list[dict[str, Any]] = []
@@ -154,7 +154,7 @@ class TaskLogs:
         self._driver = log_config.get("logDriver")
         self._options: Mapping[str, str] = log_config.get("options") or {}
 
-    def last(self, task: str) -> str:
+    def read_tail(self, task: str) -> str:
         """The last lines of a task (the last part of its ARN), or why there are none."""
         prefix = self._options.get("awslogs-stream-prefix")
         if self._driver != "awslogs" or not prefix:
@@ -163,7 +163,7 @@ class TaskLogs:
             stream = f"{prefix}/{self._container}/{task}"
             group = self._options["awslogs-group"]
             pages = event_pages(
-                self._logs, stream, oldest_first=False, logGroupName=group, limit=LINES
+                self._logs, stream, oldest_first=False, logGroupName=group, limit=TAIL_LINES
             )
             lines = (event["message"] for event in next(filter(None, pages), ()))
             return "\n".join(lines) or "(no log output)"

@@ -20,10 +20,12 @@ _READ = ("ecs.DescribeTaskDefinition", "ecs.DescribeServices", _DEPLOYMENTS, _RE
 _WRITTEN = (_REGISTER, "ecs.UpdateService")
 
 
-def listen(events: Any) -> None:
+def register_raw_json_handlers(events: Any) -> None:
     """Make a botocore client return and accept raw JSON under the ``RAW`` key."""
     for operation in _READ:
-        events.register(f"before-parse.{operation}", _keep, unique_id=f"raw-{operation}")
+        events.register(
+            f"before-parse.{operation}", _save_raw_response, unique_id=f"raw-{operation}"
+        )
     events.register(f"after-call.{_DEPLOYMENTS}", _restore_unknown_fields, unique_id="raw-complete")
     for operation in _WRITTEN:
         take, send = f"raw-take-{operation}", f"raw-send-{operation}"
@@ -31,29 +33,33 @@ def listen(events: Any) -> None:
         events.register(f"before-call.{operation}", _use_raw_request, unique_id=send)
 
 
-def known(value: Any, shape: Any) -> Any:
+def drop_unknown_fields(value: Any, shape: Any) -> Any:
     """``value`` without the fields that a botocore ``shape`` does not have, at every depth."""
     if shape.type_name == "structure":
         members = shape.members
-        return {key: known(child, members[key]) for key, child in value.items() if key in members}
+        return {
+            key: drop_unknown_fields(child, members[key])
+            for key, child in value.items()
+            if key in members
+        }
     if shape.type_name == "list":
-        return [known(child, shape.member) for child in value]
+        return [drop_unknown_fields(child, shape.member) for child in value]
     return value
 
 
-def newer(value: Any, shape: Any, prefix: str = "") -> dict[str, Any]:
+def find_unknown_fields(value: Any, shape: Any, prefix: str = "") -> dict[str, Any]:
     """Return the values of the fields that the botocore ``shape`` lacks, by their paths."""
     unknown: dict[str, Any] = {}
     if shape.type_name == "structure":
         for key, child in value.items():
             path = f"{prefix}.{key}" if prefix else key
             if key in shape.members:
-                unknown |= newer(child, shape.members[key], path)
+                unknown |= find_unknown_fields(child, shape.members[key], path)
             else:
                 unknown[path] = child
     elif shape.type_name == "list":
         for index, child in enumerate(value):
-            unknown |= newer(child, shape.member, f"{prefix}[{index}]")
+            unknown |= find_unknown_fields(child, shape.member, f"{prefix}[{index}]")
     return unknown
 
 
@@ -66,7 +72,7 @@ def without_nulls(value: Any) -> Any:
     return value
 
 
-def _keep(
+def _save_raw_response(
     response_dict: Mapping[str, Any], customized_response_dict: dict[str, Any], **_: Any
 ) -> None:
     if response_dict["status_code"] >= 300:

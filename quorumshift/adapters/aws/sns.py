@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from quorumshift.domain.messages.notice import Notification, subject_line
+from quorumshift.domain.messages.notice import Notification, format_subject
 from quorumshift.domain.messages.severity import message_attributes
 
 _MAX_MESSAGE_CHARACTERS = 60_000
@@ -36,7 +36,7 @@ class SnsNotifier:
         }
         self._sns.publish(
             TopicArn=self._topic,
-            Subject=subject_line(subject),
+            Subject=format_subject(subject),
             Message=message[:_MAX_MESSAGE_CHARACTERS].encode(errors="replace").decode(),
             **({"MessageAttributes": typed} if typed else {}),
         )

@@ -86,7 +86,7 @@ class StackLifecycle:
         if custom_resource.is_rolling_back(self.client("cloudformation"), event["StackId"]):
             return ""
         protection = EcsTaskProtection(self.client("ecs"), self.cluster, self.clock)
-        if not any(protection.ending_within(name, math.inf) for name in self.services):
+        if not any(protection.list_expiring_locks(name, math.inf) for name in self.services):
             return ""
         return (
             "Some tasks are still locked, and the guard cannot unlock them in observe-only mode. "

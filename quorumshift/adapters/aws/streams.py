@@ -15,7 +15,7 @@ from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.adapters.aws.logs import (
     EvidenceLog,
     SentMessageLog,
-    append,
+    append_log_lines,
     event_pages,
     has_stream,
 )
@@ -43,7 +43,7 @@ class Stream(Generic[T]):
     def write(self, value: T, *more: T) -> None:
         """Append a line for each value, in one call."""
         first, *others = (json.dumps(to_json(entry)) for entry in (value, *more))
-        append(self._logs, self._group, self._name, first, self._clock.now(), *others)
+        append_log_lines(self._logs, self._group, self._name, first, self._clock.now(), *others)
 
     def wait_until_readable(self) -> None:
         """Sleep until the last line written is likely to be readable."""
@@ -75,13 +75,13 @@ class Stream(Generic[T]):
                     try:
                         values.append(self._parse(event["message"]))
                     except ValueError as error:
-                        self._report(event, error)
+                        self._report_unreadable(event, error)
                 yield values
         except ClientError as error:
             if aws_error_code(error) != "ResourceNotFoundException":  # else nothing was written yet
                 raise
 
-    def _report(self, event: dict[str, Any], error: ValueError) -> None:
+    def _report_unreadable(self, event: dict[str, Any], error: ValueError) -> None:
         at = datetime.fromtimestamp(event.get("timestamp", 0) / 1000, UTC)
         text = (
             f"Skipped an unreadable entry at {at:%Y-%m-%d %H:%M:%S} UTC in log stream "

@@ -7,7 +7,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, missing_action
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, find_denied_action
 from quorumshift.domain.errors import Transient
 from quorumshift.ports.system import Item
 
@@ -71,7 +71,7 @@ class DynamoTable:
         summary = f"the DynamoDB table {self.name} cannot be {verb}"
         if isinstance(error, Transient):
             return Transient(f"{summary}: {error}")
-        if action := missing_action(error):
+        if action := find_denied_action(error):
             return TableDenied(
                 f"{summary}: the caller lacks the {action} permission. Run `quorumshift policy "
                 "on-call` to see the required permissions"

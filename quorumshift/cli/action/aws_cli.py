@@ -17,7 +17,7 @@ from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.domain.messages.execution import Event
 
 T = TypeVar("T")
-PATIENCE = 12
+MAX_RETRIES = 12
 """How many calls in a row may fail, after the AWS CLI's own retries."""
 _AWS_ERROR_CODE = re.compile(r"An error occurred \((\w+)\)")
 _REQUIRED_KEYS = {
@@ -47,7 +47,7 @@ class CallFailed(Exception):
         self.passing = passing
 
 
-def call(
+def call_aws(
     operation: str, service: str = "stepfunctions", /, *arguments: str, **parameters: str
 ) -> dict[str, Any]:
     """Run the AWS CLI once, and return its JSON response.
@@ -83,9 +83,9 @@ def call(
     return _parse_response(operation, process.stdout)
 
 
-def patiently(attempt: Callable[[], T], pause_seconds: float) -> T:
+def retry_transient_failures(attempt: Callable[[], T], pause_seconds: float) -> T:
     """Return the result of ``attempt``, retrying transient failures up to ``MAX_RETRIES`` times."""
-    for _ in range(PATIENCE):
+    for _ in range(MAX_RETRIES):
         try:
             return attempt()
         except CallFailed as error:
@@ -95,7 +95,7 @@ def patiently(attempt: Callable[[], T], pause_seconds: float) -> T:
     return attempt()
 
 
-def invoke(function: str, event: dict[str, Any]) -> dict[str, Any]:
+def invoke_function(function: str, event: dict[str, Any]) -> dict[str, Any]:
     """Invoke a read-only Lambda function, and return its result. Raises ``CallFailed``."""
     with tempfile.TemporaryDirectory() as folder:
         event_file, result_file = Path(folder, "event.json"), Path(folder, "result.json")
@@ -103,7 +103,7 @@ def invoke(function: str, event: dict[str, Any]) -> dict[str, Any]:
         payload = (
             f"fileb://{event_file}"  # version 2 of the AWS CLI would decode plain text as base64
         )
-        response = call(
+        response = call_aws(
             "invoke", "lambda", str(result_file), function_name=function, payload=payload
         )
         text = result_file.read_text(encoding="utf-8", errors="replace")
@@ -117,14 +117,14 @@ def invoke(function: str, event: dict[str, Any]) -> dict[str, Any]:
     )
 
 
-def register(definition: dict[str, Any]) -> str:
+def register_task_definition(definition: dict[str, Any]) -> str:
     """Register a task definition and return its ARN. Raises ``CallFailed``, without the values that
     the AWS CLI quotes: they might be secrets."""
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder, "task-definition.json")
         file.write_text(json.dumps(definition), encoding="utf-8")
         try:
-            response = call("register-task-definition", "ecs", cli_input_json=f"file://{file}")
+            response = call_aws("register-task-definition", "ecs", cli_input_json=f"file://{file}")
         except CallFailed as error:
             message = re.sub(r", value: .*?(?=, type: <class)", "", str(error))
             if error.code.startswith("AccessDenied"):
@@ -168,10 +168,10 @@ def _parse_response(operation: str, text: str) -> dict[str, Any]:
     return response
 
 
-class History:
+class HistoryReader:
     """Reads the events of one execution incrementally."""
 
-    STEP = 100
+    INITIAL_EVENT_COUNT = 100
     """How many events a read requests at first."""
 
     def __init__(self, execution: str) -> None:
@@ -184,9 +184,9 @@ class History:
         The API cannot list the events after a given one. So this reads the newest ones backwards,
         more each time, until it reaches the last known event.
         """
-        max_items = self.STEP
+        max_items = self.INITIAL_EVENT_COUNT
         while True:
-            response = call(
+            response = call_aws(
                 "get-execution-history",
                 execution_arn=self._execution,
                 reverse_order="",

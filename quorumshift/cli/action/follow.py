@@ -14,24 +14,31 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.adapters.aws.stepfunctions.history import read_execution
-from quorumshift.cli.action.aws_cli import PATIENCE, CallFailed, History, call, patiently, register
+from quorumshift.cli.action.aws_cli import (
+    MAX_RETRIES,
+    CallFailed,
+    HistoryReader,
+    call_aws,
+    register_task_definition,
+    retry_transient_failures,
+)
 from quorumshift.cli.action.configuration import FileSafeguards, explain_old_stacks, read_safeguards
 from quorumshift.cli.action.images import explain_refusal, read_pinned_image
 from quorumshift.cli.action.job import add_to_summary, set_output
 from quorumshift.cli.action.request import Asked, BadInput
-from quorumshift.cli.action.rerun import RETRIED, attempt_to_follow
-from quorumshift.cli.errors import ExitCode, code_of
+from quorumshift.cli.action.rerun import RETRYABLE_RESULTS, choose_attempt_to_follow
+from quorumshift.cli.errors import ExitCode, exit_code_for
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
-from quorumshift.domain.recovery.rollback import names_of_handovers
+from quorumshift.domain.recovery.rollback import list_handover_names
 from quorumshift.domain.serialization import get_mapping
-from quorumshift.domain.text import markdown
-from quorumshift.report.execution_data import Document, texts
-from quorumshift.report.github import JobLog, as_markdown
-from quorumshift.report.record import record, titled
+from quorumshift.domain.text import escape_markdown
+from quorumshift.report.execution_data import Document, get_strings
+from quorumshift.report.github import JobLog, format_job_summary
+from quorumshift.report.record import build_execution_record, format_full_title
 from quorumshift.report.timeline import Timeline
-from quorumshift.report.views import view_of
-from quorumshift.report.web.page import PageModel, as_html
+from quorumshift.report.views import choose_view
+from quorumshift.report.web.page import PageModel, render_html
 
 _REATTACHED_MESSAGE = (
     "This workflow run already started an execution. Instead of deploying again, this re-run "
@@ -45,7 +52,7 @@ _EMPTY_INPUTS_WARNING = (
 )
 
 
-def poll_seconds(environment: Mapping[str, str]) -> float:
+def read_poll_seconds(environment: Mapping[str, str]) -> float:
     """Return the pause between two polls."""
     return float(environment.get("QUORUMSHIFT_EVERY_SECONDS") or 10)
 
@@ -53,11 +60,11 @@ def poll_seconds(environment: Mapping[str, str]) -> float:
 class ExecutionFollower:
     """Follows one execution from its start to the job summary."""
 
-    def __init__(self, request: Asked, environment: Mapping[str, str], log: JobLog) -> None:
-        self._inputs = request
+    def __init__(self, inputs: Asked, environment: Mapping[str, str], log: JobLog) -> None:
+        self._inputs = inputs
         self._environment = environment
         self._log = log
-        self._poll_seconds = poll_seconds(environment)
+        self._poll_seconds = read_poll_seconds(environment)
         self._timeline = Timeline()
         self._events: list[Event] = []
         self._execution: Execution | None = None
@@ -77,12 +84,16 @@ class ExecutionFollower:
         if self._file_to_compare:
             self._inputs = self._file_to_compare.add_to_request(self._inputs)
         current_attempt = int(self._environment.get("GITHUB_RUN_ATTEMPT") or 1)
-        attempt = attempt_to_follow(self._inputs, current_attempt, self._poll_seconds)
+        attempt = choose_attempt_to_follow(self._inputs, current_attempt, self._poll_seconds)
         self._inputs = self._inputs.for_attempt(attempt)
         if attempt == current_attempt > 1:
-            self._log.say("The previous attempt created no deployment, so this re-run tries again.")
+            self._log.write_line(
+                "The previous attempt created no deployment, so this re-run tries again."
+            )
         if definition := self._inputs.definition:
-            revision = self._find_registered_revision(attempt) or register(definition)
+            revision = self._find_registered_revision(attempt) or register_task_definition(
+                definition
+            )
             self._inputs = self._inputs.naming(revision)
         try:
             self._call_with_retries(
@@ -103,11 +114,11 @@ class ExecutionFollower:
                     f"{existing['input']}. A job can deploy only once, so move this step to "
                     "another job"
                 ) from None
-            self._log.say(f"{_REATTACHED_MESSAGE}, whose status is {existing['status']}.")
+            self._log.write_line(f"{_REATTACHED_MESSAGE}, whose status is {existing['status']}.")
         self._set_output("execution-arn", self._inputs.execution)
-        self._log.say(f"execution: {self._inputs.execution}")
+        self._log.write_line(f"execution: {self._inputs.execution}")
         if self._inputs.console:
-            self._log.say(f"console: {self._inputs.console}")
+            self._log.write_line(f"console: {self._inputs.console}")
 
     def _find_registered_revision(self, attempt: int) -> str:
         """Return the revision that ``attempt``'s execution deploys, so that a re-run reuses it.
@@ -131,37 +142,43 @@ class ExecutionFollower:
         return str(json.loads(existing["input"]).get("taskDefinition") or "current")
 
     def _call_with_retries(self, operation: str, **parameters: str) -> dict[str, Any]:
-        return patiently(lambda: call(operation, **parameters), self._poll_seconds)
+        return retry_transient_failures(
+            lambda: call_aws(operation, **parameters), self._poll_seconds
+        )
 
     def follow(self, until: Callable[[Document], bool] = lambda _: False) -> Document:
         """Log the execution until it ends or its data satisfies ``until``, and return its record.
         Raises ``CallFailed`` if AWS stays unreachable."""
-        history = History(self._inputs.execution)
+        history = HistoryReader(self._inputs.execution)
         failures = 0
         while True:
             try:
-                response = call("describe-execution", execution_arn=self._inputs.execution)
+                response = call_aws("describe-execution", execution_arn=self._inputs.execution)
                 # Read after the status, so that a finished execution's history is complete.
                 events = history.read()
                 failures = 0
             except CallFailed as error:
                 failures += 1
-                if failures > PATIENCE or error.code.startswith(("ExpiredToken", "AccessDenied")):
+                if failures > MAX_RETRIES or error.code.startswith(
+                    ("ExpiredToken", "AccessDenied")
+                ):
                     raise
             else:
                 self._execution = read_execution(response)
                 self._events += events
-                new_entries = [entry for event in events for entry in self._timeline.take(event)]
+                new_entries = [
+                    entry for event in events for entry in self._timeline.add_event(event)
+                ]
                 self._log.show(new_entries, self._timeline.chapter)
                 self._warn_of_missing_safeguards()
-                if not self._execution.running or until(self._timeline.place.document):
+                if not self._execution.running or until(self._timeline.position.document):
                     return self._build_record(self._execution)
             time.sleep(self._poll_seconds)
 
     def _warn_of_missing_safeguards(self) -> None:
         """Compare the configuration file with the stacks once, as soon as the execution has
         validated its request."""
-        data = self._timeline.place.document
+        data = self._timeline.position.document
         if self._file_to_compare and "request" in data:
             if warning := self._file_to_compare.describe_difference(data):
                 self._log.warning("Check the stacks", warning)
@@ -174,25 +191,25 @@ class ExecutionFollower:
             "To try again, start a new workflow run. Re-running this job only reports the same "
             "result."
         )
-        if ending in RETRIED:
+        if ending in RETRYABLE_RESULTS:
             retry_advice = "No deployment was created. To try again, re-run this job."
         self._set_output("ending", ending)
         self.report(execution_record, "" if ending is ExecutionResult.DEPLOYED else retry_advice)
         if ending is ExecutionResult.DEPLOYED:
             self._set_output("image", read_pinned_image(execution_record))
-            self._log.notice("quorumshift", titled(execution_record))
+            self._log.notice("quorumshift", format_full_title(execution_record))
         elif ending is ExecutionResult.SKIPPED:
-            self._log.warning(titled(execution_record), execution_record["cause"])
+            self._log.warning(format_full_title(execution_record), execution_record["cause"])
             return ExitCode.DEPLOYED  # `when-busy: skip` asks for a job that passes
         else:
-            self._log.error(titled(execution_record), execution_record["cause"])
+            self._log.error(format_full_title(execution_record), execution_record["cause"])
             commit = self._environment.get("GITHUB_SHA", "")
             request = json.loads(self._inputs.input)
             cause = str(execution_record["cause"])
             if advice := explain_old_stacks(cause) or explain_refusal(request, cause, commit):
                 self._log.error("quorumshift", advice)
-            self._log.say(retry_advice)
-        return code_of(ending)
+            self._log.write_line(retry_advice)
+        return exit_code_for(ending)
 
     def report(self, execution_record: Document, footer: str) -> None:
         """Write the summary, the warnings, and the outputs that describe the deployment."""
@@ -202,7 +219,7 @@ class ExecutionFollower:
         )
         self._set_output("deployment-id", execution_record["deployment"] or "")
         self._write_html_report(str(execution_record["deployment"] or ""))
-        for warning in texts(get_mapping(execution_record, "revision"), "warnings"):
+        for warning in get_strings(get_mapping(execution_record, "revision"), "warnings"):
             self._log.warning("quorumshift", warning)
 
     def _write_html_report(self, deployment: str) -> None:
@@ -211,12 +228,14 @@ class ExecutionFollower:
         if not folder or not self._execution:
             return
         model = PageModel(Policy())
-        has_handovers = deployment and view_of(self._timeline.document).handovers_of()
-        model.take_all(
+        has_handovers = (
+            deployment and choose_view(self._timeline.document).get_handover_deployment_id()
+        )
+        model.add_histories(
             self._events, self._read_handover_events(deployment) if has_handovers else ()
         )
         file = Path(folder) / f"{self._inputs.name}.html"
-        html = as_html(model.whole(self._execution, time.time()))
+        html = render_html(model.build_full_data(self._execution, time.time()))
         file.write_text(html, encoding="utf-8")
         self._set_output("report", str(file))
 
@@ -224,20 +243,20 @@ class ExecutionFollower:
         """Read the events of a deployment's handovers, oldest first, skipping any execution that is
         missing or unreadable."""
         events: list[Event] = []
-        names = names_of_handovers(deployment)  # the forward handover, then the reverse ones
+        names = list_handover_names(deployment)  # the forward handover, then the reverse ones
         for name in names if "rollback" in self._timeline.document else names[:1]:
             with contextlib.suppress(CallFailed):
-                events += History(f"{self._inputs.handovers}:{name}").read()
+                events += HistoryReader(f"{self._inputs.handovers}:{name}").read()
         return sorted(events, key=lambda event: event.at)
 
-    def leave(self, reason: str) -> None:
+    def report_detached(self, reason: str) -> None:
         """Report that the job stops following while the deployment continues, and how to stop
         it."""
-        text = f"{reason} {self.how_it_is_left()}"
+        text = f"{reason} {self.explain_how_to_stop()}"
         self._log.error("Stopped following the deployment", text)
-        self._write_summary(markdown(text))
+        self._write_summary(escape_markdown(text))
 
-    def how_it_is_left(self) -> str:
+    def explain_how_to_stop(self) -> str:
         """Return a message that the deployment continues, with the command that stops it safely."""
         has_started = self._execution is not None
         status = (
@@ -245,7 +264,7 @@ class ExecutionFollower:
             if has_started
             else "If the execution started, it is still running"
         )
-        effect = view_of(self._timeline.document).stop_does
+        effect = choose_view(self._timeline.document).stop_effect
         return f"{status}. To stop it and {effect}, run: quorumshift stop {self._inputs.name}"
 
     def _write_summary(self, footer: str) -> None:
@@ -253,11 +272,13 @@ class ExecutionFollower:
         page = footer
         if self._execution:
             execution_record = self._build_record(self._execution)
-            page = as_markdown(execution_record, self._timeline, self._inputs.console, footer)
+            page = format_job_summary(
+                execution_record, self._timeline, self._inputs.console, footer
+            )
         add_to_summary(self._environment, page)
 
     def _build_record(self, execution: Execution) -> Document:
-        return record(execution, self._timeline.place, time.time())
+        return build_execution_record(execution, self._timeline.position, time.time())
 
     def _set_output(self, name: str, value: str) -> None:
         set_output(self._environment, name, value)
@@ -270,18 +291,18 @@ def deploy(inputs: Asked, environment: Mapping[str, str], log: JobLog) -> int:
         follower.start()
     except CallFailed as error:
         if error.passing:
-            follower.leave(f"{error}. Could not confirm whether the execution started.")
+            follower.report_detached(f"{error}. Could not confirm whether the execution started.")
         else:
             log.error("Deployment not started", str(error))
         return ExitCode.BROKEN
     except KeyboardInterrupt:
-        follower.leave("The job was cancelled.")
+        follower.report_detached("The job was cancelled.")
         return ExitCode.INTERRUPTED
     try:
         return follower.finish(follower.follow())
     except CallFailed as error:
-        follower.leave(f"{error}.")
+        follower.report_detached(f"{error}.")
         return ExitCode.BROKEN
     except KeyboardInterrupt:
-        follower.leave("The job was cancelled.")
+        follower.report_detached("The job was cancelled.")
         return ExitCode.INTERRUPTED

@@ -9,10 +9,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from quorumshift.cli.definition_file import has_codepipeline_placeholder, placeholder_containers
+from quorumshift.cli.definition_file import (
+    find_placeholder_containers,
+    has_codepipeline_placeholder,
+)
 from quorumshift.domain.releases import UPGRADE
 from quorumshift.domain.request.containers import PENDING_IMAGE
-from quorumshift.domain.request.images import digest_of, private_registry, repository_of
+from quorumshift.domain.request.images import digest_of, parse_ecr_host, repository_of
 from quorumshift.domain.request.request import parse_image
 from quorumshift.domain.serialization import get_mapping
 
@@ -33,7 +36,7 @@ def fill_images(
     state machine replaces later. Raises ``BadFile`` and ``InvalidRequest``.
     """
     image = str(request.get("image", ""))
-    placeholders = placeholder_containers(
+    placeholders = find_placeholder_containers(
         definition, path, has_image=bool(image) or "source" in request
     )
     is_full_uri = bool(image and parse_image(image).registry)
@@ -57,7 +60,7 @@ def _may_affect_sidecars(images: list[str], new_image: str) -> bool:
     likely_server_images = [
         image
         for image in images
-        if private_registry(image.partition("/")[0])
+        if parse_ecr_host(image.partition("/")[0])
         or repository_of(image) == repository_of(new_image)
     ]
     return any(

@@ -15,8 +15,8 @@ from types import FrameType
 from quorumshift.cli.action.follow import deploy
 from quorumshift.cli.action.request import BadInput, asked
 from quorumshift.cli.action.wait import wait
-from quorumshift.cli.errors import ExitCode, tracebacks_made_safe
-from quorumshift.domain.text import job_line
+from quorumshift.cli.errors import ExitCode, install_traceback_escaping
+from quorumshift.domain.text import escape_job_log_line
 from quorumshift.report.github import JobLog
 
 
@@ -24,7 +24,7 @@ def main() -> int:
     """Run the step; return the exit code."""
     signal.signal(signal.SIGTERM, _handle_cancellation)
     signal.signal(signal.SIGINT, _handle_cancellation)
-    tracebacks_made_safe(job_line)
+    install_traceback_escaping(escape_job_log_line)
     log = JobLog(sys.stdout)
     try:
         inputs = asked(os.environ)

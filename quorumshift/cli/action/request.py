@@ -10,13 +10,13 @@ from typing import Any
 
 from quorumshift.cli.action.images import fill_images, warn_of_unchanged_image
 from quorumshift.cli.definition_file import (
-    names_a_file,
+    is_file_path,
     read_definition,
     warn_of_unexpanded_variables,
 )
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.messages.console import execution_page
-from quorumshift.domain.request.request import WHEN_BUSY, first_line
+from quorumshift.domain.messages.console import link_to_execution
+from quorumshift.domain.request.request import WHEN_BUSY, to_description
 from quorumshift.files import BadFile
 
 _MACHINE = re.compile(r"arn:aws[a-z-]*:states:[a-z0-9-]+:\d{12}:stateMachine:[\w-]{1,80}", re.ASCII)
@@ -69,7 +69,7 @@ class Asked:
         # A job's ID can't begin with a digit, so this can't be the name of another job's execution.
         prefix, run, job = self.name.split("-", 2)
         renamed = replace(self, name=f"{prefix}-{run}-{attempt}-{job}"[:_LONGEST_NAME])
-        return replace(renamed, console=execution_page(renamed.execution))
+        return replace(renamed, console=link_to_execution(renamed.execution))
 
     @property
     def names_nothing(self) -> bool:
@@ -124,7 +124,7 @@ def asked(environment: Mapping[str, str]) -> Asked:
     if is_pinned and (has_image or not file):
         raise BadInput("pinned-image: requires task-definition, without image or source")
     definition, warnings = None, []
-    if names_a_file(file):
+    if is_file_path(file):
         try:
             definition = read_definition(file, environment)
             request |= fill_images(definition, file, request)
@@ -136,7 +136,7 @@ def asked(environment: Mapping[str, str]) -> Asked:
         if not (has_image or is_pinned):
             warnings += warn_of_unchanged_image(definition, file, environment)
     plain = Asked(machine, name, json.dumps(request, sort_keys=True), "", definition, config=config)
-    return replace(plain, console=execution_page(plain.execution), warnings=tuple(warnings))
+    return replace(plain, console=link_to_execution(plain.execution), warnings=tuple(warnings))
 
 
 def _check_waiting(wait: str, outcome: str, request: Mapping[str, object]) -> None:
@@ -172,7 +172,7 @@ def _request(environment: Mapping[str, str]) -> dict[str, object]:
     given = {
         "taskDefinition": environment.get("QUORUMSHIFT_TASK_DEFINITION"),
         "image": environment.get("QUORUMSHIFT_IMAGE"),
-        "description": first_line(environment.get("QUORUMSHIFT_DESCRIPTION", "")),
+        "description": to_description(environment.get("QUORUMSHIFT_DESCRIPTION", "")),
         "deploymentConfig": environment.get("QUORUMSHIFT_DEPLOYMENT_CONFIG"),
         "overrideFreeze": environment.get("QUORUMSHIFT_OVERRIDE_FREEZE"),
         "initiator": _initiator(environment),

@@ -14,14 +14,19 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
-from quorumshift.cli.action.aws_cli import CallFailed, call, invoke, patiently
-from quorumshift.cli.action.follow import ExecutionFollower, poll_seconds
+from quorumshift.cli.action.aws_cli import (
+    CallFailed,
+    call_aws,
+    invoke_function,
+    retry_transient_failures,
+)
+from quorumshift.cli.action.follow import ExecutionFollower, read_poll_seconds
 from quorumshift.cli.action.images import read_pinned_image
 from quorumshift.cli.action.job import add_to_summary, set_output
 from quorumshift.cli.action.request import BEFORE, SUCCESS, Asked, BadInput
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.waiting import (
-    MOST_EXECUTIONS,
+    MAX_EXECUTIONS,
     NO_QUEUE_IN_OUTAGE,
     UNCHANGED,
     Baseline,
@@ -29,13 +34,13 @@ from quorumshift.cli.waiting import (
     wait_for_outcome,
 )
 from quorumshift.domain.cluster.state import ACTIVITY_SINCE
-from quorumshift.domain.messages.console import execution_page
+from quorumshift.domain.messages.console import link_to_execution
 from quorumshift.domain.messages.execution import ExecutionResult
-from quorumshift.domain.text import markdown
+from quorumshift.domain.text import escape_markdown
 from quorumshift.report.execution_data import Document
 from quorumshift.report.github import JobLog
 from quorumshift.report.guard_view import is_outage
-from quorumshift.report.record import titled
+from quorumshift.report.record import format_full_title
 
 _DEPLOYMENT_CONTINUES = (
     "Any deployment in progress will continue. Check it with `quorumshift status`."
@@ -47,7 +52,7 @@ def wait(inputs: Asked, environment: Mapping[str, str], log: JobLog) -> int:
     """Run one of the two steps, and return its exit code. Raises ``BadInput``."""
     step = _WaitingStep(inputs, environment, log)
     try:
-        return step.before() if inputs.wait == BEFORE else step.after()
+        return step.run_before() if inputs.wait == BEFORE else step.run_after()
     except CallFailed as error:
         advice = (
             f"{_PERMISSIONS_ADVICE} {_DEPLOYMENT_CONTINUES}"
@@ -68,13 +73,13 @@ class _WaitingStep:
         self._inputs = inputs
         self._environment = environment
         self._log = log
-        self._poll_seconds = poll_seconds(environment)
+        self._poll_seconds = read_poll_seconds(environment)
         self._followers: dict[str, ExecutionFollower] = {}
         # The runner empties this folder for each job. One job may wait for several guards.
         name = f"quorumshift-{inputs.machine.replace(':', '-')}.json"
         self._baseline_file = Path(environment.get("RUNNER_TEMP", "."), name)
 
-    def before(self) -> int:
+    def run_before(self) -> int:
         """Wait for any earlier deployment to end, and save the baseline.
 
         With ``skip-queue`` or during an outage, this doesn't wait, and records the running
@@ -84,14 +89,14 @@ class _WaitingStep:
         for execution in self._list_recent_executions(status_filter="RUNNING"):
             if self._inputs.skip_queue or not self._queue_behind(execution):
                 overtaken = execution
-        baseline = Baseline.of(self, next(iter(self._list_recent_executions()), ""), overtaken)
+        baseline = Baseline.capture(self, next(iter(self._list_recent_executions()), ""), overtaken)
         self._baseline_file.write_text(json.dumps(asdict(baseline)), encoding="utf-8")
-        self._log.say("Ready to deploy. The 'wait: after' step will report the result.")
+        self._log.write_line("Ready to deploy. The 'wait: after' step will report the result.")
         return ExitCode.OK
 
     def _queue_behind(self, execution: str) -> bool:
         """Wait until an execution ends or reports an outage, and return whether it has ended."""
-        self._log.say(
+        self._log.write_line(
             "Waiting for an earlier deployment to finish. For an urgent fix or revert, cancel "
             "this job and set skip-queue: true on this step."
         )
@@ -100,10 +105,10 @@ class _WaitingStep:
             != ExecutionResult.RUNNING
         ):
             return True
-        self._log.say(NO_QUEUE_IN_OUTAGE)
+        self._log.write_line(NO_QUEUE_IN_OUTAGE)
         return False
 
-    def after(self) -> int:
+    def run_after(self) -> int:
         """Wait for the verdict on what was deployed since the baseline, and report it."""
         if not self._baseline_file.exists():
             raise BadInput(
@@ -139,12 +144,14 @@ class _WaitingStep:
         if record and outcome.code is ExitCode.OK and ending is ExecutionResult.DEPLOYED:
             set_output(self._environment, "image", read_pinned_image(record))
         if record and ending is ExecutionResult.DEPLOYED:
-            self._log.notice("quorumshift", titled(record))
+            self._log.notice("quorumshift", format_full_title(record))
         elif record:
-            self._log.error(titled(record), record["cause"] or "The previous version was restored.")
+            self._log.error(
+                format_full_title(record), record["cause"] or "The previous version was restored."
+            )
         for error in outcome.errors:
             self._log.error("quorumshift", error)
-            add_to_summary(self._environment, f"{markdown(error)}\n")
+            add_to_summary(self._environment, f"{escape_markdown(error)}\n")
 
     def active(self) -> str:
         """Return the ID of the unfinished deployment, or an empty string."""
@@ -166,22 +173,26 @@ class _WaitingStep:
     def _create_follower(self, execution: str) -> ExecutionFollower:
         """Create the follower for an execution's ARN, and keep it for the final report."""
         name = execution.rpartition(":")[2]
-        inputs = replace(self._inputs, name=name, console=execution_page(execution))
-        self._log.say(f"execution: {execution}")
+        inputs = replace(self._inputs, name=name, console=link_to_execution(execution))
+        self._log.write_line(f"execution: {execution}")
         self._followers[execution] = ExecutionFollower(inputs, self._environment, self._log)
         return self._followers[execution]
 
     def _list_recent_executions(self, **parameters: str) -> list[str]:
         """Return the ARNs of the latest executions, newest first."""
-        parameters |= {"state_machine_arn": self._inputs.machine, "max_items": str(MOST_EXECUTIONS)}
-        response = patiently(lambda: call("list-executions", **parameters), self._poll_seconds)
+        parameters |= {"state_machine_arn": self._inputs.machine, "max_items": str(MAX_EXECUTIONS)}
+        response = retry_transient_failures(
+            lambda: call_aws("list-executions", **parameters), self._poll_seconds
+        )
         return [execution["executionArn"] for execution in response["executions"]]
 
     def _fetch_activity(self, since: float) -> dict[str, Any]:
         """Ask the guard's Lambda function for the active deployment, whether it's held, and whether
         ECS abandoned a deployment after ``since``. Raises ``BadInput`` if it can't report that."""
         function = self._inputs.observer
-        response = patiently(lambda: invoke(function, {ACTIVITY_SINCE: since}), self._poll_seconds)
+        response = retry_transient_failures(
+            lambda: invoke_function(function, {ACTIVITY_SINCE: since}), self._poll_seconds
+        )
         if "refusal" in response:
             raise BadInput(f"wait: {response['refusal']}")
         if "active" not in response:

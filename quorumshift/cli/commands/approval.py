@@ -66,7 +66,7 @@ def _record_decision(service: Service, options: argparse.Namespace, *, approved:
     isn't waiting for an approval.
     """
     command = "approve" if approved else "reject"
-    if hold := service.views.hold():
+    if hold := service.views.find_hold():
         return report_exit(command, f"no approval is pending; {hold.sentence}", ExitCode.REFUSED)
     active_id = service.deployments.active()
     if active_id is None or options.deployment not in (None, active_id):
@@ -84,9 +84,7 @@ def _record_decision(service: Service, options: argparse.Namespace, *, approved:
         )
     except InvalidRequest as error:
         return report_exit(command, error, ExitCode.REFUSED)
-    service.views.log_overruling(
-        command, active_id, options.initiator or somebody(), options.comment
-    )
+    service.views.log_override(command, active_id, options.initiator or somebody(), options.comment)
     document = {
         "deployment": active_id,
         "at": approval_point.name,

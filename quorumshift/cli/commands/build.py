@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.installation import CODES, run_module
-from quorumshift.cli.output import put_text
+from quorumshift.cli.installation import BUILD_EXIT_CODES_HELP, run_module
+from quorumshift.cli.output import print_wrapped
 from quorumshift.cli.service import default_configuration, tell
 from quorumshift.domain.text import and_list
 from quorumshift.files import read_text
@@ -24,7 +24,7 @@ def add_synth(command: Any) -> None:
         "Lambda deployment packages. This command doesn't call AWS. To deploy the result, run `npx "
         "aws-cdk deploy --app FOLDER --all`."
     )
-    command.epilog = CODES
+    command.epilog = BUILD_EXIT_CODES_HELP
     command.add_argument(
         "--config",
         type=Path,
@@ -47,11 +47,11 @@ def add_synth(command: Any) -> None:
         metavar="FOLDER",
         help="the output folder (default: cdk.out, or quorumshift-guard with --format terraform)",
     )
-    add_libraries(command)
+    add_libraries_option(command)
     command.set_defaults(run=_run_synth)
 
 
-def add_libraries(command: Any) -> None:
+def add_libraries_option(command: Any) -> None:
     """Add ``--libraries``, which ``synth`` and ``install`` share."""
     command.add_argument(
         "--libraries",
@@ -72,12 +72,12 @@ def _run_synth(options: argparse.Namespace) -> int:
     exit_code = run_module("synth", "infra", *config_args, *output_args, *library_args)
     if exit_code == ExitCode.OK:
         for file in files:
-            warn_of_open_points(file)
-        put_text(f"Generated {output}. {_describe_next_step(options.format, output)}.")
+            warn_about_todo_comments(file)
+        print_wrapped(f"Generated {output}. {_describe_next_step(options.format, output)}.")
     return exit_code
 
 
-def warn_of_open_points(file: Path) -> None:
+def warn_about_todo_comments(file: Path) -> None:
     """Warn if a configuration file still has the ``# TO DO`` comments that ``init`` writes for
     settings that it couldn't work out."""
     lines = enumerate(read_text(file).splitlines(), 1)
@@ -108,7 +108,7 @@ def add_package(command: Any) -> None:
         "layer per CPU architecture with the dependencies that some services need. Docker isn't "
         "required."
     )
-    command.epilog = CODES
+    command.epilog = BUILD_EXIT_CODES_HELP
     command.add_argument(
         "--output",
         type=Path,

@@ -20,8 +20,8 @@ from quorumshift.cli.commands.watch import (
     add_timeout,
     add_wait_until,
     check_wait_until,
-    conclude,
-    follow,
+    follow_execution,
+    print_execution_result,
 )
 from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import (
@@ -37,17 +37,17 @@ from quorumshift.cli.service import (
 )
 from quorumshift.domain.deployment.approval import APPROVALS
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.messages.console import execution_page
-from quorumshift.domain.request.request import REPLACE, first_line
+from quorumshift.domain.messages.console import link_to_execution
+from quorumshift.domain.request.request import REPLACE, to_description
 from quorumshift.domain.text import one_line
-from quorumshift.report.timeline import ASKS
+from quorumshift.report.timeline import APPROVAL_WAIT_POINTS
 
 if TYPE_CHECKING:
     from quorumshift.cli.preview import DefinitionFile
     from quorumshift.domain.messages.execution import Execution
     from quorumshift.domain.request.preview import Preview
 
-LONGEST_NAME = 80
+MAX_NAME_LENGTH = 80
 """Step Functions' limit for the name of an execution."""
 _VALID_EXECUTION_NAME = re.compile(r"(?!-)[A-Za-z0-9_-]{1,80}")
 """Excludes a leading hyphen, which would look like an option in the commands that we print."""
@@ -112,7 +112,7 @@ def add_to(command: Any) -> None:
         "rollback is allowed only early in the deployment; see docs/reference/irreversible.md "
         "(default: deployment.irreversible)",
     )
-    add_approval(command, "from the configuration file")
+    add_approval_options(command, "from the configuration file")
     command.add_argument(
         "--replace",
         action="store_true",
@@ -129,7 +129,7 @@ def add_to(command: Any) -> None:
     command.set_defaults(run=run)
 
 
-def add_approval(command: Any, default: str) -> None:
+def add_approval_options(command: Any, default: str) -> None:
     """Add ``--approval`` and ``--approval-at``. ``default`` appears only in the help text."""
     approval = command.add_mutually_exclusive_group()
     approval.add_argument(
@@ -149,7 +149,7 @@ def add_approval(command: Any, default: str) -> None:
     )
 
 
-def add_start_options(command: Any, *, goes_back: bool = False) -> None:
+def add_start_options(command: Any, *, is_rollback: bool = False) -> None:
     """Add the options that ``deploy`` and ``rollback`` share."""
     command.add_argument(
         "--description",
@@ -158,7 +158,7 @@ def add_start_options(command: Any, *, goes_back: bool = False) -> None:
         "up to 200 characters",
     )
     traffic = command.add_mutually_exclusive_group()
-    if goes_back:
+    if is_rollback:
         traffic.add_argument(
             "--now",
             action="store_true",
@@ -212,13 +212,13 @@ def add_start_options(command: Any, *, goes_back: bool = False) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Build a request from the options of ``deploy``, deploy it, and return the exit code."""
-    from quorumshift.cli.definition_file import names_a_file
+    from quorumshift.cli.definition_file import is_file_path
 
     if options.apply_settings and options.task_definition is not None:
         message = "--apply-settings is not allowed with --task-definition"
         return report_exit("deploy", message, ExitCode.USAGE)
     definition_path = (
-        options.task_definition if names_a_file(options.task_definition or "") else None
+        options.task_definition if is_file_path(options.task_definition or "") else None
     )
     request = {
         "image": options.image,
@@ -234,34 +234,34 @@ def run(options: argparse.Namespace) -> int:
     if options.source is not None:
         repository, _, commit = options.source.rpartition("@")
         request["source"] = {"repository": repository, "commit": commit}
-    return start("deploy", options, lambda service, existing: request, definition_path)
+    return start_deployment("deploy", options, lambda service, existing: request, definition_path)
 
 
-Target = Callable[["Service", "Execution | None"], dict[str, Any]]
+RequestBuilder = Callable[["Service", "Execution | None"], dict[str, Any]]
 """Builds a command's own part of the request, such as what to deploy. Its second argument is the
 existing execution with the same name, if any. Keys whose value is ``None`` aren't sent."""
 
 
-def start(
+def start_deployment(
     command: str,
     options: argparse.Namespace,
-    build_request: Target,
+    build_request: RequestBuilder,
     definition_path: str | None = None,
 ) -> int:
     """Check the options that ``deploy`` and ``rollback`` share, run the deployment, and return the
     exit code. ``definition_path`` is a task definition file to register, if any."""
     initiator = options.initiator if options.initiator is not None else somebody()
     shared_keys = {
-        "description": options.description and first_line(options.description),
+        "description": options.description and to_description(options.description),
         "deploymentConfig": options.deployment_config,
         "initiator": initiator,
         "overrideFreeze": options.override_freeze,
         "allowDegraded": options.allow_degraded or None,
     }
-    name = options.execution_name or default_name(datetime.now(UTC), initiator)
+    name = options.execution_name or build_execution_name(datetime.now(UTC), initiator)
     if not _VALID_EXECUTION_NAME.fullmatch(name):
         message = (
-            f"--execution-name {name!r} is not valid; use 1 to {LONGEST_NAME} letters, digits, "
+            f"--execution-name {name!r} is not valid; use 1 to {MAX_NAME_LENGTH} letters, digits, "
             "'-' or '_', and do not start with '-'"
         )
         return report_exit(command, message, ExitCode.USAGE)
@@ -271,18 +271,18 @@ def start(
     return explained(
         command,
         options,
-        lambda service: _start(
+        lambda service: _preview_and_launch(
             command, service, options, name, build_request, shared_keys, definition_path
         ),
     )
 
 
-def _start(
+def _preview_and_launch(
     command: str,
     service: Service,
     options: argparse.Namespace,
     name: str,
-    build_request: Target,
+    build_request: RequestBuilder,
     shared_keys: dict[str, Any],
     definition_path: str | None,
 ) -> int:
@@ -293,7 +293,7 @@ def _start(
     registered only after the confirmation.
     """
     from quorumshift.cli.definition_file import read_definition
-    from quorumshift.cli.preview import DefinitionFile, adapt_request_to_stacks, without_defaults
+    from quorumshift.cli.preview import DefinitionFile, adapt_request_to_stacks, drop_redundant_keys
     from quorumshift.domain.request.containers import PENDING_IMAGE
 
     file = None
@@ -308,7 +308,7 @@ def _start(
     if not existing:
         preview = _show_preview(command, service, options, request, file)
         exit_code = _confirm_or_report(
-            command, preview, options, unwatched="ignoreAlarms" in request
+            command, preview, options, ignores_alarms="ignoreAlarms" in request
         )
         if exit_code is not None:
             return exit_code
@@ -319,9 +319,9 @@ def _start(
     if file:
         # The registered revision carries the image, or a placeholder until the commit is built.
         image = PENDING_IMAGE if "source" in request else request.pop("image", None)
-        request["taskDefinition"] = _registered(service, file, image, existing)
+        request["taskDefinition"] = _register_definition(service, file, image, existing)
     if existing:  # omit the same defaults as the existing request, so that the two can be compared
-        request = without_defaults(request, service.configuration.deployment, existing.request)
+        request = drop_redundant_keys(request, service.configuration.deployment, existing.request)
     else:
         request, _ = adapt_request_to_stacks(service, request)
     return launch(command, service, name, request, options)
@@ -333,12 +333,12 @@ def launch(
     """Start the execution unless it exists, follow it if requested, and return the exit code."""
     execution, is_new = service.executions.start(name, request)
     tell(f"{'started' if is_new else 'already started'}: {execution.id}")
-    if link := execution_page(execution.id):
+    if link := link_to_execution(execution.id):
         tell(f"console: {link}")
     return _follow_if_requested(command, service, execution, options)
 
 
-def _registered(
+def _register_definition(
     service: Service, file: DefinitionFile, image: str | None, existing: Execution | None
 ) -> str:
     """Register a task definition file, and return the revision's ARN.
@@ -346,15 +346,15 @@ def _registered(
     If the execution already exists, return the revision that it deploys instead. Raises
     ``InvalidRequest`` if that revision differs from the file with ``image`` filled in.
     """
-    from quorumshift.cli.preview import pin_file
-    from quorumshift.domain.request.preview import changes
+    from quorumshift.cli.preview import pin_file_image
+    from quorumshift.domain.request.preview import diff_revisions
 
     definitions = service.definitions
     if existing is None:  # the preview has already written the image into the contents
         return definitions.register_file(file.contents)
     existing_revision = str(existing.request.get("taskDefinition"))
-    _, contents = pin_file(service, file, image)
-    if not existing_revision.startswith("arn:") or changes(
+    _, contents = pin_file_image(service, file, image)
+    if not existing_revision.startswith("arn:") or diff_revisions(
         definitions.contents(existing_revision), contents
     ):
         raise InvalidRequest(
@@ -377,10 +377,10 @@ def _show_preview(
     and has a refusal if the stacks' release is too old for the request. Raises ``InvalidRequest``.
     """
     from quorumshift.cli import preview as requests
-    from quorumshift.cli.preview import gather
+    from quorumshift.cli.preview import build_preview
 
-    parsed = requests.checked(request, service.configuration.deployment)
-    approval_point = ASKS.get(options.wait_until)
+    parsed = requests.parse_request_with_defaults(request, service.configuration.deployment)
+    approval_point = APPROVAL_WAIT_POINTS.get(options.wait_until)
     if approval_point and approval_point.name not in parsed.approval:
         next_step = service.messages.after_approval(approval_point)
         raise InvalidRequest(
@@ -388,34 +388,34 @@ def _show_preview(
             f"before {next_step}; add --approval-at {approval_point.name}"
         )
     is_rollback_command = command == "rollback"
-    preview = gather(service, replace(parsed, as_served=is_rollback_command), file)
+    preview = build_preview(service, replace(parsed, as_served=is_rollback_command), file)
     if service.drift:
-        is_rollback = is_rollback_command or parsed.goes_back
+        is_rollback = is_rollback_command or parsed.is_explicit_rollback
         preview = requests.report_drift(preview, service.drift, request, is_rollback=is_rollback)
     if not preview.refusals:
         _, version_refusal = requests.adapt_request_to_stacks(service, request)
         has_only_image = parsed.image and not parsed.task_definition
         may_copy_revision = not (file or parsed.source or has_only_image)
         if not version_refusal and may_copy_revision:
-            version_refusal = requests.why_not_copied(service, request, preview)
+            version_refusal = requests.why_stacks_cannot_copy(service, request, preview)
         if not version_refusal and parsed.source and (file or parsed.task_definition):
             version_refusal = requests.check_source_with_definition(service)
         preview = replace(preview, refusals=(version_refusal,) if version_refusal else ())
     if is_rollback_command and preview.steps and (minutes := preview.steps[-1].minute):
         hint = f"shifting traffic back takes {minutes} min; add --now to shift it all at once"
         preview = replace(preview, notes=(hint, *preview.notes))
-    tell(service.views.preview_page(preview))
+    tell(service.views.render_preview(preview))
     return preview
 
 
 def _confirm_or_report(
-    command: str, preview: Preview, options: argparse.Namespace, *, unwatched: bool
+    command: str, preview: Preview, options: argparse.Namespace, *, ignores_alarms: bool
 ) -> int | None:
     """Return ``None`` if the deployment may start. Otherwise, print the preview as the JSON result,
     if requested, and return the exit code. A successful dry run is reported as ``skipped``."""
     from quorumshift.domain.serialization import to_json
 
-    exit_code = _confirm_start(command, preview, options, unwatched=unwatched)
+    exit_code = _confirm_start(command, preview, options, ignores_alarms=ignores_alarms)
     if exit_code is not None and options.output == "json":
         ending = "refused" if exit_code else "skipped"
         put("json", {"execution": None, "ending": ending, "preview": to_json(preview)}, str)
@@ -423,7 +423,7 @@ def _confirm_or_report(
 
 
 def _confirm_start(
-    command: str, preview: Preview, options: argparse.Namespace, *, unwatched: bool
+    command: str, preview: Preview, options: argparse.Namespace, *, ignores_alarms: bool
 ) -> int | None:
     """Ask for confirmation, and return ``None`` if the deployment may start.
 
@@ -435,12 +435,12 @@ def _confirm_start(
         )
     if options.dry_run:
         return report_exit(command, "dry run complete; nothing was started", ExitCode.OK)
-    risk = " with all alarms ignored" if unwatched else ""
+    risk = " with all alarms ignored" if ignores_alarms else ""
     if preview.irreversible:
         risk = ", even though it cannot be undone"
     kind = "rollback" if command == "rollback" else "deployment"
     action = "Stop the current deployment and start" if preview.replaces else "Start"
-    if options.yes or confirmed(f"{action} this {kind}{risk}? [y/N] "):
+    if options.yes or ask_yes_no(f"{action} this {kind}{risk}? [y/N] "):
         return None
     return report_exit(command, "cancelled; nothing was started", ExitCode.REFUSED)
 
@@ -450,21 +450,21 @@ def _follow_if_requested(
 ) -> int:
     """Follow the execution, or just print its state with ``--no-wait``. Return the exit code."""
     if options.wait:
-        return follow(command, service, execution, options, until=options.wait_until)
-    exit_code = conclude(service, execution, options.output)
+        return follow_execution(command, service, execution, options, until=options.wait_until)
+    exit_code = print_execution_result(service, execution, options.output)
     if execution.running:
         tell(f"Follow it with: quorumshift watch {execution.name}")
     return exit_code
 
 
-def confirmed(question: str) -> bool:
+def ask_yes_no(question: str) -> bool:
     """Ask a question on the terminal, and return whether the answer is ``y`` or ``yes``."""
     print(one_line(question), end="", file=sys.stderr, flush=True)
     return sys.stdin.readline().strip().lower() in ("y", "yes")
 
 
-def default_name(now: datetime, initiator: str) -> str:
+def build_execution_name(now: datetime, initiator: str) -> str:
     """Build a name like ``20261123T065000Z-ada-host``, which sorts by time and shows the
     initiator."""
     safe_initiator = re.sub(r"[^A-Za-z0-9_]+", "-", initiator).strip("-")
-    return f"{now:%Y%m%dT%H%M%SZ}-{safe_initiator}"[:LONGEST_NAME].rstrip("-")
+    return f"{now:%Y%m%dT%H%M%SZ}-{safe_initiator}"[:MAX_NAME_LENGTH].rstrip("-")

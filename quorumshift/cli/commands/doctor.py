@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.output import put_out
+from quorumshift.cli.output import print_result
 from quorumshift.cli.service import Service, add_options, explained
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.text import as_json
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from quorumshift.doctor.expected import Expected
     from quorumshift.doctor.queries import Facts
 
-FIT = 0
+EXIT_PASSED = 0
 
 
 def add_to(command: Any) -> None:
@@ -44,37 +44,37 @@ def add_to(command: Any) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Run the checks, print their results, and return the exit code."""
-    return explained("doctor", options, lambda service: _run(service, options))
+    return explained("doctor", options, lambda service: _run_doctor(service, options))
 
 
-def _run(service: Service, options: argparse.Namespace) -> int:
+def _run_doctor(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.doctor.checks import CheckState
 
-    groups = diagnosis(service)
-    put_checks(options.output, groups, brief=not options.all)
+    groups = run_checks(service)
+    print_checks(options.output, groups, brief=not options.all)
     has_failure = any(group.state is CheckState.FAIL for group in groups)
-    return ExitCode.REFUSED if has_failure else FIT
+    return ExitCode.REFUSED if has_failure else EXIT_PASSED
 
 
-def put_checks(output_format: str, groups: Sequence[Group], *, brief: bool = False) -> None:
+def print_checks(output_format: str, groups: Sequence[Group], *, brief: bool = False) -> None:
     """Print check results as JSON or text. ``brief`` text omits checks that passed or don't
     apply."""
     from quorumshift.doctor import report
 
     if output_format == "json":
-        put_out(as_json(report.as_json(groups)))
+        print_result(as_json(report.as_json(groups)))
     else:
-        put_out(report.as_text(groups, brief=brief), report.COLOURS)
+        print_result(report.as_text(groups, brief=brief), report.COLOURS)
 
 
-def diagnosis(service: Service) -> tuple[Group, ...]:
+def run_checks(service: Service) -> tuple[Group, ...]:
     """Compare the AWS account with what the configuration expects, and return the checks by group.
 
     ``install`` calls this too. With ``--guard NAME``, the configuration comes from that guard's
     stack instead of a file.
     """
     from quorumshift.cli.deployed import read_drift
-    from quorumshift.cli.installed import configuration_of
+    from quorumshift.cli.installed import find_stored_configuration
     from quorumshift.doctor.diagnose import diagnose
     from quorumshift.doctor.expected import Expected
     from quorumshift.doctor.raft import read_observation
@@ -93,7 +93,7 @@ def diagnosis(service: Service) -> tuple[Group, ...]:
         config_origin,
         capabilities,
         required_environment,
-        installed=configuration_of(guard),
+        installed=find_stored_configuration(guard),
         in_own_app=bool(guard and guard.stored and guard.in_own_app),
         installing=getattr(service.options, "verb", "") == "install",
         profile=service.options.profile,
@@ -111,10 +111,10 @@ def _run_queries(service: Service, expected: Expected) -> Facts:
     it.
     """
     from quorumshift.doctor.checks import QueryResult
-    from quorumshift.doctor.diagnose import gather
+    from quorumshift.doctor.diagnose import gather_facts
     from quorumshift.doctor.queries import Facts, read_identity
 
     try:
-        return gather(service.account, service.observe_at_once, expected)
+        return gather_facts(service.account, service.observe_at_once, expected)
     except ObservationFailed as error:  # such as an unknown profile or a missing region
         return Facts({read_identity: QueryResult(unknown=str(error))})

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift import registry, starter
-from quorumshift.cli.errors import ExitCode, add_debug, ended
-from quorumshift.cli.output import put_text
+from quorumshift.cli.errors import ExitCode, add_debug, run_reporting_errors
+from quorumshift.cli.output import print_wrapped
 from quorumshift.cli.service import command_line, default_configuration, tell
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest
 from quorumshift.domain.text import and_list, escape_control_characters
@@ -53,12 +53,13 @@ def add_to(verb: Any) -> None:
     )
     verb.add_argument(
         "--server",
-        choices=starter.servers(),
+        choices=starter.list_servers(),
         metavar="NAME",
         help="the server that the cluster runs. If the server has built-in support, init also "
         "creates the files for building its container image. If it has a preset (a ready-made set "
         "of checks), init copies the preset into the configuration. With --from-service, you can "
-        f"choose only a server that has a preset. NAME is one of {', '.join(starter.servers())}",
+        "choose only a server that has a preset. "
+        f"NAME is one of {', '.join(starter.list_servers())}",
     )
     verb.add_argument(
         "--engine",
@@ -87,19 +88,19 @@ def add_to(verb: Any) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Write the configuration; return the exit code."""
-    return ended("init", options, _run)
+    return run_reporting_errors("init", options, _run)
 
 
 def _run(options: argparse.Namespace) -> int:
     from quorumshift.adopt import presets
     from quorumshift.adopt.cost import describe_cost
-    from quorumshift.adopt.drafting import draft
+    from quorumshift.adopt.drafting import draft_new_service
     from quorumshift.adopt.running_service import short_name
     from quorumshift.config import load
-    from quorumshift.doctor.preset_limits import limits_of_preset
+    from quorumshift.doctor.preset_limits import describe_preset_limits
 
     target = Path(options.config)
-    if options.from_service and options.server not in (None, *presets.names()):
+    if options.from_service and options.server not in (None, *presets.list_names()):
         raise InvalidRequest(
             "a built-in --server is for new services, and cannot be combined with --from-service. "
             "Remove one of the two options"
@@ -120,30 +121,32 @@ def _run(options: argparse.Namespace) -> int:
     if options.server and not options.from_service:
         files = {
             target if file == starter.CONFIGURATION else target.with_name(file): content
-            for file, content in starter.files(options.server, name, options.engine or "").items()
+            for file, content in starter.build_files(
+                options.server, name, options.engine or ""
+            ).items()
         }
         then = f"run `quorumshift rehearse{which}`, then `quorumshift install{which}`"
-        if options.server in presets.names():
-            left = presets.caveats(preset)
+        if options.server in presets.list_names():
+            left = presets.list_caveats(preset)
             then = f"resolve the TO DO comments in the file, then run `quorumshift doctor{which}`"
     else:
         text, left, preset = (
-            _from_service(options) if options.from_service else (draft(name), (), "")
+            _from_service(options) if options.from_service else (draft_new_service(name), (), "")
         )
         files = {target: escape_control_characters(text).encode()}
         first = "" if options.from_service else "edit the file for your service, then "
         doctor = command_line("doctor", options, with_file=True)
         then = f"{'resolve the to-do items above, then ' if left else first}run `{doctor}`"
-    starter.create(files)
+    starter.write_new_files(files)
     for sentence in (*left, *(_unreadable(target, left) if options.from_service else ())):
         tell(f"to do: {sentence}")
-    if limits := limits_of_preset(preset):
+    if limits := describe_preset_limits(preset):
         tell(f"note: {limits}")
     lines = [f"Created {and_list([str(file) for file in files])}"]
-    if not options.from_service and options.server not in presets.names():
+    if not options.from_service and options.server not in presets.list_names():
         with contextlib.suppress(InvalidConfiguration):  # the next command reports it
             lines.append(describe_cost(load(target)))
-    put_text("\n".join([*lines, f"Next: {then}"]))
+    print_wrapped("\n".join([*lines, f"Next: {then}"]))
     return ExitCode.DEPLOYED
 
 
@@ -182,8 +185,8 @@ def _named_services(given: list[str]) -> tuple[str | None, str, list[str]]:
 def _from_service(options: argparse.Namespace) -> tuple[str, tuple[str, ...], str]:
     """Return the drafted file, its to-dos, and the name of its preset."""
     from quorumshift.adapters.aws.account import Account, readable_errors
-    from quorumshift.adopt.drafting import draft_of
-    from quorumshift.adopt.obstacles import refuse_unsupported, to_do
+    from quorumshift.adopt.drafting import draft_running_service
+    from quorumshift.adopt.obstacles import list_to_dos, refuse_unsupported
     from quorumshift.adopt.reading import read_running_service
     from quorumshift.adopt.running_service import short_name
     from quorumshift.names import Names
@@ -199,4 +202,4 @@ def _from_service(options: argparse.Namespace) -> tuple[str, tuple[str, ...], st
         raise InvalidRequest(
             f"--observe requires rolling deployments, which {services[0]} does not use"
         )
-    return draft_of(seen), to_do(seen), seen.preset
+    return draft_running_service(seen), list_to_dos(seen), seen.preset

@@ -9,8 +9,8 @@ import threading
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.errors import ExitCode, ended, report_exit
-from quorumshift.cli.output import put_out
+from quorumshift.cli.errors import ExitCode, report_exit, run_reporting_errors
+from quorumshift.cli.output import print_result
 from quorumshift.cli.service import add_account, add_output, tell
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.text import as_json
@@ -34,10 +34,10 @@ def add_to(command: Any) -> None:
     )
     add_output(command)
     add_account(command)
-    command.set_defaults(run=lambda options: ended("list", options, _run))
+    command.set_defaults(run=lambda options: run_reporting_errors("list", options, _run_list))
 
 
-def _run(options: argparse.Namespace) -> int:
+def _run_list(options: argparse.Namespace) -> int:
     """Print the region's guards and unguarded clusters, and return the exit code.
 
     Text output shows the guards before the slow search for unguarded clusters. The command fails if
@@ -45,10 +45,10 @@ def _run(options: argparse.Namespace) -> int:
     """
     from quorumshift.adapters.aws.account import Account, readable_errors
     from quorumshift.adapters.aws.ecs.paced import PacedEcs
-    from quorumshift.adapters.aws.guards import every_guard
+    from quorumshift.adapters.aws.guards import list_guards
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.adopt.unguarded import find_unguarded
-    from quorumshift.cli.listing import rows_of
+    from quorumshift.cli.listing import read_guard_rows
     from quorumshift.domain.serialization import to_json
     from quorumshift.names import Names
 
@@ -62,10 +62,10 @@ def _run(options: argparse.Namespace) -> int:
             return cached_client(service)
 
     with readable_errors(names):
-        guards = every_guard(client("cloudformation"), client("lambda"))
-        rows = rows_of(guards, client)
+        guards = list_guards(client("cloudformation"), client("lambda"))
+        rows = read_guard_rows(guards, client)
     if options.output == "text":
-        put_out(_format_guards(account.region, rows))
+        print_result(_format_guards(account.region, rows))
         if sys.stderr.isatty():
             tell(
                 "Searching for unguarded clusters. This can take over a minute in a large "
@@ -80,9 +80,9 @@ def _run(options: argparse.Namespace) -> int:
         search_error = f"could not search for unguarded clusters: {error}"
     if options.output == "json":
         lists = {"guards": to_json(rows), "unguarded": to_json(tuple(unguarded))}
-        put_out(as_json({**lists, "trouble": search_error}))
+        print_result(as_json({**lists, "trouble": search_error}))
     elif unguarded:
-        put_out(_format_unguarded(account.region, unguarded))
+        print_result(_format_unguarded(account.region, unguarded))
     if search_error:
         return report_exit("list", search_error, ExitCode.BROKEN)
     return ExitCode.BROKEN if any(row.trouble for row in rows) else ExitCode.OK
@@ -93,8 +93,8 @@ def _format_guards(region: str, rows: Sequence[GuardRow]) -> str:
     alerts. If the table is too wide, each ECS cluster's name moves to a line of its own."""
     from quorumshift.domain.observe_only_text import NOT_GUARDED
     from quorumshift.domain.overview import OBSERVING
-    from quorumshift.report.nodes import aligned
-    from quorumshift.report.wrapping import width, wrap_with_prefix
+    from quorumshift.report.nodes import format_table
+    from quorumshift.report.wrapping import get_page_width, wrap_with_prefix
 
     if not rows:
         return f"No guards found in {region}."
@@ -111,9 +111,9 @@ def _format_guards(region: str, rows: Sequence[GuardRow]) -> str:
         for row in rows
     ]
     table = [{name: name for name in columns}, *cells]
-    lines = aligned(table, columns)
-    if max(map(len, lines)) > width():
-        header, *row_lines = aligned(table, [name for name in columns if name != "cluster"])
+    lines = format_table(table, columns)
+    if max(map(len, lines)) > get_page_width():
+        header, *row_lines = format_table(table, [name for name in columns if name != "cluster"])
         lines = [header]
         for line, row in zip(row_lines, rows, strict=True):
             lines += [line, *wrap_with_prefix("  in ", row.cluster)]

@@ -9,12 +9,12 @@ from typing import Any
 
 from quorumshift import bundle
 from quorumshift.cli.errors import ExitCode, report_exit
-from quorumshift.cli.output import put_out
+from quorumshift.cli.output import print_result
 
 INDEX = "index"
-GUIDE = ("try-it", "before-you-install", "install", "guard-example", "deploy", "runbook")
+GUIDE_PAGES = ("try-it", "before-you-install", "install", "guard-example", "deploy", "runbook")
 """The guard's pages, in reading order."""
-QUALIFIED = ("blue-green/operations",)
+QUALIFIED_PAGES = ("blue-green/operations",)
 """Pages whose name includes their folder, because an older page has the same file name."""
 FOLDERS = ("servers", "reference", "internals")
 MOVED = {
@@ -148,36 +148,36 @@ def add_to(command: Any) -> None:
         metavar="PAGE",
         help="the page or section to print, such as runbook or runbook#a-node-is-down",
     )
-    command.set_defaults(run=_run)
+    command.set_defaults(run=_run_manual)
 
 
-def _run(options: argparse.Namespace) -> int:
+def _run_manual(options: argparse.Namespace) -> int:
     """Print the requested page or section, or else the list of pages. Return the exit code."""
     if not options.page:
-        put_out(_format_contents())
+        print_result(_format_contents())
         return ExitCode.OK
-    page_name, anchor = resolve(options.page)
-    files = pages()
+    page_name, anchor = resolve_link(options.page)
+    files = list_pages()
     if page_name not in files:
         return report_exit(
             "manual", f"unknown page {page_name!r}; choose from {', '.join(files)}", ExitCode.USAGE
         )
     text = files[page_name].read_text(encoding="utf-8")
     if anchor:
-        page_sections = sections(text)
+        page_sections = split_sections(text)
         if anchor not in page_sections:
             message = f"unknown section {anchor!r}; choose from {', '.join(page_sections)}"
             return report_exit("manual", message, ExitCode.USAGE)
         text = page_sections[anchor]
-    put_out(text.rstrip())
+    print_result(text.rstrip())
     return ExitCode.OK
 
 
-def pages() -> dict[str, Path]:
+def list_pages() -> dict[str, Path]:
     """Map each page's name to its file, in the order of the table of contents."""
     docs = bundle.root() / "docs"
     files = [docs / f"{INDEX}.md", *sorted((docs / "blue-green").glob("*.md"))]
-    files += [docs / f"{name}.md" for name in GUIDE]
+    files += [docs / f"{name}.md" for name in GUIDE_PAGES]
     for folder in FOLDERS:
         files += sorted((docs / folder).glob("*.md"))
     return {_parse_page_name(file.as_posix()): file for file in files}
@@ -187,10 +187,10 @@ def _parse_page_name(path: str) -> str:
     """Return the page name for a path, such as ``runbook`` for ``docs/runbook.md``."""
     parts = path.removesuffix(".md").split("/")
     with_folder = "/".join(parts[-2:])
-    return with_folder if with_folder in QUALIFIED else parts[-1]
+    return with_folder if with_folder in QUALIFIED_PAGES else parts[-1]
 
 
-def resolve(link: str) -> tuple[str, str]:
+def resolve_link(link: str) -> tuple[str, str]:
     """Return the current page name and anchor for a name, a path, or a link from another page."""
     path, _, anchor = link.strip().lower().partition("#")
     name = _parse_page_name(path)
@@ -201,16 +201,16 @@ def resolve(link: str) -> tuple[str, str]:
 
 def _format_contents() -> str:
     """List the pages with their titles, folder by folder."""
-    headings = {INDEX: "start here", **dict.fromkeys(GUIDE, "guard, in reading order")}
+    headings = {INDEX: "start here", **dict.fromkeys(GUIDE_PAGES, "guard, in reading order")}
     groups: dict[str, list[str]] = {}
-    for name, file in pages().items():
+    for name, file in list_pages().items():
         title = file.read_text(encoding="utf-8").partition("\n")[0].removeprefix("# ")
         group = headings.get(name, file.parent.name)
         groups.setdefault(group, []).append(f"  {name:<23}{title}")
     return "\n\n".join("\n".join([f"{group}:", *lines]) for group, lines in groups.items())
 
 
-def sections(page: str) -> dict[str, str]:
+def split_sections(page: str) -> dict[str, str]:
     """Map each Markdown heading's anchor to its section, which runs up to the next heading of the
     same or a higher level. Lines in code blocks don't count as headings."""
     code_blocks = [block.span() for block in re.finditer(r"^```.*?^```", page, re.M | re.S)]

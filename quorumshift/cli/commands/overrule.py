@@ -6,28 +6,28 @@ import argparse
 import sys
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.commands.deploy import confirmed
-from quorumshift.cli.durations import seconds_of
+from quorumshift.cli.commands.deploy import ask_yes_no
+from quorumshift.cli.durations import parse_duration_seconds
 from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import Service, add_options, put, somebody, tell, with_service
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.request.request import first_line
+from quorumshift.domain.request.request import to_description
 
 if TYPE_CHECKING:
-    from quorumshift.guard.operator_overrides import Overruler
+    from quorumshift.guard.operator_overrides import OperatorOverrides
 
 _DEFAULT_UNLOCK_SECONDS = 3600
 _MAX_UNLOCK_SECONDS = 48 * 3600
 _READ_TIMEOUT_SECONDS = 10
 
 
-def overruler(service: Service) -> Overruler:
+def build_overruler(service: Service) -> OperatorOverrides:
     """Build the object that applies an operator's overrides, such as unlocks and pauses, to the
     guard. Raises ``InvalidRequest`` for a blue/green service."""
     from typing import cast
 
     from quorumshift.guard.deployments import RollingDeployments
-    from quorumshift.guard.operator_overrides import Overruler
+    from quorumshift.guard.operator_overrides import OperatorOverrides
     from quorumshift.names import RECONCILE
 
     if not service.node_by_node:
@@ -38,7 +38,7 @@ def overruler(service: Service) -> Overruler:
     deployments = cast(RollingDeployments, service.deployments)
     lambda_client = service.client("lambda", _READ_TIMEOUT_SECONDS)
     reconciler_name = service.names.function(RECONCILE)
-    return Overruler(deployments, lambda_client, reconciler_name, tell)
+    return OperatorOverrides(deployments, lambda_client, reconciler_name, tell)
 
 
 def _add_audit_options(command: Any) -> None:
@@ -78,7 +78,7 @@ def add_unlock(command: Any) -> None:
     command.add_argument(
         "--for",
         dest="seconds",
-        type=seconds_of,
+        type=parse_duration_seconds,
         default=_DEFAULT_UNLOCK_SECONDS,
         metavar="TIME",
         help="how long the nodes stay unlocked, such as 90s, 20m or 1h30m (default: 1h; maximum: "
@@ -107,12 +107,12 @@ def _run_unlock(service: Service, options: argparse.Namespace) -> int:
         raise InvalidRequest(
             "cannot ask for confirmation without a terminal; add --yes to skip the prompt"
         )
-    overrides = overruler(service)
-    initiator = first_line(options.initiator or somebody())
-    reason = first_line(options.reason)
-    unlock, risk = overrides.planned(options.nodes, options.seconds, initiator, reason)
+    overrides = build_overruler(service)
+    initiator = to_description(options.initiator or somebody())
+    reason = to_description(options.reason)
+    unlock, risk = overrides.plan_unlock(options.nodes, options.seconds, initiator, reason)
     tell(risk)
-    if not options.yes and not confirmed(f"Unlock {unlock.nodes}? [y/N] "):
+    if not options.yes and not ask_yes_no(f"Unlock {unlock.nodes}? [y/N] "):
         return report_exit("unlock", "cancelled; nothing was changed", ExitCode.REFUSED)
     document = {**to_json(unlock), "released": overrides.unlock(unlock)}
     text = f"{unlock.text} When you are done, run `quorumshift resume`."
@@ -139,17 +139,17 @@ def add_pause(command: Any) -> None:
 
 def _run_pause(service: Service, options: argparse.Namespace) -> int:
     """Pause the unfinished deployment, log who did so and why, and return the exit code."""
-    overrides = overruler(service)
-    initiator = first_line(options.initiator or somebody())
-    reason = first_line(options.reason)
+    overrides = build_overruler(service)
+    initiator = to_description(options.initiator or somebody())
+    reason = to_description(options.reason)
     paused_by = f"{initiator} ({reason})" if reason else initiator
-    record = overrides.unfinished()
+    record = overrides.find_unfinished_deployment()
     if not (record and overrides.pause(record, paused_by)):
         text = (
             "no deployment is rolling out, so there is nothing to pause; see `quorumshift status`"
         )
         return report_exit("pause", text, ExitCode.REFUSED)
-    service.views.log_overruling("pause", record.id, initiator, reason)
+    service.views.log_override("pause", record.id, initiator, reason)
     text = (
         f"Deployment {record.id} will pause before the next node. To continue, run "
         "`quorumshift resume`."

@@ -5,13 +5,13 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from quorumshift.cli.errors import ExitCode, broke, report_exit
-from quorumshift.cli.output import put_out
+from quorumshift.cli.errors import ExitCode, report_exit, report_unexpected_error
+from quorumshift.cli.output import print_result
 from quorumshift.cli.service import Service, add_options
 from quorumshift.cli.views import BadObservation
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest, ObservationFailed
 
-SAFE = 0
+EXIT_SAFE = 0
 """The exit code if the next step is safe, or no steps remain."""
 
 
@@ -56,9 +56,9 @@ def run(options: argparse.Namespace) -> int:
     """Print the plan, and return the exit code. Errors become one line unless ``--debug`` is
     set."""
     if options.debug:
-        return _run(options)
+        return _print_plan(options)
     try:
-        return _run(options)
+        return _print_plan(options)
     except (InvalidConfiguration, InvalidRequest, BadObservation) as error:
         return report_exit("plan", error, ExitCode.USAGE)
     except ObservationFailed as error:
@@ -66,12 +66,12 @@ def run(options: argparse.Namespace) -> int:
     except KeyboardInterrupt:
         return report_exit("plan", "interrupted", ExitCode.INTERRUPTED)
     except Exception as error:  # noqa: BLE001 # report unexpected errors without a traceback
-        return broke("plan", error)
+        return report_unexpected_error("plan", error)
 
 
-def _run(options: argparse.Namespace) -> int:
-    text, is_next_step_safe = Service(options).views.plan(options)
-    put_out(text)
+def _print_plan(options: argparse.Namespace) -> int:
+    text, is_next_step_safe = Service(options).views.render_plan(options)
+    print_result(text)
     if is_next_step_safe is None:  # no plan could be made
         return ExitCode.BROKEN
-    return SAFE if is_next_step_safe else ExitCode.REFUSED
+    return EXIT_SAFE if is_next_step_safe else ExitCode.REFUSED

@@ -5,15 +5,15 @@ from __future__ import annotations
 import argparse
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.errors import ExitCode, ended
-from quorumshift.cli.output import put_out
+from quorumshift.cli.errors import ExitCode, run_reporting_errors
+from quorumshift.cli.output import print_result
 from quorumshift.cli.service import Service, add_account, add_which, explained, tell
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.text import as_json
 from quorumshift.report.wrapping import wrap_with_prefix
 
 if TYPE_CHECKING:
-    from quorumshift.install.lookups import LookedUp
+    from quorumshift.install.lookups import DiscoveredResources
 
 SELFTEST = "selftest"
 KINDS = ("install", "on-call", "cloudformation", SELFTEST)
@@ -39,27 +39,27 @@ def add_to(command: Any) -> None:
     )
     add_which(command)
     add_account(command)
-    command.set_defaults(run=_run)
+    command.set_defaults(run=_run_policy)
 
 
-def _run(options: argparse.Namespace) -> int:
+def _run_policy(options: argparse.Namespace) -> int:
     """Print the chosen policy, and turn errors into exit codes. Only the guard's policies need the
     service's configuration."""
     if options.kind == SELFTEST:
-        return ended("policy", options, _print_selftest_policy)
+        return run_reporting_errors("policy", options, _print_selftest_policy)
     return explained("policy", options, lambda service: _print_guard_policy(service, options))
 
 
 def _print_selftest_policy(options: argparse.Namespace) -> int:
     from quorumshift.adapters.aws.account import Account
     from quorumshift.names import Names
-    from quorumshift.selftest.policy import selftest_policy
+    from quorumshift.selftest.policy import build_selftest_policy
 
     account = Account(Names(SELFTEST), options.region, options.profile)
     if not account.region:
         raise InvalidRequest("no AWS region is set. Pass --region or set AWS_REGION")
     account_arn = account.arn("", "")  # has only the partition, region and account ID
-    return _print_policy(selftest_policy(account_arn), options)
+    return _print_policy(build_selftest_policy(account_arn), options)
 
 
 def _print_guard_policy(service: Service, options: argparse.Namespace) -> int:
@@ -75,30 +75,38 @@ def _print_guard_policy(service: Service, options: argparse.Namespace) -> int:
     policies = Policies(
         service.configuration, account_arn, _look_up_resources(service, options.kind)
     )
-    return _print_policy(policies.of(options.kind), options)
+    return _print_policy(policies.build_document(options.kind), options)
 
 
 def _print_policy(policy: dict[str, Any], options: argparse.Namespace) -> int:
     """Print the policy, or only the part chosen with ``--part``, and return the exit code.
 
-    ``MANAGED`` and ``INLINE`` are IAM's size limits for managed and inline policies.
+    ``MAX_MANAGED_CHARACTERS`` and ``MAX_INLINE_CHARACTERS`` are IAM's size limits for managed and
+    inline policies.
     """
-    from quorumshift.install.policy_splitting import INLINE, MANAGED, parts_of, size
+    from quorumshift.install.policy_splitting import (
+        MAX_INLINE_CHARACTERS,
+        MAX_MANAGED_CHARACTERS,
+        count_policy_characters,
+        split_policy,
+    )
 
-    parts = parts_of(policy)
+    parts = split_policy(policy)
     if options.part is None:
-        put_out(as_json(policy))
+        print_result(as_json(policy))
         if len(parts) > 1:
             inline_hint = ""
-            if size(policy) <= INLINE:
+            if count_policy_characters(policy) <= MAX_INLINE_CHARACTERS:
                 inline_hint = " You can also attach the whole policy to a role as an inline policy."
             _print_note(
-                f"This policy has {size(policy):,} characters, and the limit for a managed policy "
-                f"is {MANAGED:,}. Print it in parts with --part 1 to --part {len(parts)}, and "
+                f"This policy has {count_policy_characters(policy):,} characters, "
+                "and the limit for a managed policy "
+                f"is {MAX_MANAGED_CHARACTERS:,}. "
+                f"Print it in parts with --part 1 to --part {len(parts)}, and "
                 f"attach each part.{inline_hint}"
             )
     elif 1 <= options.part <= len(parts):
-        put_out(as_json(parts[options.part - 1]))
+        print_result(as_json(parts[options.part - 1]))
         _print_note(f"part {options.part} of {len(parts)}")
     else:
         raise InvalidRequest(
@@ -107,20 +115,24 @@ def _print_policy(policy: dict[str, Any], options: argparse.Namespace) -> int:
     return ExitCode.OK
 
 
-def _look_up_resources(service: Service, kind: str) -> LookedUp:
+def _look_up_resources(service: Service, kind: str) -> DiscoveredResources:
     """Read from AWS the resource names that the policy needs and the configuration doesn't have.
 
     A failure only prints a note, because someone who asks for a policy may have no permissions yet.
     """
     from quorumshift.adapters.aws.account import readable_errors
-    from quorumshift.install.lookups import LookedUp, of_services, of_stack
+    from quorumshift.install.lookups import (
+        DiscoveredResources,
+        read_service_resources,
+        read_stack_keys,
+    )
     from quorumshift.install.policies import ON_CALL
 
     try:
         with readable_errors(service.names):
             if kind == ON_CALL:
-                return of_services(service.client("ecs"), service.configuration)
-            return of_stack(service.client("cloudformation"), service.names.stack)
+                return read_service_resources(service.client("ecs"), service.configuration)
+            return read_stack_keys(service.client("cloudformation"), service.names.stack)
     except ObservationFailed as error:
         if kind == ON_CALL:
             resources = "the log groups and task definition families"
@@ -130,7 +142,7 @@ def _look_up_resources(service: Service, kind: str) -> LookedUp:
             f"Could not look up {resources} for this policy: {error}. Fix the error, then print "
             "the policy again."
         )
-        return LookedUp()
+        return DiscoveredResources()
 
 
 def _print_note(text: str) -> None:

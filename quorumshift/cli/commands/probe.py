@@ -10,15 +10,15 @@ import secrets
 import sys
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.commands.deploy import confirmed
+from quorumshift.cli.commands.deploy import ask_yes_no
 from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import Service, add_options, explained, put, tell
 
 if TYPE_CHECKING:
     from quorumshift.probe.questions import Finding, LeftoverResource
 
-VERB = "probe"
-ANSWERED = 0
+COMMAND = "probe"
+EXIT_ANSWERED = 0
 PREFIX = "quorumshift-probe"
 _COST_NOTICE = (
     "This probe creates a service with one or two small tasks in the cluster {cluster}, plus a "
@@ -74,44 +74,44 @@ def add_to(command: Any) -> None:
 def run(options: argparse.Namespace) -> int:
     """Run the named probe, or list the probes if none is named. Return the exit code."""
     if options.question is None:
-        return _list(options)
+        return _list_probes(options)
     if not options.yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
         message = "can't ask for confirmation without a terminal; add --yes to skip it"
-        return report_exit(VERB, message, ExitCode.USAGE)
-    return explained(VERB, options, lambda service: _run(service, options))
+        return report_exit(COMMAND, message, ExitCode.USAGE)
+    return explained(COMMAND, options, lambda service: _confirm_and_probe(service, options))
 
 
-def _list(options: argparse.Namespace) -> int:
+def _list_probes(options: argparse.Namespace) -> int:
     from quorumshift.domain.serialization import to_json
     from quorumshift.probe.questions import QUESTIONS
-    from quorumshift.probe.report import questions_as_text
+    from quorumshift.probe.report import format_questions
 
     questions = list(QUESTIONS.values())
-    put(options.output, {"questions": to_json(questions)}, lambda: questions_as_text(questions))
-    return ANSWERED
+    put(options.output, {"questions": to_json(questions)}, lambda: format_questions(questions))
+    return EXIT_ANSWERED
 
 
-def _run(service: Service, options: argparse.Namespace) -> int:
+def _confirm_and_probe(service: Service, options: argparse.Namespace) -> int:
     """Show the cost, ask for confirmation, run the probe, and print its finding.
 
     The command succeeds only if the probe found an answer and all its resources were deleted.
     """
     from quorumshift.domain.serialization import to_json
-    from quorumshift.probe.report import finding_as_text
+    from quorumshift.probe.report import format_finding
     from quorumshift.report.wrapping import wrap_with_prefix
 
     cluster = options.cluster or service.names.cluster
     name = f"{PREFIX}-{secrets.token_hex(3)}"
     tell("\n".join(wrap_with_prefix("", _COST_NOTICE.format(cluster=cluster, name=name))))
-    if not options.yes and not confirmed("Run the probe? [y/N] "):
-        return report_exit(VERB, "cancelled; nothing was created", ExitCode.REFUSED)
-    finding, leftovers = _ask(service, options, cluster, name)
+    if not options.yes and not ask_yes_no("Run the probe? [y/N] "):
+        return report_exit(COMMAND, "cancelled; nothing was created", ExitCode.REFUSED)
+    finding, leftovers = _probe_in_sandbox(service, options, cluster, name)
     document = {**to_json(finding), "left": to_json(leftovers)}
-    put(options.output, document, lambda: finding_as_text(finding))
-    return ANSWERED if finding.answer and not leftovers else ExitCode.BROKEN
+    put(options.output, document, lambda: format_finding(finding))
+    return EXIT_ANSWERED if finding.answer and not leftovers else ExitCode.BROKEN
 
 
-def _ask(
+def _probe_in_sandbox(
     service: Service, options: argparse.Namespace, cluster: str, name: str
 ) -> tuple[Finding, tuple[LeftoverResource, ...]]:
     """Create a sandbox called ``name``, run the probe in it, and delete the sandbox.
@@ -124,9 +124,9 @@ def _ask(
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.probe.account import AccountProbes
     from quorumshift.probe.questions import PROTECTS_DRAINING, ROLLING
-    from quorumshift.probe.report import left_as_text
+    from quorumshift.probe.report import format_leftovers
     from quorumshift.probe.rolling import RollingProbes
-    from quorumshift.probe.sandbox.codedeploy import sandbox_for
+    from quorumshift.probe.sandbox.codedeploy import choose_sandbox_class
     from quorumshift.probe.sandbox.infrastructure import Removals
     from quorumshift.probe.sandbox.rolling import RollingSandbox
 
@@ -138,19 +138,19 @@ def _ask(
         sandbox_class, probes_class = (
             (RollingSandbox, RollingProbes)
             if options.question in ROLLING
-            else (sandbox_for(options.question), AccountProbes)
+            else (choose_sandbox_class(options.question), AccountProbes)
         )
         sandbox = sandbox_class(get_client, cluster, name, removals, clock)
         if isinstance(sandbox, RollingSandbox) and options.question == PROTECTS_DRAINING.name:
-            sandbox.run_on(options.instance or "")
+            sandbox.use_instance(options.instance or "")
         chosen_subnets = options.subnets.split(",") if options.subnets else None
         first_service = service.configuration.ecs_services[0]
         subnets = chosen_subnets or sandbox.subnets_of(service.names.cluster, first_service)
         tell("creating the temporary service, which takes a few minutes")
         sandbox.build(subnets)
-        finding = probes_class(sandbox, clock, tell).ask(options.question)
+        finding = probes_class(sandbox, clock, tell).run_probe(options.question)
     finally:
-        leftovers = removals.carry_out()
+        leftovers = removals.delete_all()
         if leftovers:
-            tell(left_as_text(leftovers))
+            tell(format_leftovers(leftovers))
     return finding, leftovers

@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from quorumshift import registry
-from quorumshift.cli.durations import exact_seconds_of
-from quorumshift.cli.errors import ExitCode, add_debug, ended, report_exit
-from quorumshift.cli.signals import answer_with
+from quorumshift.cli.durations import parse_exact_seconds
+from quorumshift.cli.errors import ExitCode, add_debug, report_exit, run_reporting_errors
+from quorumshift.cli.signals import install_signal_handler
 from quorumshift.config.keys import OPTIONAL, PEER_PORT
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import InvalidRequest, MissingResource
@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import ServerKind
 
-FIT = 0
-TOKEN = "QUORUMSHIFT_RAFT_TOKEN"  # an environment variable
+EXIT_PASSED = 0
+TOKEN_VARIABLE = "QUORUMSHIFT_RAFT_TOKEN"  # an environment variable
 
 
 def add_to(command: Any) -> None:
@@ -34,7 +34,8 @@ def add_to(command: Any) -> None:
         "Check that a cluster's nodes support the calls that quorumshift makes when it moves Raft "
         "votes during a deployment. Each check reports OK, FAIL with a suggested fix, or SKIP "
         "with the reason. Run this against a test cluster. It's read-only unless you pass "
-        f"--change. If the {TOKEN} environment variable is set, its value is sent to the nodes as "
+        f"--change. If the {TOKEN_VARIABLE} environment variable is set, "
+        "its value is sent to the nodes as "
         "a bearer token."
     )
     command.epilog = (
@@ -136,7 +137,7 @@ def _add_change_options(command: Any) -> None:
     )
     command.add_argument(
         "--patience",
-        type=exact_seconds_of,
+        type=parse_exact_seconds,
         metavar="SECONDS",
         default=Policy().settle_deadline_seconds,
         help="how long to retry a change that the cluster isn't ready to accept (default: "
@@ -146,36 +147,36 @@ def _add_change_options(command: Any) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Check the cluster, and turn any error into a message and an exit code."""
-    return ended("raft", options, _run)
+    return run_reporting_errors("raft", options, _check_cluster)
 
 
-def _run(options: argparse.Namespace) -> int:
+def _check_cluster(options: argparse.Namespace) -> int:
     """Run the checks against the nodes, print the results, and return the exit code.
 
     A server kind may bring its own checks. Otherwise, the standard read-only checks run, followed
     by the leadership and membership changes if ``--change`` is set.
     """
     from quorumshift.adapters.clock import SystemClock
-    from quorumshift.cli.commands.doctor import put_checks
+    from quorumshift.cli.commands.doctor import print_checks
     from quorumshift.doctor.checks import CheckState
-    from quorumshift.probe.nodes import read_nodes
+    from quorumshift.probe.nodes import parse_nodes
     from quorumshift.probe.raft_check import RaftCheck
 
     _validate_options(options)
-    nodes = read_nodes(options.nodes, options.spare)
+    nodes = parse_nodes(options.nodes, options.spare)
     kind = registry.server_kind(options.dialect)
     access = _build_access(options, nodes)
     interrupted = threading.Event()
-    if not (groups := kind.own_raft_check(options, nodes, access)):
+    if not (groups := kind.run_custom_raft_check(options, nodes, access)):
         raft, api = kind.raft_check(options, nodes, access)
         policy = Policy(settle_deadline_seconds=options.patience)
         check = RaftCheck(raft, SystemClock(), policy, nodes.addresses, interrupted.is_set, api)
         groups = [check.reads()]
         if options.change:
             # Signals only set a flag, so that the check can still remove the spare node.
-            answer_with(lambda *_: interrupted.set())
+            install_signal_handler(lambda *_: interrupted.set())
             groups.append(check.changes(nodes.spare))
-    put_checks(options.output, groups)
+    print_checks(options.output, groups)
     if interrupted.is_set():
         return report_exit(
             "raft",
@@ -183,7 +184,7 @@ def _run(options: argparse.Namespace) -> int:
             ExitCode.INTERRUPTED,
         )
     has_failure = any(group.state is CheckState.FAIL for group in groups)
-    return ExitCode.REFUSED if has_failure else FIT
+    return ExitCode.REFUSED if has_failure else EXIT_PASSED
 
 
 def _list_checkable_kinds() -> dict[str, ServerKind]:
@@ -229,7 +230,9 @@ def _build_access(options: argparse.Namespace, nodes: Nodes) -> Access:
     credentials = (
         read_credentials(_read_secret_file(file), _refuse_secret) if file else NodeCredentials()
     )
-    credentials = replace(credentials, token=credentials.token or os.environ.get(TOKEN, ""))
+    credentials = replace(
+        credentials, token=credentials.token or os.environ.get(TOKEN_VARIABLE, "")
+    )
     if not nodes.secure and (credentials.ca or credentials.certificate or options.tls_name):
         # The user expects TLS, but a password in the same file would be sent unencrypted.
         raise InvalidRequest("certificates and --tls-name require https:// URLs")

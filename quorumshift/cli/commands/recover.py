@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.commands.deploy import confirmed
+from quorumshift.cli.commands.deploy import ask_yes_no
 from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import Service, add_options, explained, put, tell
 from quorumshift.config.keys import STATIC
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.functions import RecoverFunction
     from quorumshift.domain.recovery.quorum_recovery import Recovered, RecoveryPlan, SavedSnapshot
 
-DONE = 0
+EXIT_HAS_QUORUM = 0
 """The exit code if the quorum was restored or was never lost."""
 _LAST_RESORT_WARNING = (
     "Restore a snapshot only if the data is lost or corrupt. Data that survives on a node or "
@@ -71,10 +71,10 @@ def add_to(command: Any) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Recover the cluster, and turn any error into a message and an exit code."""
-    return explained("recover", options, lambda service: _run(service, options))
+    return explained("recover", options, lambda service: _plan_and_recover(service, options))
 
 
-def _run(service: Service, options: argparse.Namespace) -> int:
+def _plan_and_recover(service: Service, options: argparse.Namespace) -> int:
     """Plan the recovery, confirm it, back up the surviving voter's data, and carry out the plan.
     Return the exit code.
 
@@ -82,9 +82,9 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     this only prints instructions.
     """
     from quorumshift.adapters.aws.functions import RecoverFunction
-    from quorumshift.report.backups import cautions
+    from quorumshift.report.backups import list_restore_cautions
 
-    snapshots = service.views.snapshots()
+    snapshots = service.views.list_snapshots()
     if options.snapshot and options.snapshot not in [saved.location for saved in snapshots or ()]:
         raise InvalidRequest(
             f"--snapshot: {options.snapshot} was not found among this service's snapshots. "
@@ -106,16 +106,19 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     lambda_client = service.account.client("lambda", _MAX_LAMBDA_SECONDS)
     function = RecoverFunction(lambda_client, service.names, tell, options.snapshot)
     result = function.plan()
-    if not result.plan.way:  # an automatic recovery is unnecessary or impossible
+    if not result.plan.confirmation_key:  # an automatic recovery is unnecessary or impossible
         return _show_manual_recovery(service, result.plan, snapshots or (), options)
-    if options.snapshot not in ("", result.plan.way):  # the plan doesn't restore that snapshot
+    if options.snapshot not in (
+        "",
+        result.plan.confirmation_key,
+    ):  # the plan doesn't restore that snapshot
         raise InvalidRequest(
             "cannot use --snapshot, because either a voter still has its data or the installed "
             "guard is too old. Omit --snapshot to see the recovery plan"
         )
     chosen = result.plan.snapshot
     if snapshots and chosen and chosen in snapshots:  # add its warnings to the possible losses
-        costs = (*result.plan.costs, *cautions(chosen, snapshots))
+        costs = (*result.plan.costs, *list_restore_cautions(chosen, snapshots))
         result = replace(result, plan=replace(result.plan, costs=costs))
     if (refusal := _confirm_recovery(service.names.root, result.plan, options)) is not None:
         if options.output == "json":
@@ -132,16 +135,16 @@ def _plan_manual_recovery(service: Service) -> RecoveryPlan:
     A failed observation doesn't raise, because the operator needs the restore steps even if the
     Lambda functions are down.
     """
-    from quorumshift.domain.cluster.health import health_of
+    from quorumshift.domain.cluster.health import evaluate_health
     from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision, RecoveryPlan
 
     try:
-        cluster = service.observe_at_once.look(None).cluster
+        cluster = service.observe_at_once.observe(None).cluster
     except ObservationFailed as error:
         return RecoveryPlan(RecoveryDecision.BY_HAND, f"Cannot read the cluster's state: {error}.")
     if cluster.unsupported:
         return RecoveryPlan(RecoveryDecision.BY_HAND, " ".join(cluster.unsupported))
-    if cluster.membership_unknown or not health_of(cluster, service.policy).leader:
+    if cluster.membership_unknown or not evaluate_health(cluster, service.policy).leader:
         return RecoveryPlan(RecoveryDecision.BY_HAND, "Could not reach a quorum of voters.")
     return RecoveryPlan(RecoveryDecision.NOTHING, "The cluster has a quorum.")
 
@@ -157,24 +160,24 @@ def _show_manual_recovery(
     The output names the requested snapshot, or else the best one. It includes the server's restore
     steps if the operator passed ``--snapshot`` or the cluster needs a manual recovery.
     """
-    from quorumshift.cli.backups import restore_steps
+    from quorumshift.cli.backups import build_restore_steps
     from quorumshift.domain.recovery.quorum_recovery import (
         ManualRestore,
         Recovered,
         RecoveryDecision,
     )
-    from quorumshift.report.backups import best_of, cautions
+    from quorumshift.report.backups import choose_snapshot, list_restore_cautions
 
     restore = None
     if snapshots:
-        best = best_of(snapshots, daily=bool(service.configuration.raft.snapshot_daily))
+        best = choose_snapshot(snapshots, daily=bool(service.configuration.raft.snapshot_daily))
         chosen = next((saved for saved in snapshots if saved.location == options.snapshot), best)
-        restore = ManualRestore(chosen, cautions(chosen, snapshots), ())
+        restore = ManualRestore(chosen, list_restore_cautions(chosen, snapshots), ())
         if options.snapshot or plan.decision is RecoveryDecision.BY_HAND:
-            steps = restore_steps(service, chosen)
+            steps = build_restore_steps(service, chosen)
             restore = ManualRestore(chosen, (*restore.cautions, _LAST_RESORT_WARNING), steps)
     _print_result(options, Recovered(plan, by_hand=restore))
-    return DONE if plan.decision is RecoveryDecision.NOTHING else ExitCode.REFUSED
+    return EXIT_HAS_QUORUM if plan.decision is RecoveryDecision.NOTHING else ExitCode.REFUSED
 
 
 def _save_snapshot(function: RecoverFunction, address: str) -> None:
@@ -200,7 +203,7 @@ def _perform_recovery(
         f"{duration}."
     )
     try:
-        result = function.recover(plan.way)
+        result = function.recover(plan.confirmation_key)
     except (ObservationFailed, KeyboardInterrupt):  # a running Lambda function cannot be stopped
         tell(
             f"The recovery Lambda function keeps running after this command exits, so {target} may "
@@ -210,7 +213,7 @@ def _perform_recovery(
         )
         raise
     _print_result(options, result)
-    return DONE if result.done else ExitCode.REFUSED
+    return EXIT_HAS_QUORUM if result.done else ExitCode.REFUSED
 
 
 def _confirm_recovery(
@@ -218,9 +221,9 @@ def _confirm_recovery(
 ) -> str | None:
     """Show the plan and ask for confirmation twice, unless ``--confirm`` was passed. Return
     ``None`` if the recovery is confirmed, or else the reason why it isn't."""
-    from quorumshift.report.pages import recovery_page
+    from quorumshift.report.pages import format_recovery_page
 
-    tell(recovery_page(plan))
+    tell(format_recovery_page(plan))
     if options.confirm is not None:
         if options.confirm != service_name:
             return f"--confirm must match the service name {service_name}, not {options.confirm}"
@@ -229,7 +232,7 @@ def _confirm_recovery(
         return f"cannot ask for confirmation without a terminal; add --confirm {service_name}"
     method = "from the snapshot" if plan.snapshot else "as a single-node cluster"
     target = f"{plan.address} {method}" if plan.address else "a new, empty cluster"
-    if not confirmed(f"Start {target}? [y/N] "):
+    if not ask_yes_no(f"Start {target}? [y/N] "):
         return "cancelled at the prompt"
     tell("This cannot be undone. Type the service name to continue:")
     if sys.stdin.readline().strip() != service_name:
@@ -245,13 +248,13 @@ def _print_result(options: argparse.Namespace, result: Recovered) -> None:
 
 def _format_result(result: Recovered) -> str:
     """Describe the recovered cluster, or else the plan and any manual restore instructions."""
-    from quorumshift.report.backups import restore_page
-    from quorumshift.report.pages import recovery_page
+    from quorumshift.report.backups import format_restore_page
+    from quorumshift.report.pages import format_recovery_page
 
     if result.by_hand:
-        return f"{recovery_page(result.plan)}\n\n{restore_page(result.by_hand)}"
+        return f"{format_recovery_page(result.plan)}\n\n{format_restore_page(result.by_hand)}"
     if not result.done:
-        return recovery_page(result.plan)
+        return format_recovery_page(result.plan)
     if not result.plan.address:
         return (
             "A new, empty cluster is running and accepting writes. Do not deploy until "

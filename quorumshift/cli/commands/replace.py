@@ -9,12 +9,12 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.commands.deploy import confirmed, default_name
-from quorumshift.cli.commands.watch import PATIENCE_SECONDS, show_to_the_end
+from quorumshift.cli.commands.deploy import ask_yes_no, build_execution_name
+from quorumshift.cli.commands.watch import MAX_UNREACHABLE_SECONDS, show_progress
 from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import Service, add_options, add_wait, explained, put, somebody, tell
 from quorumshift.domain.errors import ChangeRefused, InvalidRequest, ObservationFailed
-from quorumshift.report.wrapping import log_line, wrap_with_prefix
+from quorumshift.report.wrapping import format_log_line, wrap_with_prefix
 
 if TYPE_CHECKING:
     from quorumshift.cli.service import Cluster
@@ -69,11 +69,11 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.cli.service import Cluster
     from quorumshift.domain.arns import arn_suffix
     from quorumshift.domain.cluster.observation import Replacement
-    from quorumshift.domain.cluster.replacement import ReplacementProgress, progress_of
+    from quorumshift.domain.cluster.replacement import ReplacementProgress, assess_replacement
 
     if node := _hung(service, options):
         return _restart(service, node, options)
-    if hold := service.views.hold():
+    if hold := service.views.find_hold():
         return report_exit(COMMAND, f"nothing was changed: {hold.sentence}", ExitCode.REFUSED)
     if service.settings.services or service.settings.pooled:
         return _redeploy(service, options)
@@ -81,7 +81,9 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     look = cluster.look(None)
     if look.release and COMMAND in look.release.cannot:
         return report_exit(
-            COMMAND, f"nothing was changed: {look.release.lacks(COMMAND)}", ExitCode.REFUSED
+            COMMAND,
+            f"nothing was changed: {look.release.describe_missing_feature(COMMAND)}",
+            ExitCode.REFUSED,
         )
     found = look.cluster.replacement
     if found is None or not _is_meant(found, look.cluster, options):
@@ -93,7 +95,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
             return report_exit(COMMAND, f"nothing was changed: {why}", ExitCode.REFUSED)
         found = Replacement(arn_suffix(node.task), look.cluster.desired, time.time())
         _begin(service, found)
-        service.views.log_overruling(COMMAND, found.task, somebody(), "")
+        service.views.log_override(COMMAND, found.task, somebody(), "")
     elif look.busy and look.cluster.desired <= found.tasks:
         text = f"cannot add a replacement task while deployment {look.busy} is in progress."
         return report_exit(
@@ -101,7 +103,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         )
     elif (
         not look.busy
-        and progress_of(found, look.cluster, cluster.policy) is ReplacementProgress.MOVING
+        and assess_replacement(found, look.cluster, cluster.policy) is ReplacementProgress.MOVING
     ):
         _begin(service, found)  # an earlier run may have stopped after the first step
     again = f"quorumshift {COMMAND} {found.task}"
@@ -121,7 +123,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
 def _hung(service: Service, options: argparse.Namespace) -> Node | None:
     """The named node, if it hangs and may stop at once. A reply may be lost, so two of three
     observations decide."""
-    look = partial(service.views.hung, partial(_task_of, options))
+    look = partial(service.views.find_hung_node, partial(_task_of, options))
     first, second = look(), look()
     if first and second:
         return second
@@ -139,7 +141,7 @@ def _restart(service: Service, node: Node, options: argparse.Namespace) -> int:
         f"{options.node} has dropped out of the cluster. This command will stop its task {task} "
         "immediately, and ECS will start a replacement."
     )
-    if not options.yes and not confirmed("Stop the task? [y/N] "):
+    if not options.yes and not ask_yes_no("Stop the task? [y/N] "):
         return report_exit(COMMAND, "cancelled; nothing was changed", ExitCode.REFUSED)
     if not options.yes and not ((now := _hung(service, options)) and now.task == node.task):
         return report_exit(
@@ -151,7 +153,7 @@ def _restart(service: Service, node: Node, options: argparse.Namespace) -> int:
     cluster = Cluster(service)
     before = cluster.look(None).cluster
     EcsServiceSize(*service.context.ecs_service).stop(task, "quorumshift replace: it hangs")
-    service.views.log_overruling(COMMAND, options.node, somebody(), "The node was hung.")
+    service.views.log_override(COMMAND, options.node, somebody(), "The node was hung.")
     document = {"task": task, "tasks": 1 if service.settings.services else before.desired}
     then = "Run `quorumshift status` to check whether the new task has joined"
     if not options.wait:
@@ -179,26 +181,26 @@ def _restart(service: Service, node: Node, options: argparse.Namespace) -> int:
 
 def _redeploy(service: Service, options: argparse.Namespace) -> int:
     """Replace a node that has a service of its own, by a deployment of that service."""
-    from quorumshift.cli.guard_fleet import observe_fleet, predict
+    from quorumshift.cli.guard_fleet import observe_fleet, predict_deployment
     from quorumshift.domain.arns import arn_suffix
-    from quorumshift.domain.messages.execution import ExecutionResult, ending
-    from quorumshift.report.guard_plan import summary
+    from quorumshift.domain.messages.execution import ExecutionResult, classify_execution
+    from quorumshift.report.guard_plan import summarize_replacement_order
 
     state = observe_fleet(service)
-    task = _task_of(options, state.seen, state.tasks)
+    task = _task_of(options, state.cluster, state.tasks)
     its = next((one for one in state.services if task in one.tasks), None)
     if state.busy or its is None:
         why = f"{options.node} has no running task, and ECS will start one automatically"
         why = f"deployment {state.busy} is in progress" if state.busy else why
         return report_exit(COMMAND, f"nothing was changed: {why}", ExitCode.REFUSED)
-    prospect = predict(service, state, [its.name])
+    prospect = predict_deployment(service, state, [its.name])
     if not prospect.safe:
         why = f"stopping this node is not safe: {prospect.plan.sentence}"
         return report_exit(COMMAND, f"nothing was changed: {why}", ExitCode.REFUSED)
     restarts = any(turn.restarts for turn in prospect.order)
     rows = {
         "service": f"{its.name} will be redeployed with its current revision",
-        "order": summary(prospect),
+        "order": summarize_replacement_order(prospect),
         "new task": f"starts {'after' if restarts else 'before'} the old task stops",
     }
     tell(
@@ -207,9 +209,12 @@ def _redeploy(service: Service, options: argparse.Namespace) -> int:
         )
     )
     nodes = "the node" if its.desired == 1 else f"all {its.desired} nodes"
-    if not options.yes and not confirmed(f"Replace {nodes} in service {its.name}? [y/N] "):
+    if not options.yes and not ask_yes_no(f"Replace {nodes} in service {its.name}? [y/N] "):
         return report_exit(COMMAND, "cancelled; nothing was changed", ExitCode.REFUSED)
-    name, request = default_name(datetime.now(UTC), who := somebody()), {"restart": its.name}
+    name, request = (
+        build_execution_name(datetime.now(UTC), who := somebody()),
+        {"restart": its.name},
+    )
     execution, _ = service.executions.start(name, {**request, "initiator": who})
     document = {"task": arn_suffix(task), "tasks": its.desired, "ending": "running"}
     goes_on = f"will finish automatically. Follow it with `quorumshift watch {name}`"
@@ -217,13 +222,15 @@ def _redeploy(service: Service, options: argparse.Namespace) -> int:
         put(options.output, document, lambda: f"The replacement has started and {goes_on}.")
         return REPLACED
     try:
-        execution = show_to_the_end(service, execution, options)
+        execution = show_progress(service, execution, options)
     except KeyboardInterrupt:
         return report_exit(
             COMMAND, f"the replacement is still running and {goes_on}", ExitCode.INTERRUPTED
         )
     if execution.status != "SUCCEEDED":
-        refused = ending(execution.status, service.executions.place(execution.id))
+        refused = classify_execution(
+            execution.status, service.executions.read_position(execution.id)
+        )
         code = ExitCode.REFUSED if refused is ExecutionResult.REFUSED else ExitCode.BROKEN
         return report_exit(COMMAND, execution.cause or f"execution {name} was stopped", code)
     text = f"Replaced. Service {its.name} now runs {_NEW[its.desired > 1]}."
@@ -234,10 +241,10 @@ def _redeploy(service: Service, options: argparse.Namespace) -> int:
 def _task_of(options: argparse.Namespace, seen: ClusterObservation, tasks: Tasks) -> str | None:
     """The task that the operator named, also as ``SERVICE`` or ``SERVICE/ID``; ``None``: the node
     has none. Raises ``InvalidRequest``."""
-    from quorumshift.domain.cluster.naming import is_named
+    from quorumshift.domain.cluster.naming import matches_task_id
 
     name, _, start = options.node.partition("/")
-    named = [task for task in tasks.get(name, ()) if not start or is_named(task, start)]
+    named = [task for task in tasks.get(name, ()) if not start or matches_task_id(task, start)]
     if name in tasks and (named or not start):
         return min(named, default=None)
     return _find(seen, options).task
@@ -246,9 +253,9 @@ def _task_of(options: argparse.Namespace, seen: ClusterObservation, tasks: Tasks
 def _is_meant(found: Replacement, seen: ClusterObservation, options: argparse.Namespace) -> bool:
     """Whether the operator has named the node that is being replaced. Its task may have ended."""
     from quorumshift.domain.arns import arn_suffix
-    from quorumshift.domain.cluster.naming import is_named
+    from quorumshift.domain.cluster.naming import matches_task_id
 
-    if options.node == found.task or is_named(found.task, options.node):
+    if options.node == found.task or matches_task_id(found.task, options.node):
         return True
     return arn_suffix(_find(seen, options).task) == found.task
 
@@ -267,16 +274,16 @@ def _begin(service: Service, found: Replacement) -> None:
 def _find(seen: ClusterObservation, options: argparse.Namespace) -> Node:
     """Find the node that the operator named. Raises ``InvalidRequest``."""
     from quorumshift.domain.arns import arn_suffix
-    from quorumshift.domain.cluster.naming import is_named
-    from quorumshift.report.nodes import Nodes
+    from quorumshift.domain.cluster.naming import matches_task_id
+    from quorumshift.report.nodes import NodeNames
 
     text = options.node
     for node in seen.nodes:
         if text and text in (node.address, node.task, arn_suffix(node.task)):
             return node
-    if len(named := [node for node in seen.nodes if is_named(node.task, text)]) == 1:
+    if len(named := [node for node in seen.nodes if matches_task_id(node.task, text)]) == 1:
         return named[0]
-    node = seen.node(Nodes(seen).find(text) or "")
+    node = seen.node(NodeNames(seen).find_address(text) or "")
     if node is None:
         raise InvalidRequest(f"node {text!r} not found; run `quorumshift status` to list the nodes")
     if options.yes:
@@ -300,7 +307,7 @@ def _refusal(look: ClusterState, node: Node, cluster: Cluster) -> str:
 def _asked(look: ClusterState, node: Node, cluster: Cluster) -> str:
     """Ask the operator, and return why nothing may be done, or empty. The answer may take long, so
     the cluster is observed again."""
-    if not confirmed(f"Replace {node.address}? [y/N] "):
+    if not ask_yes_no(f"Replace {node.address}? [y/N] "):
         return "cancelled at the prompt"
     now = cluster.look(None)
     same = next((each for each in now.cluster.nodes if each.task == node.task), None)
@@ -315,9 +322,9 @@ def _asked(look: ClusterState, node: Node, cluster: Cluster) -> str:
 
 def _preview(seen: ClusterObservation, node: Node, cluster: Cluster) -> str:
     """Describe the replacement, line by line."""
-    from quorumshift.domain.cluster.health import health_of
+    from quorumshift.domain.cluster.health import evaluate_health
 
-    leads = health_of(seen, cluster.policy).leader is node
+    leads = evaluate_health(seen, cluster.policy).leader is node
     zone = f" in {node.zone}" if node.zone else ""
     rows = {
         "node": f"{node.address}{zone}, task {(node.task or '').rpartition('/')[2]}",
@@ -341,7 +348,7 @@ def _follow(
 ) -> int:
     """Poll until the node has left, and print what changes."""
     from quorumshift.domain.cluster.replacement import ReplacementProgress
-    from quorumshift.report.record import clock
+    from quorumshift.report.record import format_elapsed
 
     told = ""
     while True:
@@ -351,7 +358,11 @@ def _follow(
             return report_exit(COMMAND, text, ExitCode.BROKEN)
         text = _standing(look.cluster, cluster)
         if text != told:
-            tell(log_line(f"{clock(time.time() - found.since):>8}  ", text, sys.stderr))
+            tell(
+                format_log_line(
+                    f"{format_elapsed(time.time() - found.since):>8}  ", text, sys.stderr
+                )
+            )
             told = text
         progress = service.replacer.follow(found, look.cluster, cluster.policy)
         if progress is ReplacementProgress.LATE:
@@ -375,7 +386,7 @@ def _look(cluster: Cluster) -> ClusterState:
         try:
             return cluster.look(None)
         except ObservationFailed as error:
-            if time.monotonic() - began >= PATIENCE_SECONDS:
+            if time.monotonic() - began >= MAX_UNREACHABLE_SECONDS:
                 raise
             tell(f"{error} (retrying; the replacement continues)")
         time.sleep(PAUSE_SECONDS)
@@ -384,10 +395,10 @@ def _look(cluster: Cluster) -> ClusterState:
 def _standing(seen: ClusterObservation, cluster: Cluster) -> str:
     """Summarize tasks and members in one line."""
     from quorumshift.domain.serialization import to_json
-    from quorumshift.report.execution_data import cluster_line
+    from quorumshift.report.execution_data import format_cluster_line
 
     tasks = sum(node.task is not None for node in seen.nodes)
-    return f"{tasks} tasks; {cluster_line(to_json(cluster.verdict(seen).evidence))}"
+    return f"{tasks} tasks; {format_cluster_line(to_json(cluster.verdict(seen).evidence))}"
 
 
 def _document(found: Replacement, ending: str) -> dict[str, Any]:

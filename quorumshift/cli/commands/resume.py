@@ -8,9 +8,9 @@ import time
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.commands.deploy import confirmed, default_name, launch
-from quorumshift.cli.commands.overrule import overruler
-from quorumshift.cli.commands.watch import add_timeout, conclude
+from quorumshift.cli.commands.deploy import ask_yes_no, build_execution_name, launch
+from quorumshift.cli.commands.overrule import build_overruler
+from quorumshift.cli.commands.watch import add_timeout, print_execution_result
 from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import (
     CODES,
@@ -24,13 +24,13 @@ from quorumshift.cli.service import (
 )
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.freeze import why_frozen
-from quorumshift.domain.request.request import first_line
+from quorumshift.domain.request.request import to_description
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.rules import RISKS_OF_SKIPPING
 
 if TYPE_CHECKING:
-    from quorumshift.guard.operator_overrides import Overruler
-    from quorumshift.ports.deployments import NodeByNode
+    from quorumshift.guard.operator_overrides import OperatorOverrides
+    from quorumshift.ports.deployments import RollingServices
 
 COMMAND = "resume"
 
@@ -96,7 +96,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     3. Skip a rule in a deployment that isn't held, with ``--skip``.
     4. Continue the held deployment, by starting a new execution that follows it.
     """
-    from quorumshift.cli.preview import checked, ringing
+    from quorumshift.cli.preview import list_firing_alarms, parse_request_with_defaults
 
     rolling = service.node_by_node
     deployment_config = service.configuration.deployment
@@ -105,7 +105,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
             "this command applies only to rolling deployments, and this service uses blue/green. "
             "If a deployment is waiting for approval, run `quorumshift approve`"
         )
-    overrides = overruler(service)
+    overrides = build_overruler(service)
     is_plain_resume = not (options.skip or options.accept_cluster)
     if is_plain_resume and (message := _end_unlock_or_pause(service, overrides, options)):
         return _report_success(service, options, message)
@@ -119,7 +119,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     request: dict[str, Any] = {"initiator": initiator}
     if options.override_freeze is not None:
         request["overrideFreeze"] = options.override_freeze
-    checked(request, deployment_config)  # raises if the request is invalid
+    parse_request_with_defaults(request, deployment_config)  # raises if the request is invalid
     hold = rolling.hold()
     if hold is None and options.skip:
         return _skip_rule(service, overrides, Rule(options.skip), options)
@@ -135,44 +135,46 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     _, running_versions = rolling.serving()
     tell(f"Deployment {hold.deployment} is held: {hold.cause}. {running_versions}.")
     # If only a freeze held the deployment, firing alarms aren't ignored.
-    if not hold.frozen and (alarms := [alarm.name for alarm in ringing(service)]):
+    if not hold.frozen and (alarms := [alarm.name for alarm in list_firing_alarms(service)]):
         tell(f"These alarms are already firing and will be ignored: {', '.join(alarms)}.")
     if options.skip:
         tell(_describe_skip_risk(Rule(options.skip)))
-    if not options.yes and not confirmed("Replace the remaining nodes anyway? [y/N] "):
+    if not options.yes and not ask_yes_no("Replace the remaining nodes anyway? [y/N] "):
         return _refuse("cancelled at the prompt")
     if rolling.hold() != hold or ((execution := service.executions.latest()) and execution.running):
         return _refuse(
             "someone else has already acted on the held deployment. Follow it with "
             "`quorumshift watch`"
         )
-    if options.skip and (record := overrides.unfinished()):
+    if options.skip and (record := overrides.find_unfinished_deployment()):
         overrides.skip(record, Rule(options.skip))
         _log_override(service, options, f"skip {options.skip}", record.id)
     description = f"resumes {hold.deployment}"
     if options.reason:
         description += f": {options.reason}"
-    request |= {"follow": True, "description": first_line(description)}
+    request |= {"follow": True, "description": to_description(description)}
     request["irreversible"] = hold.irreversible
-    return launch(COMMAND, service, default_name(datetime.now(UTC), initiator), request, options)
+    return launch(
+        COMMAND, service, build_execution_name(datetime.now(UTC), initiator), request, options
+    )
 
 
 def _log_override(
     service: Service, options: argparse.Namespace, action: str, subject: str = ""
 ) -> None:
     """Log who overrode the guard, and why. ``subject`` is the affected deployment or nodes."""
-    initiator = first_line(options.initiator or somebody())
-    service.views.log_overruling(action, subject, initiator, first_line(options.reason))
+    initiator = to_description(options.initiator or somebody())
+    service.views.log_override(action, subject, initiator, to_description(options.reason))
 
 
 def _end_unlock_or_pause(
-    service: Service, overrides: Overruler, options: argparse.Namespace
+    service: Service, overrides: OperatorOverrides, options: argparse.Namespace
 ) -> str:
     """End an unlock, or else a pause. Return a message, or an empty string if there was neither.
 
     Neither action makes the cluster less safe, so there is no confirmation prompt.
     """
-    if unlock := overrides.deployments.unlock_now():
+    if unlock := overrides.deployments.read_active_unlock():
         overrides.relock(unlock)
         _log_override(service, options, "end unlock", unlock.nodes)
         return (
@@ -180,7 +182,7 @@ def _end_unlock_or_pause(
             "`quorumshift status`."
         )
     # The record stores who paused the deployment, so an empty string clears the pause.
-    record = overrides.unfinished()
+    record = overrides.find_unfinished_deployment()
     if record and record.paused and overrides.pause(record, ""):
         _log_override(service, options, "resume", record.id)
         return f"Deployment {record.id} resumed. Follow it with `quorumshift watch`."
@@ -188,13 +190,13 @@ def _end_unlock_or_pause(
 
 
 def _skip_rule(
-    service: Service, overrides: Overruler, rule: Rule, options: argparse.Namespace
+    service: Service, overrides: OperatorOverrides, rule: Rule, options: argparse.Namespace
 ) -> int:
     """Show the risk, ask for confirmation, and skip ``rule`` for the deployment in progress."""
-    if not (record := overrides.unfinished()):
+    if not (record := overrides.find_unfinished_deployment()):
         return _refuse("no deployment is in progress. Run `quorumshift status` to see the last one")
     tell(_describe_skip_risk(rule))
-    if not options.yes and not confirmed(f"Skip this rule for deployment {record.id}? [y/N] "):
+    if not options.yes and not ask_yes_no(f"Skip this rule for deployment {record.id}? [y/N] "):
         return _refuse("cancelled at the prompt")
     overrides.skip(record, rule)
     _log_override(service, options, f"skip {rule}", record.id)
@@ -213,7 +215,7 @@ def _report_success(service: Service, options: argparse.Namespace, text: str) ->
         and (execution := service.executions.latest())
         and execution.running
     ):
-        conclude(service, execution, options.output)
+        print_execution_result(service, execution, options.output)
     return ExitCode.OK
 
 
@@ -221,13 +223,13 @@ def _describe_skip_risk(rule: Rule) -> str:
     return f"If you skip the {rule} rule, {RISKS_OF_SKIPPING[rule]}."
 
 
-def _accept_cluster(service: Service, rolling: NodeByNode, options: argparse.Namespace) -> int:
+def _accept_cluster(service: Service, rolling: RollingServices, options: argparse.Namespace) -> int:
     """After confirmation, make the guard protect a rebuilt cluster instead of the original."""
     tell(
         "Check that the running cluster has your data. If you accept an empty or separate "
         "cluster, a deployment will lose the original data."
     )
-    if not options.yes and not confirmed("Accept this cluster? [y/N] "):
+    if not options.yes and not ask_yes_no("Accept this cluster? [y/N] "):
         return _refuse("cancelled at the prompt")
     rolling.accept_cluster()
     _log_override(service, options, "accept cluster")

@@ -14,16 +14,16 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from quorumshift import registry
-from quorumshift.cli.commands.deploy import confirmed
-from quorumshift.cli.errors import ExitCode, ended, report_exit
-from quorumshift.cli.installation import how_to_add
+from quorumshift.cli.commands.deploy import ask_yes_no
+from quorumshift.cli.errors import ExitCode, report_exit, run_reporting_errors
+from quorumshift.cli.installation import explain_how_to_install
 from quorumshift.cli.nested import run_nested
 from quorumshift.cli.service import add_account, add_output, command_line, put, tell
-from quorumshift.cli.signals import heed
+from quorumshift.cli.signals import enable_interrupts
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.serialization import to_json
 from quorumshift.domain.text import and_list
-from quorumshift.report.wrapping import log_line
+from quorumshift.report.wrapping import format_log_line
 from quorumshift.selftest.names import PATTERN, PREFIX, RunNames
 
 if TYPE_CHECKING:
@@ -92,17 +92,18 @@ def add_to(command: Any) -> None:
     command.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
     add_output(command)
     add_account(command)
-    command.set_defaults(run=lambda options: ended(COMMAND, options, _run))
+    command.set_defaults(run=lambda options: run_reporting_errors(COMMAND, options, _run_selftest))
 
 
-def _run(options: argparse.Namespace) -> int:
+def _run_selftest(options: argparse.Namespace) -> int:
     """Check the options, and run a self-test or clean up earlier ones. Return the exit code."""
     from quorumshift.adapters.aws.account import Account, readable_errors
 
     is_blue_green = options.engine and registry.engine(options.engine).safety_probes
-    names = RunNames.new(quick=options.quick, engine=options.engine if is_blue_green else "")
+    names = RunNames.generate(quick=options.quick, engine=options.engine if is_blue_green else "")
     _check_usage(options, names)
-    heed()  # signals now raise KeyboardInterrupt, so that the test's resources are deleted
+    # Signals now raise KeyboardInterrupt, so that the test's resources are deleted.
+    enable_interrupts()
     account = Account(names.guard, options.region, options.profile)
     with readable_errors(names.guard):
         return (
@@ -123,7 +124,7 @@ def _check_usage(options: argparse.Namespace, names: RunNames) -> None:
         raise InvalidRequest("--clean can't be combined with --image, --subnet or --report")
     if names.has_guard and not (options.clean or find_spec("aws_cdk")):
         raise InvalidRequest(
-            f"testing the guard needs the CDK; add --quick, or {how_to_add('cdk')}"
+            f"testing the guard needs the CDK; add --quick, or {explain_how_to_install('cdk')}"
         )
     if not (options.yes or (sys.stdin.isatty() and sys.stderr.isatty())):
         raise InvalidRequest("can't ask for confirmation without a terminal; add --yes to skip it")
@@ -133,7 +134,7 @@ def _confirm_and_test(account: Account, names: RunNames, options: argparse.Names
     """Describe the test, ask for confirmation, run it, and save its report. Return the exit
     code."""
     from quorumshift.adapters.clock import SystemClock
-    from quorumshift.domain.request.images import as_pulled
+    from quorumshift.domain.request.images import parse_container_image
     from quorumshift.probe.sandbox.infrastructure import IMAGE
     from quorumshift.selftest import report
     from quorumshift.selftest.network import choose_network
@@ -148,13 +149,13 @@ def _confirm_and_test(account: Account, names: RunNames, options: argparse.Names
             f"can't write the report to {report_file}; choose another path with --report"
         )
     image = options.image or IMAGE
-    as_pulled(image)  # raises if this isn't a valid image URI
+    parse_container_image(image)  # raises if this isn't a valid image URI
     subnets = re.findall(r"[^,\s]+", ",".join(options.subnet or ()))
     network = choose_network(account.client("ec2"), subnets, load_balancer=bool(names.engine))
     clean_command = _format_clean_command(names, options)
     tell(f"account {account.id} in {account.region}")
-    tell(report.announcement(names, network, image, clean_command))
-    if not (options.yes or confirmed("Run the test? [y/N] ")):
+    tell(report.describe_planned_run(names, network, image, clean_command))
+    if not (options.yes or ask_yes_no("Run the test? [y/N] ")):
         return report_exit(COMMAND, "cancelled; nothing was created", ExitCode.REFUSED)
 
     clock = SystemClock()
@@ -169,10 +170,10 @@ def _confirm_and_test(account: Account, names: RunNames, options: argparse.Names
         run_command=lambda args, on_failure: run_nested([*args, *account_args], on_failure),
         policy_command=f"{command_line('policy', options)} {COMMAND}",
         clock=clock,
-        tell=progress,
+        report_progress=progress,
     ).run(debug=options.debug)
     report_note = _write_report(result, report_file, options)
-    put(options.output, to_json(result), lambda: report.as_text(result))
+    put(options.output, to_json(result), lambda: report.format_text(result))
     tell(report_note)
     return _choose_exit_code(result)
 
@@ -182,10 +183,10 @@ def _write_report(result: SelftestResult, file: Path, options: argparse.Namespac
 
     If writing fails, the message contains the report, so that a full disk can't hide the verdict.
     """
-    from quorumshift.selftest.redaction import redacted
-    from quorumshift.selftest.report import as_markdown
+    from quorumshift.selftest.redaction import redact_result
+    from quorumshift.selftest.report import format_markdown
 
-    text = as_markdown(redacted(result, options.image or ""))
+    text = format_markdown(redact_result(result, options.image or ""))
     try:
         file.write_text(text, encoding="utf-8")
     except OSError as error:
@@ -213,7 +214,7 @@ def _remove_test_resources(account: Account, options: argparse.Namespace) -> int
     """
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.selftest.removal import Remover, find_runs
-    from quorumshift.selftest.report import left_as_text
+    from quorumshift.selftest.report import format_leftovers
     from quorumshift.selftest.result import SelftestCleaning
 
     runs = [run for run in find_runs(account.client("ecs")) if options.clean in (True, run.root)]
@@ -221,7 +222,7 @@ def _remove_test_resources(account: Account, options: argparse.Namespace) -> int
     text = f"There is nothing to remove in {account.region}."
     if runs:
         tell(f"Self-tests in account {account.id}, {account.region}: {and_list(run_names)}")
-        if not (options.yes or confirmed("Remove them, even if they are still running? [y/N] ")):
+        if not (options.yes or ask_yes_no("Remove them, even if they are still running? [y/N] ")):
             return report_exit(COMMAND, "cancelled; nothing was removed", ExitCode.REFUSED)
         text = f"Removed {and_list(run_names)}."
     leftovers: tuple[LeftoverResource, ...] = ()
@@ -233,13 +234,13 @@ def _remove_test_resources(account: Account, options: argparse.Namespace) -> int
             SystemClock(),
             _build_progress_printer(),
         )
-        remover.expect_all()  # look for everything that the test could have created
+        remover.track_all()  # look for everything that the test could have created
         leftovers += remover.remove()
         if remover.interrupted:
-            tell(left_as_text(leftovers))
+            tell(format_leftovers(leftovers))
             return ExitCode.INTERRUPTED
     document = to_json(SelftestCleaning(run_names, leftovers))
-    put(options.output, document, lambda: left_as_text(leftovers) if leftovers else text)
+    put(options.output, document, lambda: format_leftovers(leftovers) if leftovers else text)
     return ExitCode.BROKEN if leftovers else ExitCode.OK
 
 
@@ -255,6 +256,6 @@ def _build_progress_printer() -> Callable[[str], None]:
     def show(text: str) -> None:
         minutes, seconds = divmod(int(time.monotonic() - started_at), 60)
         with contextlib.suppress(OSError):  # the cleanup must continue if the terminal closes
-            tell(log_line(f"{minutes:>2}:{seconds:02}  ", text, sys.stderr))
+            tell(format_log_line(f"{minutes:>2}:{seconds:02}  ", text, sys.stderr))
 
     return show

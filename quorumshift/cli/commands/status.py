@@ -22,7 +22,7 @@ from quorumshift.cli.service import (
 )
 from quorumshift.domain.errors import ObservationFailed, QuorumshiftError, Transient
 from quorumshift.domain.serialization import get_mapping
-from quorumshift.report.wrapping import width
+from quorumshift.report.wrapping import get_page_width
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import ClusterObservation
@@ -52,10 +52,10 @@ def add_status(command: Any) -> None:
 
 def _status(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.domain.serialization import to_json
-    from quorumshift.report.pages import status_page
-    from quorumshift.report.status_summary import answers
+    from quorumshift.report.pages import format_status_page
+    from quorumshift.report.status_summary import summarize_status
 
-    hold = service.views.hold()
+    hold = service.views.find_hold()
     deployment = _under_way(service)
     cluster, nodes, busy = look_at_cluster(service, deployment)
     if busy:  # a deployment started after we queried the engine
@@ -75,9 +75,13 @@ def _status(service: Service, options: argparse.Namespace) -> int:
     }
     if not (deployment or running) and (pending := service.describe_pending_settings()):
         found["pendingSettings"] = pending
-    found, nodes = service.views.status(found, nodes, hold)
-    found |= answers(found)
-    put(options.output, found, lambda: status_page(_without_old_advice(found), nodes, width()))
+    found, nodes = service.views.complete_status(found, nodes, hold)
+    found |= summarize_status(found)
+    put(
+        options.output,
+        found,
+        lambda: format_status_page(_without_old_advice(found), nodes, get_page_width()),
+    )
     return ExitCode.BROKEN if found["trouble"] else ExitCode.OK
 
 
@@ -92,11 +96,13 @@ def _tags(service: Service, image: str) -> list[str]:
     """Return the tags of an image that only a digest names. The rest of the status must show
     without ECR."""
     from quorumshift.adapters.aws.account import readable_errors
-    from quorumshift.adapters.aws.ecr import tags_of
+    from quorumshift.adapters.aws.ecr import fetch_image_tags
 
     try:
         with readable_errors(service.names):
-            return tags_of(service.client("ecr", _ECR_SECONDS), service.account.region, image)
+            return fetch_image_tags(
+                service.client("ecr", _ECR_SECONDS), service.account.region, image
+            )
     except ObservationFailed as error:
         tell(f"Could not look up the image tags: {error}")
         return []
@@ -114,16 +120,16 @@ def _due(service: Service, nodes: Sequence[NodeRow]) -> DuePlan | None:
     from dataclasses import replace
 
     from quorumshift.adapters.aws.account import readable_errors
-    from quorumshift.adapters.aws.functions import error_code
-    from quorumshift.domain.maintenance.plan import RECENT_SECONDS
+    from quorumshift.adapters.aws.functions import find_aws_error_code
+    from quorumshift.domain.maintenance.plan import MAX_PLAN_AGE_SECONDS
 
     plan = None
     try:
         with readable_errors(service.names), contextlib.suppress(Transient):
-            plan = next(service.due_plans.newest_first(time.time() - RECENT_SECONDS), None)
+            plan = next(service.due_plans.newest_first(time.time() - MAX_PLAN_AGE_SECONDS), None)
     except ObservationFailed as failure:
         # The policy of an earlier release's blue/green does not allow this.
-        if not error_code(failure).startswith("AccessDenied"):
+        if not find_aws_error_code(failure).startswith("AccessDenied"):
             raise
         return None
     if plan is None or not plan.is_recent(time.time()):
@@ -138,11 +144,11 @@ def _under_way(service: Service) -> Deployment | None:
 
 
 def _record(service: Service, last: Any) -> dict[str, Any] | None:
-    from quorumshift.report.record import record
+    from quorumshift.report.record import build_execution_record
 
     if last is None:
         return None
-    return record(last, service.executions.place(last.id), time.time())
+    return build_execution_record(last, service.executions.read_position(last.id), time.time())
 
 
 def _deployment(service: Service, deployment: Deployment | None) -> dict[str, Any] | None:
@@ -162,7 +168,7 @@ def look_at_cluster(
     """Return the cluster's state, its nodes, and a deployment that has started since the last
     call."""
     from quorumshift.cli.service import Cluster
-    from quorumshift.domain.recovery.gaps import as_deployed, find_gaps
+    from quorumshift.domain.recovery.gaps import apply_deployed_lock_minutes, find_gaps
     from quorumshift.domain.serialization import to_json
 
     try:
@@ -172,15 +178,15 @@ def look_at_cluster(
         unknown: dict[str, Any] = {"cluster": None, "tasks": "", "nodes": None, "gaps": []}
         return {**unknown, "trouble": str(error)}, (), ""
     seen = look.cluster
-    nodes, tasks = service.views.nodes(
+    nodes, tasks = service.views.build_node_rows(
         seen, cluster.policy, deploying=bool(deployment or look.busy)
     )
-    gaps = find_gaps(seen, as_deployed(cluster.policy, look), look.unguarded)
+    gaps = find_gaps(seen, apply_deployed_lock_minutes(cluster.policy, look), look.unguarded)
     found = {
         "cluster": to_json(cluster.verdict(seen)),
         "tasks": tasks,
         "nodes": to_json(nodes),
-        **service.views.health(seen, gaps),
+        **service.views.describe_health(seen, gaps),
         "trouble": "",
     }
     if not (deployment or look.busy):
@@ -209,7 +215,7 @@ def _verify(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.cli.service import Cluster
     from quorumshift.domain.cluster.health import Decision
     from quorumshift.domain.serialization import to_json
-    from quorumshift.report.pages import verdict_as_text
+    from quorumshift.report.pages import format_verdict
     from quorumshift.usecases.observer import HealthWait
 
     cluster = Cluster(service)
@@ -224,17 +230,17 @@ def _verify(service: Service, options: argparse.Namespace) -> int:
 
     settling = HealthWait(look, cluster.dialect.limited_contract, SystemClock(), cluster.policy)
     verdict = settling.wait_until_whole(
-        None, lambda _: service.observe.look(None, compare=True).copies
+        None, lambda _: service.observe.observe(None, compare=True).copies
     ).verdict
     busy = polls[-1].busy
     document = {**to_json(verdict), "busy": busy}
-    held = bool(busy and service.views.hold())
+    held = bool(busy and service.views.find_hold())
     names = _names(service, polls[-1].cluster) if options.output == "text" else {}
     repair = service.views.recommend_repair(polls[-1].cluster)
     put(
         options.output,
         document,
-        lambda: verdict_as_text(verdict, busy, held=held, names=names, repair=repair),
+        lambda: format_verdict(verdict, busy, held=held, names=names, repair=repair),
     )
     return ExitCode.OK if verdict.decision is Decision.PROCEED else ExitCode.REFUSED
 
@@ -245,7 +251,7 @@ def _names(service: Service, seen: ClusterObservation) -> dict[str, str]:
 
     try:
         with readable_errors(service.names):
-            return service.views.names(seen)
+            return service.views.read_node_names(seen)
     except ObservationFailed as error:
         tell(f"Could not look up the node names: {error}")
         return {}
@@ -280,20 +286,20 @@ def _limit(text: str) -> int:
 
 def _history(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.domain.serialization import to_json
-    from quorumshift.report.pages import actions_page, history_page
-    from quorumshift.report.record import record
+    from quorumshift.report.pages import format_actions_page, format_history_page
+    from quorumshift.report.record import build_execution_record
 
-    columns = width() if sys.stdout.isatty() else 0
+    columns = get_page_width() if sys.stdout.isatty() else 0
     if options.actions:
-        actions = service.views.actions(options.limit or 100)
-        put(options.output, to_json(actions), lambda: actions_page(actions, columns))
+        actions = service.views.list_actions(options.limit or 100)
+        put(options.output, to_json(actions), lambda: format_actions_page(actions, columns))
         return ExitCode.OK
     now = time.time()
     records = [
-        record(one, service.executions.place(one.id), now)
+        build_execution_record(one, service.executions.read_position(one.id), now)
         for one in service.executions.newest(options.limit or 10)
     ]
-    put(options.output, records, lambda: history_page(records, columns))
+    put(options.output, records, lambda: format_history_page(records, columns))
     return ExitCode.OK
 
 
@@ -327,7 +333,7 @@ def add_report(command: Any) -> None:
 
 
 def _report(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.report.web.page import as_html, read_page_model, without_advice_to_report
+    from quorumshift.report.web.page import read_page_model, remove_report_advice, render_html
     from quorumshift.report.web.sharing import shared
 
     execution = service.execution(options.execution)
@@ -335,14 +341,14 @@ def _report(service: Service, options: argparse.Namespace) -> int:
     model = read_page_model(
         service.executions, service.handover_histories, execution.id, policy, service.names.cluster
     )
-    document = without_advice_to_report(model.whole(execution, time.time()))
+    document = remove_report_advice(model.build_full_data(execution, time.time()))
     if document["tasks"] and not options.share:
         document["tasks"] = _with_logs(service, document["tasks"])
     if options.share:
         document = shared(document)
     file = options.file or Path(f"{document['execution']}.html")
     try:
-        file.write_text(as_html(document), encoding="utf-8")
+        file.write_text(render_html(document), encoding="utf-8")
     except OSError as error:
         return report_exit("report", f"cannot write {file}: {error.strerror}", ExitCode.BROKEN)
     written = {"file": str(file), "execution": execution.name, "ending": document["ending"]}
@@ -360,7 +366,7 @@ def _with_logs(service: Service, tasks: list[dict[str, Any]]) -> list[dict[str, 
     def log_of(task: dict[str, Any]) -> str:
         try:
             with readable_errors(service.names):
-                return logs(task["revision"]).last(task["task"])
+                return logs(task["revision"]).read_tail(task["task"])
         except QuorumshiftError as error:
             return f"(could not read the task's log: {error})"
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from quorumshift.cli.documents import DOCUMENTS, schema
 from quorumshift.cli.errors import ExitCode, report_exit
-from quorumshift.cli.output import put_out
+from quorumshift.cli.output import print_result
 from quorumshift.domain.text import as_json
 
 
@@ -39,22 +39,22 @@ def _print_schema(options: argparse.Namespace) -> int:
     """
     from quorumshift.cli.installation import why_no_rehearsals
 
-    output_type = DOCUMENTS.get(options.of) or document_of_another(options.of)
+    output_type = DOCUMENTS.get(options.of) or find_plugin_output_type(options.of)
     if output_type is None:
         return report_exit("schema", why_no_rehearsals(), ExitCode.USAGE)
-    put_out(as_json(schema(options.of, output_type)))
+    print_result(as_json(schema(options.of, output_type)))
     return ExitCode.OK
 
 
-def document_of_another(command: str) -> Any:
+def find_plugin_output_type(command: str) -> Any:
     """Return the type of the JSON output of a command from another package, such as ``rehearse``,
     or ``None`` if that package isn't installed.
 
     Such a command sets its parser's ``document`` default to a function that returns the type.
     """
-    from quorumshift.cli.main import parser
+    from quorumshift.cli.main import build_parser
 
-    get_output_type = vars(parser(command).parse_args([command])).get("document")
+    get_output_type = vars(build_parser(command).parse_args([command])).get("document")
     return get_output_type() if get_output_type else None
 
 
@@ -75,22 +75,24 @@ def _print_completion_script(options: argparse.Namespace) -> int:
     """Print the shell's completion script, in which path options complete to file names."""
     import shtab
 
-    from quorumshift.cli.main import parser
+    from quorumshift.cli.main import build_parser
 
-    full_parser = parser()
-    for action in _actions(full_parser):
+    full_parser = build_parser()
+    for action in _list_actions(full_parser):
         if action.type is Path:
             vars(action)["complete"] = shtab.FILE
-    put_out(shtab.complete(full_parser, options.shell))
+    print_result(shtab.complete(full_parser, options.shell))
     return ExitCode.OK
 
 
-def _actions(parser: argparse.ArgumentParser) -> list[argparse.Action]:
+def _list_actions(parser: argparse.ArgumentParser) -> list[argparse.Action]:
     """List the actions of a parser and of its subcommands."""
     actions = list(parser._actions)
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):
             actions += [
-                subaction for command in action.choices.values() for subaction in _actions(command)
+                subaction
+                for command in action.choices.values()
+                for subaction in _list_actions(command)
             ]
     return actions

@@ -7,8 +7,12 @@ import time
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.commands.deploy import add_approval, add_start_options, start
-from quorumshift.cli.commands.watch import PAUSE_SECONDS, follow
+from quorumshift.cli.commands.deploy import (
+    add_approval_options,
+    add_start_options,
+    start_deployment,
+)
+from quorumshift.cli.commands.watch import PAUSE_SECONDS, follow_execution
 from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import (
     CODES,
@@ -26,7 +30,7 @@ from quorumshift.domain.request.request import FOR_ROLLBACK, PREVIOUS
 
 if TYPE_CHECKING:
     from quorumshift.domain.messages.execution import Execution
-    from quorumshift.ports.deployments import NodeByNode
+    from quorumshift.ports.deployments import RollingServices
     from quorumshift.usecases.stopping import StopResult
 
 _EXECUTION_START_TIMEOUT_SECONDS = 660
@@ -64,10 +68,10 @@ def add_stop(command: Any) -> None:
     add_wait(command, "follow the rollback until it finishes")
     add_web(command)
     add_options(command)
-    command.set_defaults(run=with_service("stop", _stop))
+    command.set_defaults(run=with_service("stop", _run_stop))
 
 
-def _stop(service: Service, options: argparse.Namespace) -> int:
+def _run_stop(service: Service, options: argparse.Namespace) -> int:
     """Stop the selected execution's deployment, follow the rollback unless ``--no-wait`` was
     passed, and return the exit code.
 
@@ -90,7 +94,7 @@ def _stop(service: Service, options: argparse.Namespace) -> int:
     if options.wait and rolling and stopped_deployment and not execution.running:
         tell(result.text)
         if successor := _wait_for_rollback_execution(service, rolling, execution):
-            exit_code = follow("stop", service, successor, options)
+            exit_code = follow_execution("stop", service, successor, options)
             return ExitCode.ROLLED_BACK if exit_code == ExitCode.DEPLOYED else exit_code
         if rolling.is_deploying():
             reason = (
@@ -103,13 +107,13 @@ def _stop(service: Service, options: argparse.Namespace) -> int:
         return ExitCode.ROLLED_BACK
     if options.wait and execution.running:
         tell(result.text)
-        return follow("stop", service, execution, options, from_now=True)
+        return follow_execution("stop", service, execution, options, from_now=True)
     put(options.output, {"execution": execution.name, **to_json(result)}, lambda: result.text)
     return ExitCode.OK
 
 
 def _wait_for_rollback_execution(
-    service: Service, rolling: NodeByNode, ended: Execution
+    service: Service, rolling: RollingServices, ended: Execution
 ) -> Execution | None:
     """Wait for a new execution to track the rollback, after the deployment's own has ``ended``.
 
@@ -145,7 +149,7 @@ def _warn_if_still_deploying(service: Service, result: StopResult) -> StopResult
     except ObservationFailed as error:  # what was done must still be reported
         text = f"{result.text}. Could not check whether another deployment is in progress: {error}"
         return replace(result, text=text)
-    if hold := service.views.hold():
+    if hold := service.views.find_hold():
         return replace(result, text=f"{result.text}. However, {hold.sentence}")
     text = (
         f"{result.text}. Deployment {active_id} is still in progress. To stop it, pass its "
@@ -188,8 +192,8 @@ def add_rollback(command: Any) -> None:
         help="in a rolling deployment, replace the remaining nodes without waiting for the first "
         "node's bake time",
     )
-    add_approval(command, "--no-approval")
-    add_start_options(command, goes_back=True)
+    add_approval_options(command, "--no-approval")
+    add_start_options(command, is_rollback=True)
     command.set_defaults(run=_run_rollback)
 
 
@@ -199,12 +203,14 @@ def _run_rollback(options: argparse.Namespace) -> int:
         options.description = f"rollback to {options.to or 'what served before'}"
     if options.override_freeze is None:
         options.override_freeze = FOR_ROLLBACK
-    return start(
-        "rollback", options, lambda service, existing: _request(options, service, existing)
+    return start_deployment(
+        "rollback",
+        options,
+        lambda service, existing: _build_rollback_request(options, service, existing),
     )
 
 
-def _request(
+def _build_rollback_request(
     options: argparse.Namespace, service: Service, existing: Execution | None
 ) -> dict[str, Any]:
     """Build the rollback's part of the execution input. Keys that are ``None`` aren't sent.
@@ -213,7 +219,7 @@ def _request(
     stop it. ``existing`` is an execution with the same name. Its choices are reused, so that
     repeating the command builds the same request.
     """
-    from quorumshift.cli.preview import ringing
+    from quorumshift.cli.preview import list_firing_alarms
 
     if options.now and (reason := service.engine.refusals.get("--now")):
         raise InvalidRequest(f"--now: {reason}; remove this option")
@@ -222,7 +228,7 @@ def _request(
             "--no-bake applies only to rolling deployments; for blue/green, use --now"
         )
     request = {
-        **_target(options.to, service, existing),
+        **_resolve_revision(options.to, service, existing),
         "approval": options.approval_at or bool(options.approval),
         "skipSnapshot": options.no_snapshot or None,
         "skipBake": options.no_bake or None,
@@ -234,10 +240,15 @@ def _request(
         request["deploymentConfig"] = service.blue_green.all_at_once
     if existing is not None:
         return request | {key: existing.request.get(key) for key in ("ignoreAlarms", "asServed")}
-    return {**request, "ignoreAlarms": True if options.ignore_alarms or ringing(service) else None}
+    return {
+        **request,
+        "ignoreAlarms": True if options.ignore_alarms or list_firing_alarms(service) else None,
+    }
 
 
-def _target(revision: str | None, service: Service, existing: Execution | None) -> dict[str, Any]:
+def _resolve_revision(
+    revision: str | None, service: Service, existing: Execution | None
+) -> dict[str, Any]:
     """Return the request's ``taskDefinition`` entry for the value of ``--to``.
 
     ``previous`` is resolved now, so that the preview shows what will be deployed. If an execution
@@ -246,5 +257,5 @@ def _target(revision: str | None, service: Service, existing: Execution | None) 
     if existing is not None and revision in (None, PREVIOUS):
         return {"taskDefinition": existing.request.get("taskDefinition")}
     if revision in (None, PREVIOUS):
-        return {"taskDefinition": service.views.previous()}
+        return {"taskDefinition": service.views.find_previous_revision()}
     return {"taskDefinition": revision}

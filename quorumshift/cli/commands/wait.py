@@ -12,7 +12,7 @@ from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli import waiting
-from quorumshift.cli.commands.watch import add_timeout, show_to_the_end
+from quorumshift.cli.commands.watch import add_timeout, show_progress
 from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import CODES, Service, add_options, put, tell, with_service
 from quorumshift.domain.errors import InvalidRequest
@@ -65,7 +65,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         overtaken = last.id if service.executions.describe(last.id).running else ""
     guard = _Guard(service, options, deadline)
     last = next(service.executions.newest(1), None)
-    before = waiting.Baseline.of(guard, last.id if last else "", overtaken)
+    before = waiting.Baseline.capture(guard, last.id if last else "", overtaken)
     try:
         code = subprocess.run(options.program, stdout=sys.__stderr__, check=False).returncode
     except OSError as error:
@@ -89,7 +89,7 @@ def _queue(
         f"Waiting for an earlier deployment ({running.name}) to finish. For an urgent fix or "
         "revert, cancel this command and run it again with --skip-queue."
     )
-    if not show_to_the_end(service, running, options, _left(deadline), until=is_outage).running:
+    if not show_progress(service, running, options, _left(deadline), until=is_outage).running:
         return True
     if time.monotonic() >= deadline:
         return False
@@ -99,20 +99,23 @@ def _queue(
 
 def _print_others(records: list[Document], outcome: waiting.Outcome) -> None:
     """Report the executions that were followed but don't decide the outcome."""
-    from quorumshift.report.record import titled
+    from quorumshift.report.record import format_full_title
 
     for other in records:
         if other != outcome.record:
-            tell(f"{titled(other)}, execution {other['execution']}. {other['cause']}".strip())
+            tell(
+                f"{format_full_title(other)}, execution {other['execution']}. "
+                f"{other['cause']}".strip()
+            )
 
 
 def _print(outcome: waiting.Outcome, tool_code: int, form: str) -> None:
-    from quorumshift.report.record import as_text
+    from quorumshift.report.record import format_record
 
     of_tool = {"toolExitCode": tool_code} if tool_code else {}
     if outcome.record:
         document = {**outcome.record, **of_tool}
-        put(form, document, lambda: as_text(document))
+        put(form, document, lambda: format_record(document))
     elif outcome.unchanged:
         put(form, {"unchanged": True, **of_tool}, lambda: waiting.UNCHANGED)
     for error in outcome.errors:
@@ -137,19 +140,21 @@ class _Guard:
         return self.service.deployments.active() or ""
 
     def executions_after(self, last: str) -> list[str]:
-        newest = self.service.executions.newest(waiting.MOST_EXECUTIONS)
+        newest = self.service.executions.newest(waiting.MAX_EXECUTIONS)
         return list(takewhile(lambda arn: arn != last, (execution.id for execution in newest)))
 
     def follow(self, execution: str) -> Document:
-        from quorumshift.report.record import record
+        from quorumshift.report.record import build_execution_record
 
         executions = self.service.executions
         described = executions.describe(execution)
         is_json = self.options.output == "json"  # then no text summary follows the progress
-        described = show_to_the_end(
+        described = show_progress(
             self.service, described, self.options, _left(self.deadline), show_result=is_json
         )
-        document = record(described, executions.place(execution), time.time())
+        document = build_execution_record(
+            described, executions.read_position(execution), time.time()
+        )
         if not is_json:
             self.unreported.append(document)
         return document

@@ -14,9 +14,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
-from quorumshift.cli.durations import seconds_of
-from quorumshift.cli.errors import ExitCode, code_of, report_exit
-from quorumshift.cli.output import drawable
+from quorumshift.cli.durations import parse_duration_seconds
+from quorumshift.cli.errors import ExitCode, exit_code_for, report_exit
+from quorumshift.cli.output import supports_live_display
 from quorumshift.cli.service import (
     CODES,
     Service,
@@ -28,8 +28,14 @@ from quorumshift.cli.service import (
     tell,
 )
 from quorumshift.domain.errors import InvalidRequest, Transient
-from quorumshift.report.timeline import ASKS, POINTS, Timeline, TimelineEntry, has_reached
-from quorumshift.report.wrapping import log_line
+from quorumshift.report.timeline import (
+    APPROVAL_WAIT_POINTS,
+    WAIT_POINTS,
+    Timeline,
+    TimelineEntry,
+    has_reached,
+)
+from quorumshift.report.wrapping import format_log_line
 
 if TYPE_CHECKING:
     from quorumshift.cli.live_page import WebView
@@ -37,7 +43,7 @@ if TYPE_CHECKING:
 
 PAUSE_SECONDS = 2.0
 """The pause between two polls of the history."""
-PATIENCE_SECONDS = 120.0
+MAX_UNREACHABLE_SECONDS = 120.0
 """How long AWS may be unreachable before the command gives up."""
 
 
@@ -61,10 +67,10 @@ def add_wait_until(command: Any) -> None:
     """Add ``--wait-until``."""
     command.add_argument(
         "--wait-until",
-        choices=POINTS,
+        choices=WAIT_POINTS,
         metavar="STAGE",
         help="stop waiting when the deployment reaches this lifecycle stage or approval: "
-        f"{', '.join(POINTS)}",
+        f"{', '.join(WAIT_POINTS)}",
     )
 
 
@@ -72,7 +78,7 @@ def add_timeout(command: Any) -> None:
     """Add ``--timeout``."""
     command.add_argument(
         "--timeout",
-        type=seconds_of,
+        type=parse_duration_seconds,
         metavar="TIME",
         help="stop waiting after this long, such as 90s, 20m or 1h30m, and exit with code 1; the "
         "deployment continues",
@@ -81,25 +87,30 @@ def add_timeout(command: Any) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Follow the selected execution, and return the exit code."""
-    return explained("watch", options, lambda service: _run(service, options))
+    return explained("watch", options, lambda service: _run_watch(service, options))
 
 
 def check_wait_until(service: Service, point: str | None) -> None:
     """Raise ``InvalidRequest`` if ``point`` is a lifecycle stage, and the service's engine has no
-    stages. Every engine supports the approval points in ``ASKS``."""
-    if point and point not in ASKS and (reason := service.engine.refusals.get("--wait-until")):
+    stages. Every engine supports the approval points in ``APPROVAL_WAIT_POINTS``."""
+    if (
+        point
+        and point not in APPROVAL_WAIT_POINTS
+        and (reason := service.engine.refusals.get("--wait-until"))
+    ):
         raise InvalidRequest(
-            f"--wait-until {point}: {reason}; use {' or '.join(ASKS)}, or remove this option"
+            f"--wait-until {point}: {reason}; use {' or '.join(APPROVAL_WAIT_POINTS)}, "
+            "or remove this option"
         )
 
 
-def _run(service: Service, options: argparse.Namespace) -> int:
+def _run_watch(service: Service, options: argparse.Namespace) -> int:
     check_wait_until(service, options.wait_until)
     execution = service.execution(options.execution)
-    return follow("watch", service, execution, options, until=options.wait_until)
+    return follow_execution("watch", service, execution, options, until=options.wait_until)
 
 
-def follow(
+def follow_execution(
     command: str,
     service: Service,
     execution: Execution,
@@ -122,13 +133,13 @@ def follow(
     )
     timeout = getattr(options, "timeout", None)
     try:
-        with _view(service, execution, options, from_now) as (timeline, view):
+        with _open_view(service, execution, options, from_now) as (timeline, view):
             should_stop = partial(has_reached, point=until) if until else None
-            execution = _to_the_end(service, execution, timeline, view, should_stop, timeout)
+            execution = _poll_execution(service, execution, timeline, view, should_stop, timeout)
     except KeyboardInterrupt:
         return report_exit(command, still_running_note, ExitCode.INTERRUPTED)
     if execution.running and not (until and has_reached(timeline.document, until)):
-        conclude(service, execution, options.output, timeline.entries)
+        print_execution_result(service, execution, options.output, timeline.entries)
         return report_exit(
             command,
             f"timed out after {timeout} s (--timeout), but {still_running_note}",
@@ -136,10 +147,10 @@ def follow(
         )
     if execution.running:
         tell(f"Reached {until}. To keep watching, run: quorumshift watch {execution.name}")
-    return conclude(service, execution, options.output, timeline.entries)
+    return print_execution_result(service, execution, options.output, timeline.entries)
 
 
-def show_to_the_end(
+def show_progress(
     service: Service,
     execution: Execution,
     options: argparse.Namespace,
@@ -153,24 +164,26 @@ def show_to_the_end(
     Returns the execution once it has ended, its data satisfies ``until``, or ``timeout`` seconds
     have passed.
     """
-    with _in_terminal(execution, options.output, from_now=False, show_result=show_result) as view:
-        return _to_the_end(service, execution, Timeline(), view, until, timeout)
+    with _open_terminal_view(
+        execution, options.output, from_now=False, show_result=show_result
+    ) as view:
+        return _poll_execution(service, execution, Timeline(), view, until, timeout)
 
 
-def conclude(
+def print_execution_result(
     service: Service, execution: Execution, output_format: str, entries: list[Any] | None = None
 ) -> int:
     """Print a summary of the execution, which may still be running, and return the matching exit
     code. JSON output includes the timeline's ``entries``, if they're passed."""
-    from quorumshift.domain.messages.execution import ending
+    from quorumshift.domain.messages.execution import classify_execution
     from quorumshift.domain.serialization import to_json
-    from quorumshift.report.record import as_text, record
+    from quorumshift.report.record import build_execution_record, format_record
 
-    position = service.executions.place(execution.id)
-    document = record(execution, position, time.time())
+    position = service.executions.read_position(execution.id)
+    document = build_execution_record(execution, position, time.time())
     timeline = {} if entries is None else {"timeline": to_json(entries)}
-    put(output_format, {**document, **timeline}, lambda: as_text(document))
-    return code_of(ending(execution.status, position))
+    put(output_format, {**document, **timeline}, lambda: format_record(document))
+    return exit_code_for(classify_execution(execution.status, position))
 
 
 class _View(Protocol):
@@ -181,7 +194,7 @@ class _View(Protocol):
     """
 
     def show(
-        self, execution: Execution, timeline: Timeline, told: Sequence[TimelineEntry]
+        self, execution: Execution, timeline: Timeline, entries: Sequence[TimelineEntry]
     ) -> None: ...
 
     def complain(self, text: str) -> None: ...
@@ -198,16 +211,24 @@ class _LineView:
         self._silent = silent
         self._show_result = show_result
 
-    def show(self, execution: Execution, timeline: Timeline, told: Sequence[TimelineEntry]) -> None:
-        from quorumshift.report.record import clock, line, worth_a_line
+    def show(
+        self, execution: Execution, timeline: Timeline, entries: Sequence[TimelineEntry]
+    ) -> None:
+        from quorumshift.report.record import format_elapsed, format_entry, select_notable_entries
 
         if self._silent:
             self._silent = False
             return
-        for entry in worth_a_line(told):
+        for entry in select_notable_entries(entries):
             if entry.kind == "outcome" and not self._show_result:
                 continue
-            tell(log_line(f"{clock(entry.at - execution.started):>8}  ", line(entry), sys.stderr))
+            tell(
+                format_log_line(
+                    f"{format_elapsed(entry.at - execution.started):>8}  ",
+                    format_entry(entry),
+                    sys.stderr,
+                )
+            )
 
     def complain(self, text: str) -> None:
         tell(text)
@@ -220,8 +241,10 @@ class _TerminalAndWebView:
         self._view = view
         self._page = page
 
-    def show(self, execution: Execution, timeline: Timeline, told: Sequence[TimelineEntry]) -> None:
-        self._view.show(execution, timeline, told)
+    def show(
+        self, execution: Execution, timeline: Timeline, entries: Sequence[TimelineEntry]
+    ) -> None:
+        self._view.show(execution, timeline, entries)
         self._page.show(execution)
 
     def complain(self, text: str) -> None:
@@ -230,7 +253,7 @@ class _TerminalAndWebView:
 
 
 @contextlib.contextmanager
-def _view(
+def _open_view(
     service: Service, execution: Execution, options: argparse.Namespace, from_now: bool
 ) -> Iterator[tuple[Timeline, _View]]:
     """Yield a timeline and the view that displays it in the terminal and, with ``--web``, on a
@@ -238,19 +261,19 @@ def _view(
 
     tell(f"watching {execution.name} (Ctrl-C won't stop the deployment)")
     if not options.web:
-        with _in_terminal(execution, options.output, from_now) as view:
+        with _open_terminal_view(execution, options.output, from_now) as view:
             yield Timeline(), view
         return
     from quorumshift.cli.live_page import WebView
 
     with contextlib.closing(WebView(service, execution)) as page:
         tell(f"live page (this machine only): {page.url}")
-        with _in_terminal(execution, options.output, from_now, page.url) as view:
+        with _open_terminal_view(execution, options.output, from_now, page.url) as view:
             yield page.model, _TerminalAndWebView(view, page)
 
 
 @contextlib.contextmanager
-def _in_terminal(
+def _open_terminal_view(
     execution: Execution,
     output_format: str,
     from_now: bool,
@@ -260,21 +283,23 @@ def _in_terminal(
 ) -> Iterator[_View]:
     """Yield a live full-screen view, or a line-by-line view for JSON output or if the terminal
     can't be redrawn. Turn ``show_result`` off if the caller prints the result."""
-    if output_format == "json" or not drawable(sys.stderr):
+    if output_format == "json" or not supports_live_display(sys.stderr):
         yield _LineView(silent=from_now, show_result=show_result)
         return
-    from quorumshift.report.terminal import canvas
-    from quorumshift.report.watch_screen import Drawn
+    from quorumshift.report.terminal import live_display
+    from quorumshift.report.watch_screen import WatchScreen
 
-    live_view = Drawn(execution, page_url)
+    live_view = WatchScreen(execution, page_url)
     visible = True
-    with canvas(sys.stderr, lambda: live_view.picture() if visible else "", screen=True) as redraw:
+    with live_display(
+        sys.stderr, lambda: live_view.build_picture() if visible else "", screen=True
+    ) as redraw:
         live_view.redraw = redraw
         yield live_view
         visible = show_result  # the last frame stays on the terminal
 
 
-def _to_the_end(
+def _poll_execution(
     service: Service,
     execution: Execution,
     timeline: Timeline,
@@ -298,10 +323,10 @@ def _to_the_end(
             events = service.executions.history(execution.id, last_event_number)
             if events:
                 last_event_number = events[-1].number
-            entries = [entry for event in events for entry in timeline.take(event)]
+            entries = [entry for event in events for entry in timeline.add_event(event)]
             view.show(current, timeline, entries)
         except Transient as error:
-            if time.monotonic() - last_response_at >= PATIENCE_SECONDS:
+            if time.monotonic() - last_response_at >= MAX_UNREACHABLE_SECONDS:
                 raise
             view.complain(f"{error} (retrying; the deployment continues)")
         else:

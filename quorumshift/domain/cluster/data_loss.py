@@ -10,7 +10,7 @@ from quorumshift.domain.cluster.observation import MemberStatus, RaftView, Task
 from quorumshift.domain.cluster.storage import NodeData, is_on_volume
 
 
-def find_misplaced(
+def find_misplaced_data(
     tasks: Sequence[Task], directories: Mapping[str, tuple[str, ...]]
 ) -> dict[str, str]:
     """Return a complaint, by address, for each new task that stores data outside its volume.
@@ -37,7 +37,7 @@ def find_misplaced(
     }
 
 
-def add_places(report: MemberStatus, task: Task, data: NodeData) -> MemberStatus:
+def add_data_locations(report: MemberStatus, task: Task, data: NodeData) -> MemberStatus:
     """Add a checksum of each data directory's location to the node's report, so that the guard
     notices a move that the task definition doesn't show.
 
@@ -63,7 +63,7 @@ def protect_data(view: RaftView, tasks: Sequence[Task]) -> RaftView:
     if not view.data:
         return view
     reports = dict(view.reports)
-    misplaced = find_misplaced(
+    misplaced = find_misplaced_data(
         tasks, {address: data.directories for address, data in view.data.items()}
     )
     for task in tasks:
@@ -77,5 +77,5 @@ def protect_data(view: RaftView, tasks: Sequence[Task]) -> RaftView:
         elif data.only_copy and (move := task.explain_data_move(data.directories)):
             reason = f"is not safe to stop: it has the only copy of {data.only_copy}, and {move}"
             report = replace(report, needed=reason, loses_data=True)
-        reports[task.address] = add_places(report, task, data)
+        reports[task.address] = add_data_locations(report, task, data)
     return replace(view, reports=reports)

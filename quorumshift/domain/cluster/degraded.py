@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.health import Decision, assess, health_of
+from quorumshift.domain.cluster.health import Decision, assess_health, evaluate_health
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Policy
 
@@ -26,7 +26,7 @@ def can_meet_policy(cluster: ClusterObservation, policy: Policy) -> bool:
 
 def relax_for_old_nodes(cluster: ClusterObservation, policy: Policy) -> Policy:
     """Return a policy that requires only a quorum, unless green may be why voters are missing."""
-    unhealthy = health_of(cluster, policy).complaints
+    unhealthy = evaluate_health(cluster, policy).complaints
     has_unhealthy_green = any(
         node.colour is Colour.GREEN and node.address in unhealthy for node in cluster.voters
     )
@@ -38,9 +38,9 @@ def relax_for_old_nodes(cluster: ClusterObservation, policy: Policy) -> Policy:
 
 def is_degraded(cluster: ClusterObservation, policy: Policy) -> bool:
     """Whether the cluster fails the health check, but would pass it with ``allowDegraded``."""
-    if assess(cluster, policy).decision is Decision.PROCEED:
+    if assess_health(cluster, policy).decision is Decision.PROCEED:
         return False
-    return assess(cluster, relax_for_old_nodes(cluster, policy)).decision is Decision.PROCEED
+    return assess_health(cluster, relax_for_old_nodes(cluster, policy)).decision is Decision.PROCEED
 
 
 def has_only_blue_voters(cluster: ClusterObservation) -> bool:

@@ -38,7 +38,7 @@ from quorumshift.domain.cluster.policy import (
     Policy,
 )
 from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
-from quorumshift.domain.text import and_list, comma_list, counted
+from quorumshift.domain.text import and_list, comma_list, format_count
 
 _TRUSTED_SOURCES = (MemberListSource.CONFIRMED, MemberListSource.DECLARED)
 _INFERRED_LIST_WARNING = (
@@ -67,7 +67,7 @@ class ClusterHealth:
         return len(self.healthy) - quorum(voters)
 
 
-def health_of(observation: ClusterObservation, policy: Policy) -> ClusterHealth:
+def evaluate_health(observation: ClusterObservation, policy: Policy) -> ClusterHealth:
     """Find the leader that a majority follows, and the voters that are healthy under it."""
     if observation.declared:
         return _evaluate_readiness(observation.voters)
@@ -106,7 +106,9 @@ def health_of(observation: ClusterObservation, policy: Policy) -> ClusterHealth:
         )
         return ClusterHealth(term, None, why_leaderless, (), {})
     complaints = {
-        node.address: text for node in voters if (text := complaint(node, leader, voters, policy))
+        node.address: text
+        for node in voters
+        if (text := why_member_unhealthy(node, leader, voters, policy))
     }
     healthy = tuple(node for node in voters if node.address not in complaints)
     return ClusterHealth(term, leader, "", healthy, complaints)
@@ -126,21 +128,21 @@ def _evaluate_readiness(nodes: Sequence[Node]) -> ClusterHealth:
     )
 
 
-def readiness_text(observation: ClusterObservation, health: ClusterHealth) -> str:
+def describe_readiness(observation: ClusterObservation, health: ClusterHealth) -> str:
     """Say how many declared nodes are ready, and why the others are not."""
     total = max(len(observation.voters), observation.desired)
     complaints = (f" {address} {why}." for address, why in sorted(health.complaints.items()))
     return f"{len(health.healthy)} of {total} nodes are ready.{''.join(complaints)}"
 
 
-def claimants(observation: ClusterObservation) -> tuple[Node, ...]:
+def list_claimed_leaders(observation: ClusterObservation) -> tuple[Node, ...]:
     """Return the members that claim to lead in the highest term seen."""
     members = [node for node in observation.nodes if node.role is not RaftRole.NON_MEMBER]
     term = max((node.report.term for node in members if node.report), default=0)
     return tuple(node for node in members if _follows(node, node, term))
 
 
-def complaint(node: Node, leader: Node, voters: Sequence[Node], policy: Policy) -> str:
+def why_member_unhealthy(node: Node, leader: Node, voters: Sequence[Node], policy: Policy) -> str:
     """Return the complaint about a member under this leader, or an empty string if it's healthy."""
     report = node.report
     if node.stopping:
@@ -157,7 +159,7 @@ def complaint(node: Node, leader: Node, voters: Sequence[Node], policy: Policy) 
         return "is not following the leader"
     if report.learns and node.role is RaftRole.VOTER:
         return "has not yet applied its promotion to voter"
-    lag = lag_of(node, leader)
+    lag = measure_lag(node, leader)
     if lag > policy.trailing_entries:
         return f"is {lag:,} log entries behind (limit {policy.trailing_entries:,})"
     listed_voter_ids = frozenset(voter.raft_id for voter in voters if voter.raft_id is not None)
@@ -166,14 +168,14 @@ def complaint(node: Node, leader: Node, voters: Sequence[Node], policy: Policy) 
     return ""
 
 
-def lag_of(node: Node, leader: Node) -> int:
+def measure_lag(node: Node, leader: Node) -> int:
     """Return how many log entries a member is behind the leader. Both must have responded."""
     if node.report is None or leader.report is None:
         raise ValueError(f"{node.address} or {leader.address} did not respond")
     return max(0, leader.report.last_index - node.report.last_index)
 
 
-def membership_problems(
+def list_membership_problems(
     observation: ClusterObservation, policy: Policy, contract: LimitedContract = UNNAMED_CONTRACT
 ) -> tuple[str, ...]:
     """Return a sentence for each reason not to trust the member list."""
@@ -182,7 +184,7 @@ def membership_problems(
         return reasons
     if observation.membership is MemberListSource.UNKNOWN and reasons:  # already explained
         return reasons
-    if observation.membership is MemberListSource.INFERRED and limited_nodes(observation):
+    if observation.membership is MemberListSource.INFERRED and list_limited_nodes(observation):
         return (*reasons, " ".join(explain_missing_list(observation, contract)))
     source = {
         MemberListSource.LOCAL: "it comes from a single member and may be out of date",
@@ -192,7 +194,7 @@ def membership_problems(
     return (*reasons, f"The member list was not confirmed by a quorum: {source}.")
 
 
-def alarms(observation: ClusterObservation) -> tuple[str, ...]:
+def describe_server_alarms(observation: ClusterObservation) -> tuple[str, ...]:
     """Return a sentence for each alarm that the voters report, such as etcd's ``NOSPACE``."""
     reporters_by_alarm: dict[str, list[str]] = {}
     for node in observation.voters:
@@ -204,7 +206,7 @@ def alarms(observation: ClusterObservation) -> tuple[str, ...]:
     )
 
 
-def never_confirmable(
+def is_member_list_unconfirmable(
     observation: ClusterObservation, health: ClusterHealth, policy: Policy
 ) -> bool:
     """Whether waiting cannot confirm the member list: the leader cannot list its members, and the
@@ -217,7 +219,7 @@ def never_confirmable(
     )
 
 
-def foreign_nodes_text(nodes: Iterable[Node]) -> str:
+def describe_foreign_nodes(nodes: Iterable[Node]) -> str:
     """Describe the nodes that belong to another cluster, with advice, or return an empty string."""
     return ", ".join(f"{node.address} {node.other_cluster}" for node in nodes if node.other_cluster)
 
@@ -315,17 +317,17 @@ class Verdict:
         return " ".join(self.reasons)
 
 
-def assess(
+def assess_health(
     observation: ClusterObservation, policy: Policy, contract: LimitedContract = UNNAMED_CONTRACT
 ) -> Verdict:
     """Decide whether one observation shows a healthy cluster. Never raises."""
-    health = health_of(observation, policy)
-    evidence = evidence_of(observation, health)
-    decision, reasons = _judge(observation, health, policy, contract)
+    health = evaluate_health(observation, policy)
+    evidence = build_health_evidence(observation, health)
+    decision, reasons = _decide_health(observation, health, policy, contract)
     return Verdict(decision, reasons, evidence)
 
 
-def steady(
+def assess_stability(
     first: ClusterObservation,
     second: ClusterObservation,
     policy: Policy,
@@ -337,7 +339,7 @@ def steady(
     are less than ``stabilisation_seconds`` apart. A tenth less is accepted, because clocks are
     adjusted.
     """
-    earlier, later = assess(first, policy, contract), assess(second, policy, contract)
+    earlier, later = assess_health(first, policy, contract), assess_health(second, policy, contract)
     if later.decision is not Decision.PROCEED:
         return later
     if earlier.decision is not Decision.PROCEED:
@@ -367,20 +369,20 @@ def steady(
     return later
 
 
-def with_copies(verdict: Verdict, copies: Comparison) -> Verdict:
+def apply_data_comparison(verdict: Verdict, copies: Comparison) -> Verdict:
     """Amend a *proceed* verdict with a comparison of the members' data. It becomes *abort* if the
     copies differ, and *wait* if they can't be compared right now."""
-    if copies.allows:
+    if copies.allows_any_removal:
         return replace(verdict, reasons=(*verdict.reasons, copies.sentence), copies=copies)
     decision = Decision.ABORT if copies.agreement is Agreement.DIFFER else Decision.WAIT
     return Verdict(decision, (copies.sentence,), verdict.evidence, copies)
 
 
-def evidence_of(observation: ClusterObservation, health: ClusterHealth) -> HealthEvidence:
+def build_health_evidence(observation: ClusterObservation, health: ClusterHealth) -> HealthEvidence:
     """Collect the evidence for a verdict from one observation."""
     voters = observation.voters
     leader = None if observation.declared else health.leader
-    lags = [lag_of(node, leader) for node in health.healthy] if leader else []
+    lags = [measure_lag(node, leader) for node in health.healthy] if leader else []
     return HealthEvidence(
         term=health.term,
         leader=health.leader.address if health.leader else None,
@@ -398,7 +400,7 @@ def evidence_of(observation: ClusterObservation, health: ClusterHealth) -> Healt
     )
 
 
-def _judge(
+def _decide_health(
     observation: ClusterObservation,
     health: ClusterHealth,
     policy: Policy,
@@ -414,17 +416,17 @@ def _judge(
             "again."
         )
         return Decision.ABORT, (text,)
-    if blockers := (*observation.unsupported, *alarms(observation)):
+    if blockers := (*observation.unsupported, *describe_server_alarms(observation)):
         return Decision.ABORT, blockers
     decision, reasons = _assess_voters(observation, health, policy)
-    problems = membership_problems(observation, policy, contract)
+    problems = list_membership_problems(observation, policy, contract)
     if not problems:
         if decision is Decision.PROCEED and observation.incomplete:
             return Decision.WAIT, observation.incomplete
         return decision, reasons
     if decision is Decision.ABORT and observation.membership is MemberListSource.CONFIRMED:
         return decision, (*reasons, *problems)  # certain, despite the other problems
-    waiting_helps = not never_confirmable(observation, health, policy)
+    waiting_helps = not is_member_list_unconfirmable(observation, health, policy)
     return Decision.WAIT if waiting_helps else Decision.ABORT, problems
 
 
@@ -436,7 +438,7 @@ def _assess_voters(
     if observation.declared:
         all_ready = len(health.healthy) >= max(len(voters), observation.desired)
         return Decision.PROCEED if all_ready else Decision.WAIT, (
-            readiness_text(observation, health),
+            describe_readiness(observation, health),
         )
     if not voters:
         return Decision.ABORT, ("The member list has no voters. Restore the cluster first.",)
@@ -503,7 +505,7 @@ def _explain_membership_change(
     def other_complaint(node: Node) -> str:
         """Return the complaint about a node, ignoring its view of the membership."""
         report = replace(node.report, voters=None, learns=False) if node.report else None
-        return complaint(replace(node, report=report), leader, voters, policy)
+        return why_member_unhealthy(replace(node, report=report), leader, voters, policy)
 
     working_ids = {node.raft_id for node in observation.nodes if not other_complaint(node)}
     reported_lists = [node.report.voters for node in voters if node.report and node.report.voters]
@@ -525,7 +527,7 @@ def _describe_voter_shortage(
     total = len(voters)
     required = f"(raft.tolerance is {policy.tolerance})"
     consequence = (
-        f"the cluster can tolerate {counted(tolerance, 'failure')}"
+        f"the cluster can tolerate {format_count(tolerance, 'failure')}"
         if tolerance >= 0
         else "the quorum is lost"
     )
@@ -556,7 +558,7 @@ def _describe_healthy_cluster(
     leader = health.leader.address if health.leader else "none"
     return (
         f"{len(health.healthy)} of {len(voters)} voters are healthy (leader {leader}, term "
-        f"{health.term}). The cluster can tolerate {counted(tolerance, 'failure')} "
+        f"{health.term}). The cluster can tolerate {format_count(tolerance, 'failure')} "
         f"({policy.tolerance} required)."
     )
 
@@ -565,19 +567,21 @@ def _format_interval(first: ClusterObservation, second: ClusterObservation) -> s
     return f"{second.at - first.at:.1f} s"
 
 
-def termination_guard(observation: ClusterObservation, stopping: Colour, policy: Policy) -> Verdict:
+def assess_termination(
+    observation: ClusterObservation, stopping: Colour, policy: Policy
+) -> Verdict:
     """Decide whether every task of the colour ``stopping`` may stop now. The verdict is *proceed*
     only if the quorum and the required tolerance would remain.
 
     A stopped task's member stays in the member list, so the quorum is based on all current voters.
     The evidence lists only the remaining voters as healthy.
     """
-    health = health_of(observation, policy)
-    evidence = evidence_of(observation, health)
-    problems = membership_problems(observation, policy)
+    health = evaluate_health(observation, policy)
+    evidence = build_health_evidence(observation, health)
+    problems = list_membership_problems(observation, policy)
     if not observation.nodes:
         return Verdict(Decision.ABORT, ("No nodes were found for this service.",), evidence)
-    if blockers := (*observation.unsupported, *alarms(observation)):
+    if blockers := (*observation.unsupported, *describe_server_alarms(observation)):
         return Verdict(Decision.ABORT, blockers, evidence)
     if problems or health.leader is None:
         return Verdict(Decision.WAIT, problems or (health.why_leaderless,), evidence)
@@ -600,12 +604,12 @@ def termination_guard(observation: ClusterObservation, stopping: Colour, policy:
         )
     elif tolerance < policy.tolerance:
         reasons.append(
-            f"{effect}. The cluster could then tolerate {counted(tolerance, 'failure')}, but "
+            f"{effect}. The cluster could then tolerate {format_count(tolerance, 'failure')}, but "
             f"raft.tolerance is {policy.tolerance}."
         )
     if len(staying) < policy.minimum_voters:
         reasons.append(
-            f"Stopping {stopping} would leave {counted(len(staying), 'healthy voter')}, but "
+            f"Stopping {stopping} would leave {format_count(len(staying), 'healthy voter')}, but "
             f"raft.minimum_voters is {policy.minimum_voters}."
         )
     if health.leader.colour is stopping:
@@ -616,7 +620,7 @@ def termination_guard(observation: ClusterObservation, stopping: Colour, policy:
         return Verdict(Decision.ABORT, tuple(reasons), evidence)
     safe_reason = (
         f"{effect}. The leader is {health.leader.address} and the cluster could tolerate "
-        f"{counted(tolerance, 'failure')}, so it is safe to stop {stopping}."
+        f"{format_count(tolerance, 'failure')}, so it is safe to stop {stopping}."
     )
     return Verdict(Decision.PROCEED, (safe_reason,), evidence)
 
@@ -626,12 +630,12 @@ def is_limited(node: Node) -> bool:
     return node.report is not None and node.report.capabilities is NodeCapabilities.LIMITED
 
 
-def limited_nodes(observation: ClusterObservation) -> tuple[str, ...]:
+def list_limited_nodes(observation: ClusterObservation) -> tuple[str, ...]:
     """Return the addresses of the nodes that reported limited capabilities."""
     return tuple(node.address for node in observation.nodes if is_limited(node))
 
 
-def fully_capable(observation: ClusterObservation) -> frozenset[str]:
+def find_fully_capable_nodes(observation: ClusterObservation) -> frozenset[str]:
     """Return the addresses of the nodes that, as leader, can remove members and transfer
     leadership.
 
@@ -651,7 +655,7 @@ def explain_missing_list(
     observation: ClusterObservation, contract: LimitedContract
 ) -> tuple[str, str]:
     """Return why limited nodes make the member list unreliable, and the advice for the operator."""
-    nodes = limited_nodes(observation)
+    nodes = list_limited_nodes(observation)
     verb = "uses" if len(nodes) == 1 else "use"
     missing = f"({', '.join(contract.lacks)} missing)"
     return (

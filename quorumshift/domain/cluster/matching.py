@@ -39,11 +39,11 @@ _REPLICA_AS_TASK = (
     "which are meant to be voters. Remove the member from the member list, and run read replicas "
     "in a separate service."
 )
-CALM_SECONDS = 600.0
+SCALE_IN_COOLDOWN_SECONDS = 600.0
 """How long after a scale-in additional tasks wait for their votes."""
 
 
-def combine(
+def build_cluster_observation(
     *,
     at: float,
     tasks: Iterable[Task],
@@ -238,7 +238,7 @@ def _check_cluster_identity(nodes: Sequence[Node]) -> list[str]:
     ]
 
 
-def wait_after_scale_in(
+def delay_votes_after_scale_in(
     cluster: ClusterObservation, scaled_in: float | None, policy: Policy
 ) -> ClusterObservation:
     """Cap the desired voters at the current number if the service was scaled in recently.
@@ -250,10 +250,16 @@ def wait_after_scale_in(
     ``scaled_in`` is the time of the last scale-in, in epoch seconds. The cap never delays removals,
     the voters that the policy requires, or the successor of a node that the operator is replacing.
     """
-    if scaled_in is None or cluster.at - scaled_in >= CALM_SECONDS or cluster.replacement:
+    if (
+        scaled_in is None
+        or cluster.at - scaled_in >= SCALE_IN_COOLDOWN_SECONDS
+        or cluster.replacement
+    ):
         return cluster
     required = max(policy.minimum_voters, 2 * policy.tolerance + 1)
     voters = max(len(cluster.voters), required)
     if voters >= cluster.desired_voters:
         return cluster
-    return replace(cluster, wanted_voters=voters, more_votes_at=scaled_in + CALM_SECONDS)
+    return replace(
+        cluster, wanted_voters=voters, more_votes_at=scaled_in + SCALE_IN_COOLDOWN_SECONDS
+    )

@@ -8,11 +8,13 @@ from collections.abc import Collection, Mapping
 
 from quorumshift.domain.arns import arn_suffix
 
-SHORT_ID = 6
+SHORT_ID_LENGTH = 6
 """How many characters of a task ID appear in a node's name."""
 
 
-def stable_names(tasks: Mapping[str, str | None], services: Mapping[str, str]) -> dict[str, str]:
+def build_node_names(
+    tasks: Mapping[str, str | None], services: Mapping[str, str]
+) -> dict[str, str]:
     """Map each node's address to its display name.
 
     ``tasks`` maps addresses to task ARNs. If every node has its own service, ``services`` maps task
@@ -20,21 +22,23 @@ def stable_names(tasks: Mapping[str, str | None], services: Mapping[str, str]) -
     second task. Otherwise the name is the start of the task ID. A node without a task keeps its
     address.
     """
-    ids = short_ids({task for address, task in tasks.items() if task and task != address})
+    ids = shorten_task_ids({task for address, task in tasks.items() if task and task != address})
     service_at = {address: services.get(task or "", "") for address, task in tasks.items()}
     task_counts = Counter(service_at.values())
 
-    def name(at: str, task: str | None) -> str:
+    def name(address: str, task: str | None) -> str:
         if task not in ids:
-            return at
-        if not (service := service_at[at]):
+            return address
+        if not (service := service_at[address]):
             return ids[task]
         return service if task_counts[service] == 1 else f"{service}/{ids[task]}"
 
     return {address: name(address, task) for address, task in tasks.items()}
 
 
-def services_of_absent(members: Collection[str], services: Collection[str]) -> dict[str, str]:
+def match_absent_members_to_services(
+    members: Collection[str], services: Collection[str]
+) -> dict[str, str]:
     """Map unresponsive members to their ECS services, where the match is clear.
 
     ``services`` are those with no task that is known to vote. An unresponsive static member is
@@ -49,19 +53,21 @@ def services_of_absent(members: Collection[str], services: Collection[str]) -> d
     }
 
 
-def short_ids(tasks: set[str]) -> dict[str, str]:
+def shorten_task_ids(tasks: set[str]) -> dict[str, str]:
     """Map each task ARN to the start of its ID, or to the whole ID if the start is ambiguous."""
-    prefix_counts = Counter(arn_suffix(task)[:SHORT_ID] for task in tasks)
+    prefix_counts = Counter(arn_suffix(task)[:SHORT_ID_LENGTH] for task in tasks)
     ids = ((task, arn_suffix(task)) for task in tasks)
     return {
-        task: task_id[:SHORT_ID] if prefix_counts[task_id[:SHORT_ID]] == 1 else task_id
+        task: task_id[:SHORT_ID_LENGTH]
+        if prefix_counts[task_id[:SHORT_ID_LENGTH]] == 1
+        else task_id
         for task, task_id in ids
     }
 
 
-def is_named(task: str | None, text: str) -> bool:
+def matches_task_id(task: str | None, text: str) -> bool:
     """Whether ``text`` is the task's ID, or a prefix at least as long as the one in node names."""
-    return len(text) >= SHORT_ID and arn_suffix(task).startswith(text)
+    return len(text) >= SHORT_ID_LENGTH and arn_suffix(task).startswith(text)
 
 
 def replace_addresses_with_names(text: str, names: Mapping[str, str]) -> str:

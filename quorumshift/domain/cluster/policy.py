@@ -131,6 +131,6 @@ class Finding(NamedTuple):
     unsure: bool = False
 
     @property
-    def refuses(self) -> bool:
+    def blocks_deployment(self) -> bool:
         """Whether this is a definite problem, so that no deployment may start."""
         return bool(self.fix) and not self.unsure

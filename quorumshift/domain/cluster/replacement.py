@@ -12,7 +12,7 @@ from dataclasses import replace
 from enum import StrEnum
 
 from quorumshift.domain.arns import arn_suffix
-from quorumshift.domain.cluster.health import membership_problems
+from quorumshift.domain.cluster.health import list_membership_problems
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -26,7 +26,7 @@ from quorumshift.domain.serialization import read_fields
 
 TAG = "quorumshift:replace"
 """The name of the tags that hold the record (see ``tags``)."""
-LONGEST_SECONDS = 1800.0
+REPLACEMENT_TIMEOUT_SECONDS = 1800.0
 """After this time, the service's desired count is restored and the old node stays."""
 
 
@@ -42,14 +42,14 @@ class ReplacementProgress(StrEnum):
     LATE = "late"
 
 
-def record_text(replacement: Replacement) -> str:
+def format_replacement_tag(replacement: Replacement) -> str:
     """Return the tag's value, such as ``task:0123abcd tasks:3 since:1790000000``."""
     return (
         f"task:{replacement.task} tasks:{replacement.tasks} since:{math.floor(replacement.since)}"
     )
 
 
-def read_record(text: str | None) -> Replacement | None:
+def parse_replacement_tag(text: str | None) -> Replacement | None:
     """Parse the tag's value, or return ``None`` if it's missing or malformed."""
     fields = read_fields(text, task=r"\S{1,64}", tasks=r"\d{1,3}", since=r"\d{1,12}")
     return (
@@ -75,7 +75,7 @@ def mark_leaving(tasks: Iterable[Task], replacement: Replacement | None) -> tupl
     )
 
 
-def leaving_node(cluster: ClusterObservation) -> Node | None:
+def find_leaving_node(cluster: ClusterObservation) -> Node | None:
     """Return the node that is being replaced, if there is one and its task is still running."""
     replacement = cluster.replacement
     if replacement is None:
@@ -83,19 +83,19 @@ def leaving_node(cluster: ClusterObservation) -> Node | None:
     return next((node for node in cluster.nodes if arn_suffix(node.task) == replacement.task), None)
 
 
-def progress_of(
+def assess_replacement(
     replacement: Replacement, cluster: ClusterObservation, policy: Policy
 ) -> ReplacementProgress:
     """Return the replacement's progress. A node has left only if the member list confirms it."""
-    node = leaving_node(cluster)
+    node = find_leaving_node(cluster)
     if node is None:
         return ReplacementProgress.LEFT
-    is_list_trusted = not membership_problems(cluster, policy)
+    is_list_trusted = not list_membership_problems(cluster, policy)
     is_unlocked = node.locked_until == node.foreign_until  # any protection isn't ours
     if is_list_trusted and node.leaving and node.role is RaftRole.NON_MEMBER and is_unlocked:
         return ReplacementProgress.LEFT
     return (
         ReplacementProgress.LATE
-        if cluster.at - replacement.since > LONGEST_SECONDS
+        if cluster.at - replacement.since > REPLACEMENT_TIMEOUT_SECONDS
         else ReplacementProgress.MOVING
     )

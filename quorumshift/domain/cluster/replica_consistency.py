@@ -19,7 +19,7 @@ from enum import StrEnum
 from quorumshift.domain.cluster.observation import ClusterObservation, Node, quorum
 from quorumshift.domain.text import and_list
 
-MOST_SHOWN = 3
+MAX_STORED_READINGS = 3
 """How many readings a comparison keeps. An execution stores it, and there may be thousands."""
 
 
@@ -105,19 +105,19 @@ class Comparison:
     majority in any reading that differs."""
 
     @property
-    def allows(self) -> bool:
+    def allows_any_removal(self) -> bool:
         """Whether any single member's copy may be discarded."""
         return self.agreement in (Agreement.AGREE, Agreement.UNSUPPORTED)
 
-    def spares(self, address: str) -> bool:
+    def can_spare(self, address: str) -> bool:
         """Whether this member's copy may be discarded."""
-        return self.allows or (self.majority and address in self.spare)
+        return self.allows_any_removal or (self.majority and address in self.spare)
 
     def outvotes(self, address: str) -> bool:
         """Whether a majority shows that this member's copy is wrong. No new node may copy it."""
         return self.majority and address in self.odd
 
-    def against_version(self, new_addresses: Collection[str]) -> str:
+    def explain_version_fault(self, new_addresses: Collection[str]) -> str:
         """Blame the new version if only its nodes have wrong data, or return an empty string."""
         if not (self.majority and set(self.odd) <= set(new_addresses)):
             return ""
@@ -149,7 +149,7 @@ class Comparison:
         )
 
 
-def compare(what: str, readings: Iterable[Reading], remedy: str = "") -> Comparison:
+def compare_readings(what: str, readings: Iterable[Reading], remedy: str = "") -> Comparison:
     """Summarize the readings as *differ* if any values differ, or else as *unknown* if any copy is
     unread, or else as *agree*.
 
@@ -173,7 +173,7 @@ def compare(what: str, readings: Iterable[Reading], remedy: str = "") -> Compari
             what,
             members,
             len(all_readings),
-            tuple(differing[:MOST_SHOWN]),
+            tuple(differing[:MAX_STORED_READINGS]),
             odd=tuple(sorted(odd)),
             majority=has_majority,
             remedy=remedy,
@@ -182,34 +182,40 @@ def compare(what: str, readings: Iterable[Reading], remedy: str = "") -> Compari
     unread = [reading for reading in all_readings if reading.unread]
     agreement = Agreement.UNKNOWN if unread else Agreement.AGREE
     return Comparison(
-        agreement, what, members, len(all_readings), tuple((unread or all_readings)[:MOST_SHOWN])
+        agreement,
+        what,
+        members,
+        len(all_readings),
+        tuple((unread or all_readings)[:MAX_STORED_READINGS]),
     )
 
 
-def cannot_tell_now(why: str) -> Comparison:
+def build_unknown_comparison(why: str) -> Comparison:
     """Return the result for data that can't be read now. ``why`` must not end in a full stop."""
     return Comparison(Agreement.UNKNOWN, why)
 
 
-def can_never_tell(why: str = "this server type does not support data comparison") -> Comparison:
+def build_unsupported_comparison(
+    why: str = "this server type does not support data comparison",
+) -> Comparison:
     """Return the result for servers that offer nothing to compare, at least with our
     permissions."""
     return Comparison(Agreement.UNSUPPORTED, why)
 
 
-def damaged_members(cluster: ClusterObservation) -> frozenset[str]:
+def find_damaged_members(cluster: ClusterObservation) -> frozenset[str]:
     """Return the Raft IDs of the members that a server alarm reports as corrupt."""
     return frozenset(
         raft_id for node in cluster.voters if node.report for raft_id in node.report.damaged
     )
 
 
-def kept_by_alarm(cluster: ClusterObservation, node: Node) -> str:
+def why_alarm_blocks_removal(cluster: ClusterObservation, node: Node) -> str:
     """Return why a corruption alarm forbids removing this member, or an empty string.
 
     While the alarm is active, only the corrupt members may be removed.
     """
-    damaged_ids = damaged_members(cluster)
+    damaged_ids = find_damaged_members(cluster)
     if not damaged_ids or node.raft_id in damaged_ids:
         return ""
     address_by_id = {member.raft_id: member.address for member in cluster.nodes}

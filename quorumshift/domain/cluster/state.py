@@ -27,7 +27,7 @@ ACTIVITY_SINCE = "activitySince"
 current deployments, and those abandoned since the given time (in epoch seconds)."""
 COMPARE = "compare"
 """The key with which a command asks ``Observe`` to compare the members' copies too."""
-MOST_NODES = 36
+MAX_OBSERVED_NODES = 36
 """The planner's limit, which is twice what the largest service has during a deployment."""
 SAME_CAUSE_SECONDS = 600
 """An unchanged cluster starts no second execution within this time."""
@@ -79,7 +79,7 @@ def find_lost_quorum(cluster: ClusterObservation) -> LostQuorum | None:
     )
 
 
-def log_end(node: Node) -> str:
+def format_log_position(node: Node) -> str:
     """Format the term and last log index that a node reports."""
     return f"term {node.report.term}, index {node.report.last_index:,}" if node.report else "?"
 
@@ -135,8 +135,8 @@ def parse_cluster_state(value: Any) -> ClusterState:
     nodes = state.cluster.nodes
     _check_unique("address", (node.address for node in nodes))
     _check_unique("raftId", (node.raft_id for node in nodes if node.raft_id is not None))
-    if len(nodes) > MOST_NODES or not 0 <= state.cluster.desired <= MOST_NODES:
-        raise ValueError(f"at most {MOST_NODES} tasks per service are supported")
+    if len(nodes) > MAX_OBSERVED_NODES or not 0 <= state.cluster.desired <= MAX_OBSERVED_NODES:
+        raise ValueError(f"at most {MAX_OBSERVED_NODES} tasks per service are supported")
     return state
 
 

@@ -22,10 +22,11 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.checks import LATE_MINUTES, Answer, green_percent
-from quorumshift.domain.deployment.progress import Deployment, HookResult, StageStatus, given_at
+from quorumshift.domain.deployment.checks import METRIC_DELAY_MINUTES, Answer, green_percent
+from quorumshift.domain.deployment.progress import Deployment, HookResult, StageStatus, is_from_step
+from quorumshift.domain.serialization import stored_as
 
-BALANCER = "AWS/ApplicationELB"
+LOAD_BALANCER_NAMESPACE = "AWS/ApplicationELB"
 PERCENT = "percent"
 """The variable that holds green's share of the traffic in a condition."""
 PLACEHOLDERS = ("{targetGroup}", "{loadBalancer}", "{revision}")
@@ -55,7 +56,7 @@ class Metric:
     statistic: str
     dimensions: dict[str, str]
 
-    def of(self, placeholder_values: tuple[str, ...]) -> Metric:
+    def fill_placeholders(self, placeholder_values: tuple[str, ...]) -> Metric:
         """Return blue's or green's metric, given that colour's values for ``PLACEHOLDERS``."""
         dimensions = self.dimensions
         for placeholder, value in zip(PLACEHOLDERS, placeholder_values, strict=True):
@@ -73,7 +74,8 @@ def parse_metric(text: str) -> Metric:
     words = shlex.split(text)
     if len(words) < 3:
         raise ValueError(
-            f'expected a namespace, metric name and statistic, such as "{BALANCER} RequestCount '
+            "expected a namespace, metric name and statistic, "
+            f'such as "{LOAD_BALANCER_NAMESPACE} RequestCount '
             'Sum"'
         )
     namespace, name, statistic, *pairs = words
@@ -81,7 +83,7 @@ def parse_metric(text: str) -> Metric:
         examples = "Average, Sum, Minimum, Maximum, SampleCount, p99 or tm99"
         raise ValueError(f"{statistic} is not a valid statistic; use one such as {examples}")
     dimensions = {}
-    for pair in pairs or (_TARGET_GROUP_DIMENSIONS if namespace == BALANCER else ()):
+    for pair in pairs or (_TARGET_GROUP_DIMENSIONS if namespace == LOAD_BALANCER_NAMESPACE else ()):
         dimension, _, value = pair.partition("=")
         if not dimension or not value:
             raise ValueError(f"{pair} is not a valid dimension; use NAME=VALUE")
@@ -100,7 +102,7 @@ class Condition:
             self._tree = ast.parse(text.strip(), mode="eval").body
         except SyntaxError as error:
             raise ValueError(error.msg) from None
-        self.holds({})  # raises for unknown syntax
+        self.evaluate({})  # raises for unknown syntax
         nodes = ast.walk(self._tree)
         self.names = sorted(
             {ast.unparse(node) for node in nodes if isinstance(node, ast.Attribute)}
@@ -119,7 +121,7 @@ class Condition:
                 "Otherwise a minute with no data looks the same as a minute with no errors"
             )
 
-    def holds(self, values: Values) -> bool | None:
+    def evaluate(self, values: Values) -> bool | None:
         """Evaluate the condition. Returns ``None`` if a value is missing, or on a division by
         zero."""
         result = _evaluate_node(self._tree, values)
@@ -202,7 +204,7 @@ class Comparison:
 
 
 @dataclass(frozen=True, slots=True)
-class Share:
+class ObservedStep:
     """One step of the traffic shift.
 
     ``percent``: green's share of the traffic.
@@ -217,7 +219,7 @@ class Share:
 
 
 @dataclass(frozen=True, slots=True)
-class LastGood:
+class PassingRun:
     """The latest run of passing minutes of a check.
 
     ``minute``: the last minute of the run.
@@ -240,18 +242,18 @@ class Analysis:
     ``waits``: tells the operator what a pass at this step is still waiting for.
     """
 
-    alone: float
-    shares: tuple[Share, ...] = ()
-    good: dict[str, LastGood] = field(default_factory=dict)
+    blue_only_at: float = field(metadata=stored_as("alone"))
+    shares: tuple[ObservedStep, ...] = ()
+    passing_runs: dict[str, PassingRun] = field(default_factory=dict, metadata=stored_as("good"))
     colours: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    found: HookResult | None = None
+    result: HookResult | None = field(default=None, metadata=stored_as("found"))
     waits: str = ""
 
     @property
     def is_over(self) -> bool:
         """Whether the analysis has failed, or has passed with all traffic on green."""
-        return self.found is not None and (
-            not self.found.passed or given_at(self.found, _ALL_TRAFFIC)
+        return self.result is not None and (
+            not self.result.passed or is_from_step(self.result, _ALL_TRAFFIC)
         )
 
 
@@ -276,11 +278,14 @@ def is_analysed(deployment: Deployment) -> bool:
 def has_passed(checks: Iterable[HookResult]) -> bool:
     """Whether the analysis has passed with all traffic on green."""
     return any(
-        check.name == METRICS and check.passed and given_at(check, _ALL_TRAFFIC) for check in checks
+        check.name == METRICS and check.passed and is_from_step(check, _ALL_TRAFFIC)
+        for check in checks
     )
 
 
-def moved(analysis: Analysis, deployment: Deployment, at: float, waited: int) -> Analysis:
+def record_traffic_share(
+    analysis: Analysis, deployment: Deployment, at: float, waited: int
+) -> Analysis:
     """Update the analysis with green's share of the traffic, observed ``at`` (epoch seconds).
 
     A higher share starts a new step. Otherwise, the current step or blue-only period is extended.
@@ -290,15 +295,15 @@ def moved(analysis: Analysis, deployment: Deployment, at: float, waited: int) ->
     percent = _ALL_TRAFFIC if is_fully_shifted else green_percent(deployment)
     shares = analysis.shares
     if percent > max((share.percent for share in shares), default=0):
-        return replace(analysis, shares=(*shares, Share(percent, at, at, waited)))
+        return replace(analysis, shares=(*shares, ObservedStep(percent, at, at, waited)))
     if shares:
         return replace(analysis, shares=(*shares[:-1], replace(shares[-1], until=at)))
-    return replace(analysis, alone=at)
+    return replace(analysis, blue_only_at=at)
 
 
-def judge(
+def evaluate_metric_check(
     check: Comparison, series: Series, analysis: Analysis, waited: int, read_error: str = ""
-) -> tuple[Answer, LastGood]:
+) -> tuple[Answer, PassingRun]:
     """Evaluate a metric check, and return its result and latest passing run. Green must already
     have traffic.
 
@@ -312,34 +317,34 @@ def judge(
     condition = Condition(check.holds)
     step = analysis.shares[-1]
     minutes = _evaluate_minutes(condition, series, analysis)
-    last_run = analysis.good.get(check.name, LastGood(0, waited))
+    last_run = analysis.passing_runs.get(check.name, PassingRun(0, waited))
     passed_minute = None
     for end in range(check.minutes, len(minutes) + 1):
         window = minutes[end - check.minutes : end]
         if not any(minute.good for minute in window):
-            detail = _told(check, window[-1])
+            detail = _describe_minute(check, window[-1])
             reason = f"the condition was false for {check.minutes} min: {detail}"
             return Answer(False, reason), last_run
         if all(minute.good for minute in window):
             if window[-1].at > last_run.minute:
-                last_run = LastGood(window[-1].at, waited)
+                last_run = PassingRun(window[-1].at, waited)
             passed_minute = window[-1] if window[0].at >= step.at else None
     without_data = [name for name in condition.names if not series.get(name)]
     if read_error:
         detail = read_error
     elif minutes:
-        detail = f"last evaluated: {_told(check, minutes[-1])}"
+        detail = f"last evaluated: {_describe_minute(check, minutes[-1])}"
     elif without_data:
         detail = f"no data for {', '.join(without_data)}"
     else:
         detail = "no full minute has data for every metric"
     blocks_handover = step.percent == _ALL_TRAFFIC and passed_minute is None
-    timeout_minutes = check.minutes + LATE_MINUTES
+    timeout_minutes = check.minutes + METRIC_DELAY_MINUTES
     timeout_start = step.waited if blocks_handover else last_run.waited
     if waited - timeout_start >= timeout_minutes * 60:
         reason = f"the condition was not met within {timeout_minutes} min ({detail})"
         return Answer(False, reason), last_run
-    answer = Answer(True, _told(check, passed_minute)) if passed_minute else Answer(None)
+    answer = Answer(True, _describe_minute(check, passed_minute)) if passed_minute else Answer(None)
     return answer, last_run
 
 
@@ -353,7 +358,7 @@ def _evaluate_minutes(condition: Condition, series: Series, analysis: Analysis) 
     green = {name: points for name, points in series.items() if is_green(name)}
     blue = {name: points for name, points in series.items() if not is_green(name)}
     # The traffic may have moved in the last of these minutes.
-    blue_only_times = [at for at in _list_timestamps(blue) if at <= analysis.alone][:-1]
+    blue_only_times = [at for at in _list_timestamps(blue) if at <= analysis.blue_only_at][:-1]
     baseline = _get_values_at(blue, blue_only_times[-1]) if blue_only_times else {}
     minutes = []
     for at in _list_timestamps(green)[:-1]:
@@ -361,14 +366,14 @@ def _evaluate_minutes(condition: Condition, series: Series, analysis: Analysis) 
         for percent in _list_possible_percents(analysis.shares, at):
             blue_values = baseline if percent == _ALL_TRAFFIC else _get_values_at(blue, at)
             values = {**_get_values_at(green, at), **blue_values, PERCENT: percent}
-            if (good := condition.holds(values)) is not None:
+            if (good := condition.evaluate(values)) is not None:
                 candidates.append(_Minute(at, values, good))
         if candidates:
             minutes.append(max(candidates, key=lambda minute: minute.good))
     return minutes
 
 
-def _list_possible_percents(shares: tuple[Share, ...], at: float) -> list[float]:
+def _list_possible_percents(shares: tuple[ObservedStep, ...], at: float) -> list[float]:
     """Return the percentages of traffic that green may have had at this time. There are two if the
     time falls between the last poll of one step and the first poll of the next."""
     begun = [share for share in shares if share.at <= at]
@@ -389,6 +394,6 @@ def _get_values_at(series: Series, at: float) -> dict[str, float]:
     return {name: points[at] for name, points in series.items() if at in points}
 
 
-def _told(check: Comparison, minute: _Minute) -> str:
+def _describe_minute(check: Comparison, minute: _Minute) -> str:
     values = ", ".join(f"{name} = {value:.6g}" for name, value in minute.values.items())
     return f"{check.holds}, where {values}"

@@ -24,7 +24,7 @@ from quorumshift.domain.deployment.progress import (
 
 BEFORE_TRAFFIC, BEFORE_HANDOVER = APPROVALS = ("before-traffic", "before-handover")
 """The names of the pauses, in their order."""
-HANDOVER_MINUTES = 15
+HANDOVER_APPROVAL_MINUTES = 15
 """How long the handover waits for an approval. CodeDeploy gives the last hook one hour, and the
 handover may need forty minutes of it."""
 HOOK_MINUTES = 60
@@ -47,9 +47,9 @@ class ApprovalPoint:
 
     name: str
     stage: str
-    asks: str
-    answer: str
-    then: str
+    request_key: str
+    decision_name: str
+    effect: str
 
 
 TRAFFIC = ApprovalPoint(
@@ -83,7 +83,7 @@ class Approval:
     """
 
     pause: ApprovalPoint
-    question: str | None = None
+    invocation_id: str | None = None
     answer: HookResult | None = None
     until: float | None = None
     test_url: str = ""
@@ -91,7 +91,7 @@ class Approval:
     @property
     def is_open(self) -> bool:
         """Whether the deployment waits for an approval."""
-        return self.question is not None and self.answer is None
+        return self.invocation_id is not None and self.answer is None
 
     def is_late(self, at: float) -> bool:
         """Whether an approval at this time (epoch seconds) would leave the handover too little
@@ -99,49 +99,54 @@ class Approval:
         return self.until is not None and at >= self.until
 
 
-def approval_of(checks: Iterable[HookResult], pause: ApprovalPoint | None = None) -> Approval:
+def find_approval(checks: Iterable[HookResult], pause: ApprovalPoint | None = None) -> Approval:
     """Return the state of the approval at ``pause``, from a deployment's hook results. Without
     ``pause``, use the latest point at which an approval has been requested."""
     results = {check.name: check for check in checks}
     for point in [pause] if pause else reversed(PAUSES.values()):
         for check in results.values():
-            if point.asks in check.evidence:
-                invocation_id = str(check.evidence[point.asks])
+            if point.request_key in check.evidence:
+                invocation_id = str(check.evidence[point.request_key])
                 until = check.evidence.get(_UNTIL)
                 url = str(check.evidence.get(_TEST_URL, ""))
-                return Approval(point, invocation_id, results.get(point.answer), until, url)
+                return Approval(point, invocation_id, results.get(point.decision_name), until, url)
     return Approval(pause or TRAFFIC)
 
 
-def asking(result: HookResult, invocation_id: str, test_url: str = "") -> HookResult:
+def add_approval_request(result: HookResult, invocation_id: str, test_url: str = "") -> HookResult:
     """Add the request for an approval to the result of the hook before the traffic shift."""
     reason = f"{result.reason} Approval is required to continue: run `quorumshift approve`."
-    request = {TRAFFIC.asks: invocation_id} | ({_TEST_URL: test_url} if test_url else {})
+    request = {TRAFFIC.request_key: invocation_id} | ({_TEST_URL: test_url} if test_url else {})
     return replace(result, reason=reason, evidence={**result.evidence, **request})
 
 
-def asking_for_handover(invocation_id: str, at: float) -> HookResult:
+def build_handover_approval_request(invocation_id: str, at: float) -> HookResult:
     """Build the record that the handover's approval was requested ``at`` (epoch seconds). It is not
     named after the hook, because the first result with that name counts as the handover's."""
     reason = "All traffic is on green. To start the handover, run `quorumshift approve`."
-    evidence = {HANDOVER.asks: invocation_id, _UNTIL: at + HANDOVER_MINUTES * 60}
+    evidence = {HANDOVER.request_key: invocation_id, _UNTIL: at + HANDOVER_APPROVAL_MINUTES * 60}
     return HookResult("BeforeHandover", True, reason, evidence)
 
 
-def answered(pause: ApprovalPoint, *, approved: bool, who: str, comment: str = "") -> HookResult:
+def build_approval_decision(
+    pause: ApprovalPoint, *, approved: bool, who: str, comment: str = ""
+) -> HookResult:
     """Build the record of the operator's decision."""
     decision = f"{'approved' if approved else 'rejected'} by {who}"
     return HookResult(
-        pause.answer, approved, f"{decision}: {comment}" if comment else decision, {"by": who}
+        pause.decision_name,
+        approved,
+        f"{decision}: {comment}" if comment else decision,
+        {"by": who},
     )
 
 
-def may_be_final(deployment: Deployment) -> bool:
+def may_be_past_rollback(deployment: Deployment) -> bool:
     """Whether ``is_past_rollback`` can be true, so that it's worth observing the cluster."""
     return deployment.irreversible or deployment.unstoppable
 
 
-def is_final(deployment: Deployment, cluster: ClusterObservation | None) -> bool:
+def is_past_rollback(deployment: Deployment, cluster: ClusterObservation | None) -> bool:
     """Whether a running deployment can no longer be rolled back: it is irreversible and its last
     old voter has left, or the engine refuses to stop it.
 
@@ -169,7 +174,7 @@ def is_unsafe_to_stop(deployment: Deployment, cluster: ClusterObservation | None
     """Whether it's safer to let a running deployment finish than to stop it, because it can't be
     rolled back or too few blue tasks are left to take the votes back."""
     return (
-        is_final(deployment, cluster)
+        is_past_rollback(deployment, cluster)
         or _is_blue_shutting_down(deployment, cluster)
         or _degraded_blue_has_failed(deployment, cluster)
     )

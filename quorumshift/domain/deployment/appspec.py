@@ -10,7 +10,7 @@ HANDOVER_STAGE = "AfterAllowTraffic"
 """The stage at which the votes are handed over. CodeDeploy calls no hook after it."""
 ROLLBACK_EVENTS = ("DEPLOYMENT_FAILURE", "DEPLOYMENT_STOP_ON_ALARM", "DEPLOYMENT_STOP_ON_REQUEST")
 """The events after which CodeDeploy must roll back."""
-MOST_ALARMS = 10
+MAX_ALARMS = 10
 """How many alarms CodeDeploy can watch (CodeDeploy API Reference, AlarmConfiguration)."""
 TOO_MANY_ALARMS = (
     "combine your alarms into a composite alarm (`aws cloudwatch put-composite-alarm`) and list "
@@ -60,7 +60,7 @@ class Blueprint:
     capacity: tuple[Capacity, ...]
 
 
-def app_spec(
+def build_app_spec(
     task_definition: str, blueprint: Blueprint, hooks: Mapping[str, str]
 ) -> dict[str, Any]:
     """Build the AppSpec for a task definition's ARN. ``hooks`` maps stages to Lambda functions.

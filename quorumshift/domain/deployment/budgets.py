@@ -14,10 +14,10 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 
-from quorumshift.domain.deployment.ownership import LONGEST_STEPS_SECONDS
+from quorumshift.domain.deployment.ownership import MAX_FUNCTION_STEPS_SECONDS
 from quorumshift.domain.deployment.step_task import ECS_DELAY_SECONDS
 
-MOST_EVENTS = 25_000
+MAX_HISTORY_EVENTS = 25_000
 EVENTS_PER_POLL = 14
 """The most history events of one poll: the wait for an event fails (5), a plain pause replaces it
 (2), then the poll (5) and a Choice (2)."""
@@ -39,44 +39,50 @@ MAX_FAILED_POLLS = 240
 """How many polls of a loop may fail: two hours at 30 s each. Then the deployment is stopped, or its
 rollback is abandoned. None of our functions ran in that time, so nothing could have been done
 earlier."""
-MISSED_EVENTS = 2 * MAX_FAILED_POLLS * EVENTS_PER_FAILED_POLL
+FAILED_POLL_EVENTS = 2 * MAX_FAILED_POLLS * EVENTS_PER_FAILED_POLL
 """The events of the failed polls of the deployment and of its rollback."""
-EARLY_EVENTS = 2 * MAX_EARLY_POLLS * EVENTS_PER_POLL
+EARLY_POLL_EVENTS = 2 * MAX_EARLY_POLLS * EVENTS_PER_POLL
 """The events of the early polls of the deployment and of its rollback."""
 
 
 EVENTS_PER_ITERATION = 19
 """The events of one iteration of ``handover``: three functions (5 each), a Choice and a Wait."""
-UNPAUSED_ITERATIONS = 400
+MAX_UNPAUSED_ITERATIONS = 400
 """How many iterations may follow each other without a pause. No handover that makes progress needs
 more."""
-SLOW_SECONDS = 5
+THROTTLE_SECONDS = 5
 """The minimum pause after ``MAX_UNPAUSED_ITERATIONS``. A handover that makes no progress then
 reaches its own deadline, and reports a reason, before it fills the execution history."""
-LONGEST_EXECUTION_SECONDS = 9 * 86_400.0
+MAX_EXECUTION_SECONDS = 9 * 86_400.0
 """The longest time that a deployment and its rollback take, in seconds."""
 PREEMPTION_TIMEOUT_SECONDS = 3600
 """How long an execution waits for the deployment that it preempts. A rollback takes minutes."""
 
 
-def woken_after(seconds: float) -> dict[str, int]:
+def build_wait_result(seconds: float) -> dict[str, int]:
     """Build the output of a state machine's wait that an event ended early, after ``seconds``."""
     return {"seconds": max(0, round(seconds))}
 
 
-def least_pause(iterations: int) -> int:
+def get_min_pause_seconds(iterations: int) -> int:
     """Return the minimum pause before a handover's next iteration, to throttle a runaway loop."""
-    return 0 if iterations <= UNPAUSED_ITERATIONS else SLOW_SECONDS
+    return 0 if iterations <= MAX_UNPAUSED_ITERATIONS else THROTTLE_SECONDS
 
 
-def pace(requested_seconds: int, loops: Sequence[tuple[int, int]]) -> int:
+def choose_poll_seconds(requested_seconds: int, loops: Sequence[tuple[int, int]]) -> int:
     """Return the requested poll interval, lengthened if needed to stay within the history limit.
 
     ``loops`` has a pair for each polling loop: its timeout in seconds, and the events that one poll
     adds. Each loop also makes one final poll after its deadline.
     """
     final_poll_events = sum(events for _, events in loops)
-    available_events = MOST_EVENTS - OTHER_EVENTS - MISSED_EVENTS - EARLY_EVENTS - final_poll_events
+    available_events = (
+        MAX_HISTORY_EVENTS
+        - OTHER_EVENTS
+        - FAILED_POLL_EVENTS
+        - EARLY_POLL_EVENTS
+        - final_poll_events
+    )
     return max(
         requested_seconds,
         math.ceil(sum(seconds * events for seconds, events in loops) / available_events),
@@ -86,14 +92,14 @@ def pace(requested_seconds: int, loops: Sequence[tuple[int, int]]) -> int:
 def list_pre_deploy_loops(command_timeouts: Sequence[int]) -> list[tuple[int, int]]:
     """Return the loops that pre-deploy steps add, for :func:`choose_poll_seconds`: the wait for an
     earlier execution's steps, and the start and the polls of each command step."""
-    loops = [(LONGEST_STEPS_SECONDS + sum(command_timeouts), EVENTS_PER_RETRIED_POLL)]
+    loops = [(MAX_FUNCTION_STEPS_SECONDS + sum(command_timeouts), EVENTS_PER_RETRIED_POLL)]
     for seconds in command_timeouts:
         loops.append((0, EVENTS_PER_COMMAND_STEP))
         loops.append((seconds + ECS_DELAY_SECONDS, EVENTS_PER_RETRIED_POLL))
     return loops
 
 
-def no_failed_polls() -> dict[str, dict[str, int]]:
+def build_failed_poll_counters() -> dict[str, dict[str, int]]:
     """Return the initial failed-poll counters for the deployment and for its rollback. In each,
     ``looks`` is the number of failed polls and ``most`` is the limit.
 

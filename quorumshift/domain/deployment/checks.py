@@ -15,11 +15,11 @@ from quorumshift.domain.deployment.progress import (
     Deployment,
     DeploymentStatus,
     HookResult,
-    at_step,
-    given_at,
+    build_step_evidence,
+    is_from_step,
 )
 
-LATE_MINUTES = 8
+METRIC_DELAY_MINUTES = 8
 """How much longer than its ``minutes`` a metric check may take to pass. Two minutes are incomplete,
 and a load balancer's metrics arrive about three minutes late. The last hook waits meanwhile, and
 the handover needs forty minutes of that hook's hour."""
@@ -28,7 +28,7 @@ the handover needs forty minutes of that hook's hour."""
 BETWEEN_STEPS = "AllowTraffic"
 """The stage in which CodeDeploy shifts the traffic and invokes no hook. The poll runs the checks
 then, and records their result under this name."""
-LONGEST_REASON = 300
+MAX_REASON_LENGTH = 300
 _RESULTS_KEY = "ownChecks"
 """The key of the evidence that holds the result of each check."""
 
@@ -46,7 +46,9 @@ class Answer:
     may_be_running: bool = False
 
 
-def event(service: str, family: str, test_url: str, deployment: Deployment) -> dict[str, Any]:
+def build_check_event(
+    service: str, family: str, test_url: str, deployment: Deployment
+) -> dict[str, Any]:
     """Build the event for a check's function; ``docs/reference/configuration.md`` documents it."""
     green = green_percent(deployment)
     revision = deployment.revision
@@ -60,30 +62,30 @@ def event(service: str, family: str, test_url: str, deployment: Deployment) -> d
     }
 
 
-def read_answer(text: str) -> Answer:
+def parse_function_response(text: str) -> Answer:
     """Parse a function's response: ``{"ok": true, "reason": "…"}``."""
     try:
         response = json.loads(text)
     except ValueError:
-        return Answer(None, shortened(f"the response is not valid JSON: {text}"))
+        return Answer(None, shorten_reason(f"the response is not valid JSON: {text}"))
     ok = response.get("ok") if isinstance(response, dict) else None
     if not isinstance(ok, bool):
-        return Answer(None, shortened(f'the response has no boolean "ok" field: {text}'))
-    return Answer(ok, shortened(str(response.get("reason") or "")))
+        return Answer(None, shorten_reason(f'the response has no boolean "ok" field: {text}'))
+    return Answer(ok, shorten_reason(str(response.get("reason") or "")))
 
 
-def read_status(status: int, expected_status: int, description: str) -> Answer:
+def evaluate_http_status(status: int, expected_status: int, description: str) -> Answer:
     """Turn green's HTTP status into a check result, with ``description`` as its reason.
 
     A ``status`` of 0 means that there was no response. An ``expected_status`` of 0 accepts any 2xx.
     """
     if not status:
-        return Answer(None, shortened(description))
+        return Answer(None, shorten_reason(description))
     ok = status == expected_status if expected_status else 200 <= status < 300
-    return Answer(ok, shortened(description))
+    return Answer(ok, shorten_reason(description))
 
 
-def counted(answer: Answer, timeout_seconds: int, *, late: bool) -> Answer:
+def finalize_answer(answer: Answer, timeout_seconds: int, *, late: bool) -> Answer:
     """Turn a check's last response into a definite pass, or a failure with a reason. ``late`` means
     that the response arrived after the timeout."""
     if answer.ok is None:
@@ -94,14 +96,16 @@ def counted(answer: Answer, timeout_seconds: int, *, late: bool) -> Answer:
     return answer if answer.ok or answer.reason else Answer(False, "no reason was returned")
 
 
-def judged(hook_result: HookResult, answers: Mapping[str, Answer], green: float) -> HookResult:
+def add_check_results(
+    hook_result: HookResult, answers: Mapping[str, Answer], green: float
+) -> HookResult:
     """Add the custom checks' ``answers`` (by name) to a passed hook result, and fail the result if
     any check failed. ``green`` is green's percentage of the traffic."""
     at_share = f" with {green:g}% of traffic on green" if green else ""
     rows = [
         {"name": name, "ok": answer.ok, "reason": answer.reason} for name, answer in answers.items()
     ]
-    evidence = {**hook_result.evidence, _RESULTS_KEY: rows, **at_step(green)}
+    evidence = {**hook_result.evidence, _RESULTS_KEY: rows, **build_step_evidence(green)}
     for name, answer in answers.items():
         if not answer.ok:
             reason = f'your check "{name}" failed{at_share}: {answer.reason}'
@@ -110,14 +114,14 @@ def judged(hook_result: HookResult, answers: Mapping[str, Answer], green: float)
     return replace(hook_result, reason=reason.strip(), evidence=evidence)
 
 
-def refused_by_own(check: HookResult) -> bool:
+def is_custom_check_failure(check: HookResult) -> bool:
     """Whether this hook result failed because a custom check did."""
     results = check.evidence.get(_RESULTS_KEY)
     rows = results if isinstance(results, list) and not check.passed else []
     return any(row["ok"] is False for row in rows)
 
 
-def is_due(deployment: Deployment, checks: Iterable[HookResult]) -> bool:
+def are_checks_due(deployment: Deployment, checks: Iterable[HookResult]) -> bool:
     """Whether the custom checks have yet to run at green's current share of the traffic, given the
     hook results so far (``checks``).
 
@@ -129,7 +133,7 @@ def is_due(deployment: Deployment, checks: Iterable[HookResult]) -> bool:
     if not running or deployment.ignores_alarms or not 0 < green < 100:
         return False
     earlier_runs = [check for check in checks if check.name == BETWEEN_STEPS]
-    return all(check.passed and not given_at(check, green) for check in earlier_runs)
+    return all(check.passed and not is_from_step(check, green) for check in earlier_runs)
 
 
 def green_percent(deployment: Deployment) -> float:
@@ -137,8 +141,8 @@ def green_percent(deployment: Deployment) -> float:
     return deployment.traffic.green if deployment.traffic else 0.0
 
 
-def shortened(text: str) -> str:
+def shorten_reason(text: str) -> str:
     """Reduce external text to one short line, so that it can't pose as part of our message.
     Escaping is left to the code that displays it."""
     text = " ".join(text.split())
-    return text if len(text) <= LONGEST_REASON else text[: LONGEST_REASON - 1] + "…"
+    return text if len(text) <= MAX_REASON_LENGTH else text[: MAX_REASON_LENGTH - 1] + "…"

@@ -11,9 +11,9 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from quorumshift.domain.deployment.strategy import stages_of_hooks
+from quorumshift.domain.deployment.strategy import list_hook_stages
 from quorumshift.domain.errors import DeploymentRefused
-from quorumshift.names import kebab
+from quorumshift.names import to_kebab_case
 
 OF_CODEDEPLOY = "CODE_DEPLOY"
 ROLLS = (
@@ -116,12 +116,12 @@ class ExistingService:
         functions = f"arn:{partition}:lambda:{region}:{account}:function:{hook_prefix}"
         return [
             {
-                "hookTargetArn": functions + kebab(each.hook),
+                "hookTargetArn": functions + to_kebab_case(each.hook),
                 "roleArn": self.hook_role,
                 "lifecycleStages": [*each.stages],
                 "timeoutConfiguration": {"timeoutInMinutes": each.minutes, "action": "ROLLBACK"},
             }
-            for each in stages_of_hooks()
+            for each in list_hook_stages()
         ]
 
 

@@ -17,7 +17,7 @@ from quorumshift.domain.deployment.approval import BEFORE_HANDOVER, BEFORE_TRAFF
 from quorumshift.domain.deployment.progress import alarm_id
 from quorumshift.domain.serialization import KeepsUnknownKeys, stored_as
 
-LONGEST_DESCRIPTION = 256
+MAX_CODEDEPLOY_DESCRIPTION_LENGTH = 256
 
 _METADATA = re.compile(r"\[quorumshift ([0-9a-f]{12}) ([^\[\]]*)\]$")
 _WORD = re.compile(r"over r[0-9]+\b|\S+")
@@ -108,7 +108,7 @@ def hash_execution_id(execution_id: str) -> str:
     return hashlib.sha256(execution_id.encode()).hexdigest()[:32]
 
 
-def describe(description: str, metadata: DeploymentMetadata) -> str:
+def append_metadata(description: str, metadata: DeploymentMetadata) -> str:
     """Append the metadata to ``description``, truncating the free text to fit CodeDeploy's
     limit."""
     previous = (
@@ -125,7 +125,7 @@ def describe(description: str, metadata: DeploymentMetadata) -> str:
     degraded = f" {_DEGRADED}" if metadata.allows_degraded else ""
     options = f"{one_way}{approvals}{digest}{ignores}{degraded}"
     tail = f"[quorumshift {metadata.execution} r{metadata.revision}{previous}{options}]"
-    head = description[: max(0, LONGEST_DESCRIPTION - len(tail) - 1)].rstrip()
+    head = description[: max(0, MAX_CODEDEPLOY_DESCRIPTION_LENGTH - len(tail) - 1)].rstrip()
     return f"{head} {tail}".lstrip()
 
 
@@ -161,7 +161,7 @@ def parse_metadata(description: str | None) -> DeploymentMetadata | None:
     )
 
 
-def unread_text(words: Sequence[str]) -> str:
+def describe_unknown_options(words: Sequence[str]) -> str:
     """Return a sentence to append to a message if the metadata has unrecognized ``words``."""
     if not words:
         return ""

@@ -17,7 +17,7 @@ from quorumshift.domain.errors import DeploymentActive, StoppedForAnother
 
 LAMBDA_LIMIT_SECONDS = 900
 """How long a Lambda function can keep running after its caller has lost track of it."""
-LONGEST_STEPS_SECONDS = 2 * LAMBDA_LIMIT_SECONDS
+MAX_FUNCTION_STEPS_SECONDS = 2 * LAMBDA_LIMIT_SECONDS
 """How long function steps can run, if the last one starts just before our function times out."""
 
 

@@ -32,21 +32,21 @@ class Percentages:
     voters: int
     static: bool
     votes_by_itself: bool
-    beside: bool = False
+    allows_overlap: bool = False
 
-    def judge(self) -> Finding:
+    def check_safety(self) -> Finding:
         """Check that the percentages let ECS safely replace one node at a time. If they don't, the
         finding explains why and includes a fix."""
         desired, surplus = self._desired, self._surplus
-        summary = f"{self._set}: {self._min_tasks} to {self._max_tasks} tasks"
+        summary = f"{self._description}: {self._min_tasks} to {self._max_tasks} tasks"
         if desired and surplus <= 0 and self._min_tasks >= desired:
             problem = "ECS cannot start or stop any task, so a deployment would never finish"
-        elif surplus > 1 and self.beside:
+        elif surplus > 1 and self.allows_overlap:
             problem = (
                 f"ECS cannot protect the {surplus} extra nodes, so a rollback would stop them all "
                 "at once"
             )
-        elif surplus > 0 and self.static and not self.beside:
+        elif surplus > 0 and self.static and not self.allows_overlap:
             if desired == 1:
                 problem = "the old and new tasks would run at the same time with the same member ID"
             else:
@@ -70,9 +70,9 @@ class Percentages:
             "percentages", f"{summary}; {problem}", f"{fix} (this does not restart any tasks)"
         )
 
-    def correction(self) -> dict[str, Any]:
+    def build_correction(self) -> dict[str, Any]:
         """Return the UpdateService parameters that make the percentages safe, if any are needed."""
-        if not self.judge().fix:
+        if not self.check_safety().fix:
             return {}
         low, high = self._recommend_percentages()
         safe = {"minimumHealthyPercent": low, "maximumPercent": high}
@@ -97,7 +97,7 @@ class Percentages:
         return low, high
 
     @property
-    def _set(self) -> str:
+    def _description(self) -> str:
         return "minimumHealthyPercent {} and maximumPercent {}".format(*self._percent_range)
 
     @property
@@ -126,7 +126,7 @@ class Percentages:
         desired = self._desired
         one_extra_percent = -(-100 * (desired + 1) // desired)  # rounded up
         extra_tasks = desired * _ONE_EXTRA_TASK_PERCENT // 100 - desired
-        if self.beside and self._surplus > 0:
+        if self.allows_overlap and self._surplus > 0:
             return 100, one_extra_percent
         if self.static or (self.votes_by_itself and self.voters < 3):
             return 100 * (desired - 1) // desired, 100
@@ -140,7 +140,7 @@ class Percentages:
         return maximum == 100 and self.service.get("availabilityZoneRebalancing") == "ENABLED"
 
 
-def unguarded_text(services: Sequence[Percentages]) -> str:
+def describe_unguarded_deployment(services: Sequence[Percentages]) -> str:
     """Describe what ECS would do to the quorum if all these services were deployed without
     locks."""
     nodes = sum(service._desired for service in services)
@@ -149,7 +149,9 @@ def unguarded_text(services: Sequence[Percentages]) -> str:
     overlapping = sum(
         min(service._surplus, service._min_tasks) for service in services if service._surplus > 0
     )
-    opening = f"With {', or '.join(dict.fromkeys(service._set for service in services))}, ECS"
+    opening = (
+        f"With {', or '.join(dict.fromkeys(service._description for service in services))}, ECS"
+    )
     if len(services) > 1:
         opening = f"This assumes that all services are updated at once. {opening}"
     if not nodes:
@@ -183,12 +185,12 @@ def unguarded_text(services: Sequence[Percentages]) -> str:
     return f"{opening} {', and '.join(effects)}. {result}."
 
 
-def complaints(findings: Mapping[str, Finding]) -> list[str]:
+def list_percentage_problems(findings: Mapping[str, Finding]) -> list[str]:
     """Return a sentence for each distinct blocking finding, naming the services that have it.
     ``findings`` is keyed by service name."""
     services: dict[Finding, list[str]] = {}
     for name, finding in findings.items():
-        if finding.refuses:
+        if finding.blocks_deployment:
             services.setdefault(finding, []).append(name)
     return [
         f"{', '.join(names)}: {finding.seen}; {finding.fix}" for finding, names in services.items()

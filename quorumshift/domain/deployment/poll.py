@@ -16,13 +16,13 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.analysis import METRICS, Analysis
 from quorumshift.domain.deployment.approval import (
     HANDOVER,
-    HANDOVER_MINUTES,
+    HANDOVER_APPROVAL_MINUTES,
     TRAFFIC,
-    approval_of,
+    find_approval,
     is_unsafe_to_stop,
 )
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.checks import BETWEEN_STEPS, refused_by_own
+from quorumshift.domain.deployment.checks import BETWEEN_STEPS, is_custom_check_failure
 from quorumshift.domain.deployment.progress import (
     Alarm,
     Deployment,
@@ -61,7 +61,7 @@ class OngoingProblem:
     ``at``: when the problem first appeared, in epoch seconds.
     """
 
-    what: str
+    key: str = field(metadata=stored_as("what"))
     waited: int
     at: float
 
@@ -135,7 +135,7 @@ class DeploymentObservation:
         "either group."
     )
 
-    def special_ending(self) -> DeploymentAssessment | None:
+    def find_special_failure(self) -> DeploymentAssessment | None:
         """Return a failure that's specific to this type of deployment, if there is one. For
         blue/green, that means being superseded by a deployment started outside quorumshift."""
         if not self.deployment.replaced_by:
@@ -144,19 +144,19 @@ class DeploymentObservation:
             DeploymentDecision.FAILED,
             REPLACED,
             f"deployment {self.deployment.replaced_by}, which quorumshift did not start, "
-            f"superseded this one ({where_it_is(self)})",
+            f"superseded this one ({describe_progress(self)})",
             "Find out who started that deployment. Deploy again when `quorumshift status` shows "
             "that it has finished.",
         )
 
 
-def interpret(
+def add_assessment(
     observation: DeploymentObservation, previous: DeploymentObservation | None, policy: Policy
 ) -> DeploymentObservation:
     """Return the observation with its ongoing problems and its assessment filled in. A problem that
     the previous poll also saw keeps its start time."""
     earlier_problems = (
-        {problem.what: problem for problem in previous.ongoing_problems} if previous else {}
+        {problem.key: problem for problem in previous.ongoing_problems} if previous else {}
     )
     problems = tuple(
         earlier_problems.get(key, OngoingProblem(key, observation.waited, observation.at))
@@ -185,8 +185,8 @@ def assess_deployment(observation: DeploymentObservation, policy: Policy) -> Dep
         )
         return stop_reason or DeploymentAssessment(DeploymentDecision.WAIT)
     if observation.deployment.ended_by is EndedBy.ALARM:
-        return _add_degraded_advice(_ending(observation), observation, policy)
-    return _ending(observation)
+        return _add_degraded_advice(_diagnose_ended_deployment(observation), observation, policy)
+    return _diagnose_ended_deployment(observation)
 
 
 def _add_degraded_advice(
@@ -208,7 +208,7 @@ def failure_limit(desired: int) -> int:
     return max(3, math.ceil(desired / 2))
 
 
-def first_fault(observation: DeploymentObservation) -> DeploymentAssessment | None:
+def find_version_fault(observation: DeploymentObservation) -> DeploymentAssessment | None:
     """Return the first sign of a bad version: failing tasks, a failed check or a firing alarm. This
     is for an engine that doesn't react to those itself, so there's no grace period."""
     if len(observation.failures) >= failure_limit(
@@ -234,7 +234,7 @@ def _find_reason_to_stop(
     desired = observation.cluster.desired if observation.cluster else 0
     if len(observation.failures) >= failure_limit(desired):
         return _describe_task_failures(observation)
-    problems = {problem.what: problem for problem in observation.ongoing_problems}
+    problems = {problem.key: problem for problem in observation.ongoing_problems}
     for check in observation.checks:
         problem = problems.get(f"check {check.name}")
         # The poll runs these two checks itself, so the engine will never act on them.
@@ -258,8 +258,8 @@ def _find_reason_to_stop(
             return _add_degraded_advice(assessment, observation, policy)
     problem = problems.get(HANDOVER.name)  # the handover is waiting for approval
     if problem and (
-        observation.waited - problem.waited >= HANDOVER_MINUTES * 60
-        or approval_of(observation.checks).is_late(observation.at)
+        observation.waited - problem.waited >= HANDOVER_APPROVAL_MINUTES * 60
+        or find_approval(observation.checks).is_late(observation.at)
     ):
         return _describe_approval_timeout(observation)
     return _check_deadline(observation)
@@ -269,7 +269,7 @@ def _check_deadline(observation: DeploymentObservation) -> DeploymentAssessment 
     """Return a decision to stop the deployment if it has timed out, or else ``None``."""
     if observation.waited < observation.deadline:
         return None
-    position = where_it_is(observation)
+    position = describe_progress(observation)
     if observation.aws_error:
         position = f"last seen {position}, before AWS stopped responding: {observation.aws_error}"
     return DeploymentAssessment(
@@ -281,12 +281,12 @@ def _check_deadline(observation: DeploymentObservation) -> DeploymentAssessment 
     )
 
 
-def _ending(observation: DeploymentObservation) -> DeploymentAssessment:
+def _diagnose_ended_deployment(observation: DeploymentObservation) -> DeploymentAssessment:
     """Return a ``FAILED`` assessment with the most specific known reason why the deployment ended.
 
     A failed check explains a requested stop only if it records a preemption (``CONTINUE``).
     """
-    if special_failure := observation.special_ending():
+    if special_failure := observation.find_special_failure():
         return special_failure
     failed = [check for check in observation.checks if check.refused]
     if observation.deployment.ended_by is EndedBy.ALARM:
@@ -297,8 +297,11 @@ def _ending(observation: DeploymentObservation) -> DeploymentAssessment:
         for check in failed:
             if check.name == CONTINUE:
                 return replace(_describe_failed_check(check), decision=DeploymentDecision.FAILED)
-        return stopped_by_request(observation)
-    if observation.deployment.ended_by is EndedBy.CHECK and approval_of(observation.checks).is_open:
+        return describe_requested_stop(observation)
+    if (
+        observation.deployment.ended_by is EndedBy.CHECK
+        and find_approval(observation.checks).is_open
+    ):
         return replace(_describe_approval_timeout(observation), decision=DeploymentDecision.FAILED)
     if observation.failures:
         return replace(_describe_task_failures(observation), decision=DeploymentDecision.FAILED)
@@ -328,13 +331,13 @@ def _describe_engine_failure(deployment: Deployment) -> DeploymentAssessment:
     return DeploymentAssessment(DeploymentDecision.FAILED, "RolloutFailed", cause, advice)
 
 
-def stopped_by_request(observation: DeploymentObservation) -> DeploymentAssessment:
+def describe_requested_stop(observation: DeploymentObservation) -> DeploymentAssessment:
     """Build the assessment of a manually stopped deployment, naming who stopped it if known."""
     if request := find_stop(observation.checks):
-        cause = f"the deployment was {request.text(f' ({where_it_is(observation)})')}"
+        cause = f"the deployment was {request.describe(f' ({describe_progress(observation)})')}"
         advice = "Resolve the issue that led to the stop, then deploy again."
     else:
-        cause = f"the deployment was stopped manually ({where_it_is(observation)})"
+        cause = f"the deployment was stopped manually ({describe_progress(observation)})"
         advice = (
             "Check CloudTrail to see who stopped the deployment, and ask them why before you "
             "deploy again."
@@ -343,8 +346,8 @@ def stopped_by_request(observation: DeploymentObservation) -> DeploymentAssessme
 
 
 def _describe_approval_timeout(observation: DeploymentObservation) -> DeploymentAssessment:
-    if approval_of(observation.checks).pause is HANDOVER:
-        cause = f"the handover was not approved within {HANDOVER_MINUTES} minutes"
+    if find_approval(observation.checks).pause is HANDOVER:
+        cause = f"the handover was not approved within {HANDOVER_APPROVAL_MINUTES} minutes"
         review_step = "checked how green handles production traffic"
     else:
         cause = (
@@ -371,7 +374,7 @@ def _describe_task_failures(observation: DeploymentObservation) -> DeploymentAss
 def _describe_failed_check(check: HookResult) -> DeploymentAssessment:
     """Build the decision to stop for a failed hook result. Besides a failed check, the result may
     record a rejected approval or a preemption."""
-    if check.name in (TRAFFIC.answer, HANDOVER.answer):
+    if check.name in (TRAFFIC.decision_name, HANDOVER.decision_name):
         return DeploymentAssessment(
             DeploymentDecision.DANGER,
             "Rejected",
@@ -392,7 +395,7 @@ def _describe_failed_check(check: HookResult) -> DeploymentAssessment:
             f"{check.name} could not run its checks: {check.reason}",
             f"{AWS_UNAVAILABLE} No problem was found with the new version.",
         )
-    if refused_by_own(check):
+    if is_custom_check_failure(check):
         return DeploymentAssessment(
             DeploymentDecision.DANGER,
             "OwnCheckFailed",
@@ -459,11 +462,11 @@ def _list_problem_keys(observation: DeploymentObservation) -> Iterator[str]:
             yield f"alarm {alarm.name}"
     if observation.verdict is not None and observation.verdict.decision is not Decision.PROCEED:
         yield "cluster"
-    if approval_of(observation.checks, HANDOVER).is_open:
+    if find_approval(observation.checks, HANDOVER).is_open:
         yield HANDOVER.name
 
 
-def where_it_is(observation: DeploymentObservation) -> str:
+def describe_progress(observation: DeploymentObservation) -> str:
     """Return a phrase such as ``during AllowTraffic, with 10% of traffic on green``."""
     stages = observation.deployment.stages
     running = [stage.name for stage in stages if stage.status is StageStatus.RUNNING]
@@ -488,7 +491,7 @@ TOLERANCE = "Tolerance"
 _UNITS = {GREEN_TRAFFIC: "Percent"}
 
 
-def poll_metrics(
+def build_poll_metrics(
     service: str, observation: DeploymentObservation, previous: DeploymentObservation | None
 ) -> dict[str, Any]:
     """Build the dashboard's metrics from one poll. What was not observed is left out.
@@ -510,10 +513,13 @@ def poll_metrics(
         values[LAG] = observation.verdict.evidence.lag
     if observation.deployment.traffic is not None:
         values[GREEN_TRAFFIC] = observation.deployment.traffic.green
-    return {**embedded(service, observation.at, values), "Deployment": observation.deployment.id}
+    return {
+        **build_embedded_metrics(service, observation.at, values),
+        "Deployment": observation.deployment.id,
+    }
 
 
-def embedded(service: str, at: float, values: Mapping[str, float]) -> dict[str, Any]:
+def build_embedded_metrics(service: str, at: float, values: Mapping[str, float]) -> dict[str, Any]:
     """Build a log line in CloudWatch's embedded metric format, from which CloudWatch extracts the
     metrics. ``at``: epoch seconds."""
     directive = {

@@ -194,17 +194,17 @@ class Alarm:
     off: bool = False
 
 
-def at_step(green: float) -> dict[str, Any]:
+def build_step_evidence(green: float) -> dict[str, Any]:
     """Build the evidence entry that ties a hook result to green's percentage of traffic, if any."""
     return {_GREEN_PERCENT_KEY: green} if green else {}
 
 
-def given_at(result: HookResult, green: float) -> bool:
+def is_from_step(result: HookResult, green: float) -> bool:
     """Whether the hook result was recorded while green had this percentage of the traffic."""
     return result.evidence.get(_GREEN_PERCENT_KEY) == green
 
 
-def answers_that_count(results: Iterable[HookResult]) -> tuple[HookResult, ...]:
+def select_effective_results(results: Iterable[HookResult]) -> tuple[HookResult, ...]:
     """Select the result that counts for each hook. ``results`` are ordered oldest first.
 
     The engine takes a hook's first result. But ECS invokes the same hook again before each further
@@ -236,23 +236,23 @@ class TrafficStep:
     minute: int
 
 
-def linear(percent: int, interval: int) -> tuple[TrafficStep, ...]:
+def build_linear_steps(percent: int, interval: int) -> tuple[TrafficStep, ...]:
     """Return the steps that add ``percent`` every ``interval`` minutes, the first at once."""
     indexes = range(-(-100 // percent))  # rounded up
     return tuple(TrafficStep(min(100, percent * (n + 1)), interval * n) for n in indexes)
 
 
-def canary(percent: int, interval: int) -> tuple[TrafficStep, ...]:
+def build_canary_steps(percent: int, interval: int) -> tuple[TrafficStep, ...]:
     """Return the steps that shift ``percent`` at once, and the rest after ``interval`` minutes."""
     return TrafficStep(percent, 0), TrafficStep(100, interval)
 
 
-def at_once() -> tuple[TrafficStep, ...]:
+def build_all_at_once_steps() -> tuple[TrafficStep, ...]:
     """Return the single step that shifts all traffic."""
     return (TrafficStep(100, 0),)
 
 
-def overtaken(deployment: Deployment, other_deployment: str) -> str:
+def explain_lost_control(deployment: Deployment, other_deployment: str) -> str:
     """Explain why a deployment may no longer change votes and locks, or return an empty string.
 
     A deployment has control while it runs, and after a failure or a stop until the votes are back

@@ -32,21 +32,21 @@ class Suspension:
     deployment: str
     before: frozenset[str] = frozenset()
 
-    def key(self) -> str:
+    def format_tag_key(self) -> str:
         """The key of the tag: ``quorumshift:suspended:d-ABC123``."""
         return TAG + self.deployment
 
-    def text(self) -> str:
+    def format_tag_value(self) -> str:
         """The value of the tag: ``before:is``, with a letter each for in, out and scheduled."""
         return _BEFORE + "".join(letter for letter, name in _LETTERS.items() if name in self.before)
 
-    def after(self, suspended_now: frozenset[str]) -> frozenset[str]:
+    def find_still_suspended(self, suspended_now: frozenset[str]) -> frozenset[str]:
         """Return the parts of auto scaling to leave suspended after the deployment: those that were
         suspended before it, and that nobody has resumed since."""
         return self.before & suspended_now
 
 
-def read_suspensions(tags: Mapping[str, str]) -> dict[str, Suspension]:
+def parse_suspensions(tags: Mapping[str, str]) -> dict[str, Suspension]:
     """Parse the records among a target's tags, by deployment. Malformed ones are skipped."""
     suspensions = {}
     for key, text in tags.items():
@@ -58,6 +58,6 @@ def read_suspensions(tags: Mapping[str, str]) -> dict[str, Suspension]:
     return suspensions
 
 
-def suspended(state: Mapping[str, object]) -> frozenset[str]:
+def list_suspended_parts(state: Mapping[str, object]) -> frozenset[str]:
     """Return the names of the flags that are set in a ``SuspendedState``."""
     return frozenset(name for name in SUSPENSIONS if state.get(name))

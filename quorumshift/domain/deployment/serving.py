@@ -66,7 +66,7 @@ class Serving:
     revision: str = ""
 
 
-def who_serves(groups: tuple[ForwardedGroup, ...], revisions: Mapping[str, str]) -> Serving:
+def summarize_serving(groups: tuple[ForwardedGroup, ...], revisions: Mapping[str, str]) -> Serving:
     """Determine which revision the listener's target groups send traffic to, ignoring groups with
     weight 0. ``revisions`` maps each task's address to its revision's ARN."""
     used = [group for group in groups if group.weight > 0]
@@ -109,7 +109,7 @@ def _format_target_count(count: int) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Deployed:
+class SuccessfulDeployment:
     """An entry in the deployment history.
 
     ``revision``: the number of the revision that was deployed.
@@ -119,12 +119,14 @@ class Deployed:
     """
 
     revision: int
-    over: int | None = None
+    previous_revision: int | None = None
     irreversible: bool = False
-    was: str = ""
+    previous_digest: str = ""
 
 
-def previous(serving: int, history: Iterable[Deployed], digest: str = "") -> int | None:
+def find_previous_revision(
+    serving: int, history: Iterable[SuccessfulDeployment], digest: str = ""
+) -> int | None:
     """Return the number of the revision that served before ``serving``, or ``None`` if unknown.
 
     Redeployments of the serving revision are skipped. But if one of them changed the image because
@@ -134,38 +136,40 @@ def previous(serving: int, history: Iterable[Deployed], digest: str = "") -> int
     for deployment in history:
         if deployment.revision != serving:
             return deployment.revision
-        if deployment.over not in (None, serving):
-            return deployment.over
-        if digest and deployment.was not in ("", digest):
+        if deployment.previous_revision not in (None, serving):
+            return deployment.previous_revision
+        if digest and deployment.previous_digest not in ("", digest):
             return serving
     return None
 
 
-def served(target: int, history: Iterable[Deployed]) -> str:
+def find_served_digest(target: int, history: Iterable[SuccessfulDeployment]) -> str:
     """Return the digest that revision ``target`` was running when it was last replaced, or an empty
     string if that's unknown."""
     for deployment in history:
         if deployment.revision == target:  # it was replaced outside quorumshift
             break
-        if deployment.over == target:
-            return deployment.was
+        if deployment.previous_revision == target:
+            return deployment.previous_digest
     return ""
 
 
-def before_tag_moved(serving: int, history: Iterable[Deployed], digest: str) -> Deployed | None:
+def find_image_change(
+    serving: int, history: Iterable[SuccessfulDeployment], digest: str
+) -> SuccessfulDeployment | None:
     """Find the redeployment of revision ``serving`` that changed its image to ``digest``, because
     the tag had moved. The result is marked irreversible if any later redeployment was."""
     irreversible = False
     for deployment in history:
-        if (deployment.revision, deployment.over) != (serving, serving):
+        if (deployment.revision, deployment.previous_revision) != (serving, serving):
             break
         irreversible |= deployment.irreversible
-        if digest and deployment.was not in ("", digest):
+        if digest and deployment.previous_digest not in ("", digest):
             return replace(deployment, irreversible=irreversible)
     return None
 
 
-def overstepped(target: int, history: Iterable[Deployed]) -> int | None:
+def find_irreversible_since(target: int, history: Iterable[SuccessfulDeployment]) -> int | None:
     """Return the revision whose irreversible deployment rules out a return to ``target``, if any.
 
     ``target`` can read the new data if it has served since that deployment. So can a revision that
@@ -177,7 +181,7 @@ def overstepped(target: int, history: Iterable[Deployed]) -> int | None:
         if deployment.irreversible:
             return (
                 deployment.revision
-                if target < deployment.revision or target == deployment.over
+                if target < deployment.revision or target == deployment.previous_revision
                 else None
             )
     return None

@@ -42,7 +42,7 @@ class StopRequest:
     by: str
     reason: str = ""
 
-    def text(self, when: str = "") -> str:
+    def describe(self, when: str = "") -> str:
         """Return text such as ``stopped by ada: the menu is empty``, with ``when`` after the
         name."""
         suffix = f": {self.reason}" if self.reason else ""
@@ -51,14 +51,14 @@ class StopRequest:
     @property
     def cause(self) -> str:
         """The cause of an execution that is stopped before it has a deployment."""
-        return self.text(_BEFORE_DEPLOYMENT)
+        return self.describe(_BEFORE_DEPLOYMENT)
 
     @property
     def record(self) -> HookResult:
         """The entry for the evidence log. It's marked as a ``consequence``, so that a poll doesn't
         treat it as a failed check if the engine refuses the operator's stop."""
         evidence = {"by": self.by, "comment": self.reason}
-        return HookResult(STOP, False, self.text(), evidence, consequence=True)
+        return HookResult(STOP, False, self.describe(), evidence, consequence=True)
 
 
 def find_stop(checks: Iterable[HookResult], cause: str = "") -> StopRequest | None:

@@ -15,9 +15,9 @@ from quorumshift.domain.deployment.progress import (
     DeploymentStage,
     StageStatus,
     TrafficStep,
-    at_once,
-    canary,
-    linear,
+    build_all_at_once_steps,
+    build_canary_steps,
+    build_linear_steps,
 )
 from quorumshift.names import HOOKS
 
@@ -51,12 +51,12 @@ VOTE_RETURN_STAGES = (RECONCILE, TEST_SHIFT)
 In a rollback ECS would also invoke hooks of ``PRODUCTION_TRAFFIC_SHIFT``. There are none: while
 Lambda is down they would keep the users on green.
 """
-DAY_MINUTES = 1440
+MAX_HOOK_MINUTES = 1440
 """The longest that ECS waits for a hook."""
 
 
 @dataclass(frozen=True, slots=True)
-class StagesOfHook:
+class HookStages:
     """The stages at which ECS invokes one of our hooks, and its timeout in minutes."""
 
     hook: str
@@ -64,13 +64,13 @@ class StagesOfHook:
     minutes: int
 
 
-def stages_of_hooks(last_minutes: int = DAY_MINUTES) -> tuple[StagesOfHook, ...]:
+def list_hook_stages(last_minutes: int = MAX_HOOK_MINUTES) -> tuple[HookStages, ...]:
     """Return the ECS stages and the timeout of every hook. The last hook, whose timeout is
     ``last_minutes``, watches green and is also invoked before tasks stop in a rollback."""
     *check_hooks, last_hook = HOOKS
     return (
-        *(StagesOfHook(hook, (stage_of_hook(hook),), HOOK_MINUTES) for hook in check_hooks),
-        StagesOfHook(last_hook, (stage_of_hook(last_hook), *VOTE_RETURN_STAGES), last_minutes),
+        *(HookStages(hook, (stage_of_hook(hook),), HOOK_MINUTES) for hook in check_hooks),
+        HookStages(last_hook, (stage_of_hook(last_hook), *VOTE_RETURN_STAGES), last_minutes),
     )
 
 
@@ -79,7 +79,7 @@ def stage_of_hook(hook: str) -> str:
     return next(stage for stage, name in _STAGE_NAMES.items() if name == hook)
 
 
-def stages_at(stage: str) -> tuple[DeploymentStage, ...]:
+def infer_stage_statuses(stage: str) -> tuple[DeploymentStage, ...]:
     """Infer the status of every stage from ECS's current ``stage``, which is empty before the
     deployment begins. An unrecognized stage is returned on its own, as running."""
     if stage and stage not in (*_STAGE_NAMES, *_FINAL_STAGES, RECONCILE):
@@ -135,15 +135,19 @@ class Strategy:
     def steps(self) -> tuple[TrafficStep, ...]:
         """The steps of the traffic shift."""
         if self.kind == LINEAR:
-            return linear(self.percent, self.minutes)
-        return canary(self.percent, self.minutes) if self.kind == CANARY else at_once()
+            return build_linear_steps(self.percent, self.minutes)
+        return (
+            build_canary_steps(self.percent, self.minutes)
+            if self.kind == CANARY
+            else build_all_at_once_steps()
+        )
 
     @property
-    def minutes_in_all(self) -> int:
+    def total_minutes(self) -> int:
         """How long it takes until green has all users."""
         return self.steps[-1].minute
 
-    def settings(self, bake_minutes: int = 0) -> dict[str, Any]:
+    def build_configuration(self, bake_minutes: int = 0) -> dict[str, Any]:
         """Build the strategy's part of a service's ``deploymentConfiguration`` (Amazon ECS API
         Reference, DeploymentConfiguration).
 
@@ -166,16 +170,16 @@ class Strategy:
         return configuration
 
 
-def minutes_in_all(config: str) -> int:
+def get_shift_minutes(config: str) -> int:
     """Return how long the named strategy takes to shift all traffic, or 0 if the name can't be
     parsed, as with a custom CodeDeploy configuration."""
     try:
-        return parse_strategy(config).minutes_in_all
+        return parse_strategy(config).total_minutes
     except ValueError:
         return 0
 
 
-def strategy_of(configuration: Mapping[str, Any]) -> tuple[str, float]:
+def identify_strategy(configuration: Mapping[str, Any]) -> tuple[str, float]:
     """Return the strategy name for a service's ``deploymentConfiguration``, and the original
     percentage if the name had to round it (otherwise 0). A rolling service's name is empty.
 
@@ -193,7 +197,7 @@ def strategy_of(configuration: Mapping[str, Any]) -> tuple[str, float]:
     return name, percent if percent % 1 else 0
 
 
-def risk_of_baking(minutes: int) -> str:
+def describe_bake_risk(minutes: int) -> str:
     return (
         f"The blue tasks keep running for {minutes} min after the handover (bake_minutes). A "
         "rollback during that time has to move the votes back to blue, which is slower and depends "

@@ -16,7 +16,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import find_lost_quorum
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.goal import goal_for
-from quorumshift.domain.handover.locks import is_locked, lock_all_step, lock_step
+from quorumshift.domain.handover.locks import build_lock_step, is_locked, plan_locking_all_voters
 from quorumshift.domain.handover.steps import Plan, PlanDecision, StepKind
 from quorumshift.domain.text import comma_list
 
@@ -79,11 +79,11 @@ def with_votes_locked(facts: ClusterAnalysis, found: Plan) -> Plan:
     seen = facts.observation
     promoted = seen.node(found.step.address) if _promotes(found) and found.step else None
     if promoted and not is_locked(promoted, seen.at) and len(facts.locked) < seen.desired:
-        lock = lock_step(
+        lock = build_lock_step(
             StepKind.LOCK, [promoted], "The task must be locked before it becomes a voter."
         )
     elif found.step is None:
-        lock = lock_all_step(seen, facts.policy, facts.health)
+        lock = plan_locking_all_voters(seen, facts.policy, facts.health)
     else:
         return found
     if lock is None:

@@ -8,12 +8,12 @@ from functools import cached_property
 from quorumshift.domain.cluster.health import (
     ClusterHealth,
     Verdict,
-    assess,
-    complaint,
-    fully_capable,
-    health_of,
-    lag_of,
-    membership_problems,
+    assess_health,
+    evaluate_health,
+    find_fully_capable_nodes,
+    list_membership_problems,
+    measure_lag,
+    why_member_unhealthy,
 )
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
@@ -23,7 +23,7 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.handover.locks import locked
+from quorumshift.domain.handover.locks import list_locked_nodes
 
 
 @dataclass(frozen=True)
@@ -39,7 +39,7 @@ class ClusterAnalysis:
     """A sentence for each reason not to trust the member list."""
 
     @property
-    def known(self) -> bool:
+    def is_plannable(self) -> bool:
         """Whether the member list is trusted and the leader is known, as the search requires. A
         declared server needs no leader."""
         return not self.problems and (self.health.leader is not None or self.observation.declared)
@@ -66,7 +66,7 @@ class ClusterAnalysis:
     @cached_property
     def verdict(self) -> Verdict:
         """Whether the cluster is healthy, and why."""
-        return assess(self.observation, self.policy)
+        return assess_health(self.observation, self.policy)
 
     @cached_property
     def nodes(self) -> dict[str, Node]:
@@ -78,12 +78,12 @@ class ClusterAnalysis:
     @cached_property
     def locked(self) -> frozenset[str]:
         """The addresses whose tasks are protected."""
-        return frozenset(node.address for node in locked(self.observation))
+        return frozenset(node.address for node in list_locked_nodes(self.observation))
 
     @cached_property
     def fully_capable(self) -> frozenset[str]:
         """The addresses that can remove a member and transfer leadership while they lead."""
-        return fully_capable(self.observation)
+        return find_fully_capable_nodes(self.observation)
 
     @cached_property
     def running(self) -> frozenset[str]:
@@ -100,17 +100,17 @@ class ClusterAnalysis:
     def _rank_candidate(self, node: Node) -> tuple[bool, bool, int, str]:
         """Return a sort key that prefers ready nodes, then responsive ones, then the least lag."""
         has_responded = node.report is not None
-        lag = lag_of(node, self.leader) if has_responded else 0
+        lag = measure_lag(node, self.leader) if has_responded else 0
         return (not node.ready, not has_responded, lag, node.address)
 
 
-def derive_facts(
+def analyse_cluster(
     observation: ClusterObservation, capabilities: Capabilities, policy: Policy
 ) -> ClusterAnalysis:
     """Evaluate the member list and the voters' health in one observation. Never raises."""
-    problems = membership_problems(observation, policy, capabilities.limited_contract)
+    problems = list_membership_problems(observation, policy, capabilities.limited_contract)
     return ClusterAnalysis(
-        observation, capabilities, policy, health_of(observation, policy), problems
+        observation, capabilities, policy, evaluate_health(observation, policy), problems
     )
 
 
@@ -129,4 +129,4 @@ def why_unfit(node: Node, leader: Node, policy: Policy) -> str:
         return f"has {backlog:,} log entries left to apply"
     # Don't compare the node's list of voters, because a learner's list may be slightly stale.
     without_voters = replace(node, report=replace(node.report, voters=None))
-    return complaint(without_voters, leader, (), policy)
+    return why_member_unhealthy(without_voters, leader, (), policy)

@@ -12,7 +12,7 @@ from quorumshift.domain.handover.goal import goal_for
 from quorumshift.domain.handover.planner import plan_towards
 from quorumshift.domain.handover.steps import Goal, Step, StepKind
 
-_FEWEST_COPIES = 2
+_MIN_DATA_COPIES = 2
 """Green keeps its votes rather than leave the only copy of the data on one failing blue task."""
 
 
@@ -49,7 +49,7 @@ def relax_for_rollback(analysis: ClusterAnalysis, goal: Goal, policy: Policy) ->
         return policy
     healthy = len(goal.voters & analysis.healthy)
     tolerance = healthy - quorum(len(goal.voters))
-    if tolerance < 0 or healthy < min(_FEWEST_COPIES, len(voters)):
+    if tolerance < 0 or healthy < min(_MIN_DATA_COPIES, len(voters)):
         return policy
     return replace(
         policy,

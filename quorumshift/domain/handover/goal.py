@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
-from quorumshift.domain.cluster.health import fully_capable
+from quorumshift.domain.cluster.health import find_fully_capable_nodes
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -23,7 +23,12 @@ from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.locks import (
     is_locked,
 )
-from quorumshift.domain.handover.memory import Iteration, IterationDecision, Memory, excluded_nodes
+from quorumshift.domain.handover.memory import (
+    Iteration,
+    IterationDecision,
+    Memory,
+    find_excluded_nodes,
+)
 from quorumshift.domain.handover.steps import (
     Goal,
     RefusedSteps,
@@ -52,10 +57,10 @@ class Course:
     ) -> Goal:
         """Return the nodes that should vote. ``unfit``: further addresses to leave out."""
         seen, policy = facts.observation, facts.policy
-        without = excluded_nodes(seen, memory, self.colour) | unfit
+        without = find_excluded_nodes(seen, memory, self.colour) | unfit
         if self.colour is Colour.GREEN or not self.last_resort:
             return goal_for(seen, self.colour, without=without)
-        unreachable = memory.unreachable(policy)
+        unreachable = memory.find_long_unhealthy_voters(policy)
         unhealthy = frozenset(one.address for one in memory.unhealthy)
         return last_resort_goal(
             seen, self.colour, policy, unreachable=unreachable, unhealthy=unhealthy, without=without
@@ -66,7 +71,9 @@ class Course:
         if self.baked:
             policy = replace(policy, bake_before_majority=False)
         if self.colour is Colour.BLUE and self.last_resort:
-            return last_resort_policy(policy, unreachable=bool(memory.unreachable(policy)))
+            return last_resort_policy(
+                policy, unreachable=bool(memory.find_long_unhealthy_voters(policy))
+            )
         return policy
 
     def steps_to_avoid(self, policy: Policy, memory: Memory) -> RefusedSteps:
@@ -75,7 +82,7 @@ class Course:
         A reverse handover avoids every step that was refused for long. A handover to green avoids
         none, because a rollback is safer; once it is ``committed``, it avoids all but lock steps.
         """
-        lasting = memory.lasting(policy)
+        lasting = memory.find_persistent_refusals(policy)
         if self.colour is Colour.BLUE:
             return lasting
         changes = (one for one in lasting if one[0] not in (StepKind.LOCK, StepKind.RELEASE))
@@ -207,4 +214,8 @@ def last_removal_impossible(observation: ClusterObservation, goal: Goal) -> bool
     """Whether a voter outside the goal would be left that nobody can remove: no node of the goal
     can remove members, and no leader removes itself."""
     leaving = any(node.address not in goal.voters for node in observation.voters)
-    return leaving and bool(goal.voters) and goal.voters.isdisjoint(fully_capable(observation))
+    return (
+        leaving
+        and bool(goal.voters)
+        and goal.voters.isdisjoint(find_fully_capable_nodes(observation))
+    )

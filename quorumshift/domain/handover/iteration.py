@@ -30,14 +30,14 @@ from dataclasses import dataclass, replace
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.deployment.budgets import least_pause
+from quorumshift.domain.deployment.budgets import get_min_pause_seconds
 from quorumshift.domain.handover.between_deployments import (
     decide_without_deployment,
     trouble_text,
     votes_belong_to,
     with_votes_locked,
 )
-from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis, derive_facts
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis, analyse_cluster
 from quorumshift.domain.handover.degraded import find_unfit_tasks, relax_for_rollback
 from quorumshift.domain.handover.goal import Course, current_course, goal_for
 from quorumshift.domain.handover.locks import has_external_protection
@@ -46,10 +46,10 @@ from quorumshift.domain.handover.memory import (
     IterationDecision,
     Memory,
     StepResult,
-    lost_learner_step,
-    updated_memory,
+    plan_stale_learner_removal,
+    update_handover_memory,
 )
-from quorumshift.domain.handover.planner import fallback_goal, plan_towards
+from quorumshift.domain.handover.planner import choose_fallback_goal, plan_towards
 from quorumshift.domain.handover.steps import (
     LONGEST_SECONDS,
     Plan,
@@ -59,9 +59,9 @@ from quorumshift.domain.handover.steps import (
 )
 from quorumshift.domain.text import comma_list
 
-PAUSES = (1, 10)
+PAUSE_RANGE_SECONDS = (1, 10)
 """The shortest and the longest pause between two iterations without progress, in seconds."""
-PROTECTION_SECONDS = 1800.0
+MAX_PROTECTION_WAIT_SECONDS = 1800.0
 """How long the handover waits for somebody else's protection of a blue task to expire."""
 DRAIN_PAUSE_SECONDS = 15
 """The pause between two counts of blue's users, in the deployment's seconds."""
@@ -75,7 +75,7 @@ class _Context:
     """Everything that one iteration knows before it chooses a goal; see :func:`next_iteration`."""
 
     state: ClusterState
-    facts: ClusterAnalysis
+    analysis: ClusterAnalysis
     memory: Memory
     last: Iteration | None
     between_deployments: bool
@@ -152,7 +152,7 @@ def next_iteration(
     """
     if state.superseded:
         return _end_as_superseded(state, requested_colour, last)
-    analysis = derive_facts(state.cluster, capabilities, policy)
+    analysis = analyse_cluster(state.cluster, capabilities, policy)
     memory = _update_memory(analysis, last, last_result, between_deployments=between_deployments)
     context = _Context(state, analysis, memory, last, between_deployments, rolling_back)
 
@@ -191,7 +191,7 @@ def _update_memory(
     step = last.plan.step if last and last.decision is IterationDecision.STEP and result else None
     refusal_reason = result.refused if result else ""
     previous = last.memory if last else None
-    return updated_memory(
+    return update_handover_memory(
         analysis, previous, step, refusal_reason, between_deployments=between_deployments
     )
 
@@ -202,7 +202,7 @@ def _update_memory(
 def _plan_course(context: _Context, course: Course) -> Plan:
     """Plan for the course's goal. Instead of waiting for a learner whose task is gone, remove
     it."""
-    analysis = context.facts
+    analysis = context.analysis
     memory = context.memory
     goal = course.goal(analysis, memory)
     policy = course.relaxed(analysis.policy, memory)
@@ -212,7 +212,7 @@ def _plan_course(context: _Context, course: Course) -> Plan:
         policy = relax_for_rollback(analysis, goal, policy)
     plan = plan_towards(analysis, goal, policy, _find_steps_to_avoid(context, course))
     is_waiting_on_path = plan.decision is PlanDecision.WAIT and plan.path
-    if is_waiting_on_path and (step := lost_learner_step(analysis.observation, memory)):
+    if is_waiting_on_path and (step := plan_stale_learner_removal(analysis.observation, memory)):
         return replace(plan, decision=PlanDecision.STEP, step=step, reason=step.reason)
     return plan
 
@@ -235,7 +235,7 @@ def _revise_route(context: _Context, route: _Route) -> _Route:
             return route
         course = replace(course, last_resort=True)
         return _Route(course, _plan_course(context, course), route.stuck_since)
-    if _awaits_external_protection(context.facts.observation, plan, context.began):
+    if _awaits_external_protection(context.analysis.observation, plan, context.began):
         return replace(route, stuck_since=None)
     if plan.decision is PlanDecision.BLOCKED or (is_overdue and not plan.baking):
         return _fall_back(context, route)
@@ -245,9 +245,9 @@ def _revise_route(context: _Context, route: _Route) -> _Route:
 def _fall_back(context: _Context, stuck: _Route) -> _Route:
     """Reverse a stuck handover to green. If the planner advises against blue, commit to green and
     look for another path."""
-    cluster = context.facts.observation
+    cluster = context.analysis.observation
     refusals = context.memory.refusals
-    fallback = fallback_goal(context.facts, goal_for(cluster, Colour.GREEN))
+    fallback = choose_fallback_goal(context.analysis, goal_for(cluster, Colour.GREEN))
     if fallback != goal_for(cluster, Colour.BLUE):
         course = replace(stuck.course, committed=True)
         return _Route(course, _plan_course(context, course), stuck.stuck_since)
@@ -270,7 +270,7 @@ def _awaits_external_protection(cluster: ClusterObservation, plan: Plan, began: 
         if node.colour is Colour.BLUE and has_external_protection(node, cluster.at)
     ]
     expires_soon = all(
-        (node.foreign_until or 0) <= began + PROTECTION_SECONDS for node in protected
+        (node.foreign_until or 0) <= began + MAX_PROTECTION_WAIT_SECONDS for node in protected
     )
     no_path = plan.decision is PlanDecision.WAIT and len(plan.path) == 1
     return bool(protected) and expires_soon and no_path and not plan.path[0].unhealthy
@@ -300,17 +300,17 @@ def _bake_is_over(context: _Context) -> bool:
     """Whether the bake has lasted long enough. As with any wait, ``stuck_since`` marks its
     start."""
     waited = _seconds_since(context.last.stuck_since if context.last else None, context)
-    return waited >= context.facts.policy.stabilisation_seconds
+    return waited >= context.analysis.policy.stabilisation_seconds
 
 
 def _is_stuck_past_deadline(context: _Context, route: _Route) -> bool:
-    deadline = context.facts.policy.settle_deadline_seconds
+    deadline = context.analysis.policy.settle_deadline_seconds
     return route.stuck_since is not None and context.at - route.stuck_since > deadline
 
 
 def _find_steps_to_avoid(context: _Context, course: Course) -> RefusedSteps:
     """Return the repeatedly refused steps that this course should plan around."""
-    return course.steps_to_avoid(context.facts.policy, context.memory)
+    return course.steps_to_avoid(context.analysis.policy, context.memory)
 
 
 def _list_suspect_voters(context: _Context, plan: Plan) -> list[str]:
@@ -318,7 +318,7 @@ def _list_suspect_voters(context: _Context, plan: Plan) -> list[str]:
     is never delayed, because it does no harm."""
     if plan.step is None or plan.step.kind is StepKind.LOCK:
         return []
-    return context.memory.unconfirmed(context.facts.policy)
+    return context.memory.list_newly_unhealthy_voters(context.analysis.policy)
 
 
 # Decide
@@ -352,9 +352,9 @@ def _build_iteration(context: _Context, route: _Route) -> Iteration:
         baked=route.course.baked,
         last_resort=route.course.last_resort,
         memory=context.memory,
-        asked_before=_asked_before(context, route),
+        asked_before=_count_unavoidable_refusals(context, route),
         settle_seconds=max(
-            ruling.pause or _choose_pause(context, route, ruling), least_pause(number)
+            ruling.pause or _choose_pause(context, route, ruling), get_min_pause_seconds(number)
         ),
         drained_seconds=context.drained_seconds + drain_ruling.draining,
         notified=was_notified or notify,
@@ -371,7 +371,7 @@ def _add_voter_locks(context: _Context, route: _Route) -> _Route:
     )
     if locks_refused or not context.between_deployments or context.state.busy:
         return route
-    return replace(route, plan=with_votes_locked(context.facts, route.plan))
+    return replace(route, plan=with_votes_locked(context.analysis, route.plan))
 
 
 def _adopt_plan_decision(context: _Context, route: _Route) -> _Ruling:
@@ -390,10 +390,10 @@ def _adopt_plan_decision(context: _Context, route: _Route) -> _Ruling:
     elif plan.decision is PlanDecision.BLOCKED and course.colour is Colour.BLUE:
         # Wait, because the obstacle may go away, or else last-resort mode will begin. Even in that
         # mode, wait for a low desired count to be raised: only three reverse handovers can start.
-        has_too_few_tasks = context.state.cluster.desired < context.facts.policy.minimum_voters
+        has_too_few_tasks = context.state.cluster.desired < context.analysis.policy.minimum_voters
         if (has_too_few_tasks and not context.between_deployments) or not course.last_resort:
             decision = IterationDecision.WAIT
-    refusals = context.memory.refusals_text() if decision is not IterationDecision.DONE else ""
+    refusals = context.memory.describe_refusals() if decision is not IterationDecision.DONE else ""
     return _Ruling(decision, f"{reason} {refusals}".strip())
 
 
@@ -401,9 +401,9 @@ def _wait_for_users(context: _Context, ruling: _Ruling, goal: Colour) -> _Ruling
     """Before blue may stop, give its users some time to leave."""
     if ruling.decision is not IterationDecision.DONE or goal is not Colour.GREEN:
         return ruling
-    wait = drain_wait(
+    wait = decide_drain_wait(
         context.state.cluster,
-        context.facts.policy,
+        context.analysis.policy,
         context.drained_seconds,
         context.at - context.began,
     )
@@ -428,7 +428,7 @@ def _apply_rules_between_deployments(
         )
     if _is_lock_step(ruling, plan):
         return ruling
-    verdict = decide_without_deployment(context.facts, plan, problem_since)
+    verdict = decide_without_deployment(context.analysis, plan, problem_since)
     if verdict is None:
         return ruling
     decision, reason = verdict
@@ -441,7 +441,9 @@ def _wait_for_stop(context: _Context, ruling: _Ruling, plan: Plan) -> _Ruling:
     if not context.rolling_back or context.state.stopped or _is_lock_step(ruling, plan):
         return ruling
     reason = f"{ruling.reason} Waiting for the deployment to stop."
-    return replace(ruling, decision=IterationDecision.WAIT, reason=reason, pause=max(PAUSES))
+    return replace(
+        ruling, decision=IterationDecision.WAIT, reason=reason, pause=max(PAUSE_RANGE_SECONDS)
+    )
 
 
 def _enforce_timeout(context: _Context, ruling: _Ruling) -> _Ruling:
@@ -463,19 +465,19 @@ def _find_problem_since(context: _Context, plan: Plan) -> float | None:
     if (
         not context.between_deployments
         or context.state.busy
-        or not trouble_text(context.facts, plan)
+        or not trouble_text(context.analysis, plan)
     ):
         return None
     since = context.last.problem_since if context.last else None
     return since or context.at
 
 
-def _asked_before(context: _Context, route: _Route) -> int:
+def _count_unavoidable_refusals(context: _Context, route: _Route) -> int:
     """Return how often the planned step was refused if the search failed to avoid it, or else 0."""
     step = route.plan.step
     if step is None or (step.kind, step.address) not in _find_steps_to_avoid(context, route.course):
         return 0
-    return context.memory.tried(step)
+    return context.memory.count_refusals(step)
 
 
 def _is_rollback_stuck(context: _Context, route: _Route, ruling: _Ruling) -> bool:
@@ -494,7 +496,7 @@ def _choose_pause(context: _Context, route: _Route, ruling: _Ruling) -> int:
     A step only returns once it's done, so it needs no pause unless steps are being refused without
     progress.
     """
-    shortest, longest = PAUSES
+    shortest, longest = PAUSE_RANGE_SECONDS
     since = route.stuck_since
     if ruling.decision is IterationDecision.STEP and (since is None or not context.memory.refusals):
         return 0
@@ -517,7 +519,7 @@ class DrainWait:
     """Seconds until the next observation, or 0 to stop waiting."""
 
 
-def drain_wait(
+def decide_drain_wait(
     cluster: ClusterObservation, policy: Policy, waited: int, elapsed: float
 ) -> DrainWait:
     """Decide whether to keep waiting for blue's users to disconnect, now that blue could stop.
@@ -526,7 +528,7 @@ def drain_wait(
     handover began, both in seconds. The pauses are added up instead of measured, because in a
     rehearsal the deployment's clock runs faster than the cluster's.
     """
-    users = users_of_blue(cluster)
+    users = count_blue_users(cluster)
     max_wait = policy.drain_minutes * 60
     if users is None or not max_wait:
         return DrainWait("", 0)
@@ -543,7 +545,7 @@ def drain_wait(
     return DrainWait(f"{text} min.", min(DRAIN_PAUSE_SECONDS, remaining))
 
 
-def users_of_blue(cluster: ClusterObservation) -> int | None:
+def count_blue_users(cluster: ClusterObservation) -> int | None:
     """Return how many users are connected to blue tasks, or ``None`` if no task reports that."""
     counts = [
         node.connections

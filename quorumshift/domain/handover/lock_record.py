@@ -21,7 +21,7 @@ SLACK_SECONDS = 120.0
 """How much the recorded and reported expiry of one protection may differ. ECS counts from our
 request, which comes several calls after we read the clock, and restored protection is rounded up to
 a minute."""
-MOST_MINUTES = 2880
+MAX_PROTECTION_MINUTES = 2880
 """The longest time that ECS protects a task for (API reference of UpdateTaskProtection)."""
 
 
@@ -42,7 +42,7 @@ class LockRecord:
         return f"until:{math.ceil(self.until)} before:{before}"
 
 
-def read_lock_record(text: str | None) -> LockRecord | None:
+def parse_lock_record(text: str | None) -> LockRecord | None:
     """Parse the tag's value, or return ``None`` if it's missing or malformed."""
     fields = read_fields(text, until=r"\d{1,12}", before=r"\d{1,12}|-")
     if fields is None:
@@ -51,7 +51,7 @@ def read_lock_record(text: str | None) -> LockRecord | None:
     return LockRecord(float(fields["until"]), before)
 
 
-def foreign_until(record: LockRecord | None, locked_until: float | None) -> float | None:
+def find_external_expiry(record: LockRecord | None, locked_until: float | None) -> float | None:
     """Return when the task's protection would expire without our lock, or ``None`` if it would have
     none. The result equals ``locked_until``, the expiry that ECS reports, if we hold no lock.
 
@@ -67,7 +67,7 @@ def foreign_until(record: LockRecord | None, locked_until: float | None) -> floa
     return record.before
 
 
-def record_for_lock(
+def build_lock_record(
     record: LockRecord | None, locked_until: float | None, now: float, minutes: int
 ) -> LockRecord | None:
     """Build the record to write before locking a task for ``minutes``. Return ``None`` if no lock
@@ -75,7 +75,7 @@ def record_for_lock(
     until = now + minutes * 60
     if locked_until is not None and locked_until > until:
         return None
-    external_expiry = foreign_until(record, locked_until)
+    external_expiry = find_external_expiry(record, locked_until)
     return LockRecord(
         until, external_expiry if external_expiry is not None and external_expiry > now else None
     )
@@ -92,9 +92,9 @@ def minutes_to_restore(
         locked_until = record.until  # ECS's answer may be from before the lock
     if locked_until is None or locked_until <= now:
         return None
-    external_expiry = foreign_until(record, locked_until)
+    external_expiry = find_external_expiry(record, locked_until)
     if external_expiry == locked_until:
         return None
     if external_expiry is None:
         return 0
-    return max(0, min(MOST_MINUTES, math.ceil((external_expiry - now) / 60)))
+    return max(0, min(MAX_PROTECTION_MINUTES, math.ceil((external_expiry - now) / 60)))

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
-from quorumshift.domain.cluster.health import ClusterHealth, health_of
+from quorumshift.domain.cluster.health import ClusterHealth, evaluate_health
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -26,11 +26,11 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.text import comma_list
 
-RENEW_BELOW = 0.25
+RENEW_BELOW_FRACTION = 0.25
 """A lock is renewed when less than this share of its time is left."""
 RENEWALS_PER_LOCK = 3
 """How many times a deployment's polls renew a lock within one lock duration."""
-SHORTEST_MINUTES = 60
+MIN_LOCK_MINUTES = 60
 """CodeDeploy waits this long for the handover's result, and only the handover renews locks in that
 time. It also covers three of a deployment's slowest polls."""
 
@@ -40,7 +40,7 @@ def is_locked(node: Node, at: float) -> bool:
     return node.task is not None and node.locked_until is not None and node.locked_until > at
 
 
-def locked(observation: ClusterObservation) -> tuple[Node, ...]:
+def list_locked_nodes(observation: ClusterObservation) -> tuple[Node, ...]:
     """Return the nodes whose tasks are protected, by quorumshift or by anyone else."""
     return tuple(node for node in observation.nodes if is_locked(node, observation.at))
 
@@ -57,25 +57,27 @@ def has_external_protection(node: Node, at: float) -> bool:
     return is_locked(node, at) and foreign is not None and foreign > at
 
 
-def our_locks(observation: ClusterObservation) -> tuple[Node, ...]:
+def list_nodes_with_our_lock(observation: ClusterObservation) -> tuple[Node, ...]:
     return tuple(node for node in observation.nodes if has_our_lock(node, observation.at))
 
 
-def locked_votes(observation: ClusterObservation) -> tuple[Node, ...]:
+def list_locked_voters(observation: ClusterObservation) -> tuple[Node, ...]:
     """Return the locked nodes that may be voters.
 
     Without a confirmed member list, that includes every node that we've locked. Some servers list
     no members while they lack a quorum, or if they reject our credentials.
     """
-    possible_voters = our_locks(observation) if observation.membership_unknown else ()
+    possible_voters = (
+        list_nodes_with_our_lock(observation) if observation.membership_unknown else ()
+    )
     return tuple(
         node
-        for node in locked(observation)
+        for node in list_locked_nodes(observation)
         if node.role is RaftRole.VOTER or node in possible_voters
     )
 
 
-def protected_by_others(observation: ClusterObservation) -> str:
+def describe_external_protection(observation: ClusterObservation) -> str:
     """Return a clause that lists the externally protected tasks, or an empty string."""
     addresses = [
         node.address for node in observation.nodes if has_external_protection(node, observation.at)
@@ -85,17 +87,17 @@ def protected_by_others(observation: ClusterObservation) -> str:
     return f", and scale-in protection on {comma_list(addresses)} was set outside quorumshift"
 
 
-def renewal_step(
+def plan_lock_renewal(
     observation: ClusterObservation, wanted: frozenset[str], policy: Policy
 ) -> Step | None:
     """Return a step that renews the locks that are about to expire, if there are any.
 
     Only the locks on responsive voters and on the ``wanted`` addresses are renewed.
     """
-    cutoff = observation.at + policy.lock_minutes * 60 * RENEW_BELOW
+    cutoff = observation.at + policy.lock_minutes * 60 * RENEW_BELOW_FRACTION
     expiring = [
         node
-        for node in locked(observation)
+        for node in list_locked_nodes(observation)
         if node.locked_until is not None
         and node.locked_until <= cutoff
         and (node.address in wanted or (node.role is RaftRole.VOTER and node.report))
@@ -103,10 +105,10 @@ def renewal_step(
     if not expiring:
         return None
     reason = f"The lock on {comma_list(node.address for node in expiring)} is about to expire."
-    return lock_step(StepKind.LOCK, expiring, reason)
+    return build_lock_step(StepKind.LOCK, expiring, reason)
 
 
-def quorum_lock_step(
+def plan_quorum_lock(
     observation: ClusterObservation, policy: Policy, health: ClusterHealth | None = None
 ) -> Step | None:
     """Return the next step that gets or keeps a quorum of voters locked, if any is possible and
@@ -118,22 +120,22 @@ def quorum_lock_step(
     slots for a quorum, the locks go where the loss of one colour would do harm.
     """
     voters = observation.voters
-    health = health or health_of(observation, policy)
+    health = health or evaluate_health(observation, policy)
     lockable = [
         node for node in _list_lock_candidates(observation, health) if node.task is not None
     ]
     locked_voters = [node for node in lockable if is_locked(node, observation.at)]
     missing = quorum(len(voters)) - len(locked_voters)
     if missing > 0:
-        free_slots = observation.desired - len(locked(observation))
+        free_slots = observation.desired - len(list_locked_nodes(observation))
         unlocked = [node for node in lockable if node not in locked_voters]
         needed_slots = min(missing, len(unlocked)) - free_slots
-        if to_release := _locks_in_the_way(observation, lockable, needed_slots):
+        if to_release := _choose_locks_to_release(observation, lockable, needed_slots):
             reason = (
                 f"The lock on {comma_list(node.address for node in to_release)} is not protecting "
                 "a healthy voter."
             )
-            return lock_step(StepKind.RELEASE, to_release, reason)
+            return build_lock_step(StepKind.RELEASE, to_release, reason)
         # The order matters only if we can't lock a whole quorum, because any locked quorum
         # survives when either colour is stopped.
         if free_slots < missing:
@@ -143,11 +145,11 @@ def quorum_lock_step(
             reason = (
                 f"At least {quorum(len(voters))} of {len(voters)} voters (a quorum) must be locked."
             )
-            return lock_step(StepKind.LOCK, to_lock, reason)
-    return renewal_step(observation, frozenset(), policy)
+            return build_lock_step(StepKind.LOCK, to_lock, reason)
+    return plan_lock_renewal(observation, frozenset(), policy)
 
 
-def lock_all_step(
+def plan_locking_all_voters(
     observation: ClusterObservation, policy: Policy, health: ClusterHealth | None = None
 ) -> Step | None:
     """Return a step that locks as many more healthy voters as there are free slots, or ``None``.
@@ -155,28 +157,28 @@ def lock_all_step(
     Locking a quorum preserves the quorum if all other tasks stop. Locking every voter also
     preserves the failure tolerance.
     """
-    lockable = _list_lock_candidates(observation, health or health_of(observation, policy))
+    lockable = _list_lock_candidates(observation, health or evaluate_health(observation, policy))
     unlocked = [
         node for node in lockable if node.task is not None and not is_locked(node, observation.at)
     ]
-    free_slots = max(0, observation.desired - len(locked(observation)))
+    free_slots = max(0, observation.desired - len(list_locked_nodes(observation)))
     if not unlocked[:free_slots]:
         return None
     reason = "Locking every voter ensures that ECS stops only non-voting tasks."
-    return lock_step(StepKind.LOCK, unlocked[:free_slots], reason)
+    return build_lock_step(StepKind.LOCK, unlocked[:free_slots], reason)
 
 
-def unneeded_locks(observation: ClusterObservation, policy: Policy) -> tuple[Node, ...]:
+def list_unneeded_locks(observation: ClusterObservation, policy: Policy) -> tuple[Node, ...]:
     """Return the nodes that we've locked but that need no lock between deployments. These are the
     non-voters, or all nodes if ``raft.reconcile`` is off."""
     return tuple(
         node
-        for node in our_locks(observation)
+        for node in list_nodes_with_our_lock(observation)
         if not policy.reconcile or node.role is not RaftRole.VOTER
     )
 
 
-def unlocked_votes(
+def explain_unlocked_voters(
     observation: ClusterObservation,
     policy: Policy,
     *,
@@ -189,7 +191,7 @@ def unlocked_votes(
     deployment normally locks every voter that it can, ``why_released`` is the explanation for a
     healthy voter that is unlocked despite a free slot.
     """
-    complaints = health_of(observation, policy).complaints
+    complaints = evaluate_health(observation, policy).complaints
     reasons = {}
     for node in observation.voters:
         if is_locked(node, observation.at):
@@ -202,7 +204,9 @@ def unlocked_votes(
             reasons[node.address] = (
                 f"only healthy voters are locked, and {node.address} {complaint}"
             )
-        elif deploying and why_released and len(locked(observation)) < observation.desired:
+        elif (
+            deploying and why_released and len(list_locked_nodes(observation)) < observation.desired
+        ):
             reasons[node.address] = why_released
         else:
             reasons[node.address] = _why_healthy_voter_unlocked(observation, policy, deploying)
@@ -212,11 +216,11 @@ def unlocked_votes(
 def _why_healthy_voter_unlocked(
     observation: ClusterObservation, policy: Policy, deploying: bool
 ) -> str:
-    protected = len(locked(observation))
+    protected = len(list_locked_nodes(observation))
     if protected >= observation.desired:
         return (
             f"ECS limits protected tasks to the desired count ({observation.desired}), with "
-            f"{protected} already protected{protected_by_others(observation)}"
+            f"{protected} already protected{describe_external_protection(observation)}"
         )
     if deploying:
         return "only a quorum of voters needs to be locked during a deployment"
@@ -225,7 +229,9 @@ def _why_healthy_voter_unlocked(
     return "the periodic reconciler will lock this voter within ten minutes"
 
 
-def without_locks(observation: ClusterObservation, nodes: Collection[Node]) -> ClusterObservation:
+def simulate_lock_release(
+    observation: ClusterObservation, nodes: Collection[Node]
+) -> ClusterObservation:
     """Return the observation as it would be after releasing our locks on ``nodes``."""
     return replace(
         observation,
@@ -236,14 +242,14 @@ def without_locks(observation: ClusterObservation, nodes: Collection[Node]) -> C
     )
 
 
-def lock_step(kind: StepKind, nodes: Iterable[Node], reason: str) -> Step:
+def build_lock_step(kind: StepKind, nodes: Iterable[Node], reason: str) -> Step:
     """Build one step that locks or releases all ``nodes``, each of which must have a task."""
     first, *rest = sorted(nodes, key=lambda node: node.address)
     tasks = tuple(node.task for node in (first, *rest) if node.task is not None)
     return Step(kind, first.address, first.raft_id, first.task, reason, tasks)
 
 
-def _locks_in_the_way(
+def _choose_locks_to_release(
     observation: ClusterObservation, lockable: list[Node], needed_slots: int
 ) -> list[Node]:
     """Choose nodes to release in order to free slots for the ``lockable`` voters: all non-voters,
@@ -252,7 +258,7 @@ def _locks_in_the_way(
         return []
     releasable = [
         node
-        for node in our_locks(observation)
+        for node in list_nodes_with_our_lock(observation)
         if node not in lockable and not has_external_protection(node, observation.at)
     ]
     non_voters = [node for node in releasable if node.role is not RaftRole.VOTER]

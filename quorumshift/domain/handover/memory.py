@@ -16,7 +16,11 @@ from enum import StrEnum
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis, why_unfit
-from quorumshift.domain.handover.locks import RENEW_BELOW, locked, our_locks
+from quorumshift.domain.handover.locks import (
+    RENEW_BELOW_FRACTION,
+    list_locked_nodes,
+    list_nodes_with_our_lock,
+)
 from quorumshift.domain.handover.steps import Plan, RefusedSteps, Step, StepKind
 from quorumshift.domain.serialization import stored_as
 
@@ -42,12 +46,14 @@ class Refusal:
     """The reason for the last refusal."""
 
     @property
-    def lasted(self) -> float:
+    def duration_seconds(self) -> float:
         return self.until - self.since
 
     def text(self) -> str:
         """Describe the refusal in a sentence."""
-        tries = "once" if self.times == 1 else f"{self.times} times in {self.lasted:.0f} s"
+        tries = (
+            "once" if self.times == 1 else f"{self.times} times in {self.duration_seconds:.0f} s"
+        )
         return f'The step "{self.kind} {self.address}" failed {tries} ({self.why}).'
 
 
@@ -96,16 +102,16 @@ class Memory:
     """The learners in the last reliable member list, and any node that we've since tried to
     admit."""
 
-    def lasting(self, policy: Policy) -> RefusedSteps:
+    def find_persistent_refusals(self, policy: Policy) -> RefusedSteps:
         """Return the steps that were refused for so long that the search should avoid them."""
         threshold = policy.stabilisation_seconds
         return frozenset(
             (refusal.kind, refusal.address)
             for refusal in self.refusals
-            if refusal.lasted >= threshold
+            if refusal.duration_seconds >= threshold
         )
 
-    def unreachable(self, policy: Policy) -> frozenset[str]:
+    def find_long_unhealthy_voters(self, policy: Policy) -> frozenset[str]:
         """Return the voters that have been unhealthy for longer than the settle deadline."""
         return frozenset(
             member.address
@@ -113,7 +119,7 @@ class Memory:
             if member.votes and self.at - member.since > policy.settle_deadline_seconds
         )
 
-    def unconfirmed(self, policy: Policy) -> list[str]:
+    def list_newly_unhealthy_voters(self, policy: Policy) -> list[str]:
         """Return the voters that have looked unhealthy for less than ``stabilisation_seconds``. No
         step relies on that yet, because a single late response looks the same."""
         threshold = policy.stabilisation_seconds
@@ -123,18 +129,18 @@ class Memory:
             if member.votes and self.at - member.since < threshold
         )
 
-    def tried(self, step: Step) -> int:
+    def count_refusals(self, step: Step) -> int:
         return sum(
             refusal.times
             for refusal in self.refusals
             if (refusal.kind, refusal.address) == (step.kind, step.address)
         )
 
-    def refusals_text(self) -> str:
+    def describe_refusals(self) -> str:
         return " ".join(refusal.text() for refusal in self.refusals)
 
 
-def updated_memory(
+def update_handover_memory(
     analysis: ClusterAnalysis,
     last: Memory | None,
     step: Step | None,
@@ -150,7 +156,7 @@ def updated_memory(
     """
     previous = last or Memory()
     cluster = analysis.observation
-    configuration = _configuration(analysis)
+    configuration = _summarize_configuration(analysis)
     voters_changed = not analysis.problems and _list_voter_entries(
         previous.configuration
     ) != _list_voter_entries(configuration)
@@ -158,9 +164,9 @@ def updated_memory(
     if step is not None:
         refusals = _update_refusals(refusals, step, refusal_reason, analysis, previous)
     unhealthy = previous.unhealthy
-    if analysis.known:
+    if analysis.is_plannable:
         unhealthy = tuple(
-            _list_unhealthy_members(analysis, previous, gone_tasks=between_deployments)
+            _list_unhealthy_members(analysis, previous, include_missing_tasks=between_deployments)
         )
     memory = replace(
         previous, at=cluster.at, configuration=configuration, refusals=refusals, unhealthy=unhealthy
@@ -173,7 +179,7 @@ def updated_memory(
     )
 
 
-def lost_learner_step(cluster: ClusterObservation, memory: Memory) -> Step | None:
+def plan_stale_learner_removal(cluster: ClusterObservation, memory: Memory) -> Step | None:
     """Return a step that removes an unreachable learner whose address now belongs to another task,
     if there is one. The new task has an empty disk, and must be admitted as a new member."""
     for learner in memory.learners:
@@ -184,7 +190,9 @@ def lost_learner_step(cluster: ClusterObservation, memory: Memory) -> Step | Non
     return None
 
 
-def excluded_nodes(cluster: ClusterObservation, memory: Memory, colour: Colour) -> frozenset[str]:
+def find_excluded_nodes(
+    cluster: ClusterObservation, memory: Memory, colour: Colour
+) -> frozenset[str]:
     """Return the addresses of this colour that should not become voters.
 
     Nodes that were removed for being unreachable are excluded until they respond again. For blue,
@@ -193,7 +201,9 @@ def excluded_nodes(cluster: ClusterObservation, memory: Memory, colour: Colour) 
     of_colour = [node for node in cluster.nodes if node.colour is colour]
     non_voters = [node for node in of_colour if node.role is not RaftRole.VOTER]
     removed = {
-        node.address for node in non_voters if node.task in memory.removed and not _answers(node)
+        node.address
+        for node in non_voters
+        if node.task in memory.removed and not _is_responsive(node)
     }
     if colour is Colour.GREEN:  # a rollback is better than a choice among green nodes
         return frozenset(removed)
@@ -204,11 +214,11 @@ def excluded_nodes(cluster: ClusterObservation, memory: Memory, colour: Colour) 
     return frozenset(removed | slow if alternatives else removed)
 
 
-def is_done(step: Step, analysis: ClusterAnalysis) -> bool | None:
+def is_step_done(step: Step, analysis: ClusterAnalysis) -> bool | None:
     """Whether the observation shows the step's effect, or ``None`` if it's inconclusive."""
     cluster = analysis.observation
     if step.kind is StepKind.RELEASE:
-        return {node.task for node in our_locks(cluster)}.isdisjoint(step.tasks)
+        return {node.task for node in list_nodes_with_our_lock(cluster)}.isdisjoint(step.tasks)
     if step.kind is StepKind.LOCK:
         return _are_locked(step.tasks, cluster, analysis.policy)
     if step.kind is StepKind.END:
@@ -229,9 +239,9 @@ def is_done(step: Step, analysis: ClusterAnalysis) -> bool | None:
 
 def _are_locked(tasks: tuple[str, ...], cluster: ClusterObservation, policy: Policy) -> bool:
     """Whether all of these tasks that still exist have a lock that need not be renewed yet."""
-    expiry_by_task = {node.task: node.locked_until or 0.0 for node in locked(cluster)}
+    expiry_by_task = {node.task: node.locked_until or 0.0 for node in list_locked_nodes(cluster)}
     existing_tasks = {node.task for node in cluster.nodes}
-    renewal_cutoff = cluster.at + policy.lock_minutes * 60 * RENEW_BELOW
+    renewal_cutoff = cluster.at + policy.lock_minutes * 60 * RENEW_BELOW_FRACTION
     return all(
         expiry_by_task.get(task, 0.0) > renewal_cutoff for task in tasks if task in existing_tasks
     )
@@ -254,7 +264,7 @@ def _update_refusals(
         if (refusal.kind, refusal.address) == (step.kind, step.address)
     ]
     others = tuple(refusal for refusal in refusals if refusal not in earlier)
-    done = is_done(step, analysis)
+    done = is_step_done(step, analysis)
     if done or (done is None and not refusal_reason):
         return others
     why = refusal_reason or "the request was accepted, but the change has not taken effect"
@@ -270,7 +280,7 @@ def _update_refusals(
 
 
 def _list_unhealthy_members(
-    analysis: ClusterAnalysis, previous: Memory, *, gone_tasks: bool
+    analysis: ClusterAnalysis, previous: Memory, *, include_missing_tasks: bool
 ) -> list[UnhealthyMember]:
     """List the unhealthy voters and learners that have a task, and when each problem began.
 
@@ -283,7 +293,7 @@ def _list_unhealthy_members(
         is_voter = node.role is RaftRole.VOTER
         if is_voter:
             unhealthy = node.address in analysis.health.complaints or node.task is None
-            is_tracked = node.task is not None or (gone_tasks and not node.stopping)
+            is_tracked = node.task is not None or (include_missing_tasks and not node.stopping)
         else:
             is_learner = node.role is RaftRole.LEARNER
             unhealthy = is_learner and bool(why_unfit(node, analysis.leader, analysis.policy))
@@ -331,12 +341,12 @@ def _find_overdue_learners(memory: Memory, policy: Policy) -> set[str]:
     }
 
 
-def _answers(node: Node) -> bool:
+def _is_responsive(node: Node) -> bool:
     """Whether the node responded. A non-member has no report, so check its connection count too."""
     return node.report is not None or node.connections is not None
 
 
-def _configuration(analysis: ClusterAnalysis) -> tuple[str, ...]:
+def _summarize_configuration(analysis: ClusterAnalysis) -> tuple[str, ...]:
     """List the voters, learners, leader and locks as strings, to compare between iterations."""
     cluster = analysis.observation
     leader = analysis.health.leader

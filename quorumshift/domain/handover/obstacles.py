@@ -12,34 +12,34 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from quorumshift.domain.cluster.health import (
-    alarms,
+    describe_foreign_nodes,
+    describe_server_alarms,
     explain_missing_list,
-    foreign_nodes_text,
-    limited_nodes,
-    never_confirmable,
+    is_member_list_unconfirmable,
+    list_limited_nodes,
 )
 from quorumshift.domain.cluster.observation import Colour, quorum
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.goal import awaits_tasks
-from quorumshift.domain.handover.locks import protected_by_others
+from quorumshift.domain.handover.locks import describe_external_protection
 from quorumshift.domain.handover.path import (
     PlannerInput,
     Rows,
     awaits_election,
+    build_current_row,
+    count_missing_voters,
     find_path,
-    is_forward,
-    missing_voters,
-    present_row,
+    is_towards_green,
 )
 from quorumshift.domain.handover.steps import Goal, LockCover, Plan, PlanDecision
-from quorumshift.domain.text import and_list, comma_list, counted
+from quorumshift.domain.text import and_list, comma_list, format_count
 
 Obstacle = tuple[str, str]
 """Why the handover cannot continue, and what the operator can do."""
 
 
-def goal_obstacle(analysis: ClusterAnalysis, goal: Goal, policy: Policy) -> Obstacle | None:
+def find_goal_obstacle(analysis: ClusterAnalysis, goal: Goal, policy: Policy) -> Obstacle | None:
     """Return what makes the goal impossible or unsafe on any path, or ``None``."""
     observation = analysis.observation
     capabilities = analysis.capabilities
@@ -68,10 +68,10 @@ def goal_obstacle(analysis: ClusterAnalysis, goal: Goal, policy: Policy) -> Obst
         )
     if observation.unsupported:
         return " ".join(observation.unsupported), "Then try again."
-    alarm_messages = alarms(observation)
+    alarm_messages = describe_server_alarms(observation)
     if alarm_messages and to_green:
         return " ".join(alarm_messages), "Clear the alarm, then try again."
-    if never_confirmable(observation, analysis.health, policy):
+    if is_member_list_unconfirmable(observation, analysis.health, policy):
         return explain_missing_list(observation, capabilities.limited_contract)
     if not goal.voters:
         return (
@@ -84,21 +84,22 @@ def goal_obstacle(analysis: ClusterAnalysis, goal: Goal, policy: Policy) -> Obst
 def _check_voter_count(voter_count: int, policy: Policy) -> Obstacle | None:
     if voter_count < policy.minimum_voters:
         return (
-            f"The cluster would have only {counted(voter_count, 'voter')}, but raft.minimum_voters "
+            f"The cluster would have only {format_count(voter_count, 'voter')}, "
+            "but raft.minimum_voters "
             f"is {policy.minimum_voters}.",
             "Run more tasks, or lower raft.minimum_voters.",
         )
     tolerance = voter_count - quorum(voter_count)
     if tolerance < policy.tolerance:
         return (
-            f"A cluster with {counted(voter_count, 'voter')} can tolerate "
-            f"{counted(tolerance, 'failure')}, but raft.tolerance is {policy.tolerance}.",
+            f"A cluster with {format_count(voter_count, 'voter')} can tolerate "
+            f"{format_count(tolerance, 'failure')}, but raft.tolerance is {policy.tolerance}.",
             "Run more tasks, or lower raft.tolerance.",
         )
     return None
 
 
-def _lock_variants(planner_input: PlannerInput) -> Iterator[tuple[PlannerInput, LockCover]]:
+def _list_lock_variants(planner_input: PlannerInput) -> Iterator[tuple[PlannerInput, LockCover]]:
     """Yield each acceptable set of locking rules, as a planner input and a cover, strictest first.
 
     A handover to green must keep a quorum locked, unless the policy allows less. A reverse handover
@@ -110,7 +111,7 @@ def _lock_variants(planner_input: PlannerInput) -> Iterator[tuple[PlannerInput, 
     voters.
     """
     policy = planner_input.policy
-    reverse_covers = () if is_forward(planner_input) else (LockCover.EITHER,)
+    reverse_covers = () if is_towards_green(planner_input) else (LockCover.EITHER,)
     for cover in (LockCover.QUORUM, *reverse_covers):
         yield planner_input, cover
     if policy.allow_unlocked or not policy.tolerance:
@@ -122,10 +123,10 @@ def _lock_variants(planner_input: PlannerInput) -> Iterator[tuple[PlannerInput, 
 
 
 def _has_path(planner_input: PlannerInput) -> bool:
-    return any(find_path(*variant) is not None for variant in _lock_variants(planner_input))
+    return any(find_path(*variant) is not None for variant in _list_lock_variants(planner_input))
 
 
-def search_variants(planner_input: PlannerInput) -> Iterator[tuple[PlannerInput, LockCover]]:
+def list_search_variants(planner_input: PlannerInput) -> Iterator[tuple[PlannerInput, LockCover]]:
     """Yield each planner input and cover with which to search for a path, best first.
 
     Some servers admit no new member while a voter is disconnected. A reverse handover tries anyway
@@ -136,9 +137,9 @@ def search_variants(planner_input: PlannerInput) -> Iterator[tuple[PlannerInput,
         node.address not in planner_input.healthy for node in planner_input.observation.voters
     )
     needs_every_voter = planner_input.capabilities.joins_need_every_voter
-    for variant, cover in _lock_variants(planner_input):
+    for variant, cover in _list_lock_variants(planner_input):
         yield variant, cover
-        if has_unhealthy_voter and needs_every_voter and not is_forward(planner_input):
+        if has_unhealthy_voter and needs_every_voter and not is_towards_green(planner_input):
             yield replace(variant, assume_admission=True), cover
 
 
@@ -148,18 +149,18 @@ def plan_without_path(planner_input: PlannerInput) -> Plan:
     The votes stay locked meanwhile. Only a blocked handover to green gives up at once: it is better
     to roll back, and the reverse handover takes the locks that it needs.
     """
-    current_row = present_row(planner_input)
+    current_row = build_current_row(planner_input)
     needs_green = not current_row.quorum_without_green
     wait_reason = _explain_temporary_obstacle(planner_input)
-    if wait_reason or not is_forward(planner_input):
-        lock = planner_input.quorum_lock_step()
+    if wait_reason or not is_towards_green(planner_input):
+        lock = planner_input.plan_quorum_lock()
         if lock:
             return Plan(PlanDecision.STEP, lock, lock.reason, "", (current_row,), needs_green)
     if wait_reason:
         return Plan(PlanDecision.WAIT, None, wait_reason, "", (current_row,), needs_green)
     # One observation may mistake our lock for somebody else's: ECS may show a lock's record
     # earlier or later than the lock. So wait for another observation.
-    external_protection = protected_by_others(planner_input.observation)
+    external_protection = describe_external_protection(planner_input.observation)
     decision = PlanDecision.WAIT if external_protection else PlanDecision.BLOCKED
     return Plan(
         decision,
@@ -170,24 +171,25 @@ def plan_without_path(planner_input: PlannerInput) -> Plan:
     )
 
 
-def plan_beside_goal(planner_input: PlannerInput, path: Rows) -> Plan:
+def plan_with_extra_voters(planner_input: PlannerInput, path: Rows) -> Plan:
     """Return the plan for a reverse handover that has to keep voters outside its goal.
 
     It locks a quorum first. Then it waits if the extra voters stand in for missing blue tasks, and
     is blocked if no blue node is able to remove them.
     """
     lock = None
-    if not planner_input.no_locks:
-        lock = planner_input.quorum_lock_step()
+    if not planner_input.locks_refused:
+        lock = planner_input.plan_quorum_lock()
     needs_green = not path[0].quorum_without_green
     if lock:
         return Plan(PlanDecision.STEP, lock, lock.reason, "", path, needs_green)
     extra_voters = comma_list(sorted(planner_input.extra_voters))
     goal = comma_list(sorted(planner_input.goal.voters))
-    if missing_voters(planner_input):
+    if count_missing_voters(planner_input):
         verb = "remains a voter" if len(planner_input.extra_voters) == 1 else "remain voters"
         reason = (
-            f"{missing_tasks_text(planner_input)} In the meantime, {extra_voters} {verb} alongside "
+            f"{describe_missing_tasks(planner_input)} In the meantime, "
+            f"{extra_voters} {verb} alongside "
             f"{goal}."
         )
         return Plan(PlanDecision.WAIT, None, reason, "", path, needs_green)
@@ -195,7 +197,7 @@ def plan_beside_goal(planner_input: PlannerInput, path: Rows) -> Plan:
         f"{extra_voters} remains a voter alongside {goal}, because a leader cannot remove itself "
         f"and {_describe_limited_nodes(planner_input)}."
     )
-    are_locked = planner_input.extra_voters <= planner_input.facts.locked
+    are_locked = planner_input.extra_voters <= planner_input.analysis.locked
     when = (
         f"Before the lock on {extra_voters} expires"
         if are_locked
@@ -212,15 +214,15 @@ def _explain_temporary_obstacle(planner_input: PlannerInput) -> str:
     """Return a reason to wait if an election, a voter's recovery or a new task could open a path.
     Otherwise, return an empty string."""
     if awaits_election(planner_input):
-        leader = planner_input.facts.leader.address
+        leader = planner_input.analysis.leader.address
         return f"Waiting for the leader {leader} to stop, which will trigger an election."
     if _has_path(replace(planner_input, assume_recovery=True)):
         return (
             "The handover cannot currently meet the [raft] safety "
-            f"settings{voter_complaints(planner_input)}."
+            f"settings{format_voter_complaints(planner_input)}."
         )
     if awaits_tasks(planner_input.observation, planner_input.goal):
-        return missing_tasks_text(planner_input)
+        return describe_missing_tasks(planner_input)
     return ""
 
 
@@ -233,7 +235,9 @@ def _diagnose_missing_path(planner_input: PlannerInput) -> Obstacle:
         leadership_transfer=True,
         learners_at_a_time=learners,
     )
-    if limited_nodes(planner_input.observation) and _is_blocked_by_limited_nodes(planner_input):
+    if list_limited_nodes(planner_input.observation) and _is_blocked_by_limited_nodes(
+        planner_input
+    ):
         return (
             f"The handover cannot continue because {_describe_limited_nodes(planner_input)}.",
             "Deploy a version of the service that supports member removal and leadership transfer.",
@@ -242,7 +246,7 @@ def _diagnose_missing_path(planner_input: PlannerInput) -> Obstacle:
     if planner_input.capabilities != full_capabilities and _has_path(capable_input):
         return _explain_missing_capabilities(planner_input)
     if find_path(planner_input, LockCover.NONE) is not None:
-        external_protection = protected_by_others(planner_input.observation)
+        external_protection = describe_external_protection(planner_input.observation)
         remedy = "Remove that protection" if external_protection else "Increase the desired count"
         return (
             "The handover cannot keep both a quorum and every green voter locked. ECS limits "
@@ -250,10 +254,10 @@ def _diagnose_missing_path(planner_input: PlannerInput) -> Obstacle:
             f"({planner_input.observation.desired}){external_protection}.",
             f"{remedy}, or set raft.allow_unlocked to continue without these locks.",
         )
-    min_tolerance = min(present_row(planner_input).tolerance, planner_input.policy.tolerance)
+    min_tolerance = min(build_current_row(planner_input).tolerance, planner_input.policy.tolerance)
     return (
         "The handover cannot maintain a failure tolerance of "
-        f"{min_tolerance}{voter_complaints(planner_input)}.",
+        f"{min_tolerance}{format_voter_complaints(planner_input)}.",
         "Restore the unhealthy voters, or lower raft.tolerance.",
     )
 
@@ -277,7 +281,7 @@ def _explain_missing_capabilities(planner_input: PlannerInput) -> Obstacle:
             "cannot transfer leadership (the leader must be stopped while it is still a voter)"
         )
     why = f"{capabilities.name} {and_list(limitations)}"
-    if external_protection := protected_by_others(planner_input.observation):
+    if external_protection := describe_external_protection(planner_input.observation):
         return f"{why}{external_protection}.", "Remove that protection, or wait until it expires."
     # Allow for one voter that briefly counts as failed. Fewer than four tasks leave no spare lock.
     required_voters = max(4, 2 * policy.tolerance + 2)
@@ -292,14 +296,14 @@ def _explain_missing_capabilities(planner_input: PlannerInput) -> Obstacle:
     )
     return (
         f"{why}. As a result, the handover cannot maintain "
-        f"{requirement}{voter_complaints(planner_input)}.",
+        f"{requirement}{format_voter_complaints(planner_input)}.",
         f"{advice}.",
     )
 
 
 def _describe_limited_nodes(planner_input: PlannerInput) -> str:
     """Return a clause that names the limited nodes and the operations that they lack."""
-    limited = limited_nodes(planner_input.observation)
+    limited = list_limited_nodes(planner_input.observation)
     verb = "lacks" if len(limited) == 1 else "lack"
     return (
         f"{and_list(limited)} {verb} {and_list(planner_input.capabilities.limited_contract.lacks)}"
@@ -312,11 +316,11 @@ def _is_blocked_by_limited_nodes(planner_input: PlannerInput) -> bool:
     return path_if_capable is not None and find_path(planner_input, LockCover.NONE) is None
 
 
-def missing_tasks_text(planner_input: PlannerInput) -> str:
+def describe_missing_tasks(planner_input: PlannerInput) -> str:
     """Explain why the goal has too few voters: tasks haven't started yet, or are unusable."""
     available = len(planner_input.goal.voters)
     desired = planner_input.observation.desired_voters
-    colour = Colour.GREEN if is_forward(planner_input) else Colour.BLUE
+    colour = Colour.GREEN if is_towards_green(planner_input) else Colour.BLUE
     excluded = [
         node.address
         for node in planner_input.observation.nodes
@@ -324,7 +328,7 @@ def missing_tasks_text(planner_input: PlannerInput) -> str:
     ]
     if not excluded:
         return f"Waiting for ECS to start the {colour} tasks ({available} of {desired} so far)."
-    other_clusters = foreign_nodes_text(
+    other_clusters = describe_foreign_nodes(
         node for node in planner_input.observation.nodes if node.address in excluded
     )
     if other_clusters:
@@ -337,8 +341,8 @@ def missing_tasks_text(planner_input: PlannerInput) -> str:
     )
 
 
-def voter_complaints(planner_input: PlannerInput) -> str:
+def format_voter_complaints(planner_input: PlannerInput) -> str:
     """Return the unhealthy voters' problems in parentheses, or an empty string."""
-    complaints = planner_input.facts.health.complaints
+    complaints = planner_input.analysis.health.complaints
     texts = "; ".join(f"{address} {text}" for address, text in complaints.items())
     return f" ({texts})" if texts else ""

@@ -24,12 +24,16 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.goal import last_removal_impossible
-from quorumshift.domain.handover.locks import has_external_protection, lock_step, quorum_lock_step
+from quorumshift.domain.handover.locks import (
+    build_lock_step,
+    has_external_protection,
+    plan_quorum_lock,
+)
 from quorumshift.domain.handover.search.problem import Counts, Move, NodeGroup, Operation, Problem
 from quorumshift.domain.handover.search.space import search
 from quorumshift.domain.handover.steps import Goal, LockCover, PathRow, RefusedSteps, Step, StepKind
 
-Key = tuple[bool, Colour, bool, bool, bool, bool, tuple[StepKind, ...], bool]
+GroupKey = tuple[bool, Colour, bool, bool, bool, bool, tuple[StepKind, ...], bool]
 """The fields of a ``NodeGroup`` in order, except its size. Nodes with equal keys form a group."""
 
 
@@ -70,7 +74,7 @@ class PlannerInput:
     """Everything that a path depends on. The assumptions let ``obstacles`` ask, for example,
     whether there would be a path if the unhealthy voters recovered."""
 
-    facts: ClusterAnalysis
+    analysis: ClusterAnalysis
     goal: Goal
     capabilities: Capabilities
     """The server's real capabilities, or assumed ones."""
@@ -91,7 +95,7 @@ class PlannerInput:
 
     @property
     def observation(self) -> ClusterObservation:
-        return self.facts.observation
+        return self.analysis.observation
 
     @cached_property
     def wanted(self) -> frozenset[str]:
@@ -101,49 +105,52 @@ class PlannerInput:
     @property
     def fully_capable(self) -> frozenset[str]:
         """The addresses of the nodes that are, or are assumed to be, fully capable."""
-        analysis = self.facts
+        analysis = self.analysis
         return frozenset(analysis.nodes) if self.assume_fully_capable else analysis.fully_capable
 
     @property
     def healthy(self) -> frozenset[str]:
         """The addresses whose votes count or would count, including any assumed to recover."""
-        return self.facts.running if self.assume_recovery else self.facts.healthy
+        return self.analysis.running if self.assume_recovery else self.analysis.healthy
 
     @cached_property
-    def groups(self) -> tuple[tuple[Key, tuple[Node, ...]], ...]:
+    def groups(self) -> tuple[tuple[GroupKey, tuple[Node, ...]], ...]:
         """The relevant nodes, in groups that the search treats as interchangeable."""
-        groups: dict[Key, list[Node]] = {}
-        for node in self.facts.nodes.values():
+        groups: dict[GroupKey, list[Node]] = {}
+        for node in self.analysis.nodes.values():
             wanted = node.address in self.wanted
-            if node.role is RaftRole.VOTER or node.address in self.facts.locked or wanted:
+            if node.role is RaftRole.VOTER or node.address in self.analysis.locked or wanted:
                 groups.setdefault(self._build_group_key(node), []).append(node)
         return tuple((key, tuple(groups[key])) for key in sorted(groups))
 
-    def problem(self, cover: LockCover) -> Problem:
+    def build_problem(self, cover: LockCover) -> Problem:
         """Build the search's input, except for its start state."""
         groups = tuple(NodeGroup(*key, size=len(nodes)) for key, nodes in self.groups)
         has_refusals = any(group.refused for group in groups)
         return Problem(
             groups=groups,
-            budget=self._lock_budget,
+            lock_budget=self._lock_budget,
             tolerance=self.policy.tolerance,
             minimum_voters=self.policy.minimum_voters,
             learners=self.capabilities.learners_at_a_time,
-            leftover=sum(
+            unwanted_learners=sum(
                 node.role is RaftRole.LEARNER and node.address not in self.wanted
                 for node in self.observation.nodes
             ),
             transfer=self.capabilities.leadership_transfer,
             removal=self.capabilities.removal,
-            strict=self.capabilities.joins_need_every_voter and not self.assume_admission,
+            joins_need_every_voter=self.capabilities.joins_need_every_voter
+            and not self.assume_admission,
             cover=cover,
-            here=tuple(counts.voters for counts in self.start()) if has_refusals else (),
-            released_tasks_stop=not is_forward(self),
+            current_voters=tuple(counts.voters for counts in self.build_start_counts())
+            if has_refusals
+            else (),
+            released_tasks_stop=not is_towards_green(self),
             locks_green=cover is not LockCover.NONE and not self.unlocked_green,
         )
 
     @property
-    def no_locks(self) -> bool:
+    def locks_refused(self) -> bool:
         """Whether ECS has refused locks for so long that the planner doesn't count on any more."""
         return any(kind is StepKind.LOCK for kind, _ in self.refused)
 
@@ -151,9 +158,9 @@ class PlannerInput:
     def _lock_budget(self) -> int:
         """How many tasks can be locked at once: the desired count, unless ECS is refusing locks."""
         desired = self.observation.desired
-        return min(desired, len(self.facts.locked)) if self.no_locks else desired
+        return min(desired, len(self.analysis.locked)) if self.locks_refused else desired
 
-    def start(self) -> list[Counts]:
+    def build_start_counts(self) -> list[Counts]:
         """Count each group's voters, locked voters and locked non-voters, to start the search
         from."""
         counts = []
@@ -165,14 +172,14 @@ class PlannerInput:
             )
         return counts
 
-    def quorum_lock_step(self) -> Step | None:
+    def plan_quorum_lock(self) -> Step | None:
         """Return the next step that gets or keeps a quorum of voters locked, if there is one."""
-        return quorum_lock_step(self.observation, self.policy, self.facts.health)
+        return plan_quorum_lock(self.observation, self.policy, self.analysis.health)
 
     def _count_locked(self, nodes: Iterable[Node]) -> int:
-        return sum(node.address in self.facts.locked for node in nodes)
+        return sum(node.address in self.analysis.locked for node in nodes)
 
-    def _build_group_key(self, node: Node) -> Key:
+    def _build_group_key(self, node: Node) -> GroupKey:
         wanted = node.address in self.wanted
         return (
             wanted,
@@ -180,7 +187,7 @@ class PlannerInput:
             node.address in self.healthy,
             # Any other learner is removed first, so it is never in the way.
             wanted and node.role is RaftRole.LEARNER,
-            node.address == self.facts.leader.address,
+            node.address == self.analysis.leader.address,
             node.address in self.fully_capable,
             self._list_refused_kinds(node),
             has_external_protection(node, self.observation.at),
@@ -195,10 +202,10 @@ class PlannerInput:
         return tuple(sorted(kinds - {StepKind.LOCK, StepKind.RELEASE}))
 
 
-def is_forward(planner_input: PlannerInput) -> bool:
+def is_towards_green(planner_input: PlannerInput) -> bool:
     """Whether the goal is green. Otherwise, this is a reverse handover or a change within blue."""
     return any(
-        planner_input.facts.nodes[address].colour is Colour.GREEN
+        planner_input.analysis.nodes[address].colour is Colour.GREEN
         for address in planner_input.goal.voters
     )
 
@@ -206,12 +213,12 @@ def is_forward(planner_input: PlannerInput) -> bool:
 def awaits_election(planner_input: PlannerInput) -> bool:
     """Whether the leader's task is stopping, and the server can't transfer leadership first."""
     return (
-        planner_input.facts.leader.task is None
+        planner_input.analysis.leader.task is None
         and not planner_input.capabilities.leadership_transfer
     )
 
 
-def missing_voters(planner_input: PlannerInput) -> int:
+def count_missing_voters(planner_input: PlannerInput) -> int:
     """Return how many more voters the goal needs to meet the policy, up to the desired number. They
     are missing because ECS hasn't started all of the tasks yet."""
     policy = planner_input.policy
@@ -221,32 +228,32 @@ def missing_voters(planner_input: PlannerInput) -> int:
     )
 
 
-def extra_voter_choices(planner_input: PlannerInput) -> list[frozenset[str]]:
+def list_extra_voter_choices(planner_input: PlannerInput) -> list[frozenset[str]]:
     """List the sets of voters that a reverse handover could keep besides its goal, best first.
 
     If the goal has too few voters, others stand in for the missing ones. If no node in the goal can
     remove the last outside voter, one fully capable voter stays.
     """
-    others = healthy_others(planner_input)
-    if is_forward(planner_input) or not others:
+    others = rank_voters_outside_goal(planner_input)
+    if is_towards_green(planner_input) or not others:
         return []
-    if missing := missing_voters(planner_input):
+    if missing := count_missing_voters(planner_input):
         return [frozenset(others[:missing])]
     if not last_removal_impossible(planner_input.observation, planner_input.goal):
         return []
     return [frozenset({address}) for address in others if address in planner_input.fully_capable]
 
 
-def healthy_others(planner_input: PlannerInput) -> list[str]:
+def rank_voters_outside_goal(planner_input: PlannerInput) -> list[str]:
     """Return the healthy voters outside the goal, the best to keep first: those that can remove
     members, then the leader, then those whose tasks are locked."""
-    leader = planner_input.facts.leader.address
+    leader = planner_input.analysis.leader.address
     voters = {node.address for node in planner_input.observation.voters}
     sort_keys = [
         (
             address not in planner_input.fully_capable,
             address != leader,
-            address not in planner_input.facts.locked,
+            address not in planner_input.analysis.locked,
             address,
         )
         for address in (planner_input.healthy & voters) - planner_input.goal.voters
@@ -256,13 +263,13 @@ def healthy_others(planner_input: PlannerInput) -> list[str]:
 
 def find_path(planner_input: PlannerInput, cover: LockCover = LockCover.QUORUM) -> Rows | None:
     """Return the best path, starting with the current state, or ``None`` if there is no path."""
-    operations = search(planner_input.problem(cover), planner_input.start())
+    operations = search(planner_input.build_problem(cover), planner_input.build_start_counts())
     return None if operations is None else _PathWriter(planner_input, cover).write(operations)
 
 
-def present_row(planner_input: PlannerInput) -> PathRow:
+def build_current_row(planner_input: PlannerInput) -> PathRow:
     """Return the cluster's current state, as the first row of a path."""
-    return _PathWriter(planner_input).row(None)
+    return _PathWriter(planner_input).build_row(None)
 
 
 class _PathWriter:
@@ -274,8 +281,8 @@ class _PathWriter:
         nodes = planner_input.observation.nodes
         self.voters = {node.address for node in nodes if node.role is RaftRole.VOTER}
         self.learners = {node.address for node in nodes if node.role is RaftRole.LEARNER}
-        self.locked = set(planner_input.facts.locked)
-        self.leader = planner_input.facts.leader.address
+        self.locked = set(planner_input.analysis.locked)
+        self.leader = planner_input.analysis.leader.address
         self.healthy = planner_input.healthy
         self.rows: list[PathRow] = []
         self._next_removal_zones: set[str] = set()
@@ -283,7 +290,7 @@ class _PathWriter:
     def write(self, operations: Sequence[Operation]) -> Rows:
         """Build the path's rows. Consecutive locks share one row, and so do consecutive
         releases."""
-        self.rows.append(self.row(None))
+        self.rows.append(self.build_row(None))
         position = 0
         for move, consecutive in groupby(operations, key=lambda operation: operation.move):
             batch = list(consecutive)
@@ -294,7 +301,7 @@ class _PathWriter:
                 continue
             for operation in batch:
                 self._remove_unwanted_learners()
-                self._change(operation)
+                self._apply_change(operation)
         self._remove_unwanted_learners()
         return tuple(self.rows)
 
@@ -309,9 +316,9 @@ class _PathWriter:
         if move is Move.LOCK:
             all_green = all(node.colour is Colour.GREEN for node in nodes)
             why = _WHY_LOCK_GREEN if all_green else _WHY_LOCK[self.cover]
-            self._add_row(lock_step(StepKind.LOCK, nodes, why))
+            self._add_row(build_lock_step(StepKind.LOCK, nodes, why))
         else:
-            self._add_row(lock_step(StepKind.RELEASE, nodes, _WHY_RELEASE[self.cover]))
+            self._add_row(build_lock_step(StepKind.RELEASE, nodes, _WHY_RELEASE[self.cover]))
 
     def _remove_unwanted_learners(self) -> None:
         """Add a removal for each learner outside the goal, if the leader can remove it."""
@@ -321,16 +328,16 @@ class _PathWriter:
             if (StepKind.REMOVE, address) in self.planner_input.refused:
                 continue
             self.learners.discard(address)
-            self._step(StepKind.REMOVE, address, "This learner is no longer needed.")
+            self._add_step(StepKind.REMOVE, address, "This learner is no longer needed.")
 
-    def _change(self, operation: Operation) -> None:
+    def _apply_change(self, operation: Operation) -> None:
         """Apply a membership change or a leadership transfer, and record its steps."""
         if operation.move is Move.PROMOTE:
             node = self._pick_node(operation.group, voting=False, locked=operation.locked)
             self._admit_learners(node.address)
             self.learners.discard(node.address)
             self.voters.add(node.address)
-            self._step(
+            self._add_step(
                 StepKind.PROMOTE,
                 node.address,
                 f"The learner becomes a voter. {self._describe_quorum()}",
@@ -346,12 +353,12 @@ class _PathWriter:
             node = self._pick_node(operation.group, voting=True, locked=operation.locked)
             self.voters.discard(node.address)
             why = f"{self._why_remove(node)} {self._describe_quorum()}"
-            self._step(StepKind.REMOVE, node.address, why)
+            self._add_step(StepKind.REMOVE, node.address, why)
         else:
             capable = self.leader in self.planner_input.fully_capable
             why = "is leaving the cluster" if capable else "can only add and promote members"
             self.leader = self._pick_leader(operation.group)
-            self._step(StepKind.TRANSFER, self.leader, f"The current leader {why}.")
+            self._add_step(StepKind.TRANSFER, self.leader, f"The current leader {why}.")
 
     def _elect(self, group: int) -> None:
         """Stop the leader, and remove it. Any of the others may win; the rows show one of them."""
@@ -359,14 +366,14 @@ class _PathWriter:
         self.leader = self._pick_leader(group)
         self._add_step_with_node_down(StepKind.END, stopped, _WHY_END)
         self.voters.discard(stopped)
-        self._step(
+        self._add_step(
             StepKind.REMOVE, stopped, f"The member's task has stopped. {self._describe_quorum()}"
         )
 
     def _add_step_with_node_down(self, kind: StepKind, address: str, reason: str) -> None:
         """Record a step whose node counts as unhealthy in this row only."""
         self.healthy -= {address}
-        self._step(kind, address, f"{reason} {self._describe_quorum()}")
+        self._add_step(kind, address, f"{reason} {self._describe_quorum()}")
         self.healthy = self.planner_input.healthy
 
     def _admit_learners(self, first: str) -> None:
@@ -375,14 +382,14 @@ class _PathWriter:
         slots = self.planner_input.capabilities.learners_at_a_time - len(self.learners)
         others = [
             address
-            for address in self.planner_input.facts.nodes
+            for address in self.planner_input.analysis.nodes
             if address in self.planner_input.wanted
             and (StepKind.ADMIT, address) not in self.planner_input.refused
         ]
         for address in (first, *others):
             if slots > 0 and address not in self.learners | self.voters:
                 self.learners.add(address)
-                self._step(
+                self._add_step(
                     StepKind.ADMIT,
                     address,
                     "The node joins as a learner to catch up before it becomes a voter.",
@@ -396,7 +403,7 @@ class _PathWriter:
         zones. Losing a zone during a handover should cost as few votes as possible.
         """
         voters_per_zone = Counter(
-            self.planner_input.facts.nodes[address].zone for address in self.voters
+            self.planner_input.analysis.nodes[address].zone for address in self.voters
         )
         sign = -1 if voting else 1  # take voters from the fullest zone, and add to the emptiest
         return min(
@@ -437,7 +444,7 @@ class _PathWriter:
         if node.task is None:
             return "The member's task has stopped."
         if node.address not in self.planner_input.healthy:
-            complaint = self.planner_input.facts.health.complaints.get(
+            complaint = self.planner_input.analysis.health.complaints.get(
                 node.address, "is not healthy"
             )
             return f"The voter {complaint}."
@@ -448,14 +455,14 @@ class _PathWriter:
         spare = len(self.voters & self.healthy) - quorum(total)
         return f"The quorum will be {quorum(total)} of {total} voters, with {spare} to spare."
 
-    def _step(self, kind: StepKind, address: str, reason: str) -> None:
-        node = self.planner_input.facts.nodes[address]
+    def _add_step(self, kind: StepKind, address: str, reason: str) -> None:
+        node = self.planner_input.analysis.nodes[address]
         self._add_row(Step(kind, address, node.raft_id, node.task, reason))
 
     def _add_row(self, step: Step) -> None:
-        self.rows.append(self.row(step))
+        self.rows.append(self.build_row(step))
 
-    def row(self, step: Step | None) -> PathRow:
+    def build_row(self, step: Step | None) -> PathRow:
         """Describe the simulated cluster after ``step``, which is ``None`` for the first row."""
         locked = tuple(sorted(self.locked))
         learners = tuple(sorted(self.learners))
@@ -467,7 +474,7 @@ class _PathWriter:
             return replace(
                 last, step=step, learners=learners, locked=locked, point_of_no_return=False
             )
-        nodes = self.planner_input.facts.nodes
+        nodes = self.planner_input.analysis.nodes
         voter_colours = [nodes[address].colour for address in self.voters]
         healthy = self.voters & self.healthy
         healthy_colours = [nodes[address].colour for address in healthy]

@@ -15,7 +15,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from quorumshift.domain.cluster.health import (
-    foreign_nodes_text,
+    describe_foreign_nodes,
 )
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
@@ -25,34 +25,34 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis, derive_facts, why_unfit
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis, analyse_cluster, why_unfit
 from quorumshift.domain.handover.goal import (
     awaits_tasks,
     goal_for,
     last_removal_impossible,
 )
 from quorumshift.domain.handover.locks import (
-    lock_step,
-    our_locks,
-    renewal_step,
+    build_lock_step,
+    list_nodes_with_our_lock,
+    plan_lock_renewal,
 )
 from quorumshift.domain.handover.obstacles import (
-    goal_obstacle,
-    missing_tasks_text,
-    plan_beside_goal,
+    describe_missing_tasks,
+    find_goal_obstacle,
+    format_voter_complaints,
+    list_search_variants,
+    plan_with_extra_voters,
     plan_without_path,
-    search_variants,
-    voter_complaints,
 )
 from quorumshift.domain.handover.path import (
     PlannerInput,
     Rows,
     awaits_election,
-    extra_voter_choices,
+    build_current_row,
+    count_missing_voters,
     find_path,
-    is_forward,
-    missing_voters,
-    present_row,
+    is_towards_green,
+    list_extra_voter_choices,
 )
 from quorumshift.domain.handover.steps import (
     Goal,
@@ -67,7 +67,7 @@ from quorumshift.domain.handover.steps import (
 from quorumshift.domain.text import comma_list
 
 
-def plan(
+def plan_handover(
     observation: ClusterObservation,
     goal: Goal,
     capabilities: Capabilities,
@@ -75,7 +75,7 @@ def plan(
     refused: RefusedSteps = frozenset(),
 ) -> Plan:
     """Analyse the observation, and return the next step towards ``goal`` or a reason to wait."""
-    return plan_towards(derive_facts(observation, capabilities, policy), goal, policy, refused)
+    return plan_towards(analyse_cluster(observation, capabilities, policy), goal, policy, refused)
 
 
 def plan_towards(
@@ -90,41 +90,41 @@ def plan_towards(
     observation = analysis.observation
     needs_green = analysis.needs_green
     if not goal.voters and observation.desired:
-        other_clusters = foreign_nodes_text(observation.nodes)
+        other_clusters = describe_foreign_nodes(observation.nodes)
         text = (
             f"No task can become a voter: {other_clusters}."
             if other_clusters
             else "Waiting for ECS to start the tasks."
         )
         return Plan(PlanDecision.WAIT, None, text, "", (), needs_green)
-    if obstacle := goal_obstacle(analysis, goal, policy):
+    if obstacle := find_goal_obstacle(analysis, goal, policy):
         return Plan(PlanDecision.BLOCKED, None, *obstacle, path=(), needs_green=needs_green)
-    renewal = renewal_step(observation, goal.voters, policy)
+    renewal = plan_lock_renewal(observation, goal.voters, policy)
     if renewal and not any(kind is StepKind.LOCK for kind, _ in refused):
         return Plan(PlanDecision.STEP, renewal, renewal.reason, "", (), needs_green)
-    if not analysis.known:
+    if not analysis.is_plannable:
         reason = " ".join(analysis.problems) or analysis.health.why_leaderless
         return Plan(PlanDecision.WAIT, None, reason, "", (), needs_green)
     planner_input = PlannerInput(analysis, goal, analysis.capabilities, policy, refused=refused)
-    current_row = present_row(planner_input)
+    current_row = build_current_row(planner_input)
     if current_row.tolerance < 0:
         # A rollback would stop a green successor, and the only voter with it.
         successors = (
             []
-            if is_forward(planner_input)
+            if is_towards_green(planner_input)
             else [analysis.nodes[address] for address in goal.voters]
         )
-        if step := urgent_step(analysis, successors):
+        if step := plan_urgent_step(analysis, successors):
             return Plan(PlanDecision.STEP, step, step.reason, "", (current_row,), needs_green)
         reason = (
-            f"The quorum is lost{voter_complaints(planner_input)}. "
+            f"The quorum is lost{format_voter_complaints(planner_input)}. "
             f"Healthy voters required: {current_row.quorum}."
         )
         return Plan(PlanDecision.WAIT, None, reason, "", (current_row,), needs_green)
     return _plan_path(planner_input)
 
 
-def fallback_goal(analysis: ClusterAnalysis, goal: Goal, *, stuck: bool = True) -> Goal:
+def choose_fallback_goal(analysis: ClusterAnalysis, goal: Goal, *, stuck: bool = True) -> Goal:
     """Choose between keeping ``goal`` and returning to blue, after something has gone wrong.
 
     ``stuck`` means that the plan is blocked or has waited too long. Otherwise, a rollback was
@@ -135,13 +135,13 @@ def fallback_goal(analysis: ClusterAnalysis, goal: Goal, *, stuck: bool = True) 
     quorum that can continue, or if there is no path to blue. A blue goal stays blue, so the votes
     never go back and forth. Without a member list or a leader, the goal doesn't change.
     """
-    if not analysis.known:
+    if not analysis.is_plannable:
         return goal
     planner_input = PlannerInput(analysis, goal, analysis.capabilities, analysis.policy)
-    if goal.voters and not is_forward(planner_input):
+    if goal.voters and not is_towards_green(planner_input):
         return goal
     blue = goal_for(analysis.observation, Colour.BLUE)
-    current_row = present_row(planner_input)
+    current_row = build_current_row(planner_input)
     blue_alone_impossible = last_removal_impossible(analysis.observation, blue)
     if current_row.quorum_without_green and not blue_alone_impossible:
         return blue
@@ -176,19 +176,21 @@ def _search_for_plan(planner_input: PlannerInput) -> Plan | None:
     The goal alone isn't tried if it has too few voters and others can stand in. Returns ``None`` if
     there is no path.
     """
-    choices = extra_voter_choices(planner_input)
-    if not (choices and missing_voters(planner_input)):
-        for variant, cover in search_variants(planner_input):
+    choices = list_extra_voter_choices(planner_input)
+    if not (choices and count_missing_voters(planner_input)):
+        for variant, cover in list_search_variants(planner_input):
             path = find_path(variant, cover)
             if path is not None:
                 return _plan_first_step(variant, path, cover)
     for extra_voters in choices:
-        for variant, cover in search_variants(replace(planner_input, extra_voters=extra_voters)):
+        for variant, cover in list_search_variants(
+            replace(planner_input, extra_voters=extra_voters)
+        ):
             path = find_path(variant, cover)
             if path is not None:
                 if len(path) > 1:
                     return _plan_first_step(variant, path, cover)
-                return plan_beside_goal(variant, path)
+                return plan_with_extra_voters(variant, path)
     return None
 
 
@@ -200,8 +202,8 @@ def _plan_first_step(planner_input: PlannerInput, path: Rows, cover: LockCover) 
         return _plan_at_goal(planner_input, path)
     wait_reason = _explain_wait_before_step(planner_input, current_row, step)
     # A quorum stays locked during the wait. A path that cannot keep one locked has its own locks.
-    should_lock = wait_reason and cover is LockCover.QUORUM and not planner_input.no_locks
-    lock = planner_input.quorum_lock_step() if should_lock else None
+    should_lock = wait_reason and cover is LockCover.QUORUM and not planner_input.locks_refused
+    lock = planner_input.plan_quorum_lock() if should_lock else None
     baking = not wait_reason and _must_bake(planner_input, path)
     if baking:
         wait_reason = (
@@ -230,11 +232,11 @@ def _plan_at_goal(planner_input: PlannerInput, path: Rows) -> Plan:
         return Plan(PlanDecision.WAIT, None, wait_reason, "", path, needs_green)
     if to_release := [
         node
-        for node in our_locks(planner_input.observation)
+        for node in list_nodes_with_our_lock(planner_input.observation)
         if _is_unwanted_non_member(node, planner_input)
     ]:
         text = "Restoring the task's original scale-in protection setting."
-        release = lock_step(StepKind.RELEASE, to_release, text)
+        release = build_lock_step(StepKind.RELEASE, to_release, text)
         return Plan(PlanDecision.STEP, release, release.reason, "", path, needs_green)
     locked_count = len(set(current_row.locked) & set(current_row.voters))
     reason = (
@@ -256,16 +258,16 @@ def _explain_wait_at_goal(planner_input: PlannerInput, current_row: PathRow) -> 
     tolerance is too low, or ECS has more tasks to start. Return an empty string if neither applies.
     """
     if current_row.tolerance < planner_input.policy.tolerance:
-        complaints = voter_complaints(planner_input)
+        complaints = format_voter_complaints(planner_input)
         return (
             "The planned voters are in place, but the failure tolerance is only "
             f"{current_row.tolerance}{complaints}."
         )
     has_too_few_voters = len(current_row.voters) < planner_input.policy.minimum_voters
     if awaits_tasks(planner_input.observation, planner_input.goal) and (
-        is_forward(planner_input) or has_too_few_voters
+        is_towards_green(planner_input) or has_too_few_voters
     ):
-        return missing_tasks_text(planner_input)
+        return describe_missing_tasks(planner_input)
     return ""
 
 
@@ -278,7 +280,7 @@ def _explain_wait_before_step(planner_input: PlannerInput, current_row: PathRow,
 
     Releases, clean-ups and locks on existing voters never wait.
     """
-    node = planner_input.facts.nodes[step.address]
+    node = planner_input.analysis.nodes[step.address]
     if step.kind is StepKind.RELEASE or _only_cleans_up(current_row, step, node):
         return ""
     if step.kind is StepKind.LOCK and set(step.tasks) <= _collect_voter_tasks(
@@ -289,23 +291,25 @@ def _explain_wait_before_step(planner_input: PlannerInput, current_row: PathRow,
     # blue vote helps.
     required_nodes = [
         other
-        for other in planner_input.facts.nodes.values()
+        for other in planner_input.analysis.nodes.values()
         if other.task in step.tasks or other is node
     ]
-    if is_forward(planner_input):
+    if is_towards_green(planner_input):
         required_nodes = [
-            planner_input.facts.nodes[address] for address in planner_input.goal.voters
+            planner_input.analysis.nodes[address] for address in planner_input.goal.voters
         ]
     unready = sorted(other.address for other in required_nodes if _is_unready_non_member(other))
     if unready:
         return f"Waiting for {comma_list(unready)} to become ready."
     if step.kind is StepKind.LOCK:
         return ""
-    if is_forward(planner_input) and awaits_tasks(planner_input.observation, planner_input.goal):
-        return missing_tasks_text(planner_input)
+    if is_towards_green(planner_input) and awaits_tasks(
+        planner_input.observation, planner_input.goal
+    ):
+        return describe_missing_tasks(planner_input)
     if step.kind not in (StepKind.PROMOTE, StepKind.TRANSFER):
         return ""
-    why = why_unfit(node, planner_input.facts.leader, planner_input.policy)
+    why = why_unfit(node, planner_input.analysis.leader, planner_input.policy)
     return f"{step.address} {why}." if why else ""
 
 
@@ -320,7 +324,7 @@ def _must_bake(planner_input: PlannerInput, path: Rows) -> bool:
     """Whether the policy requires a pause, and the quorum needs green from the next step on."""
     return (
         planner_input.policy.bake_before_majority
-        and is_forward(planner_input)
+        and is_towards_green(planner_input)
         and path[0].quorum_without_green
         and not any(row.quorum_without_green for row in path[1:])
     )
@@ -334,7 +338,7 @@ def _is_unready_non_member(node: Node) -> bool:
     return node.role is RaftRole.NON_MEMBER and not node.ready
 
 
-def urgent_step(analysis: ClusterAnalysis, successors: Iterable[Node]) -> Step | None:
+def plan_urgent_step(analysis: ClusterAnalysis, successors: Iterable[Node]) -> Step | None:
     """Return a step that saves the quorum while it depends on voters that AWS is stopping.
 
     The step moves leadership off a stopping node, or removes a voter to shrink the quorum. If no
@@ -353,7 +357,7 @@ def urgent_step(analysis: ClusterAnalysis, successors: Iterable[Node]) -> Step |
         return _plan_first_successor(analysis, successors)
     if leader.stopping and capabilities.leadership_transfer:
         successor = min(staying, key=lambda node: node.address)
-        return _step(
+        return _build_step(
             StepKind.TRANSFER, successor, f"The leader {leader.address} is about to be stopped."
         )
     gone = [node for node in voters if node.task is None and node not in stopping]
@@ -367,7 +371,7 @@ def urgent_step(analysis: ClusterAnalysis, successors: Iterable[Node]) -> Step |
         "This voter's task is about to stop, and the cluster would lose quorum unless the voter is "
         "removed first."
     )
-    return _step(StepKind.REMOVE, removable[0], text)
+    return _build_step(StepKind.REMOVE, removable[0], text)
 
 
 def _plan_first_successor(analysis: ClusterAnalysis, successors: Iterable[Node]) -> Step | None:
@@ -380,12 +384,12 @@ def _plan_first_successor(analysis: ClusterAnalysis, successors: Iterable[Node])
         caught_up = (
             node for node in learners if not why_unfit(node, analysis.leader, analysis.policy)
         )
-        return next((_step(StepKind.PROMOTE, node, why) for node in caught_up), None)
+        return next((_build_step(StepKind.PROMOTE, node, why) for node in caught_up), None)
     if any(node.task for node in analysis.observation.voters):  # a successor is catching up
         return None
     ready = (node for node in nodes if node.role is RaftRole.NON_MEMBER and node.ready)
-    return next((_step(StepKind.ADMIT, node, why) for node in ready), None)
+    return next((_build_step(StepKind.ADMIT, node, why) for node in ready), None)
 
 
-def _step(kind: StepKind, node: Node, reason: str) -> Step:
+def _build_step(kind: StepKind, node: Node, reason: str) -> Step:
     return Step(kind, node.address, node.raft_id, node.task, reason)

@@ -19,9 +19,9 @@ HEALTH, RETIREMENT = "aws.health", "AWS_ECS_TASK_PATCHING_RETIREMENT"
 """The source of the event, and its ``eventTypeCode``."""
 INSTANCE_CHANGED, DRAINING = "ECS Container Instance State Change", "DRAINING"
 """The ``detail-type`` of an instance's event, and the status of one that is drained."""
-NOTICES, MOST_NOTICES = "notices", 200
+NOTICES, MAX_NOTICES = "notices", 200
 """The name of the journal that stores the notices, and how many it must keep."""
-KEPT_SECONDS = 60 * 86_400
+NOTICE_RETENTION_SECONDS = 60 * 86_400
 """How long a notice stays relevant. AWS announces a retirement at most 14 days ahead."""
 _CLUSTER = re.compile(r"arn:[^/|]*:cluster/[^/|]*")
 _TASK_ID = re.compile(r"[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
@@ -44,7 +44,7 @@ class Retirement:
 
 
 @dataclass(frozen=True, slots=True)
-class Home:
+class ClusterLocation:
     """Where the nodes run."""
 
     region: str
@@ -53,7 +53,9 @@ class Home:
     services: Collection[str]
 
 
-def read_retirement(event: Mapping[str, Any], location: Home, now: float) -> Retirement | None:
+def parse_retirement(
+    event: Mapping[str, Any], location: ClusterLocation, now: float
+) -> Retirement | None:
     """Parse an open retirement notice, or return ``None`` if the event doesn't concern our nodes.
 
     The origin is checked because two regions also receive the other regions' events, and an
@@ -97,7 +99,7 @@ def _parse_timestamp(text: str) -> float | None:
     return None
 
 
-def retirements_of(
+def find_task_retirements(
     notices: Iterable[Retirement], task: str, service: str, created: float
 ) -> list[Retirement]:
     """Return the notices that apply to a task: those that list its ID, and those for its whole

@@ -26,16 +26,16 @@ from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.naming import replace_addresses_with_names
 from quorumshift.domain.cluster.observation import quorum
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
-from quorumshift.domain.maintenance.notices import Retirement, retirements_of
-from quorumshift.domain.recovery.periodic import EVERY_SECONDS
-from quorumshift.domain.request.request import LONGEST_DESCRIPTION, MAINTENANCE
+from quorumshift.domain.maintenance.notices import Retirement, find_task_retirements
+from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
+from quorumshift.domain.request.request import MAINTENANCE, MAX_DESCRIPTION_LENGTH
 from quorumshift.domain.rules import Gate, ReplacementReason, Rule
 from quorumshift.domain.text import and_list
 
 DUE = "due"
 """The name prefix of an execution that replaces due nodes. It's also a key in that execution's
 request, and the name of the journal that stores the plans."""
-RECENT_SECONDS = 2 * EVERY_SECONDS
+MAX_PLAN_AGE_SECONDS = 2 * RECONCILER_INTERVAL_SECONDS
 """How long a stored plan is valid. While a node is due, each periodic run stores a new plan."""
 URGENT_SECONDS = 48 * 3600.0
 """This close to its deadline, a node no longer waits for a freeze or an approval. It's also the
@@ -125,13 +125,13 @@ class DuePlan:
         """Whether any node was close to its deadline when the plan was made."""
         return any(node.is_urgent(self.at) for node in self.nodes)
 
-    def description(self, names: Mapping[str, str]) -> dict[str, str]:
+    def build_request_fields(self, names: Mapping[str, str]) -> dict[str, str]:
         """Return the description and initiator for the request that redeploys the next service.
         ``names`` maps addresses to node names."""
-        reason = replace_addresses_with_names(due_text(self.first), names)
-        return {"description": reason[:LONGEST_DESCRIPTION], "initiator": MAINTENANCE}
+        reason = replace_addresses_with_names(describe_due_voters(self.next_nodes), names)
+        return {"description": reason[:MAX_DESCRIPTION_LENGTH], "initiator": MAINTENANCE}
 
-    def cause_to_report(self) -> str:
+    def build_alert_key(self) -> str:
         """Return the deduplication key for an alert about the delay, or an empty string for no
         alert.
 
@@ -150,7 +150,7 @@ class DuePlan:
 
     def is_recent(self, now: float) -> bool:
         """Whether this stored plan is new enough to rely on."""
-        return now - self.at <= RECENT_SECONDS
+        return now - self.at <= MAX_PLAN_AGE_SECONDS
 
     def is_too_late(self, node_seconds: float) -> bool:
         """Whether AWS may stop a node before it's replaced: either an urgent plan is blocked until
@@ -170,15 +170,15 @@ class DuePlan:
     def text(self) -> str:
         """A message that says which nodes are due, and what their replacement is waiting for."""
         status = f"{self.why} (rule: {self.rule})" if self.rule else "Replacement is in progress."
-        return f"{due_text(self.nodes)} {status}"
+        return f"{describe_due_voters(self.nodes)} {status}"
 
     @property
-    def first(self) -> tuple[DueVoter, ...]:
+    def next_nodes(self) -> tuple[DueVoter, ...]:
         """The due nodes of the service that will be redeployed next."""
         return tuple(node for node in self.nodes if node.service == self.nodes[0].service)
 
 
-def plan_due(
+def plan_due_replacements(
     analysis: ClusterAnalysis,
     placements: Sequence[Placement],
     notices: Sequence[Retirement],
@@ -221,7 +221,7 @@ def _find_due_voters(
         if placement.draining:
             yield DueVoter(addresses[task], task, service, ReplacementReason.DRAINING, None)
             continue
-        retirements = retirements_of(notices, arn_suffix(task), service, placement.created)
+        retirements = find_task_retirements(notices, arn_suffix(task), service, placement.created)
         if retirements:
             deadline = min(retirements, key=lambda notice: notice.deadline or 0).deadline
             yield DueVoter(addresses[task], task, service, ReplacementReason.RETIRING, deadline)
@@ -297,7 +297,11 @@ def _find_gate(
         return Gate(Rule.FREEZE, why)
     down = {node.task for node in cluster.voters if node not in analysis.health.healthy}
     others_are_healthy = len(cluster.voters) >= cluster.desired_voters and down <= {nodes[0].task}
-    if not (analysis.known and others_are_healthy) or cluster.unsupported or cluster.incomplete:
+    if (
+        not (analysis.is_plannable and others_are_healthy)
+        or cluster.unsupported
+        or cluster.incomplete
+    ):
         why = "No node can be stopped safely right now. Run `quorumshift verify` to see why."
         return Gate(Rule.QUORUM_NEEDS_IT, why)
     return None
@@ -347,7 +351,7 @@ def _find_wrong_zone_gate(now: float, circumstances: Circumstances) -> Gate | No
     )
 
 
-def due_text(nodes: Iterable[DueVoter]) -> str:
+def describe_due_voters(nodes: Iterable[DueVoter]) -> str:
     """Describe the due nodes, with one sentence for each combination of reason and deadline."""
     groups: dict[tuple[ReplacementReason, float | None], list[str]] = {}
     for node in nodes:

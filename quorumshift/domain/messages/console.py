@@ -17,14 +17,14 @@ Regions"; the other two are from the user guides of AWS in China and AWS GovClou
 _ARN_PARTS = 6
 
 
-def execution_page(arn: str) -> str:
+def link_to_execution(arn: str) -> str:
     """Return the URL of a Step Functions execution."""
     return _build_link(
         arn, lambda parts: f"states/home?region={parts.region}#/v2/executions/details/{arn}"
     )
 
 
-def build_page(arn: str) -> str:
+def link_to_build(arn: str) -> str:
     """Return the URL of a CodeBuild build (``…:build/<project>:<id>``), with its phases and log."""
 
     def path(parts: _ArnParts) -> str:
@@ -35,7 +35,7 @@ def build_page(arn: str) -> str:
     return _build_link(arn, path)
 
 
-def alarm_page(arn: str) -> str:
+def link_to_alarm(arn: str) -> str:
     """Return the URL of a CloudWatch alarm (``…:alarm:<name>``)."""
 
     def path(parts: _ArnParts) -> str:
@@ -45,7 +45,7 @@ def alarm_page(arn: str) -> str:
     return _build_link(arn, path)
 
 
-def dashboard_page(name: str, arn_in_region: str, *, by_region: bool) -> str:
+def link_to_dashboard(name: str, arn_in_region: str, *, by_region: bool) -> str:
     """Return the URL of a service's dashboard, given the ARN of any resource in its region.
     ``by_region`` means that the dashboard's name ends with the region."""
 

@@ -75,7 +75,7 @@ class ExecutionResult(StrEnum):
 _UNFINISHED = {"ABORTED": ExecutionResult.STOPPED, "TIMED_OUT": ExecutionResult.TIMED_OUT}
 
 
-def ending(status: str, position: Position) -> ExecutionResult:
+def classify_execution(status: str, position: Position) -> ExecutionResult:
     """Classify an execution by its ``status`` in Step Functions and the last state that it
     entered."""
     if status in ("RUNNING", "PENDING_REDRIVE"):

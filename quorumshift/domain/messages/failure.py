@@ -80,18 +80,20 @@ class Failure:
         return f"{facts}{advice}"[:_MAX_TEXT_LENGTH]
 
 
-def first_command(code: str, execution: str, state: DeployState) -> Command:
+def suggest_first_command(code: str, execution: str, state: DeployState) -> Command:
     """Choose the command to run first after the error ``code`` in the execution with this name."""
     if code == "StoppedForAnother":
         for check in state.checks:
             if check.name == CONTINUE and (other := check.evidence.get("execution")):
-                return command("watch", str(other), "follow the deployment that preempted this one")
+                return suggest_command(
+                    "watch", str(other), "follow the deployment that preempted this one"
+                )
     if code not in _COMMAND_BY_ERROR and state.observation.failures:
-        return command("report", execution, "show the stopped tasks' logs")
+        return suggest_command("report", execution, "show the stopped tasks' logs")
     return _COMMAND_BY_ERROR.get(code, STATUS)
 
 
-def ways_out(
+def explain_how_to_end_hold(
     frozen: bool, *, twins: bool = False, one_way: bool = False, gone: bool = False
 ) -> str:
     """Tell the operator how to end a held deployment.
@@ -129,7 +131,7 @@ def ways_out(
     return HOW_TO_END_A_HOLD
 
 
-def command(name: str, execution: str, does: str) -> Command:
+def suggest_command(name: str, execution: str, does: str) -> Command:
     """Build the suggestion ``quorumshift NAME EXECUTION``. The execution's name may be empty."""
     argument = shlex.quote(execution) if execution else ""
     return Command(f"quorumshift {name} {argument}".rstrip(), does)

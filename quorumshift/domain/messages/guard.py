@@ -41,7 +41,7 @@ _GUARD_COMMAND_NAMES = (
     "approve deploy doctor history pause plan recover reject replace report resume rollback status "
     "stop uninstall unlock verify watch"
 )
-OPERATING = frozenset(_GUARD_COMMAND_NAMES.split())
+GUARD_COMMANDS = frozenset(_GUARD_COMMAND_NAMES.split())
 """The commands that take ``--guard``, and that a message may name."""
 _QUOTED_COMMAND = re.compile(r"`(quorumshift [^`]+)`")
 
@@ -58,14 +58,14 @@ class GuardSender:
     name: str
     cluster: str
     region: str
-    serves: str = ""
+    availability: str = ""
     names: Mapping[str, str] = field(default_factory=dict)
     only_observes: bool = False
 
     def __str__(self) -> str:
         return self.name
 
-    def seeing(self, evidence: Mapping[str, Any], health: str = "") -> GuardSender:
+    def with_health(self, evidence: Mapping[str, Any], health: str = "") -> GuardSender:
         """Return a copy whose ``availability`` summarizes a health verdict's JSON ``evidence``.
 
         ``health`` is optional, more detailed text that replaces the count of healthy nodes. For a
@@ -76,15 +76,19 @@ class GuardSender:
         if not evidence:
             return self
         if evidence.get("membership") == MemberListSource.DECLARED:
-            return replace(self, serves=health or f"{nodes_are(healthy)} ready.")
+            return replace(self, availability=health or f"{nodes_are(healthy)} ready.")
         if evidence.get("leader") and isinstance(tolerance, int) and tolerance >= 0:
             summary = f"{healthy} of {voters} voters healthy ({healthy - tolerance} required)."
-            return replace(self, serves=f"The cluster is available. {health or summary}")
+            return replace(self, availability=f"The cluster is available. {health or summary}")
         if evidence.get("membership") == MemberListSource.CONFIRMED and not evidence.get("leader"):
-            return replace(self, serves="The cluster has a quorum, but its health is unknown.")
-        return replace(self, serves="The cluster may be DOWN: no leader is confirmed by a quorum.")
+            return replace(
+                self, availability="The cluster has a quorum, but its health is unknown."
+            )
+        return replace(
+            self, availability="The cluster may be DOWN: no leader is confirmed by a quorum."
+        )
 
-    def addresses(self, text: str) -> str:
+    def describe_addresses(self, text: str) -> str:
         """List the address of each node that ``text`` mentions, because the other nodes' logs show
         only addresses. A node that's known only by an ARN is left out."""
         words = {*re.findall(r"[\w-]+", replace_addresses_with_names(text, self.names))}
@@ -93,35 +97,35 @@ class GuardSender:
             f"{name} at {address}" for name, address in mentioned if not address.startswith("arn:")
         )
 
-    def pasteable(self, line: str) -> str:
+    def add_guard_options(self, line: str) -> str:
         """Add ``--guard`` and ``--region`` to a command line, so that it needs no configuration
         file. A command that doesn't accept ``--guard`` is returned unchanged."""
-        if line.split()[1] not in OPERATING:
+        if line.split()[1] not in GUARD_COMMANDS:
             return line
         options, dashes, rest = line.partition(" -- ")
         region = f" --region {self.region}" if self.region else ""
         return f"{options} --guard {self.name}{region}{dashes}{rest}"
 
-    def addressing(self, text: str) -> str:
+    def rewrite_commands(self, text: str) -> str:
         """Apply :meth:`add_guard_options` to every backquoted command in ``text``."""
-        return _QUOTED_COMMAND.sub(lambda match: f"`{self.pasteable(match[1])}`", text)
+        return _QUOTED_COMMAND.sub(lambda match: f"`{self.add_guard_options(match[1])}`", text)
 
-    def opening(self, text: str, command: str) -> list[list[str]]:
+    def format_paragraphs(self, text: str, command: str) -> list[list[str]]:
         """Split a notification's text into paragraphs, each a list of lines.
 
         The first paragraph has up to three lines: what happened, whether the cluster is available
         (unless the first line already says so), and what to do. ``command`` is suggested if the
         text's advice doesn't include a command.
         """
-        text = self.addressing(replace_addresses_with_names(text, self.names))
+        text = self.rewrite_commands(replace_addresses_with_names(text, self.names))
         first, *others = text.split("\n\n")
         happened, _, advice = first.partition(" Next: ")
-        quoted_command = f"`{self.pasteable(command)}`"
+        quoted_command = f"`{self.add_guard_options(command)}`"
         if "`quorumshift " not in advice:
             advice = (
                 f"{advice} Run {quoted_command} for details." if advice else f"{quoted_command}."
             )
-        health = replace_addresses_with_names(self.serves or _HEALTH_UNKNOWN, self.names)
+        health = replace_addresses_with_names(self.availability or _HEALTH_UNKNOWN, self.names)
         sentences = re.split(r"(?<=\.) ", health)
         availability = " ".join(sentence for sentence in sentences if sentence not in happened)
         if self.only_observes:
@@ -134,6 +138,6 @@ Sender = str | GuardSender
 """The sender of a notification: a guard, or the name of a blue/green service."""
 
 
-def without_quorum(sender: Sender) -> Sender:
+def with_lost_quorum(sender: Sender) -> Sender:
     """Make a guard's sender report the cluster as down. A service's name is returned unchanged."""
-    return replace(sender, serves=NO_WRITES) if isinstance(sender, GuardSender) else sender
+    return replace(sender, availability=NO_WRITES) if isinstance(sender, GuardSender) else sender

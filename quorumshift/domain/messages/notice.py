@@ -12,11 +12,13 @@ from dataclasses import dataclass, replace
 
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.observation import ClusterObservation, Node
-from quorumshift.domain.cluster.replacement import LONGEST_SECONDS as LONGEST_REPLACEMENT
-from quorumshift.domain.cluster.state import LostQuorum, log_end
+from quorumshift.domain.cluster.replacement import (
+    REPLACEMENT_TIMEOUT_SECONDS as LONGEST_REPLACEMENT,
+)
+from quorumshift.domain.cluster.state import LostQuorum, format_log_position
 from quorumshift.domain.deployment.approval import (
     HANDOVER,
-    HANDOVER_MINUTES,
+    HANDOVER_APPROVAL_MINUTES,
     TRAFFIC,
     ApprovalPoint,
 )
@@ -27,9 +29,9 @@ from quorumshift.domain.execution_state import (
     Verification,
 )
 from quorumshift.domain.messages import guard
-from quorumshift.domain.messages.console import execution_page
-from quorumshift.domain.messages.failure import DOCTOR, PLAN, STATUS, Command, command
-from quorumshift.domain.messages.guard import GuardSender, Sender, without_quorum
+from quorumshift.domain.messages.console import link_to_execution
+from quorumshift.domain.messages.failure import DOCTOR, PLAN, STATUS, Command, suggest_command
+from quorumshift.domain.messages.guard import GuardSender, Sender, with_lost_quorum
 from quorumshift.domain.messages.headlines import Event, Headline
 from quorumshift.domain.messages.rollback import (
     VersionNames,
@@ -45,7 +47,7 @@ characters long" (API reference, Publish)."""
 _MAX_DROPPED_WORD_LENGTH = 30
 """A longer last word of a subject is truncated instead of dropped."""
 CHECK_BY_HAND = "Check the traffic routing and the Raft member list manually."
-DO_NOT = (
+LOST_QUORUM_WARNING = (
     "Do not stop or restart tasks, deploy, scale in, or remove members manually. The remaining "
     "tasks may have the only copy of the data."
 )
@@ -66,7 +68,7 @@ class Notification:
     resolved: bool = False
 
 
-def compose(
+def compose_notification(
     service: Sender,
     headline: Headline,
     state: DeployState,
@@ -89,7 +91,7 @@ def compose(
         without = (*without, "image")
     if lead and headline.event is Event.ROLLED_BACK:
         text = without_repeated_digest(text)
-    link = link or execution_page(state.execution.id)
+    link = link or link_to_execution(state.execution.id)
     subject = f"{service}: {headline.title}" + (f" ({error})" if error else "")
     details = _format_details(state, without)
     commands = [*commands]
@@ -101,32 +103,36 @@ def compose(
             subject = f"{subject} [not guarded]"
             section = ""  # the runbook's commands would refuse
         guard_details = [f"{'guard:':<13}{service.name}", f"{'ECS cluster:':<13}{service.cluster}"]
-        if addresses := service.addresses(text):
+        if addresses := service.describe_addresses(text):
             guard_details.append(f"{'addresses:':<13}{addresses}")
         text = f"{lead} Cause: {text}" if lead else text
-        paragraphs = [*service.opening(text, commands[0].line), guard_details + details]
-        commands = [replace(entry, line=service.pasteable(entry.line)) for entry in commands]
+        paragraphs = [*service.format_paragraphs(text, commands[0].line), guard_details + details]
+        commands = [
+            replace(entry, line=service.add_guard_options(entry.line)) for entry in commands
+        ]
         if section:
             links.append(f"Runbook: quorumshift manual runbook#{section}")
     command_lines = (f"  {entry.line:<40}  {entry.does}" for entry in commands)
     paragraphs += [_format_evidence(state), ["Commands:", *command_lines], links]
     message = "\n\n".join("\n".join(lines) for lines in paragraphs if lines)
     return Notification(
-        subject_line(subject),
+        format_subject(subject),
         escape_control_characters(message) + "\n",
         headline.event,
         headline.resolved,
     )
 
 
-def rollback_lead(headline: Headline, state: DeployState, names: VersionNames, error: str) -> str:
+def format_rollback_lead(
+    headline: Headline, state: DeployState, names: VersionNames, error: str
+) -> str:
     """Return the opening sentence for a rollback with an ``error``, or else an empty string."""
     verbs = {Event.ROLLING_BACK: "Rolling back", Event.ROLLED_BACK: "Rolled back"}
     verb = verbs.get(headline.event)
     return f"{names.rollback_title(verb, state)} ({error})." if verb and error else ""
 
 
-def subject_line(text: str) -> str:
+def format_subject(text: str) -> str:
     """Turn ``text`` into a valid SNS subject: one line of at most 99 printable characters. Longer
     text is cut between two words if possible."""
     line = " ".join("".join(char if char.isprintable() else " " for char in text).split())
@@ -143,7 +149,7 @@ def _count_utf16_units(text: str) -> int:
     return len(text.encode("utf-16-le")) // 2
 
 
-def approval_wanted(
+def build_approval_notice(
     service: Sender, deployment: str, check_summary: str, test_url: str, link: str
 ) -> Notification:
     """Ask the operator to approve the traffic shift. ``link`` leads to the service's dashboard."""
@@ -157,14 +163,14 @@ def approval_wanted(
     )
 
 
-def handover_approval_wanted(
+def build_handover_approval_notice(
     service: Sender, deployment: str, link: str, *, final: bool
 ) -> Notification:
     """Ask the operator to approve the handover. ``final`` means that it can't be undone."""
     text = (
         f"Deployment {deployment} is waiting for your approval. The new version has all the "
         "traffic, but the old tasks are still the voters. The deployment rolls back unless it is "
-        f"approved within {HANDOVER_MINUTES} minutes."
+        f"approved within {HANDOVER_APPROVAL_MINUTES} minutes."
         + (" It cannot be rolled back after the handover." if final else "")
     )
     return _compose_approval_request(
@@ -172,7 +178,7 @@ def handover_approval_wanted(
     )
 
 
-def answers_to(
+def list_approval_commands(
     deployment: str, pause: ApprovalPoint, approve_effect: str, reject_effect: str
 ) -> tuple[Command, ...]:
     """Return the commands that approve, reject or watch a waiting deployment. They name the
@@ -194,8 +200,8 @@ def answers_to(
 def _compose_approval_request(
     service: Sender, deployment: str, pause: ApprovalPoint, title: str, text: str, link: str
 ) -> Notification:
-    commands = answers_to(deployment, pause, pause.then, "roll back the deployment")
-    return compose(
+    commands = list_approval_commands(deployment, pause, pause.effect, "roll back the deployment")
+    return compose_notification(
         service,
         Headline(Event.APPROVAL, title),
         _build_minimal_state(deployment),
@@ -205,7 +211,7 @@ def _compose_approval_request(
     )
 
 
-def resumed(service: Sender, deployment: str, handover: str) -> Notification:
+def build_handover_resumed_notice(service: Sender, deployment: str, handover: str) -> Notification:
     """Report that a stopped handover was resumed. ``handover``: the ARN of its execution."""
     text = (
         "The handover's execution was stopped manually. quorumshift has resumed it, because a "
@@ -214,7 +220,7 @@ def resumed(service: Sender, deployment: str, handover: str) -> Notification:
         "you stop this execution again, it stays stopped and the deployment is rolled back."
     )
     commands = (WATCH, Command("quorumshift stop", "stop the deployment and roll it back"))
-    return compose(
+    return compose_notification(
         service,
         Headline(Event.OTHER, "handover resumed"),
         _build_minimal_state(deployment, handover),
@@ -223,7 +229,7 @@ def resumed(service: Sender, deployment: str, handover: str) -> Notification:
     )
 
 
-def unreconciled(service: Sender, reason: str) -> Notification:
+def build_unreconciled_notice(service: Sender, reason: str) -> Notification:
     """Report a problem of the cluster between deployments that quorumshift cannot repair."""
     why = reason.rstrip(". ")
     text = (
@@ -232,10 +238,12 @@ def unreconciled(service: Sender, reason: str) -> Notification:
     )
     headline = Headline(Event.UNHEALTHY, "the Raft cluster is not healthy")
     commands = (PLAN, STATUS) if isinstance(service, GuardSender) else (STATUS, PLAN)
-    return compose(service, headline, _build_minimal_state(), text, commands)
+    return compose_notification(service, headline, _build_minimal_state(), text, commands)
 
 
-def health_changed(service: Sender, text: str, advice: str = "", *, well: bool) -> Notification:
+def build_health_notice(
+    service: Sender, text: str, advice: str = "", *, well: bool
+) -> Notification:
     """Report that the cluster's failure tolerance has changed since the last notification. ``well``
     means that it's healthy again, which resolves the alert."""
     title = f"the Raft cluster is {'healthy again' if well else 'not healthy'}"
@@ -244,10 +252,12 @@ def health_changed(service: Sender, text: str, advice: str = "", *, well: bool) 
     elif not well:
         text += " Check the node's logs, then restore or replace the node."
     headline = Headline(Event.UNHEALTHY, title, resolved=well)
-    return compose(service, headline, _build_minimal_state(), text, (STATUS, PLAN))
+    return compose_notification(service, headline, _build_minimal_state(), text, (STATUS, PLAN))
 
 
-def failed_late(service: Sender, deployment: str, text: str, *, final: bool) -> Notification:
+def build_late_failure_notice(
+    service: Sender, deployment: str, text: str, *, final: bool
+) -> Notification:
     """Report that a voter failed shortly after a deployment, as ``text`` describes. Recommend a
     rollback, unless the deployment was irreversible (``final``)."""
     rollback = Command("quorumshift rollback", "roll back, starting with the failed node")
@@ -263,10 +273,12 @@ def failed_late(service: Sender, deployment: str, text: str, *, final: bool) -> 
     )
     commands = (STATUS,) if final else (rollback, STATUS)
     headline = Headline(Event.FAILED_LATE, "a voter of the new version has failed")
-    return compose(service, headline, _build_minimal_state(deployment), text, commands)
+    return compose_notification(service, headline, _build_minimal_state(deployment), text, commands)
 
 
-def failed_again(service: Sender, deployment: str, text: str, advice: str) -> Notification:
+def build_restart_failure_notice(
+    service: Sender, deployment: str, text: str, advice: str
+) -> Notification:
     """Report that a voter failed shortly after a restart or a rollback, so that rolling back
     wouldn't help."""
     text = (
@@ -274,10 +286,12 @@ def failed_again(service: Sender, deployment: str, text: str, advice: str) -> No
         f"be unrelated to the version, and could affect every new task. Next: {advice}."
     )
     headline = Headline(Event.FAILED_LATE, "a restarted voter has failed")
-    return compose(service, headline, _build_minimal_state(deployment), text, (STATUS,))
+    return compose_notification(
+        service, headline, _build_minimal_state(deployment), text, (STATUS,)
+    )
 
 
-def replacement_given_up(cluster: ClusterObservation) -> str:
+def describe_replacement_timeout(cluster: ClusterObservation) -> str:
     """Explain that ``quorumshift replace`` timed out, and that the node keeps running."""
     return (
         f"Timed out replacing task {cluster.replacement.task if cluster.replacement else ''}, "
@@ -287,15 +301,15 @@ def replacement_given_up(cluster: ClusterObservation) -> str:
     )
 
 
-def no_cluster(service: Sender, title: str, reason: str) -> Notification:
+def build_no_cluster_notice(service: Sender, title: str, reason: str) -> Notification:
     """Report that the Raft cluster cannot be bootstrapped, or has lost all its members."""
     text = f"{service} has no working Raft cluster, so reads and writes fail. {reason}"
     return _compose_outage_notice(service, title, text)
 
 
-def kept(service: Sender, actions: Iterable[str]) -> Notification:
+def build_periodic_cleanup_notice(service: Sender, actions: Iterable[str]) -> Notification:
     """Report what the periodic reconciler did in place of an execution."""
-    return compose(
+    return compose_notification(
         service,
         Headline(Event.CLEANED_UP, "cleaned up"),
         _build_minimal_state(),
@@ -304,36 +318,36 @@ def kept(service: Sender, actions: Iterable[str]) -> Notification:
     )
 
 
-def not_guarded(service: Sender, gaps: Iterable[str]) -> Notification:
+def build_not_guarded_notice(service: Sender, gaps: Iterable[str]) -> Notification:
     """Report that quorumshift cannot protect the quorum. ``gaps``: each cause with its remedy."""
     text = "\n\n".join(gaps)
     headline = Headline(Event.NOT_GUARDED, "the quorum is not guarded")
-    return compose(service, headline, _build_minimal_state(), text, (STATUS, DOCTOR))
+    return compose_notification(service, headline, _build_minimal_state(), text, (STATUS, DOCTOR))
 
 
-def misrouted(service: Sender, cause: str, fix: str) -> Notification:
+def build_misrouted_notice(service: Sender, cause: str, fix: str) -> Notification:
     """Report that production traffic doesn't reach the tasks that should serve it."""
     text = (
         f"{cause}.\n\nNext: {fix}.\n\nIf anyone has deployed since this message was sent, follow "
         "`quorumshift status` instead, because the target groups swap roles."
     )
     headline = Headline(Event.MISROUTED, "traffic is not reaching the right tasks")
-    return compose(service, headline, _build_minimal_state(), text, (STATUS, DOCTOR))
+    return compose_notification(service, headline, _build_minimal_state(), text, (STATUS, DOCTOR))
 
 
-def snapshot_missing(service: Sender, cause: str) -> Notification:
+def build_snapshot_failure_notice(service: Sender, cause: str) -> Notification:
     """Report that the daily snapshot has failed."""
     text = (
         f"The daily snapshot failed: {cause.rstrip('. ')}. It will be retried every hour, and all "
         "existing daily snapshots are kept until it succeeds."
     )
     headline = Headline(Event.NO_SNAPSHOT, "the daily snapshot has failed")
-    return compose(service, headline, _build_minimal_state(), text, (STATUS,))
+    return compose_notification(service, headline, _build_minimal_state(), text, (STATUS,))
 
 
-def nodes_due(service: Sender, text: str) -> Notification:
+def build_nodes_due_notice(service: Sender, text: str) -> Notification:
     """Report that voters need replacing before AWS stops them, and why that's delayed."""
-    return compose(
+    return compose_notification(
         service,
         Headline(Event.NODES_DUE, "voters must be replaced"),
         _build_minimal_state(),
@@ -342,13 +356,15 @@ def nodes_due(service: Sender, text: str) -> Notification:
     )
 
 
-def cleaned_up(service: Sender, execution: str, current_state: str) -> Notification:
+def build_watchdog_cleanup_notice(
+    service: Sender, execution: str, current_state: str
+) -> Notification:
     """Report that the watchdog cleaned up after a failed execution."""
     text = (
         "The watchdog has cleaned up after the failed execution that was reported earlier: "
         f"{current_state}. {CHECK_BY_HAND}"
     )
-    return compose(
+    return compose_notification(
         service,
         Headline(Event.CLEANED_UP, "cleaned up"),
         _build_minimal_state(execution=execution),
@@ -357,7 +373,7 @@ def cleaned_up(service: Sender, execution: str, current_state: str) -> Notificat
     )
 
 
-def still_waiting(service: Sender, deployment: str, reason: str) -> Notification:
+def build_stuck_rollback_notice(service: Sender, deployment: str, reason: str) -> Notification:
     """Report that a reverse handover is blocked."""
     text = (
         f"The {service} rollback is stuck moving the votes back to the old tasks: "
@@ -366,17 +382,19 @@ def still_waiting(service: Sender, deployment: str, reason: str) -> Notification
         f"Next: Do not stop any voting task. {STUCK_ROLLBACK_ADVICE}."
     )
     headline = Headline(Event.WAITS, "handing the votes back is blocked")
-    return compose(service, headline, _build_minimal_state(deployment), text, (PLAN, STATUS))
+    return compose_notification(
+        service, headline, _build_minimal_state(deployment), text, (PLAN, STATUS)
+    )
 
 
-def quorum_lost(service: Sender, lost: LostQuorum) -> Notification:
+def build_quorum_lost_notice(service: Sender, lost: LostQuorum) -> Notification:
     """Report that the quorum was lost between deployments, and has not come back."""
     text = (
         f"The {service} cluster has lost its quorum: {len(lost.answering)} of {lost.voters} "
         f"voters responded ({lost.quorum} required). Until the quorum is restored, writes and "
         "membership changes fail.\n\nVoters:\n"
-        + "\n".join(f"  {line}" for line in voter_lines(lost))
-        + f"\n\n{DO_NOT}"
+        + "\n".join(f"  {line}" for line in describe_voters(lost))
+        + f"\n\n{LOST_QUORUM_WARNING}"
     )
     if lost.may_come_back:
         text += (
@@ -387,17 +405,19 @@ def quorum_lost(service: Sender, lost: LostQuorum) -> Notification:
 
 
 def _compose_outage_notice(service: Sender, title: str, text: str) -> Notification:
-    sender = without_quorum(service)
+    sender = with_lost_quorum(service)
     commands = (_RECOVER, STATUS)
-    return compose(sender, Headline(Event.OUTAGE, title), _build_minimal_state(), text, commands)
+    return compose_notification(
+        sender, Headline(Event.OUTAGE, title), _build_minimal_state(), text, commands
+    )
 
 
-def voter_lines(lost: LostQuorum) -> Iterator[str]:
+def describe_voters(lost: LostQuorum) -> Iterator[str]:
     """Yield a line for each voter that says whether it responded, and where its log ends. The first
     of ``lost.answering`` has the longest log."""
     for node in lost.answering:
         longest = " (the longest known log)" if _has_same_log_end(node, lost.answering[0]) else ""
-        yield f"{node.address} responded, and its log ends at {log_end(node)}{longest}"
+        yield f"{node.address} responded, and its log ends at {format_log_position(node)}{longest}"
     for node in lost.unreachable:
         state = "is running" if node.ready or node.stopping else "is not ready"
         yield f"{node.address} did not respond, and its task {state}"
@@ -406,14 +426,14 @@ def voter_lines(lost: LostQuorum) -> Iterator[str]:
 
 
 def _has_same_log_end(node: Node, longest: Node) -> bool:
-    return log_end(node) == log_end(longest)
+    return format_log_position(node) == format_log_position(longest)
 
 
-def for_execution(state: DeployState, name: str, does: str) -> Command:
+def suggest_execution_command(state: DeployState, name: str, does: str) -> Command:
     """Suggest the subcommand ``name`` with this execution's name as its argument, so that the
     command still works after the execution has ended. ``does`` describes the command."""
     execution = state.execution.id.rpartition(":")[2]
-    return command(name, execution, does)
+    return suggest_command(name, execution, does)
 
 
 def revision_names(state: DeployState) -> tuple[str, str]:
@@ -433,7 +453,7 @@ def _format_details(state: DeployState, without: Collection[str]) -> list[str]:
     request = state.known_request
     ignored = ", ".join(state.ignored_alarms)
     rows = {
-        "request": request and request.what(),
+        "request": request and request.describe(),
         "description": request and request.description,
         "started by": request and request.initiator,
         "replaces": f"{state.preempted}, which was preempted" if state.preempted else "",

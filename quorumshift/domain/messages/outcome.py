@@ -25,19 +25,19 @@ from quorumshift.domain.messages.failure import (
     VERIFY,
     Command,
     Failure,
-    first_command,
+    suggest_first_command,
 )
 from quorumshift.domain.messages.guard import GuardSender, Sender
 from quorumshift.domain.messages.headlines import Event, Headline
 from quorumshift.domain.messages.notice import (
     CHECK_BY_HAND,
     Notification,
-    compose,
-    for_execution,
+    compose_notification,
+    format_rollback_lead,
     revision_names,
-    rollback_lead,
+    suggest_execution_command,
 )
-from quorumshift.domain.messages.rollback import revisions_of
+from quorumshift.domain.messages.rollback import name_versions_by_revision
 from quorumshift.domain.request.request import CURRENT, REPLACE, SKIP
 
 _NO_RESPONSE = ("Transient", "Lambda.", "Runtime.", "Sandbox.", "States.")
@@ -128,7 +128,7 @@ class Messages:
     @staticmethod
     def after_approval(pause: ApprovalPoint) -> str:
         """Return what follows an approval, as a clause."""
-        return pause.then
+        return pause.effect
 
     def started(self, state: DeployState) -> Notification:
         """Report that a deployment was created. Nothing has changed for the users yet."""
@@ -159,7 +159,7 @@ class Messages:
             text += f" It cannot be rolled back: {old} may be unable to read the data."
         if state.irreversible or not self.has_something_to_undo(state):
             undo = STATUS
-        commands = (for_execution(state, "watch", TIMELINE), undo)
+        commands = (suggest_execution_command(state, "watch", TIMELINE), undo)
         notification = self._compose(_success_headline(state), state, text, commands)
         return Outcome("", "", notification.subject, notification.message, event=notification.event)
 
@@ -173,7 +173,7 @@ class Messages:
         failure = self._why_stopped(state, policy)
         headline, now = self._what_follows(state, replaced=failure.code == REPLACED)
         text = replace(failure, state=now, advice="").text()
-        commands = (for_execution(state, "watch", "follow the deployment"), STATUS)
+        commands = (suggest_execution_command(state, "watch", "follow the deployment"), STATUS)
         return self._compose(headline, state, text, commands, failure.code)
 
     def rolled_back(self, state: DeployState, policy: Policy, another: str = "") -> Outcome:
@@ -181,7 +181,7 @@ class Messages:
         since."""
         failure = self._why_stopped(state, policy)
         headline, now = self._what_is_left(state, another, replaced=failure.code == REPLACED)
-        commands = (for_execution(state, "watch", TIMELINE), VERIFY)
+        commands = (suggest_execution_command(state, "watch", TIMELINE), VERIFY)
         return self._outcome(headline, state, replace(failure, state=now), commands)
 
     def failed(self, state: DeployState, now: str, touched: bool, fix: str = "") -> Outcome:
@@ -204,7 +204,9 @@ class Messages:
             advice = _REPAIRS.get(failure.code) or f"{self.how_to_check} {advice}".rstrip()
             if failure.code == "CannotRollBack" and state.stop and state.stop.no_rollback:
                 advice = _advise_after_late_stop(state)
-            stop = for_execution(state, "stop", "stop the deployment if it is still running")
+            stop = suggest_execution_command(
+                state, "stop", "stop the deployment if it is still running"
+            )
             commands = (STATUS, stop, PLAN)
         else:
             now += _preemption(state)
@@ -214,7 +216,7 @@ class Messages:
             if state.running_step_task and failure.code != "PreDeployFailed":
                 stop_task = format_stop_command(state.running_step_task)
                 now += f". A step's task may still be running. To stop it, run `{stop_task}`"
-            commands = (for_execution(state, "watch", TIMELINE), VERIFY)
+            commands = (suggest_execution_command(state, "watch", TIMELINE), VERIFY)
         if fix:
             advice = f"{fix[0].upper()}{fix[1:]}. {advice}".rstrip()
         # A guard pages through its own alerts if the failure has harmed the cluster.
@@ -228,8 +230,8 @@ class Messages:
 
     def _while_it_runs(self, state: DeployState) -> tuple[Command, ...]:
         return (
-            for_execution(state, "watch", "follow the deployment"),
-            for_execution(state, "stop", "stop and roll back the deployment"),
+            suggest_execution_command(state, "watch", "follow the deployment"),
+            suggest_execution_command(state, "stop", "stop and roll back the deployment"),
         )
 
     def _what_follows(self, state: DeployState, *, replaced: bool) -> tuple[Headline, str]:
@@ -287,7 +289,7 @@ class Messages:
         """Why the deployment is rolled back. Hook results from after the last poll count."""
         if state.error is not None:
             return caught(state.error)
-        last = state.optional(self.poll_class, "observation")
+        last = state.read_optional_section(self.poll_class, "observation")
         if last is None:
             return Failure("Unknown", "the deployment's status was never polled")
         found = assess_deployment(replace(last, checks=state.checks or last.checks), policy)
@@ -298,7 +300,9 @@ class Messages:
     def _outcome(
         self, headline: Headline, state: DeployState, failure: Failure, others: Iterable[Command]
     ) -> Outcome:
-        failure = replace(failure, command=first_command(failure.code, state.execution.name, state))
+        failure = replace(
+            failure, command=suggest_first_command(failure.code, state.execution.name, state)
+        )
         commands = dict.fromkeys((failure.command, *others))
         notification = self._compose(headline, state, failure.text(), commands, failure.code)
         return Outcome(
@@ -318,8 +322,8 @@ class Messages:
         commands: Iterable[Command],
         error: str = "",
     ) -> Notification:
-        lead = rollback_lead(headline, state, revisions_of(state), error)
-        return compose(self.service, headline, state, text, commands, error, lead=lead)
+        lead = format_rollback_lead(headline, state, name_versions_by_revision(state), error)
+        return compose_notification(self.service, headline, state, text, commands, error, lead=lead)
 
 
 def stored_notification(outcome: Mapping[str, Any]) -> Notification:

@@ -32,7 +32,7 @@ class VersionNames:
         return f"{verb} to {self.old}: {self.new} {result}"
 
 
-def revisions_of(state: DeployState) -> VersionNames:
+def name_versions_by_revision(state: DeployState) -> VersionNames:
     """Name the versions by their revisions, for executions that don't store the old image.
 
     The old digest (``revision.serves``) is added if it differs from the new image's. Generic names

@@ -11,11 +11,11 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from quorumshift.domain.messages.console import alarm_page
+from quorumshift.domain.messages.console import link_to_alarm
 from quorumshift.domain.text import escape_control_characters, one_line
 
-LONGEST_TEXT = 3000
-MOST_BLOCKS = 50
+MAX_SECTION_LENGTH = 3000
+MAX_BLOCKS = 50
 """The most characters of a section, and the most blocks of a message (Slack API, "Section block"
 and "Blocks")."""
 _FENCE = "```"
@@ -24,7 +24,7 @@ _LINK = re.compile(r"https://[^\s|]*[^\s|.,;:)]")
 _TRUNCATION_NOTE = "The message is too long for Slack. See the execution history for the rest."
 
 
-def as_slack(subject: str, message: str) -> dict[str, Any]:
+def build_slack_payload(subject: str, message: str) -> dict[str, Any]:
     """Build the JSON for an incoming webhook: a bold title, followed by the paragraphs.
 
     Without a ``subject``, the title is the message's first line. The result's ``text`` is what a
@@ -37,13 +37,13 @@ def as_slack(subject: str, message: str) -> dict[str, Any]:
     heading = (subject or paragraphs[0].partition("\n")[0]).strip() or "(empty message)"
     if paragraphs[0].strip() == heading:
         paragraphs = paragraphs[1:]
-    title = next(_escape_and_split(heading, LONGEST_TEXT - 2))
+    title = next(_escape_and_split(heading, MAX_SECTION_LENGTH - 2))
     texts = [
         f"*{title}*",
         *(text for paragraph in paragraphs for text in _format_paragraph(paragraph.strip("\n"))),
     ]
-    if len(texts) > MOST_BLOCKS:
-        texts = [*texts[: MOST_BLOCKS - 1], _TRUNCATION_NOTE]
+    if len(texts) > MAX_BLOCKS:
+        texts = [*texts[: MAX_BLOCKS - 1], _TRUNCATION_NOTE]
     # Without verbatim, Slack turns an "@channel" in a description into a mention.
     blocks = [
         {"type": "section", "text": {"type": "mrkdwn", "text": text, "verbatim": True}}
@@ -57,10 +57,12 @@ def _format_paragraph(paragraph: str) -> Iterator[str]:
     text becomes a code block, and other text gets clickable links."""
     if _COLUMNS.search(paragraph):
         plain = paragraph.replace(_FENCE, '"""')
-        for piece in _escape_and_split(plain, LONGEST_TEXT - 2 * len(_FENCE) - 2):
+        for piece in _escape_and_split(plain, MAX_SECTION_LENGTH - 2 * len(_FENCE) - 2):
             yield f"{_FENCE}\n{piece}\n{_FENCE}"
         return
-    for piece in _escape_and_split(paragraph, LONGEST_TEXT - 2 * len(_LINK.findall(paragraph))):
+    for piece in _escape_and_split(
+        paragraph, MAX_SECTION_LENGTH - 2 * len(_LINK.findall(paragraph))
+    ):
         yield _LINK.sub(lambda link: f"<{link[0]}>", piece)
 
 
@@ -105,7 +107,7 @@ def _parse_alarm_message(message: str) -> tuple[str, str] | None:
         return None
     if not isinstance(alarm, dict) or "AlarmName" not in alarm:
         return None
-    link = alarm_page(str(alarm.get("AlarmArn")))
+    link = link_to_alarm(str(alarm.get("AlarmArn")))
     details = (alarm.get("AlarmDescription"), alarm.get("NewStateReason"))
     parts = [str(detail) for detail in details if detail]
     parts += [f"Console: {link}"] if link else []

@@ -27,7 +27,11 @@ from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole, quorum
 from quorumshift.domain.handover.goal import goal_for
-from quorumshift.domain.recovery.quorum_recovery import PAGE, RecoveryDecision, RecoveryPlan
+from quorumshift.domain.recovery.quorum_recovery import (
+    RECOVERY_PAGE,
+    RecoveryDecision,
+    RecoveryPlan,
+)
 from quorumshift.domain.text import and_list
 
 OVERDUE_SECONDS = 540.0
@@ -105,7 +109,7 @@ class BootstrapStep:
     """A short summary of the problem, if the operator must be alerted."""
 
 
-def decide(
+def decide_bootstrap_step(
     record: BootstrapRecord | None, cluster: ClusterObservation, tasks: Statuses
 ) -> BootstrapStep:
     """Choose the bootstrap's next step or, once a cluster has run, detect the loss of all members.
@@ -129,7 +133,9 @@ def decide(
     )
 
 
-def emptied(record: BootstrapRecord | None, now: float) -> BootstrapRecord | None:
+def build_scaled_to_zero_record(
+    record: BootstrapRecord | None, now: float
+) -> BootstrapRecord | None:
     """Build a record that lets the next tasks start a new cluster after a scale to zero. Return
     ``None`` if the current record already allows that."""
     if record is None or record.state is BootstrapState.WAITING:
@@ -158,14 +164,15 @@ def plan_bootstrap(
             or "Bootstrap starts automatically within ten minutes."
         )
         return RecoveryPlan(RecoveryDecision.WAIT, f"{_NOT_BOOTSTRAPPED} {why}")
-    if record.state is BootstrapState.NAMED and _can_form(record, tasks):
+    if record.state is BootstrapState.NAMED and _can_form_quorum(record, tasks):
         return RecoveryPlan(RecoveryDecision.WAIT, _describe_unformed_cluster(record))
     if has_snapshot:
         return plan
     if holders := _list_tasks_with_data(tasks):
         text = (
             f"No voter is responding, but there is still Raft data on {and_list(holders)}. Back "
-            f"up that data first (see {PAGE}). To discard it and start an empty cluster, stop "
+            f"up that data first (see {RECOVERY_PAGE}). "
+            "To discard it and start an empty cluster, stop "
             "those tasks and run `quorumshift recover` again."
         )
         return replace(plan, reason=text)
@@ -205,7 +212,9 @@ def _why_cannot_bootstrap(cluster: ClusterObservation, tasks: Statuses) -> str:
     return ""
 
 
-def name_nodes(version: int, cluster: ClusterObservation, tasks: Statuses) -> BootstrapRecord:
+def name_bootstrap_nodes(
+    version: int, cluster: ClusterObservation, tasks: Statuses
+) -> BootstrapRecord:
     """Build a record that names the first voters. All of the desired tasks must have responded."""
     colour = next(node.colour for node in cluster.nodes if node.task)
     voters = goal_for(cluster, colour).voters
@@ -219,7 +228,7 @@ def name_nodes(version: int, cluster: ClusterObservation, tasks: Statuses) -> Bo
     return BootstrapRecord(version, BootstrapState.NAMED, cluster.at, token, nodes)
 
 
-def _can_form(record: BootstrapRecord, tasks: Statuses) -> bool:
+def _can_form_quorum(record: BootstrapRecord, tasks: Statuses) -> bool:
     """Whether a quorum of the named nodes may still be running."""
     return len(record.nodes) - len(_list_stopped_nodes(record, tasks)) >= quorum(len(record.nodes))
 
@@ -239,7 +248,7 @@ def _decide_before_naming(
         return BootstrapStep(write=BootstrapRecord(version, BootstrapState.RUNNING, cluster.at))
     why = _why_cannot_bootstrap(cluster, tasks)
     if not why:
-        return BootstrapStep(write=name_nodes(version, cluster, tasks))
+        return BootstrapStep(write=name_bootstrap_nodes(version, cluster, tasks))
     if record is None or (record.cluster == _SCALED_TO_ZERO and cluster.desired):
         # Record when the wait began, so that an overdue bootstrap can be reported.
         return BootstrapStep(write=BootstrapRecord(version, BootstrapState.WAITING, cluster.at))
@@ -277,7 +286,7 @@ def _decide_after_naming(
         return BootstrapStep(
             write=replace(record, version=version, state=BootstrapState.RUNNING, since=cluster.at)
         )
-    if not _can_form(record, tasks):
+    if not _can_form_quorum(record, tasks):
         reason = (
             "Too many of the nodes chosen to bootstrap the cluster have stopped: "
             f"{and_list(gone)}. They may have accepted writes, so a new cluster will not start "

@@ -29,16 +29,16 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState, find_lost_quorum
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
-from quorumshift.domain.handover.lock_record import MOST_MINUTES
+from quorumshift.domain.handover.lock_record import MAX_PROTECTION_MINUTES
 from quorumshift.domain.handover.locks import (
     has_external_protection,
     has_our_lock,
     is_locked,
-    locked,
+    list_locked_nodes,
 )
 from quorumshift.domain.text import and_list
 
-METRIC = "GuardGaps"
+GAPS_METRIC = "GuardGaps"
 """The metric that counts the gaps that remain after a run of the periodic reconciler."""
 QUORUM_LOST = "quorum-lost"
 MEMBERSHIP_UNKNOWN = "membership-unknown"
@@ -92,7 +92,7 @@ def find_gaps(
     return tuple(gap for gap in gaps if gap)
 
 
-def needs_hooks(deployment: Deployment, cluster: ClusterObservation) -> bool:
+def should_have_run_hooks(deployment: Deployment, cluster: ClusterObservation) -> bool:
     """Whether an externally started deployment has green tasks, and so is past its first hook.
 
     If no hook has logged a result by then, the deployment has no hooks. Only our own deployments
@@ -105,7 +105,7 @@ def needs_hooks(deployment: Deployment, cluster: ClusterObservation) -> bool:
     return is_external and has_green_tasks and deployment.progress is DeploymentStatus.RUNNING
 
 
-def cannot_observe(error: str) -> ProtectionGap:
+def build_reconciler_failure_gap(error: str) -> ProtectionGap:
     """Return the gap for a run of the periodic reconciler that has failed as a whole."""
     fix = (
         "run `quorumshift doctor` and check https://health.aws.amazon.com. Existing locks remain "
@@ -116,7 +116,7 @@ def cannot_observe(error: str) -> ProtectionGap:
     )
 
 
-def as_deployed(policy: Policy, state: ClusterState) -> Policy:
+def apply_deployed_lock_minutes(policy: Policy, state: ClusterState) -> Policy:
     """Return the policy with the lock duration that the deployed Lambda functions really use.
 
     A 0.2.0 guard doesn't report its duration, and defaulted to the blue/green value instead of
@@ -124,7 +124,7 @@ def as_deployed(policy: Policy, state: ClusterState) -> Policy:
     """
     is_legacy = state.release and state.release.version == "0.2.0"
     fallback_minutes = policy.lock_minutes
-    if is_legacy and policy.lock_minutes == MOST_MINUTES:
+    if is_legacy and policy.lock_minutes == MAX_PROTECTION_MINUTES:
         fallback_minutes = Policy().lock_minutes
     return replace(policy, lock_minutes=state.lock_minutes or fallback_minutes)
 
@@ -174,7 +174,7 @@ def _check_desired_count(cluster: ClusterObservation, policy: Policy) -> Protect
         f"The desired count is {cluster.desired} but the cluster has {len(cluster.voters)} voters, "
         "so their locks cannot be renewed and ECS will stop voters",
         f"set the service's desired count to at least {policy.minimum_voters}",
-        first_expiry(cluster),
+        find_first_lock_expiry(cluster),
     )
 
 
@@ -192,7 +192,7 @@ def _check_lock_renewal(cluster: ClusterObservation, policy: Policy) -> Protecti
         "its schedule is enabled"
     )
     cause = f"The lock on {and_list(overdue)} was not renewed"
-    return ProtectionGap("not-renewed", cause, fix, first_expiry(cluster))
+    return ProtectionGap("not-renewed", cause, fix, find_first_lock_expiry(cluster))
 
 
 def _check_lock_slots(cluster: ClusterObservation, policy: Policy) -> ProtectionGap | None:
@@ -207,7 +207,7 @@ def _check_lock_slots(cluster: ClusterObservation, policy: Policy) -> Protection
         for node in tasks
         if node not in cluster.voters and has_external_protection(node, cluster.at)
     ]
-    is_at_limit = len(locked(cluster)) >= cluster.desired
+    is_at_limit = len(list_locked_nodes(cluster)) >= cluster.desired
     is_idle = all(node.colour is Colour.BLUE for node in tasks)
     if (
         not (
@@ -228,7 +228,7 @@ def _check_lock_slots(cluster: ClusterObservation, policy: Policy) -> Protection
     )
 
 
-def first_expiry(cluster: ClusterObservation) -> float | None:
+def find_first_lock_expiry(cluster: ClusterObservation) -> float | None:
     """Return when the first vote lock expires. Without a member list, any task may be a voter."""
     locked_nodes = (node for node in cluster.voters or cluster.nodes if is_locked(node, cluster.at))
     return min((node.locked_until or 0 for node in locked_nodes), default=None)

@@ -13,18 +13,26 @@ from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.replacement import ReplacementProgress, progress_of
+from quorumshift.domain.cluster.replacement import ReplacementProgress, assess_replacement
 from quorumshift.domain.cluster.state import find_lost_quorum
 from quorumshift.domain.deployment.approval import is_unsafe_to_stop
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, StageStatus
 from quorumshift.domain.handover.between_deployments import votes_in_place
-from quorumshift.domain.handover.locks import locked_votes, our_locks, unneeded_locks
-from quorumshift.domain.recovery.gaps import ProtectionGap, find_gaps, first_expiry
-from quorumshift.domain.recovery.rollback import ATTEMPTS, STUCK_ROLLBACK_ADVICE, members_to_remove
+from quorumshift.domain.handover.locks import (
+    list_locked_voters,
+    list_nodes_with_our_lock,
+    list_unneeded_locks,
+)
+from quorumshift.domain.recovery.gaps import ProtectionGap, find_first_lock_expiry, find_gaps
+from quorumshift.domain.recovery.rollback import (
+    MAX_REVERSE_HANDOVERS,
+    STUCK_ROLLBACK_ADVICE,
+    list_non_blue_members,
+)
 from quorumshift.domain.text import and_list
 
-EVERY_SECONDS = 600
+RECONCILER_INTERVAL_SECONDS = 600
 """How often the schedule calls the periodic reconciler."""
 RENEW_BELOW = 0.75
 """A lock is renewed when less than this fraction of its duration is left. At least half is then
@@ -118,14 +126,14 @@ class PeriodicObservation:
         return deployment.id if deployment else ""
 
     @property
-    def running(self) -> bool:
+    def own_deployment_running(self) -> bool:
         return (
             self.own_deployment is not None
             and self.own_deployment.progress is DeploymentStatus.RUNNING
         )
 
     @property
-    def final(self) -> bool:
+    def must_finish(self) -> bool:
         """Whether our deployment must run to its end, because it can no longer be undone."""
         return self.own_deployment is not None and is_unsafe_to_stop(
             self.own_deployment, self.cluster
@@ -134,26 +142,28 @@ class PeriodicObservation:
     @property
     def under_way(self) -> bool:
         """Whether any deployment or rollback is in progress."""
-        return self.running or self.rollback_running or bool(self.other)
+        return self.own_deployment_running or self.rollback_running or bool(self.other)
 
     @property
-    def alone(self) -> bool:
+    def is_unattended(self) -> bool:
         """Whether no execution, handover or other deployment is running, so the reconciler may
         act."""
         return not (self.followed or self.handover_running or self.other)
 
     @property
-    def known(self) -> bool:
+    def membership_known(self) -> bool:
         """Whether the member list reliably shows the current voters."""
         return not self.cluster.membership_unknown
 
 
-def decide(observation: PeriodicObservation, policy: Policy) -> tuple[PeriodicAction, ...]:
+def choose_periodic_actions(
+    observation: PeriodicObservation, policy: Policy
+) -> tuple[PeriodicAction, ...]:
     """Return the actions that the periodic reconciler should perform, in order. Never raises."""
-    non_blue_members = members_to_remove(observation.cluster)
-    membership_known = observation.known
+    non_blue_members = list_non_blue_members(observation.cluster)
+    membership_known = observation.membership_known
     under_way = observation.under_way
-    is_unattended = observation.alone
+    is_unattended = observation.is_unattended
     actions = []
     # In these cases, losing a task may cost a vote that the quorum needs.
     is_at_risk = under_way or non_blue_members or not membership_known
@@ -161,7 +171,7 @@ def decide(observation: PeriodicObservation, policy: Policy) -> tuple[PeriodicAc
         actions.append(PeriodicAction.LOCK_QUORUM)
     if (is_at_risk or policy.reconcile) and needs_renewal(observation.cluster, policy):
         actions.append(PeriodicAction.RENEW)
-    if locks_to_release(observation, policy):
+    if list_releasable_locks(observation, policy):
         actions.append(PeriodicAction.RELEASE)
     if (
         observation.unanswered_hook
@@ -169,7 +179,7 @@ def decide(observation: PeriodicObservation, policy: Policy) -> tuple[PeriodicAc
         and _is_awaiting_handover_hook(observation)
     ):
         actions.append(PeriodicAction.ANSWER)
-    if observation.running and is_unattended and not observation.final:
+    if observation.own_deployment_running and is_unattended and not observation.must_finish:
         actions.append(PeriodicAction.STOP)
     actions += _choose_external_deployment_actions(observation, non_blue_members)
     if is_unattended and membership_known:
@@ -178,7 +188,10 @@ def decide(observation: PeriodicObservation, policy: Policy) -> tuple[PeriodicAc
         actions.append(PeriodicAction.RECONCILE)  # which notifies the operator
     replacement = observation.cluster.replacement
     if replacement and not (under_way or observation.handover_running):
-        if progress_of(replacement, observation.cluster, policy) is not ReplacementProgress.MOVING:
+        if (
+            assess_replacement(replacement, observation.cluster, policy)
+            is not ReplacementProgress.MOVING
+        ):
             actions.append(PeriodicAction.FINISH_REPLACEMENT)
     elif (
         is_unattended
@@ -191,13 +204,15 @@ def decide(observation: PeriodicObservation, policy: Policy) -> tuple[PeriodicAc
     return tuple(actions)
 
 
-def gaps_of(observation: PeriodicObservation, policy: Policy) -> tuple[ProtectionGap, ...]:
+def find_periodic_gaps(
+    observation: PeriodicObservation, policy: Policy
+) -> tuple[ProtectionGap, ...]:
     """Return the protection gaps, including a rollback whose reverse handovers have all failed."""
     gaps = find_gaps(observation.cluster, policy, observation.unguarded)
     attempts_exhausted = (
-        observation.reverse_handovers >= ATTEMPTS and not observation.handover_running
+        observation.reverse_handovers >= MAX_REVERSE_HANDOVERS and not observation.handover_running
     )
-    non_blue_members = members_to_remove(observation.cluster)
+    non_blue_members = list_non_blue_members(observation.cluster)
     if not (
         attempts_exhausted
         and non_blue_members
@@ -205,7 +220,8 @@ def gaps_of(observation: PeriodicObservation, policy: Policy) -> tuple[Protectio
     ):
         return gaps
     cause = (
-        f"The rollback of {observation.deployment} is stuck: {ATTEMPTS} reverse handovers failed "
+        f"The rollback of {observation.deployment} is stuck: "
+        f"{MAX_REVERSE_HANDOVERS} reverse handovers failed "
         f"to remove {and_list(non_blue_members)} from the cluster"
     )
     fix = (
@@ -220,12 +236,14 @@ def failure_code(action: PeriodicAction) -> str:
     return f"cannot-{action.value}"
 
 
-def action_failed(action: PeriodicAction, error: str, cluster: ClusterObservation) -> ProtectionGap:
+def build_failed_action_gap(
+    action: PeriodicAction, error: str, cluster: ClusterObservation
+) -> ProtectionGap:
     cause = (
         f"The periodic reconciler failed to {_ACTION_DESCRIPTIONS[action]}: {error.rstrip('. ')}"
     )
     fix = "fix this error. For details, run `quorumshift doctor` and `quorumshift plan`"
-    return ProtectionGap(failure_code(action), cause, fix, first_expiry(cluster))
+    return ProtectionGap(failure_code(action), cause, fix, find_first_lock_expiry(cluster))
 
 
 def needs_renewal(cluster: ClusterObservation, policy: Policy) -> bool:
@@ -233,11 +251,11 @@ def needs_renewal(cluster: ClusterObservation, policy: Policy) -> bool:
     min_remaining_seconds = policy.lock_minutes * 60 * RENEW_BELOW
     return any(
         (node.locked_until or 0) - cluster.at <= min_remaining_seconds
-        for node in locked_votes(cluster)
+        for node in list_locked_voters(cluster)
     )
 
 
-def locks_to_release(observation: PeriodicObservation, policy: Policy) -> tuple[Node, ...]:
+def list_releasable_locks(observation: PeriodicObservation, policy: Policy) -> tuple[Node, ...]:
     """Return the nodes whose locks the reconciler should release. There are none during a handover.
 
     Non-members are released, because a lock only keeps their tasks from stopping. Once the right
@@ -245,20 +263,24 @@ def locks_to_release(observation: PeriodicObservation, policy: Policy) -> tuple[
     lock that is younger than the reconciler's interval stays, because the execution that took it
     may not be visible yet.
     """
-    if observation.handover_running or not observation.known:
+    if observation.handover_running or not observation.membership_known:
         return ()
     cluster = observation.cluster
-    expiry_cutoff = cluster.at + policy.lock_minutes * 60 - EVERY_SECONDS
-    older_locks = [node for node in our_locks(cluster) if (node.locked_until or 0) <= expiry_cutoff]
-    if observation.alone and not observation.under_way and votes_in_place(cluster):
-        unneeded = unneeded_locks(cluster, policy)
+    expiry_cutoff = cluster.at + policy.lock_minutes * 60 - RECONCILER_INTERVAL_SECONDS
+    older_locks = [
+        node
+        for node in list_nodes_with_our_lock(cluster)
+        if (node.locked_until or 0) <= expiry_cutoff
+    ]
+    if observation.is_unattended and not observation.under_way and votes_in_place(cluster):
+        unneeded = list_unneeded_locks(cluster, policy)
         return tuple(node for node in older_locks if node in unneeded)
     return tuple(node for node in older_locks if node.role is RaftRole.NON_MEMBER)
 
 
 def _is_awaiting_handover_hook(observation: PeriodicObservation) -> bool:
     return (
-        observation.running
+        observation.own_deployment_running
         and observation.own_deployment is not None
         and observation.own_deployment.stage(HANDOVER_STAGE) is StageStatus.RUNNING
     )
@@ -272,10 +294,14 @@ def _choose_external_deployment_actions(
     With our hooks, it only needs help if it's rolled back. Without them it can never finish, so
     it's stopped, which is safe while no green node votes.
     """
-    if observation.foreign is None or observation.handover_running or not observation.known:
+    if (
+        observation.foreign is None
+        or observation.handover_running
+        or not observation.membership_known
+    ):
         return []
     if observation.foreign.progress in (DeploymentStatus.FAILED, DeploymentStatus.STOPPED):
-        should_reverse = non_blue_members and observation.reverse_handovers < ATTEMPTS
+        should_reverse = non_blue_members and observation.reverse_handovers < MAX_REVERSE_HANDOVERS
         return [PeriodicAction.REVERSE_HANDOVER] if should_reverse else []
     has_green_voter = any(node.colour is Colour.GREEN for node in observation.cluster.voters)
     should_stop = (
@@ -294,10 +320,10 @@ def _choose_membership_actions(
         observation.own_deployment is not None
         and observation.own_deployment.progress is not DeploymentStatus.SUCCEEDED
     )
-    must_return = has_not_succeeded and not (observation.final or observation.left_on_green)
-    if non_blue_members and must_return and observation.reverse_handovers < ATTEMPTS:
+    must_return = has_not_succeeded and not (observation.must_finish or observation.left_on_green)
+    if non_blue_members and must_return and observation.reverse_handovers < MAX_REVERSE_HANDOVERS:
         return [PeriodicAction.REVERSE_HANDOVER]
-    if observation.running or observation.rollback_running:
+    if observation.own_deployment_running or observation.rollback_running:
         return []
     has_running_non_blue = any(
         node.address in non_blue_members and node.task for node in observation.cluster.nodes

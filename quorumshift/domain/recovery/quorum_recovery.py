@@ -16,10 +16,10 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
-from quorumshift.domain.cluster.state import LostQuorum, find_lost_quorum, log_end
+from quorumshift.domain.cluster.state import LostQuorum, find_lost_quorum, format_log_position
 from quorumshift.domain.text import and_list
 
-PAGE = "docs/reference/recovery.md"
+RECOVERY_PAGE = "docs/reference/recovery.md"
 """The manual's page on the requirements for recovery, and on manual recovery."""
 
 
@@ -80,7 +80,7 @@ class RecoveryPlan:
     """The version of the bootstrap record that ``BOOTSTRAP`` writes."""
 
     @property
-    def way(self) -> str:
+    def confirmation_key(self) -> str:
         """Identifies what the operator agrees to: the member to restart, the snapshot to restore,
         or one new bootstrap. It's empty if automatic recovery isn't possible."""
         if self.decision is RecoveryDecision.BOOTSTRAP:
@@ -153,13 +153,13 @@ def plan_recovery(
     if external_voters:
         text = (
             f"{external_voters[0]} is a running voter outside this ECS service, so quorumshift "
-            f"cannot restart it or make it rejoin. To recover manually, see {PAGE}."
+            f"cannot restart it or make it rejoin. To recover manually, see {RECOVERY_PAGE}."
         )
         return RecoveryPlan(RecoveryDecision.BY_HAND, text, lost)
     if data is None:
         text = (
             "This service does not support restarting a voter as a single-node cluster "
-            f"(raft.recovery_port). To recover manually, see {PAGE}."
+            f"(raft.recovery_port). To recover manually, see {RECOVERY_PAGE}."
         )
         return RecoveryPlan(RecoveryDecision.BY_HAND, text, lost)
     voters = {node.address for node in lost.answering}
@@ -247,7 +247,7 @@ def plan_restore(
     )
 
 
-def snapshot_name(time: str, address: str) -> str:
+def build_recovery_snapshot_name(time: str, address: str) -> str:
     """Name the snapshot in which ``quorumshift recover`` saves a voter's data at ``HHMMSS``."""
     return f"recover-{time}-{address}"
 
@@ -258,12 +258,12 @@ def _describe_snapshot_origin(snapshot: SavedSnapshot) -> str:
     name = snapshot.location.rpartition("/")[2].removesuffix(".db")
     if "/daily/" in snapshot.location:
         return "It is a daily snapshot."
-    if re.fullmatch(snapshot_name("[0-9]{6}", ".+"), name):
+    if re.fullmatch(build_recovery_snapshot_name("[0-9]{6}", ".+"), name):
         return "It was saved by an earlier `quorumshift recover`."
     return (
         f"It was saved before execution {name} deployed anything. If that execution was a "
         "rollback, the snapshot includes the bad version's changes. To use an older snapshot, see "
-        f"{PAGE}."
+        f"{RECOVERY_PAGE}."
     )
 
 
@@ -293,19 +293,21 @@ def _describe_restart_losses(
     lost_voters = and_list([node.address for node in (*lost.gone, *lost.unreachable)])
     costs = [
         f"Writes that reached only {lost_voters} will be permanently lost. {survivor.address} has "
-        f"everything up to {log_end(survivor)}. Usually only the last writes before the outage are "
+        f"everything up to {format_log_position(survivor)}. "
+        "Usually only the last writes before the outage are "
         "missing, but the exact number is unknown."
     ]
     rejoining = [node for node in lost.answering if node is not survivor]
     longest = lost.answering[0]
     if _get_log_position(longest) > _get_log_position(survivor):
         costs.append(
-            f"{longest.address} has a longer log, up to {log_end(longest)}, "
+            f"{longest.address} has a longer log, up to {format_log_position(longest)}, "
             "but AWS is stopping its task."
         )
     learners = [node for node in cluster.nodes if _is_orphaned_learner(node, cluster)]
     costs += [
-        f"Learner {node.address} has a longer log, up to {log_end(node)}. Its extra entries will "
+        f"Learner {node.address} has a longer log, up to {format_log_position(node)}. "
+        "Its extra entries will "
         "also be lost."
         for node in learners
         if _get_log_position(node) > _get_log_position(survivor)
@@ -337,7 +339,7 @@ def _explain_quorum_may_return(nodes: tuple[Node, ...] | list[Node]) -> str:
 def _explain_all_voters_lost() -> str:
     return (
         "All voters have stopped, and their data was lost with their tasks. Restore from a "
-        f"snapshot (see {PAGE})."
+        f"snapshot (see {RECOVERY_PAGE})."
     )
 
 
@@ -345,5 +347,5 @@ def _explain_unknown_membership(cluster: ClusterObservation) -> str:
     why = " ".join(cluster.unknown) or "No node responded."
     return (
         f"Cannot read the member list. {why} If tasks are still starting, wait for them. If all "
-        f"voters have stopped, restore from a snapshot (see {PAGE})."
+        f"voters have stopped, restore from a snapshot (see {RECOVERY_PAGE})."
     )

@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 
 from quorumshift.domain.cluster.degraded import is_degraded
-from quorumshift.domain.cluster.health import health_of
+from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import find_lost_quorum
 from quorumshift.domain.handover.degraded import lacks_old_nodes
 from quorumshift.domain.handover.goal import goal_for
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.steps import PlanDecision
 from quorumshift.domain.recovery.gaps import RECOVER_ADVICE
 
@@ -22,7 +22,7 @@ def recommend_repair(
     """Return the advice for a lost quorum or a hung voter, or nothing if no command would help."""
     if find_lost_quorum(cluster):
         return RECOVER_ADVICE
-    if cluster.membership_unknown or health_of(cluster, policy).leader is None:
+    if cluster.membership_unknown or evaluate_health(cluster, policy).leader is None:
         return ""
     hung = [
         node for node in cluster.voters if node.task and not (node.report or node.other_cluster)
@@ -71,13 +71,13 @@ def why_not_replaceable(
             f"task {other.task} is already being replaced. Wait for it with "
             f"`quorumshift replace {other.task}`, then try again"
         )
-    simulated = imagine_replacement(cluster, node.address, policy)
-    handover_plan = plan(simulated, goal_for(simulated, Colour.BLUE), capabilities, policy)
+    simulated = simulate_node_replacement(cluster, node.address, policy)
+    handover_plan = plan_handover(simulated, goal_for(simulated, Colour.BLUE), capabilities, policy)
     is_feasible = handover_plan.decision is PlanDecision.STEP or len(handover_plan.path) > 1
     return "" if is_feasible or node.raft_id is None else handover_plan.sentence
 
 
-def imagine_replacement(
+def simulate_node_replacement(
     cluster: ClusterObservation, address: str, policy: Policy
 ) -> ClusterObservation:
     """Return the observation with the node at ``address`` leaving, and one more ready task."""

@@ -18,42 +18,45 @@ DAILY = "daily"
 DAY_SECONDS = 86_400
 
 
-def stamp(at: float) -> str:
+def format_snapshot_timestamp(at: float) -> str:
     """Format epoch seconds as the name of a file or a series."""
     return f"{datetime.fromtimestamp(at, UTC):%Y%m%dT%H%M%SZ}"
 
 
-def series_of(snapshot: SavedSnapshot) -> str:
+def parse_series(snapshot: SavedSnapshot) -> str:
     """Return the snapshot's series, or an empty string if it isn't a daily snapshot."""
     key = snapshot.location.split("/", 3)[-1]  # without s3://BUCKET/
     folder, _, rest = key.partition("/")
     return rest.rpartition("/")[0] if folder == DAILY else ""
 
 
-def age_of(snapshot: SavedSnapshot, now: float) -> float:
+def compute_snapshot_age(snapshot: SavedSnapshot, now: float) -> float:
     """Return the snapshot's age in seconds, accurate to a minute."""
     return now - datetime.fromisoformat(snapshot.saved_at.replace(" UTC", "Z")).timestamp()
 
 
-def last_before_losses(snapshots: Sequence[SavedSnapshot]) -> list[SavedSnapshot]:
+def find_last_before_losses(snapshots: Sequence[SavedSnapshot]) -> list[SavedSnapshot]:
     """Return the daily snapshots that may be the last before a data loss, because a new series
     follows or every later snapshot is less than half the size. Both lists are newest first."""
-    daily = list(filter(series_of, snapshots))
+    daily = list(filter(parse_series, snapshots))
     before_losses = []
     largest_later = 0
     for later, snapshot in pairwise(daily):
         largest_later = max(largest_later, later.size)
-        if series_of(snapshot) != series_of(later) or snapshot.size > 2 * largest_later:
+        if parse_series(snapshot) != parse_series(later) or snapshot.size > 2 * largest_later:
             before_losses.append(snapshot)
     return before_losses
 
 
-def expired(snapshots: Sequence[SavedSnapshot], days: int, now: float) -> list[SavedSnapshot]:
+def list_expired_snapshots(
+    snapshots: Sequence[SavedSnapshot], days: int, now: float
+) -> list[SavedSnapshot]:
     """Return the daily snapshots older than ``days``, except the newest and any last one before a
     data loss. ``snapshots`` must be newest first."""
-    before_losses = last_before_losses(snapshots)
+    before_losses = find_last_before_losses(snapshots)
     return [
         snapshot
-        for snapshot in list(filter(series_of, snapshots))[1:]
-        if snapshot not in before_losses and age_of(snapshot, now) > days * DAY_SECONDS
+        for snapshot in list(filter(parse_series, snapshots))[1:]
+        if snapshot not in before_losses
+        and compute_snapshot_age(snapshot, now) > days * DAY_SECONDS
     ]

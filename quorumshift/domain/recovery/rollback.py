@@ -6,18 +6,18 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from quorumshift.domain.cluster.health import claimants, is_limited
+from quorumshift.domain.cluster.health import is_limited, list_claimed_leaders
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, StageStatus
-from quorumshift.domain.handover.locks import unneeded_locks
+from quorumshift.domain.handover.locks import list_unneeded_locks
 
 ROLLBACK_VISIBLE_SECONDS = 10
 """Seconds after which a rollback that the engine has started can be seen."""
 ROLLBACK_START_SECONDS = 300
 """Seconds in which the engine must start the rollback, or remove green without one."""
-ATTEMPTS = 3
+MAX_REVERSE_HANDOVERS = 3
 """How many reverse handovers are started before the operator has to step in."""
 STUCK_ROLLBACK_ADVICE = (
     "If the old version cannot start, restore what it needs, such as its image or a secret. Once "
@@ -87,10 +87,11 @@ class RollbackAssessment:
     reason: str
 
 
-def names_of_handovers(deployment: str) -> list[str]:
+def list_handover_names(deployment: str) -> list[str]:
     """Return the execution names of a deployment's possible handovers, in starting order."""
     reverse_names = [
-        f"{deployment}-{Colour.BLUE.value}-{attempt}" for attempt in range(1, ATTEMPTS + 1)
+        f"{deployment}-{Colour.BLUE.value}-{attempt}"
+        for attempt in range(1, MAX_REVERSE_HANDOVERS + 1)
     ]
     return [f"{deployment}-{Colour.GREEN.value}", *reverse_names]
 
@@ -118,14 +119,14 @@ def assess_rollback(observation: RollbackObservation) -> RollbackAssessment:
             observation,
             "the deployment can no longer be stopped because the blue tasks are terminating",
         )
-    non_blue_members = members_to_remove(observation.cluster)
+    non_blue_members = list_non_blue_members(observation.cluster)
     if observation.reverse_handovers.running:
         return _wait_or_time_out(observation, "the votes are being handed back to blue")
     if observation.superseded:
         return _assess_engine_rollback(observation)
     if observation.cluster.membership_unknown:
         return _wait_or_time_out(observation, "the member list is not confirmed by a quorum")
-    if non_blue_members and observation.reverse_handovers.ended < ATTEMPTS:
+    if non_blue_members and observation.reverse_handovers.ended < MAX_REVERSE_HANDOVERS:
         return RollbackAssessment(
             RollbackDecision.REVERSE_HANDOVER,
             f"some Raft members are not blue tasks: {', '.join(non_blue_members)}",
@@ -133,7 +134,8 @@ def assess_rollback(observation: RollbackObservation) -> RollbackAssessment:
     if non_blue_members:
         return RollbackAssessment(
             RollbackDecision.FAILED,
-            f"after {ATTEMPTS} attempts to hand the votes back to blue, the member list still "
+            f"after {MAX_REVERSE_HANDOVERS} attempts to hand the votes back to blue, "
+            "the member list still "
             f"includes {', '.join(non_blue_members)}: {observation.reverse_handovers.why}",
         )
     if observation.deployment.progress is DeploymentStatus.RUNNING:
@@ -155,13 +157,13 @@ def lacks_rollback(deployment: Deployment) -> bool:
     return has_ended and has_tasks and not (deployment.undone_by or deployment.replaced_by)
 
 
-def members_to_remove(cluster: ClusterObservation) -> tuple[str, ...]:
+def list_non_blue_members(cluster: ClusterObservation) -> tuple[str, ...]:
     """Return the addresses of the members that a rollback must remove because they aren't blue.
 
     Learners are left out if the leader's software can't remove members. Nothing can be done about
     them then, and losing a learner doesn't affect the quorum.
     """
-    leaders = claimants(cluster)
+    leaders = list_claimed_leaders(cluster)
     cannot_remove_learners = bool(leaders) and all(is_limited(node) for node in leaders)
     return tuple(
         node.address
@@ -174,10 +176,10 @@ def members_to_remove(cluster: ClusterObservation) -> tuple[str, ...]:
     )
 
 
-def left_behind(cluster: ClusterObservation, policy: Policy) -> bool:
+def has_leftover_members_or_locks(cluster: ClusterObservation, policy: Policy) -> bool:
     """Whether a failed deployment that no execution tracks has left members outside blue, or
     unneeded locks."""
-    return bool(members_to_remove(cluster) or unneeded_locks(cluster, policy))
+    return bool(list_non_blue_members(cluster) or list_unneeded_locks(cluster, policy))
 
 
 def _assess_engine_rollback(observation: RollbackObservation) -> RollbackAssessment:
@@ -247,7 +249,7 @@ class EndedHandover:
     age: float
 
 
-def recovery_of(
+def choose_handover_recovery(
     ended: EndedHandover, deployment: Deployment | None, timeout_seconds: float
 ) -> Recovery:
     """Decide whether to resume an ended handover, or to fail its hook.

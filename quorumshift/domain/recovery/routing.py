@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
-from quorumshift.domain.deployment.serving import Routing, merge_groups, who_serves
+from quorumshift.domain.deployment.serving import Routing, merge_groups, summarize_serving
 from quorumshift.domain.recovery.gaps import ProtectionGap
 
 MISROUTED = "misrouted"
@@ -67,7 +67,7 @@ def find_misrouting(
     if destination is not None and active_groups == [destination]:
         name = groups[destination].group
         return _check_test_listener(test_routings, destination, name) if is_primary else None
-    serving = who_serves(merge_groups(routings), revisions).sentence
+    serving = summarize_serving(merge_groups(routings), revisions).sentence
     if destination is None:
         # Without a ready voter, the service is still starting or has lost its quorum.
         if not (is_failing and voters):

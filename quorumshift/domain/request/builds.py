@@ -26,12 +26,12 @@ class BuildStatus:
     commit: str
     image: str
     phase: str
-    said: str
+    failure_reason: str
     log: str
     log_tail: str = ""
 
 
-def judge(build: BuildStatus, commit: str, waited: int, deadline: int) -> bool:
+def check_image_ready(build: BuildStatus, commit: str, waited: int, deadline: int) -> bool:
     """Return ``True`` if the image is ready, or ``False`` if the build needs more time.
 
     ``commit`` is the requested SHA, which may be abbreviated. ``waited`` and ``deadline`` are in
@@ -43,7 +43,7 @@ def judge(build: BuildStatus, commit: str, waited: int, deadline: int) -> bool:
     if build.running:
         raise _create_build_error(build, f"the build timed out after {waited // 60} minutes")
     if not build.succeeded:
-        raise _create_build_error(build, build.said)
+        raise _create_build_error(build, build.failure_reason)
     if not build.commit.startswith(commit):
         raise _create_build_error(
             build,

@@ -36,7 +36,7 @@ class Freeze:
     ends: datetime
     weekly: bool
 
-    def until(self, now: datetime) -> datetime | None:
+    def find_end(self, now: datetime) -> datetime | None:
         """Return when the freeze ends, if it is in effect ``now``. Both are local times."""
         ends = self.ends
         if self.weekly:  # move to the latest occurrence that has begun
@@ -45,7 +45,7 @@ class Freeze:
         return ends if begins <= now < ends else None
 
 
-def clean_freeze(text: str) -> str:
+def normalize_freeze(text: str) -> str:
     """Rewrite a loosely written freeze in the strict form that ``parse_freeze`` and earlier
     releases read. For example, ``saturday to sunday`` becomes ``Sat 00:00 - Mon 00:00``.
 
@@ -103,13 +103,13 @@ def parse_freeze(text: str) -> Freeze:
     )
 
 
-def frozen_until(freezes: Iterable[Freeze], now: datetime) -> datetime | None:
+def find_freeze_end(freezes: Iterable[Freeze], now: datetime) -> datetime | None:
     """Return the local time at which deployments are allowed again, or ``None`` if they're allowed
     now. Adjacent and overlapping freezes count as one."""
     periods = tuple(freezes)
     end = now
     for _ in range((len(periods) + 1) ** 2):  # bounded, because weekly freezes may never end
-        later = max((period.until(end) or end for period in periods), default=end)
+        later = max((period.find_end(end) or end for period in periods), default=end)
         if later == end:
             break
         end = later
@@ -128,7 +128,7 @@ def why_frozen(freezes: str, zone: str, now: float) -> str:
         local_now = datetime.fromtimestamp(now, time_zone).replace(tzinfo=None)
     except ZoneInfoNotFoundError:  # the system has no time zones
         return f"time zone {zone} is not available on this system; specify deployment.freeze in UTC"
-    end = frozen_until(map(parse_freeze, freezes.split("; ")), local_now)
+    end = find_freeze_end(map(parse_freeze, freezes.split("; ")), local_now)
     return f"deployments are frozen until {end:%a %Y-%m-%d %H:%M} ({zone})" if end else ""
 
 

@@ -40,13 +40,13 @@ class EcrRegistry:
         return f"{self.account}.dkr.ecr.{self.region}.amazonaws.com"
 
 
-def private_registry(host: str) -> EcrRegistry | None:
+def parse_ecr_host(host: str) -> EcrRegistry | None:
     """Return the private ECR registry that has this host name, or ``None`` for any other host."""
     match = _ECR.fullmatch(host)
     return EcrRegistry(match["account"], match["region"] or match["dual"]) if match else None
 
 
-def as_pulled(image: str) -> ImageReference:
+def parse_container_image(image: str) -> ImageReference:
     """Parse a task definition's image as a container runtime does, defaulting to Docker Hub.
 
     Raises ``InvalidRequest`` if the image is invalid or has no tag or digest, because the implied
@@ -67,7 +67,7 @@ def as_pulled(image: str) -> ImageReference:
     return reference
 
 
-def with_tag(image: str) -> str:
+def with_default_tag(image: str) -> str:
     """Add ``:latest`` to an image that has no tag or digest, as a container runtime does."""
     return image if re.search(r"[:@][^/]*$", image) else f"{image}:latest"
 
@@ -77,11 +77,13 @@ def is_allowed_on_hub(image: str, allow: Sequence[str]) -> bool:
     of Docker Hub. Raises ``InvalidRequest``."""
     reference = parse_image(image)
     return (
-        bool(reference.name) and not reference.registry and is_allowed(as_pulled(image), "", allow)
+        bool(reference.name)
+        and not reference.registry
+        and is_allowed(parse_container_image(image), "", allow)
     )
 
 
-def complete(image: str, own_uri: str) -> ImageReference:
+def qualify_image(image: str, own_uri: str) -> ImageReference:
     """Parse a request's image, filling in a missing registry or name from the service's own
     repository. Raises ``InvalidRequest``."""
     reference = parse_image(image)
@@ -94,9 +96,9 @@ def complete(image: str, own_uri: str) -> ImageReference:
     return replace(reference, registry=reference.registry or registry, name=reference.name or name)
 
 
-def repository(reference: ImageReference) -> str:
+def normalize_repository(reference: ImageReference) -> str:
     """Return the image's repository as a canonical ``host/name``, for comparisons."""
-    private = private_registry(reference.registry)
+    private = parse_ecr_host(reference.registry)
     return f"{private.host if private else reference.registry.lower()}/{reference.name}"
 
 
@@ -104,33 +106,34 @@ def repository_of(image: str) -> str:
     """Return ``host/name`` of a task definition's image, which may lack a tag; empty if invalid."""
     name = re.sub(r":[^:/]*$", "", image.partition("@")[0])
     try:
-        return repository(as_pulled(f"{name}:any"))
+        return normalize_repository(parse_container_image(f"{name}:any"))
     except InvalidRequest:
         return ""
 
 
-def is_own(reference: ImageReference, own_uri: str) -> bool:
+def is_in_own_repository(reference: ImageReference, own_uri: str) -> bool:
     """Whether an image is from the service's own repository (URI), by any of its hosts."""
-    return repository(reference) == _normalize_host(own_uri)
+    return normalize_repository(reference) == _normalize_host(own_uri)
 
 
 def is_allowed(reference: ImageReference, own_uri: str, allow: Sequence[str]) -> bool:
     """Whether an image is from the service's own repository or one in ``allow``. An entry there is
     ``registry/name``, or ``registry/…/*`` for every repository with that prefix."""
-    image_repository = repository(reference)
+    image_repository = normalize_repository(reference)
     return image_repository == _normalize_host(own_uri) or any(
         _matches_allow_entry(_normalize_host(entry), image_repository) for entry in allow
     )
 
 
-def refuse_stranger(
+def require_allowed_repository(
     reference: ImageReference, image: str, own_uri: str, allow: Sequence[str]
 ) -> None:
     """Raises ``InvalidRequest`` if the repository is not allowed."""
     if is_allowed(reference, own_uri, allow):
         return
     raise InvalidRequest(
-        f"image: {image!r} is in repository {repository(reference)}, but this service only allows "
+        f"image: {image!r} is in repository {normalize_repository(reference)}, "
+        "but this service only allows "
         f"images from {', '.join((own_uri, *allow))}. Push the image to an allowed repository, or "
         "add its repository to [images] allow in quorumshift.toml and deploy the stack"
     )
@@ -139,7 +142,7 @@ def refuse_stranger(
 def refuse_unpinned(reference: ImageReference, image: str, own_uri: str) -> None:
     """Raise ``InvalidRequest`` for an image outside the service's repository that has no digest. We
     can't resolve its tag, which could move between the first task's start and the last's."""
-    if reference.digest or is_own(reference, own_uri):
+    if reference.digest or is_in_own_repository(reference, own_uri):
         return
     raise InvalidRequest(
         f"image: cannot look up the digest of {image!r} because the image is not in {own_uri}; "
@@ -190,7 +193,7 @@ def refuse_archived(reference: ImageReference, image: str, digest: str, status: 
 def _normalize_host(entry: str) -> str:
     """Make the host in a repository URI or an ``allow`` entry canonical, for comparisons."""
     host, slash, path = entry.partition("/")
-    private = private_registry(host)
+    private = parse_ecr_host(host)
     return f"{private.host if private else host.lower()}{slash}{path}"
 
 
@@ -202,7 +205,7 @@ def _matches_allow_entry(entry: str, image_repository: str) -> bool:
     )
 
 
-def lacking(needed: Mapping[str, str], variables: Mapping[str, str]) -> list[str]:
+def list_missing_variables(needed: Mapping[str, str], variables: Mapping[str, str]) -> list[str]:
     """Return the names of the ``needed`` environment variables that a container lacks, or has with
     another value."""
     return [name for name, value in needed.items() if variables.get(name) != value]
@@ -214,7 +217,7 @@ def why_self_promoting(
     """Return an error message if a revision lacks the environment variables ``needed`` to stop new
     nodes from promoting themselves, or else an empty string. The message never quotes the
     container's own ``variables``."""
-    assignments = [f"{name}={needed[name]}" for name in lacking(needed, variables)]
+    assignments = [f"{name}={needed[name]}" for name in list_missing_variables(needed, variables)]
     if not assignments:
         return ""
     return (

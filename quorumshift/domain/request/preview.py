@@ -30,7 +30,7 @@ class Change:
     after: str | None
 
 
-def changes(before: Mapping[str, Any], after: Mapping[str, Any]) -> tuple[Change, ...]:
+def diff_revisions(before: Mapping[str, Any], after: Mapping[str, Any]) -> tuple[Change, ...]:
     """List the differences between two RegisterTaskDefinition inputs, sorted by path."""
     return tuple(_find_differences("", _without_defaults(before), _without_defaults(after)))
 

@@ -13,12 +13,12 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorumshift.domain.deployment.approval import APPROVALS, BEFORE_TRAFFIC
-from quorumshift.domain.deployment.strategy import minutes_in_all
+from quorumshift.domain.deployment.strategy import get_shift_minutes
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.safeguards import Safeguards
 from quorumshift.domain.serialization import from_json
 
-LONGEST_DESCRIPTION = 200
+MAX_DESCRIPTION_LENGTH = 200
 """CodeDeploy accepts 256 characters, and the rest is reserved for the deployment's metadata."""
 _MAX_TEXT_LENGTH = 256
 
@@ -135,7 +135,7 @@ class Request:
         return bool(self.image or self.source)
 
     @property
-    def goes_back(self) -> bool:
+    def is_explicit_rollback(self) -> bool:
         """Whether the request asks for the previous revision or ignores all alarms, which only a
         rollback may do."""
         return self.task_definition == PREVIOUS or self.ignore_alarms
@@ -143,7 +143,7 @@ class Request:
     @property
     def is_rollback(self) -> bool:
         """Whether the request returns to a revision that has served before."""
-        return self.goes_back or self.as_served
+        return self.is_explicit_rollback or self.as_served
 
     @property
     def is_maintenance(self) -> bool:
@@ -168,7 +168,7 @@ class Request:
         """Whether the request takes over from an execution that has no deployment yet."""
         return self.when_busy == REPLACE or (self.is_rollback and self.when_busy != SKIP)
 
-    def what(self) -> str:
+    def describe(self) -> str:
         """Describe what is requested, in a few words."""
         if self.follow:
             return FOLLOWS
@@ -228,10 +228,10 @@ def parse_request(
     return Request(
         deployment_config=_read_deployment_config(document, check_strategy, minutes)
         or default_config,
-        source=_source(document),
+        source=_read_source(document),
         image=_read_image(document),
         task_definition=_read_task_definition(document),
-        description=_read_string(document, "description", LONGEST_DESCRIPTION) or "",
+        description=_read_string(document, "description", MAX_DESCRIPTION_LENGTH) or "",
         initiator=_read_string(document, "initiator", _MAX_TEXT_LENGTH) or "",
         when_busy=_read_when_busy(document),
         ignore_alarms=ignores_alarms,
@@ -239,7 +239,7 @@ def parse_request(
             document, "irreversible", default=irreversible and not ignores_alarms
         ),
         approval=_parse_approval(document.get("approval", bool(approval)), approval),
-        override_freeze=_read_string(document, "overrideFreeze", LONGEST_DESCRIPTION) or "",
+        override_freeze=_read_string(document, "overrideFreeze", MAX_DESCRIPTION_LENGTH) or "",
         skip_snapshot=_read_flag(document, "skipSnapshot"),
         apply_settings=_read_flag(document, "applySettings") or None,
         as_served=_read_flag(document, "asServed"),
@@ -253,12 +253,12 @@ def parse_request(
     )
 
 
-def first_line(text: str) -> str:
+def to_description(text: str) -> str:
     """Turn text such as a commit message into a valid description: its first line, truncated and
     without control characters."""
     line = next(iter(text.strip().splitlines()), "")
     line = "".join(char if char >= " " else " " for char in line).strip()
-    return line if len(line) <= LONGEST_DESCRIPTION else f"{line[: LONGEST_DESCRIPTION - 1]}…"
+    return line if len(line) <= MAX_DESCRIPTION_LENGTH else f"{line[: MAX_DESCRIPTION_LENGTH - 1]}…"
 
 
 def parse_image(text: str) -> ImageReference:
@@ -298,7 +298,7 @@ def _parse_named_image(text: str, without_digest: str, digest: str) -> ImageRefe
     return ImageReference(registry, name, tag, digest)
 
 
-def _source(document: Mapping[str, Any]) -> Source | None:
+def _read_source(document: Mapping[str, Any]) -> Source | None:
     if "source" not in document:
         return None
     source = document["source"]
@@ -361,7 +361,7 @@ def _read_deployment_config(
         raise _build_value_error("deploymentConfig", text, str(error)) from None
     if minutes is None:
         return text
-    shift_minutes = minutes_in_all(text)
+    shift_minutes = get_shift_minutes(text)
     if shift_minutes >= minutes:
         raise _build_value_error(
             "deploymentConfig",

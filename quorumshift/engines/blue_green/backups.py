@@ -11,16 +11,20 @@ from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import QuorumshiftError
-from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.messages.guard import Sender
-from quorumshift.domain.messages.notice import snapshot_missing
-from quorumshift.domain.recovery.retention import DAY_SECONDS, expired, stamp
+from quorumshift.domain.messages.notice import build_snapshot_failure_notice
+from quorumshift.domain.recovery.retention import (
+    DAY_SECONDS,
+    format_snapshot_timestamp,
+    list_expired_snapshots,
+)
 from quorumshift.guard.decisions import backups
 from quorumshift.guard.model.journals import Backup, Identity, Journal, SentAlert
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import Deployments
 from quorumshift.ports.system import Clock, Notifier, Storage
-from quorumshift.usecases.recovering import Snapshots
+from quorumshift.usecases.recovering import SnapshotSaver
 
 _HISTORY_SECONDS = 3 * DAY_SECONDS
 """How far back to read the log, in which each quiet hour may cost a request. After a longer gap,
@@ -63,23 +67,29 @@ class BackupLog:
         last_backup, now = self.read(), self.clock.now()
         if not backups.is_overdue(last_backup, now):
             return
-        if alert := backups.next_alert(self._read_alerts(last_backup), stamp(last_backup.at), now):
+        if alert := backups.next_alert(
+            self._read_alerts(last_backup), format_snapshot_timestamp(last_backup.at), now
+        ):
             if alert.times:
-                notifier.notify(snapshot_missing(service, backups.why_overdue(last_backup)))
+                notifier.notify(
+                    build_snapshot_failure_notice(service, backups.why_overdue(last_backup))
+                )
             self.storage.journal(SentAlert, Journal.NO_BACKUP.value, most=1).write(alert)
 
     def _read_alerts(self, last_backup: Backup) -> list[SentAlert]:
         """Return the latest alert, unless a snapshot has succeeded since."""
         alerts = self.storage.journal(SentAlert, Journal.NO_BACKUP.value, most=1)
         latest = next(alerts.newest_first(self.clock.now() - _HISTORY_SECONDS), None)
-        return [latest] if latest and latest.cause == stamp(last_backup.at) else []
+        return (
+            [latest] if latest and latest.cause == format_snapshot_timestamp(last_backup.at) else []
+        )
 
 
 @dataclass(frozen=True, slots=True)
 class DailySnapshots:
     """Saves the daily snapshot, and deletes those that are older than ``retention_days``."""
 
-    snapshots: Snapshots
+    snapshots: SnapshotSaver
     deployments: Deployments
     log: BackupLog
     capabilities: Capabilities
@@ -96,21 +106,21 @@ class DailySnapshots:
                 self.log.write(replace(last_backup, error=last_backup.error or backups.POSTPONED))
             return
         cluster = self.snapshots.observer.observe(deployment=None)
-        analysis = derive_facts(cluster, self.capabilities, self.snapshots.policy)
-        if not (is_due or backups.has_ended(last_backup, analysis, _ANY_CLUSTER)):
+        analysis = analyse_cluster(cluster, self.capabilities, self.snapshots.policy)
+        if not (is_due or backups.has_series_ended(last_backup, analysis, _ANY_CLUSTER)):
             return
         backup = backups.next_backup(last_backup, analysis, _ANY_CLUSTER)
         if not backup.error:
             try:
                 self.snapshots.save(backups.file_name(backup), now + seconds - self.clock.now())
             except QuorumshiftError as error:
-                backup = backups.after_failure(last_backup, backup, str(error))
+                backup = backups.record_failed_backup(last_backup, backup, str(error))
         self.log.write(backup)
         if backup.error:
             logger.warning("The daily snapshot was not saved: %s", backup.error)
             return
         logger.info("Saved the daily snapshot %s", backups.file_name(backup))
         bucket = self.snapshots.store
-        for snapshot in expired(bucket.newest_first(), self.retention_days, now):
+        for snapshot in list_expired_snapshots(bucket.newest_first(), self.retention_days, now):
             bucket.delete(snapshot.location)
             logger.info("Deleted the expired snapshot %s", snapshot.location)

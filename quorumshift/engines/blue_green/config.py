@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.config import adopt, choices, load_balancer
-from quorumshift.config.deployment import OWN_ALARMS
+from quorumshift.config.deployment import MAX_OWN_ALARMS
 from quorumshift.config.keys import ConfigExtension, Layout
 
 if TYPE_CHECKING:
@@ -27,8 +27,8 @@ def _validate_configuration(configuration: Configuration, source: ConfigSource) 
             "green task would become an unlocked voter, and a rollback would lose the quorum. Set "
             'deployment.engine = "rolling" to add one node at a time (see docs/install.md)',
         )
-    if (count := len(configuration.alarms.own)) > OWN_ALARMS:
-        problem = f"can list at most {OWN_ALARMS} alarms, not {count}"
+    if (count := len(configuration.alarms.own)) > MAX_OWN_ALARMS:
+        problem = f"can list at most {MAX_OWN_ALARMS} alarms, not {count}"
         source.refuse(
             "alarms.own", f"{problem} (CodeDeploy allows ten, and quorumshift creates six)"
         )
@@ -43,7 +43,7 @@ def _upgrade_old_format(tables: dict[str, Any], source: ConfigSource) -> Iterato
     if isinstance(balancer, dict) and not balancer.keys() & _HTTPS_KEYS:
         balancer["plain_http"] = True
         yield (
-            f"{source.place('load_balancer')}: the listeners use PLAIN HTTP, so traffic can be "
+            f"{source.locate('load_balancer')}: the listeners use PLAIN HTTP, so traffic can be "
             "read or modified in transit. This is the default when the configuration file sets "
             "neither format nor a certificate. Set load_balancer.certificate and host, or accept "
             "the risk with load_balancer.plain_http = true"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorumshift.doctor import traffic
 from quorumshift.doctor.checks import Checklist
 from quorumshift.doctor.expected import EngineNeeds, Expected
-from quorumshift.doctor.raft import check_health
+from quorumshift.doctor.raft import check_health_and_handover
 from quorumshift.domain.cluster.observation import ClusterObservation
 
 
@@ -18,7 +18,7 @@ class BlueGreenNeeds(EngineNeeds):
         self, checks: Checklist, expected: Expected, cluster: ClusterObservation
     ) -> None:
         """Add the Raft cluster's health checks to ``doctor``'s checklist."""
-        check_health(checks, cluster, expected.dialect, expected.raft.policy)
+        check_health_and_handover(checks, cluster, expected.dialect, expected.raft.policy)
 
     def tried_ports(self, expected: Expected) -> set[int]:
         """Return the task ports that the hooks connect to: the service's and its health check's."""

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.config.keys import ConfigExtension
 from quorumshift.engines.blue_green import BlueGreen, Hook
-from quorumshift.names import HOOKS, kebab
+from quorumshift.names import HOOKS, to_kebab_case
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
@@ -98,7 +98,7 @@ class CodeDeploy(BlueGreen):
 
         return CodeDeployStarter(
             *_get_group_arguments(context),
-            hooks={stage: context.settings.hook_prefix + kebab(stage) for stage in HOOKS},
+            hooks={stage: context.settings.hook_prefix + to_kebab_case(stage) for stage in HOOKS},
             blueprint=lambda: self.discovery(context).blueprint(context.settings.port),
             added_alarms=context.settings.brought_alarms,
         )
@@ -159,7 +159,7 @@ class CodeDeploy(BlueGreen):
         """Parse CodeDeploy's event and run the hook."""
         from quorumshift.usecases.hooks import HookInvocation
 
-        return hook.run(HookInvocation.read(event))
+        return hook.run(HookInvocation.from_event(event))
 
 
 def _get_group_arguments(context: Context) -> tuple[Client, str, str]:

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from quorumshift.adopt.reading import Json, ServiceReader
 from quorumshift.adopt.running_service import RunningService, Safeguards
-from quorumshift.domain.deployment.strategy import minutes_in_all
+from quorumshift.domain.deployment.strategy import get_shift_minutes
 from quorumshift.engines.codedeploy.groups import (
     TrafficShifts,
     find_deployment_group,
@@ -51,7 +51,7 @@ def _both(reader: ServiceReader, seen: RunningService, pair: Json) -> tuple[str,
 
 def _safeguards(reader: ServiceReader, group: Json) -> Safeguards:
     codedeploy, config = reader.ask("codedeploy"), str(group.get("deploymentConfigName") or "")
-    minutes = minutes_in_all(config)
+    minutes = get_shift_minutes(config)
     if config and not config.startswith("CodeDeployDefault."):
         steps = TrafficShifts(codedeploy, "", "").steps
         minutes = reader.attempt(

@@ -47,7 +47,7 @@ def _upgrade_old_format(tables: dict[str, Any], source: ConfigSource) -> Iterato
     deployment = tables.get("deployment")
     if isinstance(deployment, dict) and deployment.get("config") == _ECS_STRATEGY_NAME:
         yield (
-            f'{source.place("deployment.config")}: deployment.config = "{_ECS_STRATEGY_NAME}" is '
+            f'{source.locate("deployment.config")}: deployment.config = "{_ECS_STRATEGY_NAME}" is '
             "treated as a custom CodeDeploy configuration, because the file has no format key. If "
             f"you meant the ECS strategy, {_STRATEGY_ADVICE} before you set format"
         )

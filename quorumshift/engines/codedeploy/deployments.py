@@ -22,7 +22,7 @@ from quorumshift.domain.deployment.progress import (
     StageStatus,
     Traffic,
 )
-from quorumshift.domain.deployment.serving import Deployed
+from quorumshift.domain.deployment.serving import SuccessfulDeployment
 from quorumshift.domain.errors import MissingResource
 from quorumshift.ports.deployments import OwnDeployment
 
@@ -140,7 +140,7 @@ class CodeDeployDeployments:
 
     def describe(self, deployment: str) -> Deployment:
         """Read the deployment, including its lifecycle stages and traffic weights."""
-        brief = self.brief(deployment)
+        brief = self.describe_briefly(deployment)
         target = self._read_target(deployment)
         return replace(
             brief,
@@ -148,7 +148,7 @@ class CodeDeployDeployments:
             traffic=_parse_traffic(target.get("taskSetsInfo") or []),
         )
 
-    def brief(self, deployment: str) -> Deployment:
+    def describe_briefly(self, deployment: str) -> Deployment:
         """Read the deployment's status and options in one call, without its stages or traffic
         weights.
 
@@ -200,12 +200,12 @@ class CodeDeployDeployments:
             (str(deployment["deploymentId"]) for deployment in self._finder.list_active()), None
         )
 
-    def of_execution(self, execution: str, since: str) -> str | None:
+    def find_by_execution(self, execution: str, since: str) -> str | None:
         """Return the ID of the deployment that this execution started, even if it has ended, or
         ``None``."""
         return self._finder.find(build_metadata(execution, _ANY_REVISION).execution, since)
 
-    def ended_well(self) -> tuple[Deployed, ...]:
+    def list_successful(self) -> tuple[SuccessfulDeployment, ...]:
         """Return the successful deployments that quorumshift started, newest first.
 
         A deployment that was stopped without a rollback counts while its tasks are the primary task
@@ -226,7 +226,7 @@ class CodeDeployDeployments:
             reverse=True,
         )
         return tuple(
-            Deployed(
+            SuccessfulDeployment(
                 metadata.revision,
                 metadata.previous_revision,
                 metadata.irreversible,

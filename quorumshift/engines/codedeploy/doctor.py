@@ -17,7 +17,7 @@ from quorumshift.doctor.checks import (
 from quorumshift.doctor.deployment import DeploymentSetup, check_active, check_alarms, read_setup
 from quorumshift.doctor.expected import SECOND_SERVICE, Expected
 from quorumshift.doctor.queries import Aws, Facts, query, read_identity
-from quorumshift.doctor.roles import Permission, to_invoke, to_pass_roles
+from quorumshift.doctor.roles import Permission, build_invoke_permission, list_pass_role_permissions
 from quorumshift.doctor.service import read_definition
 from quorumshift.doctor.traffic import (
     Listener,
@@ -26,9 +26,9 @@ from quorumshift.doctor.traffic import (
     our_listeners,
     read_listeners,
 )
-from quorumshift.domain.deployment.appspec import MOST_ALARMS, ROLLBACK_EVENTS, TOO_MANY_ALARMS
+from quorumshift.domain.deployment.appspec import MAX_ALARMS, ROLLBACK_EVENTS, TOO_MANY_ALARMS
 from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
-from quorumshift.domain.deployment.strategy import minutes_in_all
+from quorumshift.domain.deployment.strategy import get_shift_minutes
 from quorumshift.engines.blue_green.doctor import BlueGreenNeeds
 from quorumshift.engines.codedeploy.groups import (
     find_deployment_group,
@@ -92,8 +92,8 @@ class CodeDeployNeeds(BlueGreenNeeds):
             Permission("ecs:CreateTaskSet", (task_sets,)),
             Permission("elasticloadbalancing:ModifyListener", listeners),
             *([Permission("elasticloadbalancing:ModifyRule", rules)] if rules else []),
-            to_invoke(identity, aws.expected.hooks),
-            *to_pass_roles(aws[read_definition].required),
+            build_invoke_permission(identity, aws.expected.hooks),
+            *list_pass_role_permissions(aws[read_definition].required),
         )
 
     def shifts_by_rule(self, expected: Expected) -> bool:
@@ -199,7 +199,9 @@ def check_codedeploy(
         return
     fix, pending_reason = ("correct [names]", "") if adopted else (REDEPLOY, pending.deployment)
     missing = f"CodeDeploy application {application_name} not found"
-    platform = checks.value(facts[read_application], "application", missing, fix, pending_reason)
+    platform = checks.require_value(
+        facts[read_application], "application", missing, fix, pending_reason
+    )
     if platform is not None and pending_reason:
         problem = f"{application_name} already exists, so the stack can't create it"
         checks.fail("application", problem, "set names.application to a different name")
@@ -212,7 +214,9 @@ def check_codedeploy(
             f"change names.application, then {REDEPLOY}",
         )
     missing = f"deployment group {group_name} not found in application {application_name}"
-    group = checks.value(facts[read_setup], "deployment group", missing, fix, pending_reason)
+    group = checks.require_value(
+        facts[read_setup], "deployment group", missing, fix, pending_reason
+    )
     if group is None:
         reason = because("the deployment group is missing or unreadable")
         checks.skip(reason, _SERVICE_CHECK, _LISTENERS_CHECK, _TARGETS_CHECK, *_REMAINING_CHECKS)
@@ -292,7 +296,7 @@ def _check_adopted_group(
     and our alarms."""
     checks.ok("auto rollback", "quorumshift enables it for each deployment")
     deployment = expected.configuration.deployment
-    needed_minutes = group.waits + minutes_in_all(deployment.config)
+    needed_minutes = group.waits + get_shift_minutes(deployment.config)
     if group.keeps_blue:
         problem = "the deployment group keeps the old tasks running (KEEP_ALIVE)"
         checks.fail("waits", problem, f"{_UPDATE_GROUP_ADVICE} to terminate the old tasks")
@@ -307,10 +311,10 @@ def _check_adopted_group(
         )
     not_created = expected.names.alarms if pending.deployment else ()
     existing = tuple(name for name in group.alarms if name not in not_created)
-    if len(group.alarms) > MOST_ALARMS:
+    if len(group.alarms) > MAX_ALARMS:
         problem = (
             f"{len(group.alarms)} alarms including quorumshift's, but CodeDeploy allows at most "
-            f"{MOST_ALARMS}"
+            f"{MAX_ALARMS}"
         )
         checks.fail(
             "alarms", problem, f"in the deployment group and in alarms.own, {TOO_MANY_ALARMS}"

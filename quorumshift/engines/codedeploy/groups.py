@@ -8,10 +8,16 @@ from typing import Any, Literal
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.alarms import AlarmConfiguration, alarms_of
+from quorumshift.adapters.aws.alarms import AlarmConfiguration, read_alarm_states
 from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.domain.arns import arn_suffix
-from quorumshift.domain.deployment.progress import Alarm, TrafficStep, at_once, canary, linear
+from quorumshift.domain.deployment.progress import (
+    Alarm,
+    TrafficStep,
+    build_all_at_once_steps,
+    build_canary_steps,
+    build_linear_steps,
+)
 from quorumshift.domain.errors import InvalidRequest, MissingResource
 from quorumshift.names import HOOKS
 
@@ -124,7 +130,9 @@ class GroupAlarms:
         group = self._codedeploy.get_deployment_group(
             applicationName=self._application, deploymentGroupName=self._group
         )["deploymentGroupInfo"]
-        return alarms_of(self._cloudwatch, parse_alarm_configuration(group, self._added_alarms))
+        return read_alarm_states(
+            self._cloudwatch, parse_alarm_configuration(group, self._added_alarms)
+        )
 
 
 class TrafficShifts:
@@ -148,10 +156,10 @@ class TrafficShifts:
             ) from error
         routing = response["deploymentConfigInfo"].get("trafficRoutingConfig") or {}
         if shift := routing.get("timeBasedLinear"):
-            return linear(int(shift["linearPercentage"]), int(shift["linearInterval"]))
+            return build_linear_steps(int(shift["linearPercentage"]), int(shift["linearInterval"]))
         if shift := routing.get("timeBasedCanary"):
-            return canary(int(shift["canaryPercentage"]), int(shift["canaryInterval"]))
-        return at_once()
+            return build_canary_steps(int(shift["canaryPercentage"]), int(shift["canaryInterval"]))
+        return build_all_at_once_steps()
 
     def termination_minutes(self) -> int:
         """Return how many minutes the blue tasks keep running after the traffic has shifted."""

@@ -15,13 +15,13 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message
 from quorumshift.domain.deployment.appspec import (
-    MOST_ALARMS,
+    MAX_ALARMS,
     ROLLBACK_EVENTS,
     TOO_MANY_ALARMS,
     Blueprint,
-    app_spec,
+    build_app_spec,
 )
-from quorumshift.domain.deployment.metadata import DeploymentMetadata, describe
+from quorumshift.domain.deployment.metadata import DeploymentMetadata, append_metadata
 from quorumshift.domain.deployment.progress import alarm_id
 from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Transient
 from quorumshift.engines.codedeploy.deployments import ACTIVE, DeploymentFinder, find_started_by
@@ -74,12 +74,12 @@ class CodeDeployStarter:
         )
         if own_id:
             return StartedDeployment(own_id, adopted=True)
-        content = json.dumps(app_spec(task_definition, self._read_blueprint(), self._hooks))
+        content = json.dumps(build_app_spec(task_definition, self._read_blueprint(), self._hooks))
         try:
             response = self._codedeploy.create_deployment(
                 **self._finder.group,
                 deploymentConfigName=config,
-                description=describe(description, mark),
+                description=append_metadata(description, mark),
                 revision={
                     "revisionType": "AppSpecContent",
                     "appSpecContent": {"content": content},
@@ -116,10 +116,10 @@ class CodeDeployStarter:
         """Build the deployment's alarm configuration, without the ignored alarms."""
         group = self._codedeploy.get_deployment_group(**self._finder.group)["deploymentGroupInfo"]
         names = parse_alarm_configuration(group, self._added_alarms).names
-        if len(names) > MOST_ALARMS:
+        if len(names) > MAX_ALARMS:
             raise DeploymentRefused(
                 f"the deployment of {self._group_name} would have {len(names)} alarms, but "
-                f"CodeDeploy allows {MOST_ALARMS}. In the deployment group, {TOO_MANY_ALARMS}"
+                f"CodeDeploy allows {MAX_ALARMS}. In the deployment group, {TOO_MANY_ALARMS}"
             )
         alarms = [{"name": name} for name in names if alarm_id(name) not in ignored_ids]
         return {"enabled": True, "alarms": alarms} if alarms else {"enabled": False}

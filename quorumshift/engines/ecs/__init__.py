@@ -46,7 +46,7 @@ class Ecs(BlueGreen):
             PASS_TO_ECS,
             EngineFunctions,
             Need,
-            waiting_for_handover,
+            let_last_hook_poll_handover,
         )
 
         list_actions = ("ecs:DescribeServiceDeployments", "ecs:ListServiceDeployments")
@@ -69,7 +69,7 @@ class Ecs(BlueGreen):
             Need.READ_ROUTES: ("ecs:DescribeServices", "elasticloadbalancing:DescribeRules"),
         }
         custom_check_hooks = ("AfterAllowTestTraffic", "BeforeAllowTraffic")
-        return EngineFunctions(custom_check_hooks, actions, waiting_for_handover)
+        return EngineFunctions(custom_check_hooks, actions, let_last_hook_poll_handover)
 
     def check_strategy(self, config: str) -> None:
         """Raise ``ValueError`` unless ``config`` is a valid ECS deployment strategy."""
@@ -136,13 +136,13 @@ class Ecs(BlueGreen):
         from quorumshift.adapters.aws.listeners import RuleRoute
         from quorumshift.engines.ecs.traffic import ServiceRules
 
-        return RuleRoute(context.client("elbv2"), ServiceRules(*context.ecs_service).test)
+        return RuleRoute(context.client("elbv2"), ServiceRules(*context.ecs_service).find_test_rule)
 
     def production_route(self, context: Context) -> str:
         """Return the ARN of the listener rule that routes production traffic."""
         from quorumshift.engines.ecs.traffic import ServiceRules
 
-        return ServiceRules(*context.ecs_service, context.settings.listener).production()
+        return ServiceRules(*context.ecs_service, context.settings.listener).find_production_rule()
 
     def handle_hook(self, hook: Hook, event: Any) -> dict[str, Any]:
         """Run the hook, and return the response that ECS expects."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from quorumshift.config.keys import Layout
-from quorumshift.domain.deployment.strategy import DAY_MINUTES, parse_strategy
+from quorumshift.domain.deployment.strategy import MAX_HOOK_MINUTES, parse_strategy
 from quorumshift.engines.blue_green.config import BLUE_GREEN
 
 if TYPE_CHECKING:
@@ -18,7 +18,7 @@ _HANDOVER_MINUTES = 60
 def _validate_configuration(configuration: Configuration, source: ConfigSource) -> None:
     """Reject settings that the ``ecs`` engine can't use, then apply the shared blue/green rules."""
     deployment, adopt = configuration.deployment, configuration.adopt
-    if deployment.hook_minutes != DAY_MINUTES and not configuration.created_for_ecs:
+    if deployment.hook_minutes != MAX_HOOK_MINUTES and not configuration.created_for_ecs:
         problem = (
             "applies only to a service that quorumshift creates with the ecs engine; remove the key"
         )
@@ -30,7 +30,7 @@ def _validate_configuration(configuration: Configuration, source: ConfigSource) 
     max_wait_minutes = deployment.hook_minutes - _HANDOVER_MINUTES
     if deployment.termination_wait_minutes > max_wait_minutes:
         hook_timeout = (
-            "one day" if deployment.hook_minutes == DAY_MINUTES else "deployment.hook_minutes"
+            "one day" if deployment.hook_minutes == MAX_HOOK_MINUTES else "deployment.hook_minutes"
         )
         source.refuse(
             "deployment.termination_wait_minutes",

@@ -13,7 +13,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.alarms import AlarmConfiguration, alarms_of
+from quorumshift.adapters.aws.alarms import AlarmConfiguration, read_alarm_states
 from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.domain.deployment.metadata import DeploymentMetadata, build_metadata
 from quorumshift.domain.deployment.progress import (
@@ -23,8 +23,8 @@ from quorumshift.domain.deployment.progress import (
     EndedBy,
     Traffic,
 )
-from quorumshift.domain.deployment.serving import Deployed
-from quorumshift.domain.deployment.strategy import BAKE_TIME, CLEAN_UP, SHIFT, stages_at
+from quorumshift.domain.deployment.serving import SuccessfulDeployment
+from quorumshift.domain.deployment.strategy import BAKE_TIME, CLEAN_UP, SHIFT, infer_stage_statuses
 from quorumshift.domain.errors import MissingResource
 from quorumshift.engines.ecs.listing import (
     ACTIVE,
@@ -87,7 +87,7 @@ def parse_deployment(details: Mapping[str, Any], metadata: DeploymentMetadata | 
     return Deployment(
         id=get_deployment_id(details),
         progress=_parse_progress(status, ended_by),
-        stages=stages_at(CLEAN_UP if status == _SUCCESSFUL else stage)
+        stages=infer_stage_statuses(CLEAN_UP if status == _SUCCESSFUL else stage)
         if is_running or status == _SUCCESSFUL
         else (),
         traffic=traffic,
@@ -200,7 +200,9 @@ class ServiceDeployments:
             )
         if is_rollback:
             return parse_rollback(details)
-        parsed = parse_deployment(self._fill_in_alarms(details), self._reader.mark(details))
+        parsed = parse_deployment(
+            self._fill_in_alarms(details), self._reader.read_metadata(details)
+        )
         if parsed.creates_service and (
             self._moved_from_codedeploy or self._is_other_revision_running(details)
         ):
@@ -219,7 +221,7 @@ class ServiceDeployments:
         reported = details.get(_CONFIGURATION) or {}
         if "alarms" in reported or details["status"] not in ACTIVE:
             return details
-        alarms = (self._reader.service().get(_CONFIGURATION) or {}).get("alarms")
+        alarms = (self._reader.describe_service().get(_CONFIGURATION) or {}).get("alarms")
         return {**details, _CONFIGURATION: {**reported, "alarms": alarms}}
 
     def _is_other_revision_running(self, details: Mapping[str, Any]) -> bool:
@@ -229,13 +231,13 @@ class ServiceDeployments:
         matters because the hooks skip their checks for a first deployment.
         """
         own_id = build_task_set_id(details["targetServiceRevision"]["arn"])
-        service = self._reader.service()
+        service = self._reader.describe_service()
         task_sets = (*(service.get("deployments") or ()), *(service.get("taskSets") or ()))
         return any(
             task_set["id"] != own_id and task_set.get("runningCount") for task_set in task_sets
         )
 
-    def brief(self, deployment: str) -> Deployment:
+    def describe_briefly(self, deployment: str) -> Deployment:
         """Read the deployment. With ECS, there's no cheaper call than the full :meth:`describe`."""
         return self.describe(deployment)
 
@@ -259,7 +261,7 @@ class ServiceDeployments:
             )
         return None
 
-    def of_execution(self, execution: str, since: str) -> str | None:
+    def find_by_execution(self, execution: str, since: str) -> str | None:
         """Return the ID of the deployment that this execution started, even if it has ended, or
         ``None``."""
         execution_key = build_metadata(execution, _ANY_REVISION).execution
@@ -270,10 +272,10 @@ class ServiceDeployments:
         )
         return next((get_deployment_id(details) for details in matches), None)
 
-    def ended_well(self) -> Iterator[Deployed]:
+    def list_successful(self) -> Iterator[SuccessfulDeployment]:
         """Yield the successful deployments that quorumshift started, newest first."""
         for _, metadata in self._reader.list_ours(status=["SUCCESSFUL"]):
-            yield Deployed(
+            yield SuccessfulDeployment(
                 metadata.revision,
                 metadata.previous_revision,
                 metadata.irreversible,
@@ -305,6 +307,6 @@ class ServiceAlarms:
         The service's ``enable`` flag is ignored. It only reflects the last deployment, and each of
         ours sets it again.
         """
-        configuration = self._reader.service().get("deploymentConfiguration") or {}
+        configuration = self._reader.describe_service().get("deploymentConfiguration") or {}
         names = tuple((configuration.get("alarms") or {}).get("alarmNames") or ())
-        return alarms_of(self._cloudwatch, AlarmConfiguration(names, off=False))
+        return read_alarm_states(self._cloudwatch, AlarmConfiguration(names, off=False))

@@ -21,7 +21,7 @@ from quorumshift.doctor.deployment import DeploymentSetup, check_active, check_a
 from quorumshift.doctor.expected import SECOND_SERVICE, Expected
 from quorumshift.doctor.queries import Aws, Facts
 from quorumshift.doctor.roles import Permission
-from quorumshift.doctor.service import NO_SERVICE, read_service
+from quorumshift.doctor.service import SERVICE_NOT_FOUND_CODES, read_service
 from quorumshift.doctor.traffic import (
     check_setup_listeners,
     check_setup_targets,
@@ -35,7 +35,7 @@ from quorumshift.domain.deployment.existing_service import (
     hook_roles,
     listener_of,
 )
-from quorumshift.domain.deployment.strategy import stages_of_hooks
+from quorumshift.domain.deployment.strategy import list_hook_stages
 from quorumshift.engines.blue_green.doctor import BlueGreenNeeds
 
 _RULE_KEYS = ("productionListenerRule", "testListenerRule")
@@ -49,7 +49,7 @@ _REMAINING_CHECKS = ("rules", "target groups of the service", "alarms", "under w
 
 
 class EcsNeeds(BlueGreenNeeds):
-    not_found = NO_SERVICE
+    not_found = SERVICE_NOT_FOUND_CODES
 
     def read_setup(self, aws: Aws) -> DeploymentSetup | None:
         """Read the service's deployment settings, or return ``None`` if the service doesn't
@@ -140,7 +140,7 @@ def required_hooks(expected: Expected) -> frozenset[tuple[str, str]]:
     """List each lifecycle stage at which ECS must invoke a hook, with the hook's function."""
     return frozenset(
         (stage, expected.names.function(entry.hook))
-        for entry in stages_of_hooks()
+        for entry in list_hook_stages()
         for stage in entry.stages
     )
 
@@ -150,7 +150,7 @@ def check_ecs(checks: Checklist, expected: Expected, facts: Facts, pending: Pend
     """Check that the service names our hooks, both rules, both target groups and the alarms."""
     name = "lifecycle hooks"
     missing = f"ECS service {expected.names.service} is missing or inactive"
-    setup = checks.value(facts[read_setup], name, missing, REDEPLOY, pending.deployment)
+    setup = checks.require_value(facts[read_setup], name, missing, REDEPLOY, pending.deployment)
     if setup is None:
         checks.skip(because("the ECS service is missing or unreadable"), *_REMAINING_CHECKS)
         return

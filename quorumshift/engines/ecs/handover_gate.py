@@ -16,7 +16,7 @@ from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.deployment.strategy import RECONCILE, VOTE_RETURN_STAGES
 from quorumshift.domain.handover.steps import RETURNED
 from quorumshift.domain.recovery.periodic import WATCHDOG_GRACE_SECONDS
-from quorumshift.domain.recovery.rollback import members_to_remove
+from quorumshift.domain.recovery.rollback import list_non_blue_members
 from quorumshift.engines.ecs.hook_call import HookCall, HookReply, HookStatus
 from quorumshift.ports.deployments import AlarmReader, DeploymentReader, Handovers
 from quorumshift.ports.system import Clock
@@ -178,7 +178,7 @@ class HandoverGate:
         observation = self.observer.observe(call.deployment)
         if observation.membership_unknown:
             return None
-        if not members_to_remove(observation):
+        if not list_non_blue_members(observation):
             return True
         if call.stage == RECONCILE:  # this deployment goes on, and will not stop
             self.handovers.start(call.deployment, RETURNED, Colour.BLUE)

@@ -91,7 +91,7 @@ class HookReply:
     waited: int = 0
     since: float = 0.0
 
-    def document(self, request_details: Mapping[str, Any] | None = None) -> dict[str, Any]:
+    def build_response(self, request_details: Mapping[str, Any] | None = None) -> dict[str, Any]:
         """Build the JSON response for ECS.
 
         A request to retry repeats ``request_details``, because the returned ``hookDetails`` may

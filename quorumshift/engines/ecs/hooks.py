@@ -15,7 +15,7 @@ from quorumshift.engines.ecs.hook_call import (
     HookReply,
     HookStatus,
 )
-from quorumshift.engines.ecs.listing import MAX_MARK_AGE_SECONDS
+from quorumshift.engines.ecs.listing import MAX_METADATA_AGE_SECONDS
 from quorumshift.logs import logger
 from quorumshift.names import HOOKS
 from quorumshift.usecases.hooks import HookInvocation
@@ -32,7 +32,7 @@ def handle_hook_event(hook: Hook, event: Any) -> dict[str, Any]:
     """
     call = HookCall.read(event)
     if call is None:  # CodeDeploy's, while the service moves to ECS
-        return hook.run(HookInvocation.read(event))
+        return hook.run(HookInvocation.from_event(event))
     try:
         reply = _run_hook(hook, call)
     except Exception as error:  # noqa: BLE001 # ECS takes an exception for a failed hook
@@ -44,7 +44,7 @@ def handle_hook_event(hook: Hook, event: Any) -> dict[str, Any]:
         else:
             hook.log_failure(call.deployment, reason)
             reply = HookReply(HookStatus.FAILED)
-    return reply.document(call.request_details)
+    return reply.build_response(call.request_details)
 
 
 def _allows_degraded(hook: Hook, call: HookCall) -> bool:
@@ -59,7 +59,7 @@ def _allows_degraded(hook: Hook, call: HookCall) -> bool:
         return False
     return (
         hook.handover_ports().clock.now() - float(call.request_details.get(STARTED_AT_KEY) or 0)
-        <= MAX_MARK_AGE_SECONDS
+        <= MAX_METADATA_AGE_SECONDS
     )
 
 

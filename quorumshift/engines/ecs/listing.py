@@ -24,7 +24,7 @@ LoggedDetails = Callable[[str], Mapping[str, Any]]
 ROLLING_BACK = ("ROLLBACK_REQUESTED", "ROLLBACK_IN_PROGRESS")
 ACTIVE = ("PENDING", "IN_PROGRESS", "STOP_REQUESTED", *ROLLING_BACK)
 """ECS's statuses of a deployment that has not ended."""
-MAX_MARK_AGE_SECONDS = 60.0
+MAX_METADATA_AGE_SECONDS = 60.0
 """The longest gap between the time in ``hookDetails`` and the creation of our deployment. A service
 keeps its ``hookDetails``, so other tools' later deployments inherit our metadata."""
 _PAGE_SIZE, _BATCH_SIZE = 100, 20
@@ -48,7 +48,7 @@ class ListedDeployments:
         self._read_logged_details = logged
         self._service_arguments = {"cluster": cluster, "service": service}
 
-    def service(self, *, whole: bool = False) -> dict[str, Any]:
+    def describe_service(self, *, whole: bool = False) -> dict[str, Any]:
         """Describe the ECS service. Raises ``MissingResource``.
 
         With ``whole``, the result keeps the fields that our version of botocore doesn't know.
@@ -97,7 +97,7 @@ class ListedDeployments:
         for details in self.describe_all(
             [summary["serviceDeploymentArn"] for summary in self.list_summaries(**filters)]
         ):
-            if (metadata := self.mark(details)) is None:
+            if (metadata := self.read_metadata(details)) is None:
                 continue
             if candidate is not None and candidate[1] != metadata:
                 yield candidate
@@ -121,9 +121,9 @@ class ListedDeployments:
         if not details:
             return ""
         age = deployment["createdAt"].timestamp() - float(details.get(STARTED_AT_KEY) or 0)
-        return str(details[DESCRIPTION_KEY]) if abs(age) <= MAX_MARK_AGE_SECONDS else ""
+        return str(details[DESCRIPTION_KEY]) if abs(age) <= MAX_METADATA_AGE_SECONDS else ""
 
-    def mark(self, details: Mapping[str, Any]) -> DeploymentMetadata | None:
+    def read_metadata(self, details: Mapping[str, Any]) -> DeploymentMetadata | None:
         """Return the deployment's execution and options, or ``None`` if we didn't start it."""
         return parse_metadata(self.read_description(details))
 
@@ -133,7 +133,7 @@ class ListedDeployments:
 
         The ARN of an old service does not name its cluster. That of a deployment does.
         """
-        account = str(self.service()["serviceArn"]).partition(":service/")[0]
+        account = str(self.describe_service()["serviceArn"]).partition(":service/")[0]
         cluster, service = self._service_arguments["cluster"], self._service_arguments["service"]
         return f"{account}:service-deployment/{cluster}/{service}"
 

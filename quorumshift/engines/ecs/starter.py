@@ -17,10 +17,10 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, paginate
-from quorumshift.adapters.aws.listeners import weights
+from quorumshift.adapters.aws.listeners import parse_weights
 from quorumshift.adapters.aws.newer_fields import RAW
 from quorumshift.domain.deployment.existing_service import ExistingService, is_of_codedeploy
-from quorumshift.domain.deployment.metadata import DeploymentMetadata, describe
+from quorumshift.domain.deployment.metadata import DeploymentMetadata, append_metadata
 from quorumshift.domain.deployment.strategy import RECONCILE, parse_strategy, stage_of_hook
 from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Transient
 from quorumshift.engines.ecs.hook_call import DESCRIPTION_KEY, STARTED_AT_KEY
@@ -83,13 +83,18 @@ class ServiceStarter:
             return StartedDeployment(mine, adopted=True)
         earlier = self._ids(since)
         self._refuse_other()
-        details = {DESCRIPTION_KEY: describe(description, mark), STARTED_AT_KEY: self._clock.now()}
-        service = self._listed.service(whole=True)
+        details = {
+            DESCRIPTION_KEY: append_metadata(description, mark),
+            STARTED_AT_KEY: self._clock.now(),
+        }
+        service = self._listed.describe_service(whole=True)
         lacking = self._takeover.lacking(service, task_definition) if self._takeover else {}
         configuration = self._configuration(
             service.get("deploymentConfiguration") or {},
             details,
-            parse_strategy(config).settings(0 if mark.irreversible else self._bake_minutes),
+            parse_strategy(config).build_configuration(
+                0 if mark.irreversible else self._bake_minutes
+            ),
             # ECS has no per-deployment alarm list, and removing a name would be permanent. So
             # PollDeployment watches the remaining alarms when some are ignored.
             watched=not (
@@ -107,7 +112,8 @@ class ServiceStarter:
             self._ecs.update_service(**self._which, **{RAW: update})
         except ClientError as error:
             raise DeploymentRefused(
-                f"ECS could not deploy {self._which['service']}: {aws_error_message(error)} ({aws_error_code(error)}). "
+                f"ECS could not deploy {self._which['service']}: "
+                f"{aws_error_message(error)} ({aws_error_code(error)}). "
                 "Run `quorumshift doctor` to check the service"
             ) from error
         begun = sorted(self._ids(since) - earlier)
@@ -264,6 +270,6 @@ class ServiceTakeover:
         """Each rule of the listener → the target groups that it names."""
         asked = self._elbv2.describe_rules
         return {
-            str(rule["RuleArn"]): set(weights(rule["Actions"]))
+            str(rule["RuleArn"]): set(parse_weights(rule["Actions"]))
             for rule in paginate(asked, "Rules", "NextMarker", "Marker", ListenerArn=listener)
         }

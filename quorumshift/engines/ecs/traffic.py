@@ -21,24 +21,24 @@ class ServiceRules:
         self._reader = ListedDeployments(ecs, cluster, service)
         self._service_name = service
 
-    def production(self) -> str:
+    def find_production_rule(self) -> str:
         """Return the production rule's ARN, or the listener's while the service still uses
         CodeDeploy.
 
         Raises ``MissingResource``.
         """
-        if self._listener and is_of_codedeploy(self._reader.service()):
+        if self._listener and is_of_codedeploy(self._reader.describe_service()):
             return self._listener
         return self._find_rule("productionListenerRule")
 
-    def test(self) -> str:
+    def find_test_rule(self) -> str:
         """Return the ARN of the test listener's rule. Raises ``MissingResource``."""
         return self._find_rule("testListenerRule")
 
     def _find_rule(self, key: str) -> str:
         """Return the rule ARN under ``key`` in the service's load balancer settings, or raise
         ``MissingResource``."""
-        service = self._reader.service()
+        service = self._reader.describe_service()
         if is_of_codedeploy(service):
             raise MissingResource(
                 f"{self._service_name} still uses CodeDeploy; run `quorumshift deploy` to migrate "

@@ -54,10 +54,13 @@ class Rolling(Engine):
 
     @property
     def functions(self) -> EngineFunctions:
-        from quorumshift.engines.rolling.functions import specs, unused
+        from quorumshift.engines.rolling.functions import (
+            build_function_specs,
+            find_unused_functions,
+        )
         from quorumshift.function_specs import POLL, EngineFunctions
 
-        return EngineFunctions((POLL,), specs=specs, unused=unused)
+        return EngineFunctions((POLL,), specs=build_function_specs, unused=find_unused_functions)
 
     def check_strategy(self, config: str) -> None:
         if config != "rolling":
@@ -85,9 +88,9 @@ class Rolling(Engine):
         )
 
     def messages(self, settings: Settings) -> GuardMessages:
-        from quorumshift.guard.views.messages import GuardMessages, sender_of
+        from quorumshift.guard.views.messages import GuardMessages, build_sender
 
-        return GuardMessages(sender_of(settings))
+        return GuardMessages(build_sender(settings))
 
     def raft(self, context: Context, client: RaftControl) -> RaftControl:
         """Return the Raft client. With static membership, wrap it to match DNS names to tasks."""
@@ -105,7 +108,7 @@ class Rolling(Engine):
         Only CLI commands have ``context.executions``. They use it to recover the state from Step
         Functions if DynamoDB is unavailable.
         """
-        from quorumshift.guard.aws.action_log import OF_COMMANDS, OF_FUNCTIONS, ActionLog
+        from quorumshift.guard.aws.action_log import COMMAND_LOGGER, LAMBDA_LOGGER, ActionLog
         from quorumshift.guard.aws.images import Pinner
         from quorumshift.guard.deployments import RollingDeployments
         from quorumshift.guard.executor import Executor
@@ -124,14 +127,14 @@ class Rolling(Engine):
 
         read_fallback_state = None
         if executions := context.executions:
-            from quorumshift.guard.commands import state_in_executions
+            from quorumshift.guard.commands import read_state_from_executions
 
-            read_fallback_state = cache(lambda why: state_in_executions(executions(), why))
+            read_fallback_state = cache(lambda why: read_state_from_executions(executions(), why))
         settings = context.settings
         fleet = cast("Fleet", tasks)
         pinner = Pinner(context.client("ecr", _READ_TIMEOUT_SECONDS), definitions)
         store = self.storage(context)
-        log = ActionLog(store, OF_COMMANDS if context.executions else OF_FUNCTIONS)
+        log = ActionLog(store, COMMAND_LOGGER if context.executions else LAMBDA_LOGGER)
         executor = Executor(settings, fleet, store, pinner, context.clock, context.ports, log)
         return RollingDeployments(
             settings, fleet, store, pinner, context.clock, executor, read_fallback_state
@@ -146,7 +149,7 @@ class Rolling(Engine):
         installed guard has no table."""
         from quorumshift.adapters.aws.table import DynamoTable
         from quorumshift.config.settings import guard_table
-        from quorumshift.guard.aws.older_store import for_command
+        from quorumshift.guard.aws.older_store import with_log_fallback
         from quorumshift.guard.aws.store import Store
 
         settings = context.settings
@@ -158,7 +161,7 @@ class Rolling(Engine):
             settings.evidence_group,
             context.clock,
         )
-        return for_command(store, context.predates_table) if context.predates_table else store
+        return with_log_fallback(store, context.predates_table) if context.predates_table else store
 
     def alarms(self, context: Context) -> AlarmReader:
         from quorumshift.guard.aws.fleet import NamedAlarms

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from quorumshift.config import adopt
-from quorumshift.config.keys import STATIC, ConfigExtension, Layout, keys_of
-from quorumshift.domain.handover.lock_record import MOST_MINUTES
+from quorumshift.config.keys import STATIC, ConfigExtension, Layout, get_key_fields
+from quorumshift.domain.handover.lock_record import MAX_PROTECTION_MINUTES
 from quorumshift.names import Names
 
 if TYPE_CHECKING:
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 STRATEGY = "rolling"
 """The only ``deploymentConfig``."""
-LONGEST_DEADLINE = 720
+MAX_DEADLINE_MINUTES = 720
 """A poll lasts one Lambda invocation, so a longer deadline would fill the execution's history."""
 _MAX_NAMES_LENGTH = 1200
 """A rule's pattern lists the services' ARNs, and may have 2,048 characters (EventBridge User Guide,
@@ -24,7 +24,8 @@ _MAX_NAMES_LENGTH = 1200
 _DEFAULTS = {
     "deployment.config": STRATEGY,
     "deployment.termination_wait_minutes": 0,
-    "raft.lock_minutes": MOST_MINUTES,  # ECS may refuse to renew a lock during a deployment
+    # ECS may refuse to renew a lock during a deployment.
+    "raft.lock_minutes": MAX_PROTECTION_MINUTES,
 }
 _WITH_ENGINE = 'with deployment.engine = "rolling"'
 _UNUSED = {
@@ -94,7 +95,7 @@ def _reject_unused_keys(
         for pattern in patterns.split():
             table, key_pattern = pattern.split(".")
             values = getattr(configuration, "given_names" if table == "names" else table)
-            for name, key_spec in keys_of(values).items():
+            for name, key_spec in get_key_fields(values).items():
                 full_key = f"{table}.{name}"
                 default = _DEFAULTS.get(full_key, key_spec.default)
                 if key_pattern in ("*", name) and getattr(values, name) != default:
@@ -106,9 +107,9 @@ def _reject_unused_keys(
 def _check_deployment(configuration: Configuration, source: ConfigSource) -> None:
     """Reject excessive timeouts, a disabled reconciler, and checks that need blue/green."""
     deployment = configuration.deployment
-    if deployment.deadline_minutes > LONGEST_DEADLINE:
+    if deployment.deadline_minutes > MAX_DEADLINE_MINUTES:
         source.refuse(
-            "deployment.deadline_minutes", f"must be at most {LONGEST_DEADLINE} {_WITH_ENGINE}"
+            "deployment.deadline_minutes", f"must be at most {MAX_DEADLINE_MINUTES} {_WITH_ENGINE}"
         )
     if deployment.node_minutes > deployment.deadline_minutes:
         source.refuse(

@@ -16,27 +16,27 @@ from quorumshift.doctor.checks import (
     PendingStacks,
     because,
     check,
+    join_numbers,
     join_sorted,
-    numbers,
 )
 from quorumshift.doctor.deployment import check_active, check_named_alarms, read_active
 from quorumshift.doctor.expected import EngineNeeds, Expected
-from quorumshift.doctor.fix_snippets import account_setting, service_update
+from quorumshift.doctor.fix_snippets import build_account_setting_fix, build_service_update_fix
 from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.doctor.raft import check_healthy, read_observation
 from quorumshift.doctor.service import read_definition, read_service
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.maintenance.plan import DUE, RECENT_SECONDS, DuePlan
+from quorumshift.domain.maintenance.plan import DUE, MAX_PLAN_AGE_SECONDS, DuePlan
 from quorumshift.domain.messages.failure import RISK_OF_HOLDS
 from quorumshift.domain.serialization import get_mapping
 from quorumshift.guard.service_requirements import (
     CONTROLLER,
     NETWORK_MODE,
-    controller_fix,
-    judge,
+    build_guard_settings,
+    build_percentage_correction,
+    check_service_requirements,
     keeps_data,
-    limits_of,
-    safer_percentages,
+    suggest_controller_fix,
 )
 
 _WAIT_SETTING = "fargateTaskRetirementWaitPeriod"
@@ -65,7 +65,7 @@ class RollingNeeds(EngineNeeds):
         }
 
     def controller_fix(self, expected: Expected, controller: str) -> str:
-        return controller_fix(controller)
+        return suggest_controller_fix(controller)
 
 
 NEEDS = RollingNeeds()
@@ -80,19 +80,23 @@ def check_fitness(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
         checks.skip(because("the ECS service is missing or unreadable"), "percentages")
         return
     settings = Settings.unprovisioned(expected.configuration)
-    for finding in judge(settings, service.described, definition.described if definition else None):
+    for finding in check_service_requirements(
+        settings, service.described, definition.described if definition else None
+    ):
         if finding.name in (CONTROLLER, NETWORK_MODE):  # the group "service" has these
             checks.skip(because(f"the service's {finding.name} is {finding.seen}"), "percentages")
         elif finding.unsure:
             checks.warn(finding.name, finding.seen, finding.fix)
         elif finding.name == "percentages" and finding.fix:
             cluster_and_service = (settings.cluster, service.described["serviceName"])
-            correction = safer_percentages(settings, service.described)
+            correction = build_percentage_correction(settings, service.described)
             checks.fail(
                 finding.name,
                 finding.seen,
                 finding.fix,
-                service_update(*cluster_and_service, correction) if correction else ((), ()),
+                build_service_update_fix(*cluster_and_service, correction)
+                if correction
+                else ((), ()),
             )
         else:
             fix = f"{finding.fix}. The guard rejects any deployment that doesn't fix this"
@@ -132,7 +136,7 @@ def check_circuit_breaker(
     if not (service and definition):
         return
     settings = Settings.unprovisioned(expected.configuration)
-    irreversible_upgrades = limits_of(settings).one_way
+    irreversible_upgrades = build_guard_settings(settings).irreversible_upgrades
     if not (
         keeps_data(definition.described)
         or (irreversible_upgrades and irreversible_upgrades.external_data)
@@ -170,7 +174,7 @@ def read_due(aws: Aws) -> DuePlan | None:
     """Read the reconciler's plan for the voters that AWS is going to stop, if there are any."""
     group, clock = evidence_group(aws.expected.configuration.names.store), SystemClock()
     plans = Stream(DuePlan, DUE, aws("logs"), group, clock)
-    plan = next(plans.newest_first(clock.now() - RECENT_SECONDS), None)
+    plan = next(plans.newest_first(clock.now() - MAX_PLAN_AGE_SECONDS), None)
     return plan if plan and plan.is_recent(clock.now()) else None
 
 
@@ -191,7 +195,7 @@ def check_retirement(checks: Checklist, _: Expected, facts: Facts, __: PendingSt
         message = f"AWS retires tasks {wait.value} days after sending a notice"
         if wait.value == "0":
             fix = f"set the {_WAIT_SETTING} account setting to 7. This doesn't restart any tasks"
-            checks.fail(name, message, fix, account_setting(_WAIT_SETTING, "7"))
+            checks.fail(name, message, fix, build_account_setting_fix(_WAIT_SETTING, "7"))
         else:
             checks.ok(name, message)
 
@@ -255,7 +259,7 @@ def check_server(checks: Checklist, expected: Expected, facts: Facts, _: Pending
                 container.image for container in definition.containers if container.ports
             )
             problem = (
-                f"the port mappings for {images} ({numbers(sorted(mapped_ports)[:10])}) don't "
+                f"the port mappings for {images} ({join_numbers(sorted(mapped_ports)[:10])}) don't "
                 f"include {kind} port {port}"
             )
             if definition.described.get("networkMode") == "host":  # which needs no mapping
@@ -273,7 +277,7 @@ def check_membership(checks: Checklist, expected: Expected, facts: Facts, _: Pen
     definition = facts[read_definition].value
     if definition is None or configuration.cluster.membership or configuration.membership == STATIC:
         return
-    container = definition.running_raft(expected.raft_ports, expected.service.container)
+    container = definition.find_server_container(expected.raft_ports, expected.service.container)
     if not container:
         return
     reason = membership.why_static(expected.raft.dialect, container.environment, container.command)

@@ -24,7 +24,7 @@ from quorumshift.function_specs import (
     WRITE_EVIDENCE,
     FunctionSpec,
 )
-from quorumshift.names import KEEP, RECONCILE, RECOVER, RELEASE_LOCKS, snake
+from quorumshift.names import KEEP, RECONCILE, RECOVER, RELEASE_LOCKS, to_snake_case
 from quorumshift.states import (
     HANDOVER,
     OBSERVE,
@@ -32,7 +32,7 @@ from quorumshift.states import (
     ROLLING_COMMENTS,
     SAVE_SNAPSHOT,
     STATES,
-    tasks,
+    list_function_names,
 )
 
 if TYPE_CHECKING:
@@ -141,7 +141,7 @@ _RELEASE_LOCKS = FunctionSpec(
 )
 
 
-def specs(default_specs: Mapping[str, FunctionSpec]) -> dict[str, FunctionSpec]:
+def build_function_specs(default_specs: Mapping[str, FunctionSpec]) -> dict[str, FunctionSpec]:
     """Return every Lambda function that a guard can have, by applying the guard's roles,
     descriptions and handlers to the default specs."""
     guard_specs = {}
@@ -153,11 +153,13 @@ def specs(default_specs: Mapping[str, FunctionSpec]) -> dict[str, FunctionSpec]:
             spec = replace(default_specs[name], role=role, actions=actions, description=description)
             guard_specs[name] = replace(spec, **_SPEC_OVERRIDES.get(name, {}))
     for name in _OWN_HANDLERS:
-        guard_specs[name] = replace(guard_specs[name], module=f"tasks.rolling.{snake(name)}")
+        guard_specs[name] = replace(
+            guard_specs[name], module=f"tasks.rolling.{to_snake_case(name)}"
+        )
     return guard_specs | {RELEASE_LOCKS: _RELEASE_LOCKS}
 
 
-def unused(configuration: Configuration) -> set[str]:
+def find_unused_functions(configuration: Configuration) -> set[str]:
     """Return the functions that this configuration would never invoke."""
     names = set[str]()
     if not configuration.build.repository:
@@ -165,11 +167,11 @@ def unused(configuration: Configuration) -> set[str]:
     if not configuration.raft.snapshot_days:
         names |= {SAVE_SNAPSHOT}
     if configuration.membership != MANAGED or configuration.deployment.observe_only:
-        names |= {*tasks(HANDOVER), RECOVER} - {OBSERVE}
+        names |= {*list_function_names(HANDOVER), RECOVER} - {OBSERVE}
     return names
 
 
-def extra_actions(configuration: Configuration) -> dict[str, tuple[str, ...]]:
+def list_extra_actions(configuration: Configuration) -> dict[str, tuple[str, ...]]:
     """Map functions to the IAM actions that only some configurations need."""
     extra: dict[str, tuple[str, ...]] = defaultdict(tuple)
     if configuration.build.repository:

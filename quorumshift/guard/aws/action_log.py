@@ -48,11 +48,11 @@ class _Printer(logging.Handler):
             print(escape_control_characters(record.getMessage()))
 
 
-OF_COMMANDS = logging.getLogger("quorumshift.actions.command")
-OF_FUNCTIONS = logging.getLogger("quorumshift.actions.function")
-OF_FUNCTIONS.addHandler(_Printer())
-OF_FUNCTIONS.setLevel(logging.INFO)
-OF_FUNCTIONS.propagate = False
+COMMAND_LOGGER = logging.getLogger("quorumshift.actions.command")
+LAMBDA_LOGGER = logging.getLogger("quorumshift.actions.function")
+LAMBDA_LOGGER.addHandler(_Printer())
+LAMBDA_LOGGER.setLevel(logging.INFO)
+LAMBDA_LOGGER.propagate = False
 
 
 @dataclass
@@ -73,7 +73,7 @@ class ActionLog:
         An action without a name is bookkeeping. It goes only to ``logging``, at debug level unless
         it failed.
         """
-        line = self._line(action, result)
+        line = self._build_line(action, result)
         last = self._last
         if (
             self._batches
@@ -119,13 +119,13 @@ class ActionLog:
         self.store.stream(LoggedAction, STREAM).write(*lines)
         del self._waiting[: len(lines)]
 
-    def newest(self, limit: int) -> list[LoggedAction]:
+    def read_newest(self, limit: int) -> list[LoggedAction]:
         """Read the last lines of all functions and commands, newest first."""
         lines = islice(self.store.stream(LoggedAction, STREAM).newest_first(), limit)
         return sorted(dict.fromkeys(lines), key=lambda line: -line.at)
 
-    def _line(self, action: Action, result: Result) -> LoggedAction:
-        name, succeeded, detail = describe(action, result)
+    def _build_line(self, action: Action, result: Result) -> LoggedAction:
+        name, succeeded, detail = summarize_action(action, result)
         return LoggedAction(
             at=result.at,
             action=name,
@@ -138,7 +138,7 @@ class ActionLog:
         )
 
 
-def describe(action: Action, result: Result) -> tuple[str, bool, str]:
+def summarize_action(action: Action, result: Result) -> tuple[str, bool, str]:
     """Return the action's name in the log, whether it succeeded, and a detail such as its error."""
     name = action.name or type(action).__name__
     if isinstance(action, TakeStep):

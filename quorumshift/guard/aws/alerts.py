@@ -12,17 +12,17 @@ from functools import reduce
 from quorumshift.adapters.aws.table import NoTable
 from quorumshift.config.settings import Settings, guard_table
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.recovery.gaps import ProtectionGap, cannot_observe
+from quorumshift.domain.recovery.gaps import ProtectionGap, build_reconciler_failure_gap
 from quorumshift.guard.aws.store import Store
 from quorumshift.guard.model.alerts import (
     AlertKind,
-    Logged,
+    LoggedAlerts,
     OpenAlert,
     Severity,
-    after_all_clear,
-    after_report,
-    classify,
-    kind_of,
+    add_open_alert,
+    classify_legacy_subject,
+    get_alert_kind,
+    remove_open_alert,
 )
 from quorumshift.guard.model.journals import Journal
 from quorumshift.guard.model.notifications import Publish
@@ -37,7 +37,7 @@ def send(action: Publish, guard: str, topic: Topic, store: Store) -> None:
     (``all_clear``), the alert is also recorded as open or closed.
     """
     notification = action.notification
-    kind = kind_of(notification.event or classify(notification.subject))
+    kind = get_alert_kind(notification.event or classify_legacy_subject(notification.subject))
     is_resolved = notification.resolved
     can_wait = _has_only_warned(kind, store) if is_resolved else action.can_wait
     is_critical = kind.severity is Severity.CRITICAL
@@ -54,19 +54,19 @@ def send(action: Publish, guard: str, topic: Topic, store: Store) -> None:
         )
 
 
-def open_troubles(store: Store) -> tuple[OpenAlert, ...]:
+def read_open_alerts(store: Store) -> tuple[OpenAlert, ...]:
     """Read and merge the open alerts in DynamoDB and the evidence log. Raises ``Transient``."""
     stored = tuple(store.named(Journal.TROUBLES).newest_first())
-    return reduce(after_report, _read_logged_alerts(store), stored)
+    return reduce(add_open_alert, _read_logged_alerts(store), stored)
 
 
-def gap_of_error(error: Exception, settings: Settings) -> ProtectionGap:
+def build_gap_for_error(error: Exception, settings: Settings) -> ProtectionGap:
     """Describe an error that stops the guard as a protection gap, with advice.
 
     A deleted table must be recreated by hand. CloudFormation doesn't notice the deletion, so
     ``install`` wouldn't restore it.
     """
-    gap = cannot_observe(str(error))
+    gap = build_reconciler_failure_gap(str(error))
     if settings.observe_only:  # it has no locks
         gap = replace(gap, fix="run `quorumshift doctor`")
     if not isinstance(error, NoTable):
@@ -88,7 +88,7 @@ def _has_only_warned(kind: AlertKind, store: Store) -> bool:
     """Return whether the open alert is known to have paged nobody, in which case its resolved
     notification shouldn't either."""
     with contextlib.suppress(Transient):
-        alerts = open_troubles(store)
+        alerts = read_open_alerts(store)
         return any(alert.event == kind.event and not alert.has_paged for alert in alerts)
     return False
 
@@ -97,9 +97,9 @@ def _record_open_alert(alert: OpenAlert, store: Store) -> None:
     """Store an open alert, falling back to the evidence log, since the alert may be about
     DynamoDB."""
     try:
-        store.named(Journal.TROUBLES).change(lambda alerts: after_report(alerts, alert))
+        store.named(Journal.TROUBLES).change(lambda alerts: add_open_alert(alerts, alert))
     except Transient:
-        _write_logged_alerts(after_report(_read_logged_alerts(store), alert), store)
+        _write_logged_alerts(add_open_alert(_read_logged_alerts(store), alert), store)
 
 
 def _close_alert(kind: AlertKind, store: Store) -> None:
@@ -109,20 +109,22 @@ def _close_alert(kind: AlertKind, store: Store) -> None:
         store.sent.causes.change(
             lambda causes: tuple(cause for cause in causes if not cause.startswith(kind.causes))
         )
-        store.named(Journal.TROUBLES).change(lambda alerts: after_all_clear(alerts, kind.event))
+        store.named(Journal.TROUBLES).change(lambda alerts: remove_open_alert(alerts, kind.event))
     logged = _read_logged_alerts(store)
-    if (remaining := after_all_clear(logged, kind.event)) != logged:
+    if (remaining := remove_open_alert(logged, kind.event)) != logged:
         _write_logged_alerts(remaining, store)
 
 
 def _read_logged_alerts(store: Store) -> tuple[OpenAlert, ...]:
     """Read the open alerts in the evidence log, or return none if the log is unavailable."""
-    lines = [Logged()]
-    stream = store.stream(Logged, Journal.TROUBLES.value)
-    store.audit(lambda: lines.append(stream.read() or Logged()))
+    lines = [LoggedAlerts()]
+    stream = store.stream(LoggedAlerts, Journal.TROUBLES.value)
+    store.audit(lambda: lines.append(stream.read() or LoggedAlerts()))
     return lines[-1].troubles
 
 
 def _write_logged_alerts(alerts: tuple[OpenAlert, ...], store: Store) -> None:
     """Write the open alerts to the evidence log, ignoring a failure."""
-    store.audit(lambda: store.stream(Logged, Journal.TROUBLES.value).write(Logged(alerts)))
+    store.audit(
+        lambda: store.stream(LoggedAlerts, Journal.TROUBLES.value).write(LoggedAlerts(alerts))
+    )

@@ -11,12 +11,12 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.alarms import AlarmConfiguration, alarms_of, described
+from quorumshift.adapters.aws.alarms import AlarmConfiguration, fetch_alarms, read_alarm_states
 from quorumshift.adapters.aws.client import (
     aws_error_code,
     aws_error_message,
     chunks,
-    missing_action,
+    find_denied_action,
     paginate,
 )
 from quorumshift.adapters.aws.ecs.instances import has_static_port
@@ -34,7 +34,12 @@ from quorumshift.domain.deployment.progress import Alarm, TaskFailure
 from quorumshift.domain.errors import ChangeRefused, DeploymentRefused, MissingResource, Transient
 from quorumshift.domain.text import one_line
 from quorumshift.guard.aws import images
-from quorumshift.guard.model.services import EcsDeploymentRef, RanTask, ServiceState, ServiceTasks
+from quorumshift.guard.model.services import (
+    EcsDeploymentRef,
+    ListedTask,
+    ServiceState,
+    ServiceTasks,
+)
 from quorumshift.guard.model.versions import Version
 from quorumshift.ports.raft import RaftControl
 from quorumshift.ports.system import Clock
@@ -58,7 +63,7 @@ Listings = Mapping[str, TaskListing]
 _NO_SUCH_REVISION = ("ClientException", "InvalidParameterException")
 
 
-def is_full(error: Exception | None) -> bool:
+def is_deployment_limit_error(error: Exception | None) -> bool:
     """Return whether ECS rejected a deployment because the service has too many unfinished ones."""
     return isinstance(error, DeploymentRefused) and TOO_MANY in str(error)
 
@@ -118,7 +123,7 @@ class Fleet:
         self._planned = dict[str, Version]()
         self._settings: dict[str, frozenset[tuple[str, str]]] = {}
 
-    def present(self) -> tuple[tuple[ServiceState, ...], tuple[str, ...]]:
+    def read_active_services(self) -> tuple[tuple[ServiceState, ...], tuple[str, ...]]:
         """Return the active services in the configured order, and the names of the others."""
         active = {
             service["serviceName"]: ServiceState(service)
@@ -131,9 +136,9 @@ class Fleet:
         missing = tuple(name for name in self._readers if name not in active)
         return tuple(active[name] for name in self._readers if name in active), missing
 
-    def services(self) -> tuple[ServiceState, ...]:
+    def read_services(self) -> tuple[ServiceState, ...]:
         """Describe all services, in the configured order. Raises ``MissingResource``."""
-        services, missing = self.present()
+        services, missing = self.read_active_services()
         if missing:
             raise MissingResource(
                 f"no active service {missing[0]} found in ECS cluster {self._cluster}. Fix "
@@ -144,19 +149,24 @@ class Fleet:
     def given_up_since(self, at: float) -> str:
         """Return the text of an event after ``at`` in which ECS gave up on a deployment, or an
         empty string."""
-        return next(filter(None, (service.given_up_since(at) for service in self.services())), "")
+        return next(
+            filter(
+                None, (service.find_failure_event_since(at) for service in self.read_services())
+            ),
+            "",
+        )
 
-    def survey(self) -> tuple[ServiceState, ...]:
+    def read_services_with_tasks(self) -> tuple[ServiceState, ...]:
         """Describe all services, including their tasks.
 
         An earlier release's IAM policy for ``stop`` doesn't allow reading tasks. In that case, warn
         once and return the services without tasks.
         """
-        services = self.services()
+        services = self.read_services()
         try:
             return self.with_listed_tasks(services)
         except ClientError as error:
-            if not (action := missing_action(error)):
+            if not (action := find_denied_action(error)):
                 raise
             if action not in self._denied:
                 self._denied.add(action)
@@ -170,7 +180,7 @@ class Fleet:
     def with_listed_tasks(self, services: tuple[ServiceState, ...]) -> tuple[ServiceState, ...]:
         """Fetch these services' tasks from ECS, and return the services with the tasks attached."""
         names = [service.name for service in services]
-        listings = self._list(names, {}, with_locks=False)
+        listings = self._list_tasks_paced(names, {}, with_locks=False)
         return self.with_tasks(services, dict(zip(names, listings, strict=True)))
 
     def with_tasks(
@@ -188,20 +198,20 @@ class Fleet:
                 tasks=tuple(
                     self._parse_task(service.name, task) for task in oldest_first(service.name)
                 ),
-                planned=self.planned(service.primary.revision),
+                planned=self.read_version(service.primary.revision),
                 revisions=self._settings,
             )
             for service in services
         )
 
-    def _parse_task(self, service: str, task: dict[str, Any]) -> RanTask:
+    def _parse_task(self, service: str, task: dict[str, Any]) -> ListedTask:
         """Convert an entry from DescribeTasks, including the version that the task runs."""
         status = task.get("lastStatus")
         exited = any("exitCode" in container for container in task.get("containers") or ())
         starting = status in _STARTING or task.get("stopCode") == "TaskFailedToStart"
-        return RanTask(
+        return ListedTask(
             arn=str(task["taskArn"]),
-            version=images.pulled(self.planned(task["taskDefinitionArn"]), task),
+            version=images.with_pulled_digests(self.read_version(task["taskDefinitionArn"]), task),
             address=own_address(task),
             wanted=task.get("desiredStatus") != "STOPPED",
             started=exited or not starting,
@@ -212,7 +222,7 @@ class Fleet:
             exited=_get_timestamp(task, "executionStoppedAt") or _get_timestamp(task, "stoppedAt"),
         )
 
-    def planned(self, revision: str) -> Version:
+    def read_version(self, revision: str) -> Version:
         """Return the images and settings that a revision (ARN) specifies, and cache them.
 
         For a deleted revision, the version has only the ARN, and its ``settings`` are empty.
@@ -220,8 +230,8 @@ class Fleet:
         if revision not in self._planned:  # a revision never changes
             try:
                 definition = self.definition(revision)
-                version = images.planned(revision, definition, self._containers)
-                self._settings[revision] = images.named_settings(definition)
+                version = images.parse_version(revision, definition, self._containers)
+                self._settings[revision] = images.flatten_settings(definition)
             except ClientError as error:
                 if aws_error_code(error) not in _NO_SUCH_REVISION:
                     raise
@@ -231,20 +241,26 @@ class Fleet:
 
     def has_containers_of(self, revision: str, other: Mapping[str, Any]) -> bool:
         """Whether a revision (ARN) still exists, and has the containers of another definition."""
-        if not self.planned(revision).settings:
+        if not self.read_version(revision).settings:
             return False
         definition = images.without_pins(self.definition(revision))
         key = "containerDefinitions"
         return bool(definition[key] == images.without_pins(other)[key])
 
-    def listings(
+    def fetch_listings(
         self, names: Sequence[str], cached_arns: Mapping[str, Sequence[str]] | None = None
     ) -> Listings:
         """Fetch these services' tasks and locks. ``cached_arns`` holds task ARNs from an earlier
         listing, which saves one ListTasks call for each of its services."""
-        return dict(zip(names, self._list(names, cached_arns or {}, with_locks=True), strict=True))
+        return dict(
+            zip(
+                names,
+                self._list_tasks_paced(names, cached_arns or {}, with_locks=True),
+                strict=True,
+            )
+        )
 
-    def _list(
+    def _list_tasks_paced(
         self, names: Sequence[str], cached_arns: Mapping[str, Sequence[str]], *, with_locks: bool
     ) -> list[TaskListing]:
         """List the tasks. After a listing of many services, wait until the quota has recovered."""
@@ -256,7 +272,7 @@ class Fleet:
             clock.sleep(max(0.0, started_at + calls / _MAX_LISTINGS_PER_SECOND - clock.now()))
         return listings
 
-    def described(
+    def refresh_listings(
         self, arns_by_service: Mapping[str, Sequence[str]], running: Sequence[str]
     ) -> Listings:
         """Describe tasks whose ARNs are already known, without listing them again. Locks are read
@@ -267,8 +283,8 @@ class Fleet:
             zip(arns_by_service, reader.listings([*arns_by_service.values()], locks), strict=True)
         )
 
-    def tasks(
-        self, services: Sequence[ServiceState], *, deploying: bool, read: Listings | None = None
+    def build_roster(
+        self, services: Sequence[ServiceState], *, deploying: bool, listings: Listings | None = None
     ) -> tuple[Roster, tuple[ServiceTasks, ...]]:
         """Return the whole cluster's roster, and a summary of each service's tasks.
 
@@ -276,9 +292,11 @@ class Fleet:
         primary deployment blue, so its other tasks are outdated. The cluster's roster recolours
         them as the class describes.
         """
-        read = read or self.listings([service.name for service in services])
+        listings = listings or self.fetch_listings([service.name for service in services])
         rosters = [
-            self._readers[service.name].roster_of(read[service.name], dict(service.described), None)
+            self._readers[service.name].roster_of(
+                listings[service.name], dict(service.described), None
+            )
             for service in services
         ]
         service_tasks = tuple(
@@ -289,13 +307,14 @@ class Fleet:
                 outdated=frozenset(
                     task.arn for task in roster.tasks if task.colour is not Colour.BLUE
                 ),
-                surges=service.surges and not any(map(has_static_port, read[service.name].tasks)),
+                surges=service.surges
+                and not any(map(has_static_port, listings[service.name].tasks)),
             )
             for service, roster in zip(services, rosters, strict=True)
         )
         outdated = frozenset().union(*(service.outdated for service in service_tasks))
         current_colour = Colour.GREEN if deploying or outdated else Colour.BLUE
-        volumes = self._read_volumes(read)
+        volumes = self._read_volumes(listings)
         cluster_roster = Roster(
             tasks=tuple(
                 replace(
@@ -324,22 +343,26 @@ class Fleet:
             task["taskArn"]: self._find_volumes(self.definition(task["taskDefinitionArn"]))
             for listing in listings.values()
             for task in listing.tasks
-            if self.planned(task["taskDefinitionArn"]).keeps_data
+            if self.read_version(task["taskDefinitionArn"]).keeps_data
         }
 
     def roster(self, deployment: str | None) -> Roster:
         """List the tasks of all services. If a deployment is given, the current tasks are green."""
-        return self.tasks(self.services(), deploying=deployment is not None)[0]
+        return self.build_roster(self.read_services(), deploying=deployment is not None)[0]
 
     def running(self, deployment: str) -> tuple[GreenTask, ...]:
         """Return the running tasks of each service's primary deployment."""
-        readers = ((self._readers[service.name], service.primary.id) for service in self.services())
+        readers = (
+            (self._readers[service.name], service.primary.id) for service in self.read_services()
+        )
         return tuple(task for service, primary in readers for task in service.running(primary))
 
     def failures(self, deployment: str) -> tuple[TaskFailure, ...]:
         """Return the current tasks that failed."""
         return tuple(
-            task for service in self.survey() for task in service.failures(service.primary.id)
+            task
+            for service in self.read_services_with_tasks()
+            for task in service.list_task_failures(service.primary.id)
         )
 
     def revisions(self) -> dict[str, str]:
@@ -390,7 +413,7 @@ class Fleet:
         try:
             self._ecs.tag_resource(resourceArn=service.described["serviceArn"], tags=ecs_tags)
         except ClientError as error:
-            if missing_action(error):
+            if find_denied_action(error):
                 raise
             raise ChangeRefused(
                 f"ECS rejected tag {next(iter(tags))} on {service.name}: {aws_error_message(error)}"
@@ -431,14 +454,14 @@ class NamedAlarms:
 
     def describe(self) -> tuple[Alarm, ...]:
         """Read each alarm's state from CloudWatch."""
-        return alarms_of(self.cloudwatch, AlarmConfiguration(self.names, off=False))
+        return read_alarm_states(self.cloudwatch, AlarmConfiguration(self.names, off=False))
 
     def firing_since(self) -> dict[str, float]:
         """Map each firing alarm to when it began firing, in epoch seconds, or infinity if
         unknown."""
         firing = (
             alarm
-            for alarm in described(self.cloudwatch, self.names)
+            for alarm in fetch_alarms(self.cloudwatch, self.names)
             if alarm["StateValue"] == "ALARM"
         )
         times = {

@@ -18,12 +18,12 @@ from botocore.exceptions import BotoCoreError, ClientError
 from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.domain.errors import InvalidRequest, Transient
 from quorumshift.domain.request.images import (
-    as_pulled,
     digest_of,
     is_archived,
-    private_registry,
+    parse_container_image,
+    parse_ecr_host,
+    with_default_tag,
     with_digest,
-    with_tag,
 )
 from quorumshift.domain.request.provenance import PIN_LABEL
 from quorumshift.guard.model.versions import Image, Version, Versions, fingerprint
@@ -43,7 +43,7 @@ _UNORDERED_LISTS = ("environment", "secrets")
 _NOT_FOUND_ERRORS = ("ImageNotFoundException", "RepositoryNotFoundException")
 
 
-def planned(revision: str, definition: Json, node_containers: Collection[str]) -> Version:
+def parse_version(revision: str, definition: Json, node_containers: Collection[str]) -> Version:
     """Return a revision's images and a fingerprint of its other settings. The image of the
     container named in ``node_containers`` comes first."""
     containers = sorted(
@@ -59,7 +59,7 @@ def planned(revision: str, definition: Json, node_containers: Collection[str]) -
     return Version(revision, images, fingerprint(text), keeps_data=keeps_data(definition))
 
 
-def named_settings(definition: Json) -> frozenset[tuple[str, str]]:
+def flatten_settings(definition: Json) -> frozenset[tuple[str, str]]:
     """Return a revision's settings, except images, as comparable (name, value) pairs.
 
     Each environment variable and secret is a separate setting. Values include the container's name.
@@ -79,7 +79,7 @@ def named_settings(definition: Json) -> frozenset[tuple[str, str]]:
     return frozenset(settings)
 
 
-def pulled(version: Version, task: Json) -> Version:
+def with_pulled_digests(version: Version, task: Json) -> Version:
     """Return the version with the digests that this task pulled, and the task's ECS deployment
     ID."""
     digests = {
@@ -151,7 +151,7 @@ class Pinner:
     ecr: Any
     definitions: Callable[[str], EcsTaskDefinitions]
 
-    def revision_for(self, version: Version) -> str:
+    def ensure_revision(self, version: Version) -> str:
         """Return the ARN of an active revision that runs this version, registering a copy if
         needed.
 
@@ -171,13 +171,13 @@ class Pinner:
                 container["image"] = with_digest(image.name, image.digest)
                 container["dockerLabels"] = {**_get_labels(container), **label}
 
-        return self.definitions(version.revision).edited(version.revision, pin)
+        return self.definitions(version.revision).register_edited(version.revision, pin)
 
-    def unpinned(self, revision: str) -> str:
+    def ensure_unpinned_revision(self, revision: str) -> str:
         """Return the ARN of an active revision like this one, but with the team's own tags."""
-        return self.definitions(revision).edited(revision, _unpin)
+        return self.definitions(revision).register_edited(revision, _unpin)
 
-    def why_gone(self, versions: Versions) -> str:
+    def explain_missing_image(self, versions: Versions) -> str:
         """Return a message about the first image that ECR no longer has, or an empty string. Images
         that can't be looked up are assumed to exist."""
         version_by_image = {
@@ -192,7 +192,7 @@ class Pinner:
         )
         return next((f"image {name} is no longer in the registry" for name in missing), "")
 
-    def has_moved(self, versions: Versions) -> bool:
+    def has_tag_moved(self, versions: Versions) -> bool:
         """Return whether ECR shows that any of the versions' tags now points to a different
         image."""
         tags = {
@@ -214,8 +214,8 @@ class Pinner:
         fails or the image isn't in ECR in the revision's region.
         """
         try:
-            parsed = as_pulled(with_tag(reference))
-            registry = private_registry(parsed.registry)
+            parsed = parse_container_image(with_default_tag(reference))
+            registry = parse_ecr_host(parsed.registry)
             if not registry or f":{registry.region}:" not in version.revision:
                 return None
             image_id = {"imageDigest": parsed.digest} if parsed.digest else {"imageTag": parsed.tag}

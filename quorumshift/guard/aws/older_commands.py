@@ -11,7 +11,7 @@ from itertools import islice
 from quorumshift.guard.aws.store import Store
 from quorumshift.guard.decisions import legacy_records
 from quorumshift.guard.model.journals import Identity
-from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord
+from quorumshift.guard.model.record import ECS_LAG_SECONDS, DeploymentRecord
 
 _RECENT_SECONDS = 1500.0
 """How far back the log is read: two runs of the periodic reconciler, and some time to spare."""
@@ -20,12 +20,12 @@ _RECENT_SECONDS = 1500.0
 def has_stopped(store: Store, record: DeploymentRecord) -> bool:
     """Return whether an older CLI's ``stop`` has recently asked to roll this deployment back."""
     started_at = min((target.at for target in record.targets.values()), default=record.began)
-    since = max(started_at - LAG_SECONDS, store.clock.now() - _RECENT_SECONDS)
+    since = max(started_at - ECS_LAG_SECONDS, store.clock.now() - _RECENT_SECONDS)
     lines: list[DeploymentRecord] = []
     store.audit(
         lambda: lines.extend(store.stream(DeploymentRecord, "deployments").newest_first(since))
     )
-    return any(legacy_records.stops(line, record) for line in lines)
+    return any(legacy_records.is_legacy_stop(line, record) for line in lines)
 
 
 def has_accepted_cluster(store: Store) -> bool:

@@ -45,7 +45,7 @@ class OlderStore:
 
     def load(self, *, migrates: bool = False) -> GuardState:
         """Rebuild the guard's state from the deployment records in the log."""
-        return legacy_records.state_of(list(self.records(GuardState())))
+        return legacy_records.build_state(list(self.records(GuardState())))
 
     def save(self, old: GuardState, new: GuardState) -> bool:
         """Log the record if it has changed. Nothing else of the state is kept."""
@@ -65,7 +65,7 @@ class OlderStore:
         )
 
 
-def for_command(store: Store, predates_table: Callable[[], bool]) -> Store:
+def with_log_fallback(store: Store, predates_table: Callable[[], bool]) -> Store:
     """Wrap the store so that it uses the evidence log if, on first use, the guard has no table.
 
     ``predates_table`` returns whether the installed release is older than the table.

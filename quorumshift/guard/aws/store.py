@@ -42,16 +42,21 @@ from typing import Any, Generic, TypeVar
 
 from quorumshift.adapters.aws.logs import EvidenceLog, SentMessageLog
 from quorumshift.adapters.aws.streams import Stream
-from quorumshift.domain.deployment.progress import HookResult, answers_that_count
+from quorumshift.domain.deployment.progress import HookResult, select_effective_results
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.maintenance.notices import KEPT_SECONDS, MOST_NOTICES, NOTICES, Retirement
+from quorumshift.domain.maintenance.notices import (
+    MAX_NOTICES,
+    NOTICE_RETENTION_SECONDS,
+    NOTICES,
+    Retirement,
+)
 from quorumshift.domain.maintenance.plan import DuePlan
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.domain.text import one_line
 from quorumshift.guard.aws.setup_backup import SetupBackup
 from quorumshift.guard.decisions import legacy_records
 from quorumshift.guard.model.alerts import OpenAlert
-from quorumshift.guard.model.journals import Backup, Identity, Journal, Reported, SentAlert
+from quorumshift.guard.model.journals import Backup, Identity, Journal, ReportedHealth, SentAlert
 from quorumshift.guard.model.observe_only_state import ObserveOnlyState
 from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.state import GuardState, Migration
@@ -76,7 +81,7 @@ _JOURNALS: dict[Journal, tuple[type, int, bool]] = {
     Journal.EMPTIED: (float, 1, False),
     Journal.TURN: (float, 2, False),
     Journal.DUE: (DuePlan, 1, True),
-    Journal.HEALTH: (Reported, 1, False),
+    Journal.HEALTH: (ReportedHealth, 1, False),
     Journal.OUTAGES: (SentAlert, _MAX_JOURNAL_VALUES, False),
     Journal.GAPS: (SentAlert, _MAX_JOURNAL_VALUES, False),
     Journal.TROUBLES: (OpenAlert, _MAX_JOURNAL_VALUES, False),
@@ -99,7 +104,7 @@ class Store:
         self._audits_from = 0.0
         self._records = self.stream(DeploymentRecord, "deployments")
         self.identity: StoredJournal[Identity] = self.named(Journal.IDENTITY)
-        self.notices = self.journal(Retirement, NOTICES, most=MOST_NOTICES)
+        self.notices = self.journal(Retirement, NOTICES, most=MAX_NOTICES)
         self.evidence = StoredEvidence(self, EvidenceLog(logs, group, clock))
         self.sent = SentCauses(
             self.journal(str, "sent", audited=False), SentMessageLog(logs, group)
@@ -143,20 +148,24 @@ class Store:
         permission.
         """
         item = self.table.get(STATE)
-        state = replace(self._parse(item.text), serial=item.serial) if item.text else GuardState()
+        state = (
+            replace(self._parse_with_backup(item.text), serial=item.serial)
+            if item.text
+            else GuardState()
+        )
         if migrates and (state.migration or not state.serial):
-            self.save(state, self._migrated(state))
+            self.save(state, self._migrate(state))
             return self.load()
         return state
 
-    def _parse(self, text: str) -> GuardState:
+    def _parse_with_backup(self, text: str) -> GuardState:
         """Parse the ``state`` item, restoring the service settings if 0.4.0 wrote it last."""
         state, has_setups = _parse_state(text)
         if not has_setups and (backup := self.table.get(_SETUPS).text):
             state, _ = _parse_state(from_json(SetupBackup, json.loads(backup)).restore(text))
         return state
 
-    def begin(self) -> None:
+    def initialize_state(self) -> None:
         """Write an empty state if none exists, so that nothing is imported from the evidence
         log."""
         self.save(GuardState(), GuardState())
@@ -172,7 +181,7 @@ class Store:
         if new == old and old.serial:
             return True
         if old_record and record and old_record.id != record.id:
-            self._archive(legacy_records.ended(old_record, record.id))
+            self._archive(legacy_records.supersede_if_open(old_record, record.id))
         if (backup := SetupBackup.of(new)) != SetupBackup.of(old):
             self.table.put(_SETUPS, json.dumps(to_json(backup)), over=None)
         if not self.table.put(STATE, json.dumps(to_json(new)), over=old.serial):
@@ -200,7 +209,7 @@ class Store:
 
     # From the log to the table
 
-    def _migrated(self, state: GuardState) -> GuardState:
+    def _migrate(self, state: GuardState) -> GuardState:
         """Return the state updated with what an earlier release has written to the evidence log.
 
         The first call imports everything. Until the migration period ends, later calls pick up
@@ -213,7 +222,7 @@ class Store:
         since = migration.until - 2 * _MIGRATION_SECONDS
         try:
             self._import_notices(since)
-            state = legacy_records.caught_up(state, self._records.newest_first(since))
+            state = legacy_records.import_legacy_writes(state, self._records.newest_first(since))
         except Transient:  # the log must not hold up a rollback
             return state
         return replace(state, migration=None) if now >= migration.until else state
@@ -226,10 +235,10 @@ class Store:
         now = self.clock.now()
         records = list(legacy_records.newest_first(self._records.pages()))
         identity = self.stream(Identity, "identity").read()
-        notices = self._import_notices(now - KEPT_SECONDS)
+        notices = self._import_notices(now - NOTICE_RETENTION_SECONDS)
         if not (records or identity or notices or self.stream(str, "health").exists()):
             return state
-        for record in legacy_records.linked(records)[1:]:
+        for record in legacy_records.link_records(records)[1:]:
             self._archive(record)
         if records and not records[0].is_finished:
             done = tuple(islice(self.stream(str, "done").newest_first(records[0].began), 1))
@@ -237,7 +246,7 @@ class Store:
         if identity and not self.identity.read():
             self.identity.change(lambda _: (identity,))
         migration = Migration(now + _MIGRATION_SECONDS, legacy_records.fingerprint_of(records[:1]))
-        return replace(legacy_records.state_of(records), migration=migration)
+        return replace(legacy_records.build_state(records), migration=migration)
 
     def _import_notices(self, since: float) -> bool:
         """Copy AWS's notices from the log. Returns whether there were any."""
@@ -287,7 +296,7 @@ class StoredJournal(Generic[T]):
         """Apply ``transform`` to the values, retrying on conflicts. Return whether they changed."""
         for _ in range(_MAX_WRITE_ATTEMPTS):
             item = self.store.table.get(self.name)
-            current = self._values(item.text)
+            current = self._parse_values(item.text)
             if (values := transform(current)[: self.most]) == current:
                 return False
             # A value that stays is written as it was read: a newer release may have added keys.
@@ -313,9 +322,9 @@ class StoredJournal(Generic[T]):
     def newest_first(self, since: float = 0.0) -> Iterator[T]:
         """Read all values, newest first. ``since`` is ignored, because one read returns them
         all."""
-        return iter(self._values(self.store.table.get(self.name).text))
+        return iter(self._parse_values(self.store.table.get(self.name).text))
 
-    def _values(self, text: str) -> tuple[T, ...]:
+    def _parse_values(self, text: str) -> tuple[T, ...]:
         return tuple(from_json(self.kind, value) for value in json.loads(text or "[]"))
 
 
@@ -335,14 +344,14 @@ class StoredEvidence:
 
     def stored(self, deployment: str) -> tuple[HookResult, ...]:
         """Return the results in the table, oldest first."""
-        return answers_that_count(reversed([*self._get_journal(deployment).newest_first()]))
+        return select_effective_results(reversed([*self._get_journal(deployment).newest_first()]))
 
     def read(self, deployment: str) -> tuple[HookResult, ...]:
         """Return the results in the table and, if it's available, the evidence log. An earlier
         release's CLI writes approvals only to the log."""
         results = list(self.stored(deployment))
         self.store.audit(lambda: results.extend(self.log.read(deployment)))
-        return answers_that_count(results)
+        return select_effective_results(results)
 
     def _get_journal(self, deployment: str) -> StoredJournal[HookResult]:
         return self.store.journal(HookResult, f"evidence/{deployment}", audited=False)

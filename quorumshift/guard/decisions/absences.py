@@ -12,14 +12,14 @@ _MIN_CRASH_LOOP_FAILURES = 3
 _MIN_CRASH_LOOP_SECONDS = 600.0
 
 
-def lacking_tasks(observation: Observation) -> list[str]:
+def list_services_missing_tasks(observation: Observation) -> list[str]:
     """Return the services that are below their desired count. During a deployment, ignore those
     that may just be restarting."""
     is_deploying = observation.state.has_open_deployment
     return [
         service.name
         for service in observation.services
-        if len(service.wanted) < service.desired
+        if len(service.wanted_tasks) < service.desired
         and not (is_deploying and _may_be_restarting(service, observation.at))
     ]
 
@@ -29,7 +29,7 @@ def _may_be_restarting(service: ServiceState, now: float) -> bool:
     return any(now - exited_at < _RESTART_SECONDS for exited_at in exit_times)
 
 
-def crashing(observation: Observation) -> list[str]:
+def list_crashing_services(observation: Observation) -> list[str]:
     """Return the services with a node whose tasks keep failing, even if it is up just now."""
     return [
         service.name
@@ -41,7 +41,7 @@ def crashing(observation: Observation) -> list[str]:
 def _is_in_crash_loop(service: ServiceState, now: float) -> bool:
     """Whether tasks have failed repeatedly and recently, and too few older tasks survive to fill
     the service."""
-    failed = [task for task in service.current if task.failure]
+    failed = [task for task in service.primary_tasks if task.failure]
     if len(failed) < _MIN_CRASH_LOOP_FAILURES:
         return False
     last_failed = failed[-1]

@@ -17,15 +17,15 @@ from quorumshift.domain.cluster.state import LostQuorum, find_lost_quorum
 from quorumshift.domain.handover.locks import has_our_lock
 from quorumshift.domain.messages.failure import LOOK_OUTSIDE
 from quorumshift.domain.recovery.gaps import QUORUM_LOST, ProtectionGap
-from quorumshift.domain.recovery.quorum_recovery import PAGE
+from quorumshift.domain.recovery.quorum_recovery import RECOVERY_PAGE
 from quorumshift.domain.text import and_list
-from quorumshift.guard.decisions.absences import crashing, lacking_tasks
+from quorumshift.guard.decisions.absences import list_crashing_services, list_services_missing_tasks
 from quorumshift.guard.decisions.availability import (
     find_static_outage,
     is_down,
     is_start_overdue,
     list_starting_services,
-    may_end_soon,
+    may_outage_end_soon,
 )
 from quorumshift.guard.decisions.current_deployment import (
     classify_tasks,
@@ -35,7 +35,7 @@ from quorumshift.guard.decisions.current_deployment import (
 )
 from quorumshift.guard.decisions.outage import (
     Outage,
-    known_broken,
+    list_confirmed_broken_nodes,
     may_be_cluster_wide_unreadiness,
 )
 from quorumshift.guard.decisions.problem_nodes import (
@@ -47,9 +47,9 @@ from quorumshift.guard.decisions.problem_nodes import (
     find_tasks_restored_by_rollback,
     get_node_name,
     is_recent_replacement,
-    nodes_in_the_way,
+    list_blocking_nodes,
+    list_unreachable_despite_quorum,
     outlasts_rollback,
-    unreachable_despite_quorum,
 )
 from quorumshift.guard.model.observation import GuardSettings, Observation
 from quorumshift.guard.model.record import RecordStatus
@@ -74,7 +74,7 @@ def next_step(observation: Observation, settings: GuardSettings) -> str:
         return ""
     if observation.unlock:
         return _advise_while_unlocked(observation, settings)
-    if names := unreachable_despite_quorum(observation, settings):
+    if names := list_unreachable_despite_quorum(observation, settings):
         return (
             "leave all tasks running and check the network path from the guard's Lambda functions "
             f"to {and_list(names)}, including security groups and network ACLs"
@@ -83,7 +83,7 @@ def next_step(observation: Observation, settings: GuardSettings) -> str:
     failed_watch = (
         observation.state.watch if observation.state.has_failed_late and not record else None
     )
-    if failed_watch and not failed_watch.no_way_back:
+    if failed_watch and not failed_watch.rollback_is_futile:
         rollback_advice = (
             "run `quorumshift rollback`, unless you know that the new version is not the cause"
         )
@@ -99,7 +99,7 @@ def next_step(observation: Observation, settings: GuardSettings) -> str:
         )
     # After a late failure, a second node may keep crashing.
     is_cause_unclear = failed_watch and may_be_cluster_wide_unreadiness(
-        observation.facts.observation
+        observation.analysis.observation
     )
     if not is_cause_unclear and (nodes := find_hung_nodes(observation, settings)):
         return prefix + _advise_replacement(nodes[0], observation)
@@ -135,7 +135,7 @@ def _list_broken_services_awaiting_update(
     if find_static_outage(observation, settings):
         return []
     hanging = {get_node_name(node, observation) for node in find_hung_nodes(observation, settings)}
-    return sorted({*hanging, *crashing(observation)} - {*reached})
+    return sorted({*hanging, *list_crashing_services(observation)} - {*reached})
 
 
 def _advise_while_unlocked(observation: Observation, settings: GuardSettings) -> str:
@@ -157,12 +157,12 @@ def _advise_while_unlocked(observation: Observation, settings: GuardSettings) ->
 
 
 def _advise_on_missing_tasks(observation: Observation) -> str:
-    if names := crashing(observation):
+    if names := list_crashing_services(observation):
         return (
             "leave all tasks running and check the logs to see why tasks keep failing in "
             f"{and_list(names)}"
         )
-    if names := lacking_tasks(observation):
+    if names := list_services_missing_tasks(observation):
         verb = "is missing" if len(names) == 1 else "are missing"
         return (
             "leave all tasks running and check the ECS service events to see why "
@@ -179,7 +179,7 @@ def _append_late_failure(advice: str, watch: Watch) -> str:
     return f"{advice}. Shortly after deployment {watch.deployment}, {failure}"
 
 
-def what_to_do(observation: Observation, settings: GuardSettings) -> str:
+def advise_operator(observation: Observation, settings: GuardSettings) -> str:
     """Return the next step, or otherwise the options for ending a hold, if there is one."""
     held = find_held_record(observation)
     return next_step(observation, settings) or (held.explain_hold_options() if held else "")
@@ -194,7 +194,7 @@ def _advise_if_never_safe_to_stop(observation: Observation, settings: GuardSetti
     nodes = observation.nodes_of(outdated)
     if not (record and nodes and all(node.why_needed for node in nodes)):
         return ""
-    if len(observation.facts.health.healthy) < observation.facts.observation.desired:
+    if len(observation.analysis.health.healthy) < observation.analysis.observation.desired:
         return ""  # the missing node explains the refusal
     if observation.at - record.began < settings.node_seconds:
         return ""
@@ -216,8 +216,8 @@ def _advise_if_rollback_is_blocked(observation: Observation, settings: GuardSett
     record = find_open_or_held_record(observation)
     if not record or observation.at - record.began < settings.node_seconds:
         return ""
-    is_held = not (record.is_open or record.only_waits)
-    if not (record.rolls_back or (is_held and record.is_back_everywhere(observation.services))):
+    is_held = not (record.is_open or record.is_held_without_failure)
+    if not (record.rolls_back or (is_held and record.all_on_good_version(observation.services))):
         return ""
     services = classify_tasks(observation)
     due = {task for service in services if service.may_retire for task in service.outdated}
@@ -230,7 +230,7 @@ def _advise_if_rollback_is_blocked(observation: Observation, settings: GuardSett
         healthy_peers = observation.healthy_tasks - {node.task}
         if (
             node.task in with_volume
-            and len(healthy_peers) >= observation.facts.observation.desired - 1
+            and len(healthy_peers) >= observation.analysis.observation.desired - 1
         ):
             name = get_node_name(node, observation)
             return (
@@ -243,7 +243,7 @@ def _advise_if_rollback_is_blocked(observation: Observation, settings: GuardSett
 def find_urgent_advice(observation: Observation, settings: GuardSettings) -> str:
     """Return the advice that takes priority over ending a hold, such as how to recover a lost
     quorum or let a fix through during an outage."""
-    cluster = observation.facts.observation
+    cluster = observation.analysis.observation
     current_outage = find_static_outage(observation, settings)
     if settings.managed and (lost := find_lost_quorum(cluster)):
         return _advise_recovery(lost, settings)
@@ -256,13 +256,13 @@ def find_urgent_advice(observation: Observation, settings: GuardSettings) -> str
         )
     if not (current_outage and current_outage.waiting):
         if find_held_record(observation):
-            return if_held(observation, settings)
+            return advise_if_held(observation, settings)
         return _advise_if_waiting_at_healthy_node(observation) if current_outage else ""
     if outlasts_rollback(current_outage, observation):
         return _advise_investigation(current_outage, observation)
     if (
         (starting_services := list_starting_services(observation))
-        and known_broken(cluster, observation.services)
+        and list_confirmed_broken_nodes(cluster, observation.services)
         and not current_outage.gone
     ):
         task = f"the new task in {and_list(starting_services)}"
@@ -297,8 +297,8 @@ def find_urgent_advice(observation: Observation, settings: GuardSettings) -> str
 
 def _advise_if_waiting_at_healthy_node(observation: Observation) -> str:
     """Return the advice for an outage in which a serial tool has only reached healthy nodes."""
-    analysis = observation.facts
-    names = nodes_in_the_way(observation)
+    analysis = observation.analysis
+    names = list_blocking_nodes(observation)
     reached = observation.tasks_in(list_services_under_evaluation(observation))
     responding = {node.task for node in observation.responding}
     is_replacing = not all((service.tasks - service.unlocked) & responding for service in reached)
@@ -311,7 +311,7 @@ def _advise_if_waiting_at_healthy_node(observation: Observation) -> str:
     )
 
 
-def if_held(observation: Observation, settings: GuardSettings) -> str:
+def advise_if_held(observation: Observation, settings: GuardSettings) -> str:
     """Return the advice for a hold that the usual options wouldn't resolve. For example, a rollback
     doesn't help broken old nodes, or a service whose rollback ECS has given up on."""
     if names := find_services_stopped_by_circuit_breaker(observation):
@@ -362,14 +362,15 @@ def _advise_recovery(lost: LostQuorum, settings: GuardSettings) -> str:
         unreachable = [node.address for node in lost.unreachable]
         return (
             f"find out why {and_list(unreachable)} did not respond. Leave all tasks running, "
-            f"because stopping a task deletes its data. If you cannot fix the cause, follow {PAGE}"
+            "because stopping a task deletes its data. If you cannot fix the cause, "
+            f"follow {RECOVERY_PAGE}"
         )
     if settings.recovers:
         return (
             "leave all tasks running and run `quorumshift recover`, which asks before making "
             "changes"
         )
-    return f"leave all tasks running and follow {PAGE} to recover manually"
+    return f"leave all tasks running and follow {RECOVERY_PAGE} to recover manually"
 
 
 def _advise_investigation(current_outage: Outage, observation: Observation) -> str:
@@ -381,7 +382,7 @@ def _advise_investigation(current_outage: Outage, observation: Observation) -> s
             "start"
         )
     logs = f"check the logs for {and_list(current_outage.mute)}"
-    if may_end_soon(observation):
+    if may_outage_end_soon(observation):
         return logs
     all_answer = all(node.report for node in observation.nodes if node.task)
     first_step = (

@@ -11,11 +11,11 @@ from quorumshift.guard.decisions.current_deployment import (
 )
 from quorumshift.guard.decisions.outage import (
     Outage,
-    outage,
-    says_leaderless,
+    detect_outage,
+    nodes_report_no_leader,
 )
 from quorumshift.guard.model.observation import GuardSettings, Observation
-from quorumshift.guard.model.services import select
+from quorumshift.guard.model.services import select_services
 
 _MAX_STARTUP_SECONDS = 240.0
 """How long a new task may take to respond before the operator should investigate."""
@@ -24,14 +24,14 @@ _MAX_STARTUP_SECONDS = 240.0
 def find_static_outage(observation: Observation, settings: GuardSettings) -> Outage | None:
     """Return the current outage, if any. Always ``None`` if membership is managed or a service no
     longer exists."""
-    if settings.managed or observation.missing:
+    if settings.managed or observation.missing_services:
         return None
-    return outage(observation.facts.observation, classify_tasks(observation))
+    return detect_outage(observation.analysis.observation, classify_tasks(observation))
 
 
 def is_down(observation: Observation, settings: GuardSettings) -> bool:
     """Whether so many nodes are failing that the normal rules can't release any."""
-    cluster = observation.facts.observation
+    cluster = observation.analysis.observation
     if not settings.managed:
         return bool(find_static_outage(observation, settings))
     none_answers = cluster.nodes and not observation.responding
@@ -43,21 +43,21 @@ def why_no_quorum(observation: Observation, settings: GuardSettings) -> str:
     confirmed."""
     if current_outage := find_static_outage(observation, settings):
         return f"Quorum lost: {current_outage.text()}" if current_outage.leaderless else ""
-    cluster = observation.facts.observation
-    if not (says_leaderless(cluster) and (lost := find_lost_quorum(cluster))):
+    cluster = observation.analysis.observation
+    if not (nodes_report_no_leader(cluster) and (lost := find_lost_quorum(cluster))):
         return ""
     unreachable = [node.address for node in (*lost.unreachable, *lost.gone)]
     return f"Quorum lost: {and_list(unreachable)} did not respond."
 
 
-def takes_a_fix(observation: Observation, settings: GuardSettings) -> bool:
+def can_deploy_while_unhealthy(observation: Observation, settings: GuardSettings) -> bool:
     """Whether a deployment may start in an unhealthy cluster, because of an unlock or a static
     outage.
 
     If the nodes may merely be unreachable from the guard, they must be locked, or ECS would stop
     them all at once.
     """
-    cluster = observation.facts.observation
+    cluster = observation.analysis.observation
     current_outage = find_static_outage(observation, settings)
     all_locked = all(has_our_lock(node, cluster.at) for node in cluster.nodes if node.task)
     return bool(
@@ -65,7 +65,7 @@ def takes_a_fix(observation: Observation, settings: GuardSettings) -> bool:
     )
 
 
-def may_end_soon(observation: Observation) -> bool:
+def may_outage_end_soon(observation: Observation) -> bool:
     """Whether an outage may be over once the tasks of a new version have started."""
     record = observation.record
     unlock = observation.state.unlock
@@ -82,15 +82,15 @@ def may_end_soon(observation: Observation) -> bool:
 def is_start_overdue(observation: Observation) -> bool:
     """Whether new tasks have never responded, although even the newest has had time to start."""
     starting = list_starting_services(observation)
-    services = select(observation.services, starting)
-    created = (task.created for service in services for task in service.current)
+    services = select_services(observation.services, starting)
+    created = (task.created for service in services for task in service.primary_tasks)
     return observation.at - max(created, default=observation.at) >= _MAX_STARTUP_SECONDS
 
 
 def list_starting_services(observation: Observation) -> list[str]:
     """Return the services whose new task has never responded. It would have been locked if it
     had."""
-    cluster = observation.facts.observation
+    cluster = observation.analysis.observation
     unreachable = {
         node.task for node in cluster.nodes if not (node.report or has_our_lock(node, cluster.at))
     }

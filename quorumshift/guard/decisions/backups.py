@@ -13,9 +13,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
-from quorumshift.domain.recovery.retention import DAILY, DAY_SECONDS, stamp
+from quorumshift.domain.recovery.retention import DAILY, DAY_SECONDS, format_snapshot_timestamp
 from quorumshift.guard.decisions import reminders
-from quorumshift.guard.decisions.identity import identity_by_leader, why_another
+from quorumshift.guard.decisions.identity import identity_by_leader, why_different_cluster
 from quorumshift.guard.model.journals import Backup, Identity, SentAlert
 
 OVERDUE = "The snapshot is overdue. Check the save-snapshot Lambda function's logs and schedule"
@@ -33,31 +33,33 @@ def is_due(last: Backup, now: float) -> bool:
     return not last.series or now - last.at >= DUE_SECONDS
 
 
-def has_ended(last: Backup, analysis: ClusterAnalysis, guarded: Identity) -> bool:
+def has_series_ended(last: Backup, analysis: ClusterAnalysis, guarded: Identity) -> bool:
     """Whether the responding cluster isn't the guarded one, or lacks the last snapshot's history.
     The snapshot's member IDs are ignored, because every member may have been replaced since."""
     members = tuple(str(node.raft_id) for node in analysis.observation.voters)
     saved = replace(last.of, members=members)
-    return bool(why_another(analysis, guarded) or why_another(analysis, saved))
+    return bool(why_different_cluster(analysis, guarded) or why_different_cluster(analysis, saved))
 
 
 def next_backup(last: Backup, analysis: ClusterAnalysis, guarded: Identity) -> Backup:
     """Return the snapshot to save now, or else the last one with an ``error``."""
-    if why := why_another(analysis, guarded):
+    if why := why_different_cluster(analysis, guarded):
         return replace(last, series="", error=why)
     if (identity := identity_by_leader(analysis)) is None:
         return replace(last, error=NO_LEADER)
     now = analysis.observation.at
-    continues_series = last.series and not has_ended(last, analysis, guarded)
-    return Backup(last.series if continues_series else stamp(now), now, identity)
+    continues_series = last.series and not has_series_ended(last, analysis, guarded)
+    return Backup(
+        last.series if continues_series else format_snapshot_timestamp(now), now, identity
+    )
 
 
 def file_name(backup: Backup) -> str:
     """Return the snapshot's key in the bucket."""
-    return f"{DAILY}/{backup.series}/{stamp(backup.at)}.db"
+    return f"{DAILY}/{backup.series}/{format_snapshot_timestamp(backup.at)}.db"
 
 
-def after_failure(last: Backup, attempted: Backup, error: str) -> Backup:
+def record_failed_backup(last: Backup, attempted: Backup, error: str) -> Backup:
     """Return what to store if a snapshot couldn't be saved. A series that has ended stays ended."""
     return replace(last, series=last.series if last.series == attempted.series else "", error=error)
 
@@ -74,7 +76,7 @@ def next_alert(earlier: Sequence[SentAlert], cause: str, now: float) -> SentAler
     """
     if not earlier:
         return SentAlert(cause, now + _ATTEMPT_SECONDS, times=0)
-    if not reminders.due(earlier, [cause], now):
+    if not reminders.list_due_causes(earlier, [cause], now):
         return None
     return reminders.record_sent(earlier, [cause], now)[0]
 

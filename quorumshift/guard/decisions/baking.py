@@ -34,11 +34,11 @@ from quorumshift.domain.cluster.observation import Node
 from quorumshift.domain.handover.locks import has_our_lock
 from quorumshift.domain.rules import Gate, Rule
 from quorumshift.guard.decisions.node_history import started_nodes
-from quorumshift.guard.decisions.nodes import may_lead_first
+from quorumshift.guard.decisions.nodes import can_canary_lead
 from quorumshift.guard.model.observation import GuardSettings, Observation
 from quorumshift.guard.model.poll_state import Bake, PollHistory, PollState, UnhealthyPeriod
-from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord
-from quorumshift.guard.model.services import RanTask
+from quorumshift.guard.model.record import ECS_LAG_SECONDS, DeploymentRecord
+from quorumshift.guard.model.services import ListedTask
 
 _TRANSFER_SECONDS = 30.0
 """How long the bake tries to make its node the leader. Some servers cannot choose the next one."""
@@ -57,13 +57,13 @@ def advance(
 ) -> tuple[PollHistory, Gate | None]:
     """Advance the bake. Return the updated history, and a gate if the other nodes must wait."""
     if not _is_required(observation, poll, record, settings):
-        return poll.memory, None
+        return poll.history, None
     nodes = nodes_to_bake(observation, poll, record, settings)
-    history, gate = baked(observation, record, poll.memory, nodes, settings.bake_seconds)
+    history, gate = track_bake(observation, record, poll.history, nodes, settings.bake_seconds)
     if gate and history.baking_task in history.voters:
         history = replace(history, progress_at=poll.at)  # a bake counts toward no node's timeout
-    if gate is None and history.left:
-        gate = after_failure(observation, record, history, settings.bake_seconds)
+    if gate is None and history.outdated_count:
+        gate = find_gate_after_failure(observation, record, history, settings.bake_seconds)
     return history, gate
 
 
@@ -73,8 +73,8 @@ def nodes_to_bake(
     """Return the nodes that this execution has started and that must still bake."""
     if not _is_required(observation, poll, record, settings):
         return []
-    started = started_nodes(observation, record, poll.memory)
-    return unproven(observation, record, poll.memory, started)
+    started = started_nodes(observation, record, poll.history)
+    return unproven(observation, record, poll.history, started)
 
 
 def _is_required(
@@ -90,9 +90,11 @@ def _is_required(
     )
 
 
-def exempt(observation: Observation, poll: PollState, record: DeploymentRecord) -> frozenset[str]:
+def find_exempt_tasks(
+    observation: Observation, poll: PollState, record: DeploymentRecord
+) -> frozenset[str]:
     """Return the outdated tasks that needn't wait for a bake, because they're broken or will be."""
-    already_broken = broken(observation, poll.memory) & observation.outdated
+    already_broken = find_broken_tasks(observation, poll.history) & observation.outdated
     return frozenset(already_broken | _find_tasks_likely_to_fail(observation, poll, record))
 
 
@@ -106,9 +108,9 @@ def _find_tasks_likely_to_fail(
     """
     if record.rolls_back and record.old_version_was_down:
         return set()
-    is_one_edit = len({*record.edit_hashes(observation.services).values()}) <= 1
+    is_one_edit = len({*record.hash_edits(observation.services).values()}) <= 1
     condemned = record.rolls_back and is_one_edit and not poll.failures
-    return failing(observation, record, poll.memory, condemned=condemned)
+    return find_tasks_of_failed_versions(observation, record, poll.history, condemned=condemned)
 
 
 def unproven(
@@ -135,17 +137,17 @@ def _build_bake_keys(observation: Observation, record: DeploymentRecord) -> dict
     for service in observation.services:
         if service.primary.id in record.inherited:
             continue
-        good = record.good(service.name)
+        good = record.get_good_version(service.name)
         edit = service.edit_hash(good, service.version)
-        for task in service.current:
+        for task in service.primary_tasks:
             is_new = good.differs(task.version) or good.setup_differs(service.version)
             bake_keys[task.arn] = (
-                ("" if is_new else _SAME_VERSION_KEY) + task.version.key_of_images + edit
+                ("" if is_new else _SAME_VERSION_KEY) + task.version.images_fingerprint + edit
             )
     return bake_keys
 
 
-def after_failure(
+def find_gate_after_failure(
     observation: Observation, record: DeploymentRecord, history: PollHistory, seconds: int
 ) -> Gate | None:
     """Return a gate until a suspect task has baked, because a crashing node looks healthy between
@@ -155,19 +157,19 @@ def after_failure(
     that this deployment doesn't update.
     """
 
-    def has_baked(task: RanTask) -> bool:
+    def has_baked(task: ListedTask) -> bool:
         voted = min(
             history.voted.get(task.arn, observation.at), task.created + _MAX_STARTUP_SECONDS
         )
         return observation.at - voted >= seconds
 
-    healthy = {node.task: node for node in observation.facts.health.healthy}
+    healthy = {node.task: node for node in observation.analysis.health.healthy}
     for service in observation.services:
         last_failed_start = max(
-            (task.created for task in service.current if task.failure), default=math.inf
+            (task.created for task in service.primary_tasks if task.failure), default=math.inf
         )
-        leftovers = () if service.name in record.targets else record.suspect_tasks(service)
-        serving = (task for task in service.current if task.arn in healthy)
+        leftovers = () if service.name in record.targets else record.find_suspect_tasks(service)
+        serving = (task for task in service.primary_tasks if task.arn in healthy)
         suspects = [
             task for task in serving if task.created > last_failed_start or task.arn in leftovers
         ]
@@ -200,7 +202,7 @@ def remember_hangs(
     return replace(history, hung=tuple(sorted(candidates - answering)))
 
 
-def failing(
+def find_tasks_of_failed_versions(
     observation: Observation, record: DeploymentRecord, history: PollHistory, *, condemned: bool
 ) -> set[str]:
     """Return the outdated tasks that are likely to fail, because another task of their version has.
@@ -224,33 +226,35 @@ def failing(
 
 def _list_outdated_suspects(
     observation: Observation, record: DeploymentRecord
-) -> list[tuple[str, RanTask]]:
+) -> list[tuple[str, ListedTask]]:
     """Return a (version key, task) pair for each outdated task that the record regards as
     suspect."""
     suspects = []
     for service in observation.services:
-        arns = record.suspect_tasks(service) - {task.arn for task in service.current}
+        arns = record.find_suspect_tasks(service) - {task.arn for task in service.primary_tasks}
         for task in (task for task in service.tasks if task.arn in arns):
-            is_new = record.good(service.name).differs(task.version)
-            suspects.append((task.version.key_of_images if is_new else _SAME_VERSION_KEY, task))
+            is_new = record.get_good_version(service.name).differs(task.version)
+            suspects.append(
+                (task.version.images_fingerprint if is_new else _SAME_VERSION_KEY, task)
+            )
     return suspects
 
 
-def broken(observation: Observation, history: PollHistory) -> set[str]:
+def find_broken_tasks(observation: Observation, history: PollHistory) -> set[str]:
     """Return the tasks that have dropped out of the cluster. A task that was a healthy voter during
     this deployment gets a minute to come back."""
-    cluster = observation.facts.observation
-    grace_has_passed = observation.at - history.steady_since >= LAG_SECONDS
+    cluster = observation.analysis.observation
+    grace_has_passed = observation.at - history.steady_since >= ECS_LAG_SECONDS
     return {
         node.task
         for node in cluster.nodes
-        if node.task and node not in observation.facts.health.healthy
+        if node.task and node not in observation.analysis.health.healthy
         if cluster.declared or not node.knows_leader
         if grace_has_passed or node.task not in history.voted
     }
 
 
-def baked(
+def track_bake(
     observation: Observation,
     record: DeploymentRecord,
     history: PollHistory,
@@ -263,7 +267,7 @@ def baked(
     new voter starts from the beginning.
     """
     bake = history.bake
-    analysis = observation.facts
+    analysis = observation.analysis
     healthy = [node for node in new if node in analysis.health.healthy]
     baking_node = next((node for node in new if bake and node.task == bake.task), None)
     node = baking_node or next(iter(healthy), None)
@@ -280,11 +284,11 @@ def baked(
         history = replace(
             history, baked=(*history.baked, _build_bake_keys(observation, record)[bake.task])
         )
-        return baked(
+        return track_bake(
             observation, record, history, unproven(observation, record, history, new), seconds
         )
     should_transfer = (
-        may_lead_first(analysis)
+        can_canary_lead(analysis)
         and term is None
         and observation.at - bake.since < _TRANSFER_SECONDS
     )
@@ -300,7 +304,7 @@ def _restart_bake_after_setback(
     A brief unhealthy period doesn't add to the setback count if old voters have missed replies too,
     because the guard's network may be at fault.
     """
-    health = observation.facts.health
+    health = observation.analysis.health
     periods = dict(history.unhealthy_periods)
     lost_leadership = bake.term is not None and (health.leader, health.term) != (node, bake.term)
     period = periods.pop(bake.task, UnhealthyPeriod())

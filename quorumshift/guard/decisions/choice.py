@@ -15,14 +15,14 @@ from quorumshift.domain.handover.locks import has_our_lock
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.rules import Gate, Rule
 from quorumshift.guard.decisions import baking, copies, drains, rescue
-from quorumshift.guard.decisions.change.follow import rolling_back
+from quorumshift.guard.decisions.change.follow import begin_rollback
 from quorumshift.guard.decisions.nodes import next_move
 from quorumshift.guard.decisions.outage import LASTING_SECONDS
 from quorumshift.guard.decisions.rules import RULES
 from quorumshift.guard.model.moves import Move
 from quorumshift.guard.model.observation import GuardSettings, Observation
 from quorumshift.guard.model.poll_state import PollState
-from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord
+from quorumshift.guard.model.record import ECS_LAG_SECONDS, DeploymentRecord
 from quorumshift.guard.model.services import ServiceTasks
 
 _MAX_JOIN_SECONDS = 120.0
@@ -30,7 +30,7 @@ _MAX_JOIN_SECONDS = 120.0
 
 
 @dataclass(frozen=True, slots=True)
-class Chooser:
+class MoveChooser:
     """Chooses the move for one observation. ``skips`` lists the rules to ignore."""
 
     observation: Observation
@@ -47,9 +47,9 @@ class Chooser:
         """Return each service's tasks, annotated with which are unproven, unlocked or replaceable.
         A version with a fault counts as bad even before its rollback begins."""
         services = self.observation.services
-        if self.poll.memory.fault and not record.rolls_back:
-            record = rolling_back(record, services)
-        service_tasks = record.mark_tasks(self.observation.tasks, services)
+        if self.poll.history.fault and not record.rolls_back:
+            record = begin_rollback(record, services)
+        service_tasks = record.annotate_tasks(self.observation.tasks, services)
         service_tasks = self._with_rescued_unlocked(service_tasks)
         return self._with_failed_services_first(record, service_tasks)
 
@@ -58,9 +58,9 @@ class Chooser:
     ) -> tuple[ServiceTasks, ...]:
         """Mark the tasks that were just released during an outage as unlocked. A broken node may
         still respond as a voter, and would never stop if the guard locked it again at once."""
-        recent = (step for step in self.poll.steps if self.now - step.at < LAG_SECONDS)
+        recent = (step for step in self.poll.steps if self.now - step.at < ECS_LAG_SECONDS)
         addresses = {step.address for step in recent if step.rescues}
-        nodes = self.observation.nodes if self.poll.memory.down_since else ()
+        nodes = self.observation.nodes if self.poll.history.down_since else ()
         tasks = {
             node.task
             for node in nodes
@@ -83,7 +83,7 @@ class Chooser:
         """
         healthy = self.observation.healthy_tasks
         failed_services = [service for service in service_tasks if service.name in record.failed_in]
-        deployed_again = record.own_targets.keys() & self.poll.memory.targets.keys()
+        deployed_again = record.own_targets.keys() & self.poll.history.targets.keys()
         retried_services = (
             service for service in failed_services if service.name in deployed_again
         )
@@ -100,7 +100,7 @@ class Chooser:
             for service in service_tasks
         )
 
-    def for_execution(self, record: DeploymentRecord, gate: Gate | None) -> Move:
+    def choose_for_execution(self, record: DeploymentRecord, gate: Gate | None) -> Move:
         """Return the next move of an execution, which may also act without a quorum."""
         observation = self.observation
         proving = []
@@ -118,16 +118,16 @@ class Chooser:
         self, record: DeploymentRecord | None, gate: Gate | None, proving: Sequence[Node] = ()
     ) -> Move:
         """Return the next move that the rules allow. ``proving`` nodes must still bake."""
-        compared = self.poll.memory.copies
+        compared = self.poll.history.copies
         service_tasks = self.observation.tasks
         rolls_back = was_unlocked = False
         if record:
             service_tasks = self.marked_tasks(record)
             rolls_back = record.rolls_back
             was_unlocked = self.observation.state.was_unlocked_since(record.began)
-        may_be_down = rolls_back or self.poll.memory.down_since is not None
+        may_be_down = rolls_back or self.poll.history.down_since is not None
         move = next_move(
-            self.observation.facts,
+            self.observation.analysis,
             service_tasks,
             gate,
             managed=self.limits.managed,
@@ -163,31 +163,33 @@ class Chooser:
         last = next(steps, None)
         if not (step and last and step.kind is last.kind is StepKind.RELEASE):
             return False
-        voters = {node.address for node in self.observation.facts.health.healthy}
+        voters = {node.address for node in self.observation.analysis.health.healthy}
         both = {step.address, last.address}
-        return len(both & voters) == 2 and self.now - last.at < LAG_SECONDS
+        return len(both & voters) == 2 and self.now - last.at < ECS_LAG_SECONDS
 
     def _drops_recently_responsive_member(self, step: Step) -> bool:
         """Whether the step removes or releases a member that responded a moment ago. The guard may
         just have missed its replies."""
-        node = self.observation.facts.observation.node(step.address)
+        node = self.observation.analysis.observation.node(step.address)
         drops_member = (
             step.kind in (StepKind.REMOVE, StepKind.RELEASE) and not self.observation.unlock
         )
         if not (drops_member and node) or self.limits.is_removed(node):
             return False
-        since = (self.poll.memory.silent_since or {}).get(str(node.task))
+        since = (self.poll.history.silent_since or {}).get(str(node.task))
         return since is not None and self.now - since < LASTING_SECONDS
 
     def _check_copies(
         self, move: Move, service_tasks: Sequence[ServiceTasks], gate: Gate | None
     ) -> Move:
         """Return the move, or what the members' copies of the data require instead."""
-        if not self.limits.compares:
+        if not self.limits.can_compare_data:
             return move
         undo = bool(gate and RULES[gate.rule].undoes_swap)
-        compared = self.poll.memory.copies
-        checked = copies.checked(move, self.observation.facts, service_tasks, compared, undo=undo)
+        compared = self.poll.history.copies
+        checked = copies.require_consistent_copies(
+            move, self.observation.analysis, service_tasks, compared, undo=undo
+        )
         return move if self._is_skipped(checked) else checked
 
     def _is_skipped(self, move: Move) -> bool:
@@ -199,9 +201,9 @@ class Chooser:
         """Return the move, or the declared request that must come first."""
         poll = self.poll
         scales_in = drains.is_for_scale_in(move, poll.steps)
-        if (poll.deployment.id or scales_in) and not (poll.memory.fault or move.shared):
+        if (poll.deployment.id or scales_in) and not (poll.history.fault or move.shared):
             return drains.with_requests(
-                move, self.observation.facts, service_tasks, poll.steps, self.limits.requests
+                move, self.observation.analysis, service_tasks, poll.steps, self.limits.requests
             )
         return move
 
@@ -214,11 +216,11 @@ class Chooser:
         last = self.poll.steps[-1] if self.poll.steps else None
         if not (last and last.kind is StepKind.ADMIT and self.now - last.at >= _MAX_JOIN_SECONDS):
             return None
-        node = self.observation.facts.observation.node(last.address)
+        node = self.observation.analysis.observation.node(last.address)
         if not node or node.report or node.role is RaftRole.VOTER:
             return None
         is_waiting = move.step is None or move.step.kind is StepKind.ADMIT
-        if not (is_waiting and node.task in (self.poll.memory.inherited or ())):
+        if not (is_waiting and node.task in (self.poll.history.inherited or ())):
             return None
         return Step(
             StepKind.END,

@@ -13,12 +13,12 @@ from quorumshift.domain.deployment.poll import (
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.rules import Gate, Phase, Rule
 from quorumshift.guard.decisions import copies, node_history, verdict
-from quorumshift.guard.decisions.change.transitions import advance
+from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.events import Completed
 from quorumshift.guard.model.moves import Decision, Move
 from quorumshift.guard.model.observation import GuardSettings, Observation
 from quorumshift.guard.model.poll_state import PollHistory, PollState
-from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord, RecordStatus
+from quorumshift.guard.model.record import ECS_LAG_SECONDS, DeploymentRecord, RecordStatus
 from quorumshift.guard.model.services import find_unfinished_deployments, primary_by_service
 
 _ECS_VISIBILITY_SECONDS = 5.0
@@ -51,17 +51,19 @@ def has_stragglers(
     )
     if record.status is not RecordStatus.ROLLING_BACK or not is_allowed or observation.unlock:
         return False
-    not_rolled_back = record.not_back(observation.services)
+    not_rolled_back = record.list_services_to_roll_back(observation.services)
     if not (
-        stragglers := [service for service in not_rolled_back if not record.was_sent_back(service)]
+        stragglers := [
+            service for service in not_rolled_back if not record.is_rollback_deployed(service)
+        ]
     ):
         return False
     since = max(
         history.began, history.rolled_back_at, *(service.primary.at for service in stragglers)
     )
-    has_twins = settings.situation(observation.services, observation.at).has_twins
-    is_urgent = has_twins and any(service.runs_twice for service in stragglers)
-    return observation.at - since >= (_ECS_VISIBILITY_SECONDS if is_urgent else LAG_SECONDS / 2)
+    has_twins = settings.build_transition_context(observation.services, observation.at).has_twins
+    is_urgent = has_twins and any(service.has_overlapping_tasks for service in stragglers)
+    return observation.at - since >= (_ECS_VISIBILITY_SECONDS if is_urgent else ECS_LAG_SECONDS / 2)
 
 
 def nodes_are_done(
@@ -77,7 +79,7 @@ def nodes_are_done(
     It doesn't wait for nodes that are down for another reason. A new version needs a quorum without
     them, but a rollback of static nodes can finish without one.
     """
-    cluster = observation.facts.observation
+    cluster = observation.analysis.observation
     if gate is None and move.whole:
         return True
     if (
@@ -87,10 +89,10 @@ def nodes_are_done(
     ):
         return False
     if history.down_since is not None:
-        is_lasting = observation.at - history.down_since >= LAG_SECONDS
+        is_lasting = observation.at - history.down_since >= ECS_LAG_SECONDS
         return record.rolls_back and not settings.managed and is_lasting
     serves = gate is None and move.at_rest and not cluster.incomplete
-    return serves and observation.at - history.steady_since >= LAG_SECONDS
+    return serves and observation.at - history.steady_since >= ECS_LAG_SECONDS
 
 
 def _only_preexisting_nodes_are_down(
@@ -117,15 +119,15 @@ def finish(
     poll = decision.poll
     if waiting_poll := _wait_for_ecs(observation, poll, record, settings):
         return replace(decision, poll=waiting_poll)
-    if move := _wait_for_final_checks(observation, poll.memory, record, settings):
+    if move := _wait_for_final_checks(observation, poll.history, record, settings):
         return replace(
             decision, poll=replace(poll, waits_for=move.reason, rule=move.rule), move=move
         )
     if record.has_nothing_to_undo:
-        hold = verdict.fault(verdict.HELD, verdict.NOTHING_TO_UNDO)
+        hold = verdict.build_fault(verdict.HELD, verdict.NOTHING_TO_UNDO)
         return Decision(replace(poll, assessment=hold), decision.state, Move(""))
-    context = settings.situation(observation.services, observation.at)
-    state = advance(decision.state, Completed(record.id, poll.memory.baked), context).state
+    context = settings.build_transition_context(observation.services, observation.at)
+    state = apply_event(decision.state, Completed(record.id, poll.history.baked), context).state
     poll = replace(_build_final_poll(poll, state.record or record), assessment=_SUCCEEDED)
     return Decision(poll, state, Move(""))
 
@@ -139,7 +141,7 @@ def _wait_for_ecs(
     If the execution ended now, the reconciler would mistake them for a new deployment. The
     deployment is held if nobody updates the remaining services in time.
     """
-    services = record.mark_tasks(observation.tasks, observation.services)
+    services = record.annotate_tasks(observation.tasks, observation.services)
     may_retire_by_service = {
         service.name: service.may_retire for service in services if service.outdated
     }
@@ -147,21 +149,21 @@ def _wait_for_ecs(
         return poll
     stuck = {*may_retire_by_service}
     if record.rolls_back:
-        stuck |= {*primary_by_service(record.not_back(observation.services))}
+        stuck |= {*primary_by_service(record.list_services_to_roll_back(observation.services))}
     if stuck:
-        seconds = LAG_SECONDS
+        seconds = ECS_LAG_SECONDS
         why = "ECS has not rolled back"
         if record.may_be_fix:
             seconds = settings.node_seconds
             why = "the fix has not been deployed to"
-        if poll.at - poll.memory.progress_at < seconds:
+        if poll.at - poll.history.progress_at < seconds:
             return poll
         return replace(
-            poll, assessment=verdict.fault(verdict.HELD, f"{why} {', '.join(sorted(stuck))}")
+            poll, assessment=verdict.build_fault(verdict.HELD, f"{why} {', '.join(sorted(stuck))}")
         )
     if find_unfinished_deployments(observation.services):
-        history = replace(poll.memory, progress_at=poll.at)
-        return replace(poll, memory=history, waits_for="ECS is stopping the last old tasks.")
+        history = replace(poll.history, progress_at=poll.at)
+        return replace(poll, history=history, waits_for="ECS is stopping the last old tasks.")
     return None
 
 
@@ -175,22 +177,24 @@ def _wait_for_final_checks(
     node: the copies of the data must agree, and a declared cluster must be able to spare a node."""
     if record.rolls_back:
         return None
-    if settings.compares:
-        if (comparison := copies.current(history.copies, observation.facts)) is None:
+    if settings.can_compare_data:
+        if (
+            comparison := copies.get_valid_comparison(history.copies, observation.analysis)
+        ) is None:
             return copies.COMPARING
         rule = Rule.COPIES_DIFFER if comparison.odd else Rule.COPIES_UNKNOWN
-        if not (comparison.allows or rule in record.skips):
+        if not (comparison.allows_any_removal or rule in record.skips):
             return Move(comparison.sentence, rule=rule)
     refusals = [
         f"{node.address} {node.why_needed}." for node in observation.nodes if node.why_needed
     ]
     could_spare = len(history.checked) > 1 and not observation.state.unlock
-    if could_spare and len(refusals) >= quorum(observation.facts.observation.desired):
+    if could_spare and len(refusals) >= quorum(observation.analysis.observation.desired):
         return Move(refusals[0], rule=Rule.QUORUM_NEEDS_IT)
     return None
 
 
-def ended_elsewhere(
+def conclude_ended_record(
     observation: Observation, poll: PollState, record: DeploymentRecord
 ) -> PollState:
     """Return the last poll for a record that was ended by ECS, by the operator, or by an earlier
@@ -200,12 +204,12 @@ def ended_elsewhere(
         case Phase.ROLLING_BACK, RecordStatus.ROLLED_BACK:
             return replace(last, assessment=_SUCCEEDED)
         case Phase.ROLLING_BACK, RecordStatus.HELD:
-            return replace(last, assessment=verdict.fault(verdict.HELD, record.message))
-    return replace(last, assessment=assess_deployment(last, observation.facts.policy))
+            return replace(last, assessment=verdict.build_fault(verdict.HELD, record.message))
+    return replace(last, assessment=assess_deployment(last, observation.analysis.policy))
 
 
 def _build_final_poll(poll: PollState, record: DeploymentRecord) -> PollState:
-    deployment = replace(record.deployment(), stages=poll.deployment.stages)
+    deployment = replace(record.to_deployment(), stages=poll.deployment.stages)
     return replace(
         poll, deployment=deployment, phase=_FINAL_PHASES[record.status], due=(), rule=None
     )

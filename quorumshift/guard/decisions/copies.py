@@ -20,7 +20,7 @@ from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.model.moves import Move
-from quorumshift.guard.model.poll_state import Compared, compared_tasks
+from quorumshift.guard.model.poll_state import ComparisonHistory, list_comparable_tasks
 from quorumshift.guard.model.services import ServiceTasks
 
 FRESH_SECONDS = 30.0
@@ -32,23 +32,25 @@ _NEEDS_LEADER = (StepKind.ADMIT, StepKind.TRANSFER)
 COMPARING = Move("Comparing data across the nodes.", rule=Rule.COPIES_UNKNOWN, compare=True)
 
 
-def current(last: Compared | None, analysis: ClusterAnalysis) -> Comparison | None:
+def get_valid_comparison(
+    last: ComparisonHistory | None, analysis: ClusterAnalysis
+) -> Comparison | None:
     """Return the last comparison if it's recent and covers the same tasks. A passing result also
     stays valid for a subset of them."""
     if last is None:
         return None
     result = last.result
-    tasks = compared_tasks(analysis)
+    tasks = list_comparable_tasks(analysis)
     max_age = RETRY_SECONDS if result.agreement is Agreement.UNKNOWN else FRESH_SECONDS
-    covers = tasks <= last.tasks if result.allows else tasks == last.tasks
+    covers = tasks <= last.tasks if result.allows_any_removal else tasks == last.tasks
     return result if covers and analysis.observation.at - last.at <= max_age else None
 
 
-def checked(
+def require_consistent_copies(
     move: Move,
     analysis: ClusterAnalysis,
     services: Sequence[ServiceTasks],
-    last: Compared | None,
+    last: ComparisonHistory | None,
     *,
     undo: bool,
 ) -> Move:
@@ -60,7 +62,7 @@ def checked(
     """
     step = move.step
     node = analysis.observation.node(step.address) if step else None
-    if not (step and node and analysis.known) or move.shared or not analysis.leader.task:
+    if not (step and node and analysis.is_plannable) or move.shared or not analysis.leader.task:
         return move
     drops_copy = (
         step.kind in _STEPS_THAT_DROP_A_COPY
@@ -70,7 +72,7 @@ def checked(
     )
     if not (drops_copy or step.kind in _NEEDS_LEADER):
         return move
-    if (comparison := current(last, analysis)) is None:
+    if (comparison := get_valid_comparison(last, analysis)) is None:
         return replace(COMPARING, due=move.due)
     # The first due node goes next, unless this step only repairs the cluster or serves the bake.
     due_address = next(
@@ -93,7 +95,7 @@ def _wait_for_copies(
 ) -> Move | None:
     """Return a wait if the node's copy of the data may be needed. A rollback waits only for a
     confirmed difference, because the bad version may be what prevents the comparison."""
-    if node is None or comparison.spares(node.address):
+    if node is None or comparison.can_spare(node.address):
         return None
     if comparison.agreement is Agreement.DIFFER:
         return Move(comparison.sentence, rule=Rule.COPIES_DIFFER)

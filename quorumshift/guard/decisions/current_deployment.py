@@ -14,8 +14,12 @@ def find_held_record(observation: Observation) -> DeploymentRecord | None:
     """Return the held deployment, unless its version has become the good one meanwhile."""
     record = observation.record
     services = observation.services
-    unproven = record and record.holds(services) and observation.state.changed(services)
-    return record if unproven else observation.held
+    unproven = (
+        record
+        and record.is_still_held(services)
+        and observation.state.find_deployments_to_follow(services)
+    )
+    return record if unproven else observation.held_record
 
 
 def find_open_or_held_record(observation: Observation) -> DeploymentRecord | None:
@@ -27,7 +31,7 @@ def find_open_or_held_record(observation: Observation) -> DeploymentRecord | Non
 def list_services_under_evaluation(observation: Observation) -> Collection[str]:
     """Return the names of the services whose new version the guard is evaluating."""
     record = observation.record
-    return record.judged_targets(observation.services) if record else ()
+    return record.find_targets_to_assess(observation.services) if record else ()
 
 
 def classify_tasks(observation: Observation) -> tuple[ServiceTasks, ...]:
@@ -35,5 +39,5 @@ def classify_tasks(observation: Observation) -> tuple[ServiceTasks, ...]:
     that's held only by its deadline or a freeze isn't treated as bad."""
     record = find_open_or_held_record(observation)
     if record and (record.is_open or record.ended_by is not EndedBy.NOTHING):
-        return record.mark_tasks(observation.tasks, observation.services)
+        return record.annotate_tasks(observation.tasks, observation.services)
     return observation.tasks

@@ -11,9 +11,9 @@ from quorumshift.domain.rules import Gate, Phase, Rule
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions import completion, evidence, labels, unblocking, verdict, waits
 from quorumshift.guard.decisions.availability import why_no_quorum
-from quorumshift.guard.decisions.change.follow import superseded
-from quorumshift.guard.decisions.change.transitions import advance
-from quorumshift.guard.decisions.choice import Chooser
+from quorumshift.guard.decisions.change.follow import mark_superseded
+from quorumshift.guard.decisions.change.transitions import apply_event
+from quorumshift.guard.decisions.choice import MoveChooser
 from quorumshift.guard.decisions.gates import GateContext, approval_to_ask, closed_gates, find_gate
 from quorumshift.guard.decisions.rescue import gate_against_rescue
 from quorumshift.guard.decisions.rules import RULES, row_of
@@ -21,7 +21,7 @@ from quorumshift.guard.model.events import Observed
 from quorumshift.guard.model.moves import Decision, Move
 from quorumshift.guard.model.observation import GuardSettings, Observation
 from quorumshift.guard.model.poll_state import PollState
-from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord, RecordStatus
+from quorumshift.guard.model.record import ECS_LAG_SECONDS, DeploymentRecord, RecordStatus
 from quorumshift.guard.model.services import find_unfinished_deployments
 from quorumshift.guard.model.state import GuardState
 
@@ -39,38 +39,40 @@ def decide(observation: Observation, last_poll: PollState, settings: GuardSettin
     )
     state = observation.state
     record = observation.record
-    if observation.later:
-        record = superseded(record, observation.later)
+    if observation.later_record_id:
+        record = mark_superseded(record, observation.later_record_id)
     elif record.status is expected_status:
-        is_down = verdict.is_old_version_down(poll.memory, observation, record)
-        event = Observed(record.id, poll.memory.targets, observation.unfit, is_down)
-        state = advance(
-            state, event, settings.situation(observation.services, observation.at)
+        is_down = verdict.is_old_version_down(poll.history, observation, record)
+        event = Observed(record.id, poll.history.targets, observation.unguardable_reason, is_down)
+        state = apply_event(
+            state, event, settings.build_transition_context(observation.services, observation.at)
         ).state
         record = state.record or record
     # If the record has just ended, the evidence must still explain why.
     poll = evidence.collect(observation, poll, replace(record, status=expected_status))
     if record.status is not expected_status:
-        return Decision(completion.ended_elsewhere(observation, poll, record), state, Move(""))
-    if pinned := [service.name for service in filter(state.asks_for_tag, observation.services)]:
+        return Decision(
+            completion.conclude_ended_record(observation, poll, record), state, Move("")
+        )
+    if pinned := [service.name for service in filter(state.needs_unpinning, observation.services)]:
         return _unpin(pinned, poll, state)
 
-    poll = evidence.judge(
+    poll = evidence.evaluate_version(
         observation, poll, record, settings, max(0.0, observation.at - last_poll.at)
     )
     poll, gate = find_gate(observation, poll, record, settings)
-    move = Chooser(observation, poll, settings, record.skips).for_execution(record, gate)
+    move = MoveChooser(observation, poll, settings, record.skips).choose_for_execution(record, gate)
     poll = _add_wait_reason(observation, poll, settings, move, gate)
     poll = _add_stages(observation, poll, record)
 
     if _can_stop_now(observation, poll, move):
-        return Decision(replace(poll, assessment=poll.memory.fault), state, Move(move.reason))
-    if completion.has_stragglers(observation, poll.memory, record, settings):
-        history = replace(poll.memory, rolled_back_at=poll.at, progress_at=poll.at)
+        return Decision(replace(poll, assessment=poll.history.fault), state, Move(move.reason))
+    if completion.has_stragglers(observation, poll.history, record, settings):
+        history = replace(poll.history, rolled_back_at=poll.at, progress_at=poll.at)
         return Decision(
-            replace(poll, memory=history), state, Move(move.reason), starts_rollback=True
+            replace(poll, history=history), state, Move(move.reason), starts_rollback=True
         )
-    if completion.nodes_are_done(observation, poll.memory, record, settings, move, gate):
+    if completion.nodes_are_done(observation, poll.history, record, settings, move, gate):
         return completion.finish(observation, Decision(poll, state, move), record, settings)
     return _add_check_or_approval(
         Decision(poll, state, move), GateContext(observation, poll, record), gate
@@ -83,10 +85,12 @@ def _decide_without_execution(
     """Decide for a reconciler. Once ECS has only one version left, that version must repair the
     cluster even if it has failed, so the record no longer matters."""
     record = observation.record
-    has_mixed_versions = find_unfinished_deployments(observation.services) or poll.memory.left
+    has_mixed_versions = (
+        find_unfinished_deployments(observation.services) or poll.history.outdated_count
+    )
     unfinished = record if record and has_mixed_versions and not record.is_finished else None
     gate = next(closed_gates(GateContext(observation, poll, unfinished), ()), None)
-    move = Chooser(observation, poll, settings, ()).choose(unfinished, gate)
+    move = MoveChooser(observation, poll, settings, ()).choose(unfinished, gate)
     return Decision(
         _add_wait_reason(observation, poll, settings, move, gate), observation.state, move
     )
@@ -95,11 +99,11 @@ def _decide_without_execution(
 def _unpin(names: list[str], poll: PollState, state: GuardState) -> Decision:
     """Redeploy these services with the team's tags instead of a rollback's pinned digests."""
     other_targets = {
-        name: target for name, target in poll.memory.targets.items() if name not in names
+        name: target for name, target in poll.history.targets.items() if name not in names
     }
     why = f"Redeploying {and_list(names)} with the image that the tag now points to."
-    poll = replace(poll, memory=replace(poll.memory, targets=other_targets), waits_for=why)
-    return Decision(poll, state, Move(why), unpins=tuple(names))
+    poll = replace(poll, history=replace(poll.history, targets=other_targets), waits_for=why)
+    return Decision(poll, state, Move(why), services_to_unpin=tuple(names))
 
 
 def _can_stop_now(observation: Observation, poll: PollState, move: Move) -> bool:
@@ -108,9 +112,9 @@ def _can_stop_now(observation: Observation, poll: PollState, move: Move) -> bool
     A rollback stops any new voter without a lock, so a swap gets a minute to be undone first. That
     can't happen in an unsupported cluster, where waiting would only let duplicate nodes serve.
     """
-    is_stuck = bool(observation.facts.observation.unsupported) and move.step is None
-    is_overdue = poll.at - poll.memory.fault_at >= LAG_SECONDS
-    return poll.memory.fault is not None and (move.at_rest or is_stuck or is_overdue)
+    is_stuck = bool(observation.analysis.observation.unsupported) and move.step is None
+    is_overdue = poll.at - poll.history.fault_at >= ECS_LAG_SECONDS
+    return poll.history.fault is not None and (move.at_rest or is_stuck or is_overdue)
 
 
 def _add_check_or_approval(decision: Decision, context: GateContext, gate: Gate | None) -> Decision:
@@ -118,11 +122,11 @@ def _add_check_or_approval(decision: Decision, context: GateContext, gate: Gate 
     if gate is None:
         return decision
     if gate.rule is Rule.CHECKS:
-        return replace(decision, check=context.unchecked[0])
-    if context.poll.outage and context.poll.memory.outage_is_unrelated:
+        return replace(decision, node_to_check=context.unchecked[0])
+    if context.poll.outage and context.poll.history.outage_is_unrelated:
         gate = gate_against_rescue(context) or gate
     if gate.rule is Rule.APPROVAL:
-        return replace(decision, ask=approval_to_ask(context))
+        return replace(decision, approval_to_request=approval_to_ask(context))
     return decision
 
 
@@ -135,28 +139,30 @@ def _add_wait_reason(
 ) -> PollState:
     """Add what the next step is waiting for, and the rule that best explains it."""
     rule = move.rule or next((node.rule for node in move.due), None)
-    if not (rule or move.step or move.due) and waits.unplaced(poll, observation):
+    if not (rule or move.step or move.due) and waits.list_services_awaiting_placement(
+        poll, observation
+    ):
         rule = Rule.SUCCESSOR_NOT_READY
     if gate and (RULES[gate.rule].undoes_swap or move.whole):
         rule = gate.rule
     why = gate.why if gate and move.whole else move.reason
-    if not (move.step or observation.facts.observation.unsupported):
+    if not (move.step or observation.analysis.observation.unsupported):
         why = why_no_quorum(observation, settings) or why
     return replace(
         poll,
         waits_for=why,
         rule=rule,
         due=move.due,
-        outage=unblocking.is_outage(observation, poll.memory),
-        unblock=unblocking.advice(observation, poll.memory, gate, move),
+        outage=unblocking.is_outage(observation, poll.history),
+        unblock=unblocking.advise_unblocking(observation, poll.history, gate, move),
     )
 
 
 def _add_stages(observation: Observation, poll: PollState, record: DeploymentRecord) -> PollState:
     """Add the deployment's phase and each node's replacement status to the poll."""
-    baking_task = "" if Rule.BAKING in record.skips else poll.memory.baking_task
+    baking_task = "" if Rule.BAKING in record.skips else poll.history.baking_task
     phase = Phase.BAKING if baking_task else row_of(poll.rule).phase
     if record.status is RecordStatus.ROLLING_BACK:
         phase = Phase.ROLLING_BACK
-    stages = labels.stages(observation, record, poll, baking_task)
-    return replace(poll, deployment=replace(record.deployment(), stages=stages), phase=phase)
+    stages = labels.build_stages(observation, record, poll, baking_task)
+    return replace(poll, deployment=replace(record.to_deployment(), stages=stages), phase=phase)

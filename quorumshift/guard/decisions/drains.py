@@ -65,7 +65,7 @@ def with_requests(
     if owes_done and StepKind.DONE in requests and (node or move.whole) and not is_same_node:
         return Move(
             "All nodes have rejoined.",
-            done_step(analysis, "All nodes have rejoined."),
+            build_done_step(analysis, "All nodes have rejoined."),
             due=move.due,
         )
     if node and (StepKind.DRAIN in requests or undrained):
@@ -95,7 +95,7 @@ def _wait_for_drain(move: Move, analysis: ClusterAnalysis, drain: DoneStep) -> M
     return Move(why, at_rest=True, due=move.due, rule=Rule.QUORUM_NEEDS_IT)
 
 
-def done_step(analysis: ClusterAnalysis, reason: str) -> Step | None:
+def build_done_step(analysis: ClusterAnalysis, reason: str) -> Step | None:
     """Build a ``done`` request for the first responding voter, or return ``None`` if none
     responds."""
     node = next((voter for voter in analysis.observation.voters if voter.report), None)

@@ -12,14 +12,17 @@ from collections.abc import Collection, Sequence
 from functools import cached_property
 
 from quorumshift.domain.cluster.observation import Node, RaftRole, quorum
-from quorumshift.domain.cluster.replica_consistency import damaged_members, kept_by_alarm
+from quorumshift.domain.cluster.replica_consistency import (
+    find_damaged_members,
+    why_alarm_blocks_removal,
+)
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.goal import choose_voters
 from quorumshift.domain.handover.locks import has_external_protection
 from quorumshift.domain.rules import DueNode, Gate, ReplacementReason, Rule
 from quorumshift.guard.decisions.outage import may_be_cluster_wide_unreadiness
 from quorumshift.guard.decisions.rules import GATES, RULES, ForOneNode
-from quorumshift.guard.model.services import ServiceTasks, may_run_beside
+from quorumshift.guard.model.services import ServiceTasks, can_tasks_overlap
 
 _MIN_DECLARED_NODES = 2
 
@@ -45,7 +48,7 @@ class ReplacementPlanner:
 
     def __init__(
         self,
-        facts: ClusterAnalysis,
+        analysis: ClusterAnalysis,
         services: Sequence[ServiceTasks],
         gate: Gate | None,
         managed: bool,
@@ -55,24 +58,24 @@ class ReplacementPlanner:
         rolls_back: bool,
         overruled: bool,
     ) -> None:
-        self.facts = facts
+        self.facts = analysis
         self.services = services
         self.gate = gate
         self.managed = managed
-        self.observation = cluster = facts.observation
+        self.observation = cluster = analysis.observation
         self.odd = odd
-        self.alarmed = damaged_members(cluster)
+        self.alarmed = find_damaged_members(cluster)
         self.proving = proving
         self.skips = skips
         self.unlocked = {task for service in services for task in service.unlocked}
         self.rolls_back = rolls_back
         self.overruled = overruled
-        self.known: bool = facts.known and not cluster.unsupported
-        self.automatic = managed and facts.capabilities.automatic_promotion
+        self.known: bool = analysis.is_plannable and not cluster.unsupported
+        self.automatic = managed and analysis.capabilities.automatic_promotion
         self.homes = {task: service for service in services for task in service.tasks}
         self.tasks = [node for node in cluster.nodes if node.task]
         self.live = [node for node in cluster.voters if node.task]
-        self.healthy = [node for node in self.live if node in facts.health.healthy]
+        self.healthy = [node for node in self.live if node in analysis.health.healthy]
         self.learners = [
             node for node in self.tasks if node.role is RaftRole.LEARNER and self.is_current(node)
         ]
@@ -82,10 +85,10 @@ class ReplacementPlanner:
             if cluster.replacement
             else cluster.desired
         )
-        wanted = min(cluster.desired_voters, facts.policy.wanted_voters(desired) or desired)
-        minimum = _MIN_DECLARED_NODES if cluster.declared else facts.policy.minimum_voters
+        wanted = min(cluster.desired_voters, analysis.policy.wanted_voters(desired) or desired)
+        minimum = _MIN_DECLARED_NODES if cluster.declared else analysis.policy.minimum_voters
         self.wanted = max(wanted, min(minimum, len(cluster.voters)))
-        self.beside = not managed and may_run_beside(services)
+        self.beside = not managed and can_tasks_overlap(services)
         self.surplus = len(self.live) > self.wanted
         # One service may lose its voter while another has two. The total then looks right.
         shortfalls = [service.desired - self.count_voters(service) for service in services] or [0]
@@ -286,7 +289,7 @@ class ReplacementPlanner:
     def why_alarm_keeps(self, node: Node) -> str:
         """Return why a cluster alarm prevents replacing the node, or an empty string. An
         unresponsive node has no copy of the data to preserve."""
-        return kept_by_alarm(self.observation, node) if node.report else ""
+        return why_alarm_blocks_removal(self.observation, node) if node.report else ""
 
     def why_no_room(self, node: Node) -> str:
         """Return why a responding node must wait because a node that isn't due is out of storage,

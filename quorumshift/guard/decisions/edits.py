@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from quorumshift.domain.request.preview import changes
+from quorumshift.domain.request.preview import diff_revisions
 
 Definition = Mapping[str, Any]
 
@@ -20,7 +20,7 @@ class OwnSetting(Exception):
     value."""
 
 
-def merged(old: Definition, new: Definition, own: Definition) -> dict[str, Any]:
+def merge_edit(old: Definition, new: Definition, own: Definition) -> dict[str, Any]:
     """Apply the edit from ``old`` to ``new`` to another node's definition, ``own``. Raises
     ``OwnSetting`` if the edit is node-specific."""
     family = re.compile(rf"(?<![^\W_]){re.escape(new['family'])}(?![^\W_])")
@@ -69,7 +69,7 @@ def merged(old: Definition, new: Definition, own: Definition) -> dict[str, Any]:
 
 def _is_equivalent(key: str, first: Any, second: Any) -> bool:
     """Whether two values of a setting are equal, allowing for the defaults that ECS fills in."""
-    return not changes(*({} if value is None else {key: value} for value in (first, second)))
+    return not diff_revisions(*({} if value is None else {key: value} for value in (first, second)))
 
 
 def _index_members(value: Any) -> dict[str, Any] | None:

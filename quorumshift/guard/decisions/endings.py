@@ -11,24 +11,24 @@ from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.errors import DeploymentHeld, RollbackFailed
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.last_execution import LastExecution
-from quorumshift.domain.messages.failure import LOOK_OUTSIDE, ways_out
+from quorumshift.domain.messages.failure import LOOK_OUTSIDE, explain_how_to_end_hold
 from quorumshift.domain.serialization import get_mapping
 from quorumshift.guard.decisions.requests import FOLLOW, is_followed_by
 from quorumshift.guard.decisions.verdict import (
+    CLUSTER_WIDE_ERRORS,
     FROZEN,
     HELD,
     LOCKS_RUN_OUT,
     NOTHING_TO_UNDO,
-    OF_THE_CLUSTER,
     OVERDUE,
     TWINS,
 )
 from quorumshift.guard.model.events import Expiring, FailureDetected, Orphaned, Stopped, Stuck
 from quorumshift.guard.model.poll_state import WAIT, PollState
-from quorumshift.guard.model.record import DeploymentRecord, RecordStatus, id_for
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus, derive_record_id
 
 
-class Left(Enum):
+class FailureOutcome(Enum):
     """How a failed execution has left the services."""
 
     UNTOUCHED = auto()
@@ -59,11 +59,11 @@ def event_after_polls(
     if error in (HELD, FROZEN, OVERDUE):
         return Stuck(deployment_id, why, frozen=error == FROZEN, overdue=error == OVERDUE)
     return FailureDetected(
-        deployment_id, why, of_cluster=error in OF_THE_CLUSTER, blameless=not error
+        deployment_id, why, of_cluster=error in CLUSTER_WIDE_ERRORS, blameless=not error
     )
 
 
-def end_of_rollback(poll: PollState) -> tuple[Stuck, DeploymentHeld | RollbackFailed] | None:
+def find_rollback_failure(poll: PollState) -> tuple[Stuck, DeploymentHeld | RollbackFailed] | None:
     """Return the event to record and the error to raise if a rollback can't continue."""
     assessment = poll.assessment or WAIT
     deployment_id = poll.deployment.id
@@ -89,7 +89,7 @@ def end_of_rollback(poll: PollState) -> tuple[Stuck, DeploymentHeld | RollbackFa
 
 
 def _normalized(text: str) -> str:
-    """Drop case and full stops, because ``health_text`` turns each reason into a sentence."""
+    """Drop case and full stops, because ``describe_cluster_health`` turns each reason into a sentence."""
     return text.lower().replace(".", "").strip()
 
 
@@ -98,31 +98,40 @@ def has_been_held(data: DeployState) -> bool:
     return data.error is not None and data.error.name in (HELD, RollbackFailed.__name__)
 
 
-def left_without_record(data: DeployState, newest: DeploymentRecord | None) -> Left | None:
+def find_outcome_without_record(
+    data: DeployState, newest: DeploymentRecord | None
+) -> FailureOutcome | None:
     """Return the outcome of a failed execution that doesn't own the newest record.
 
     ``None`` means that it was meant to track an ECS deployment that no other execution tracks, so
     it must still record and end that deployment.
     """
     if data.deployment.id:
-        return Left.LOCKED
-    return Left.UNTOUCHED if not data.data.get(FOLLOW) or (newest and newest.is_open) else None
+        return FailureOutcome.LOCKED
+    return (
+        FailureOutcome.UNTOUCHED
+        if not data.data.get(FOLLOW) or (newest and newest.is_open)
+        else None
+    )
 
 
 def event_after_failure(data: DeployState) -> FailureDetected:
     """Return the event for a deployment whose execution has failed."""
     why = data.error.message if data.error else "its Step Functions execution failed"
     return FailureDetected(
-        id_for(data.execution.id), why, blameless=not data.observation.assessment.cause
+        derive_record_id(data.execution.id), why, blameless=not data.observation.assessment.cause
     )
 
 
-def left_by(record: DeploymentRecord | None, deployment: str) -> Left:
+def get_recorded_outcome(record: DeploymentRecord | None, deployment: str) -> FailureOutcome:
     """Return a failed deployment's outcome according to the newest record."""
     if record is None or record.id != deployment:
-        return Left.LOCKED
-    outcomes = {RecordStatus.HELD: Left.HELD, RecordStatus.ROLLING_BACK: Left.ROLLING_BACK}
-    return outcomes.get(record.status, Left.ENDED)
+        return FailureOutcome.LOCKED
+    outcomes = {
+        RecordStatus.HELD: FailureOutcome.HELD,
+        RecordStatus.ROLLING_BACK: FailureOutcome.ROLLING_BACK,
+    }
+    return outcomes.get(record.status, FailureOutcome.ENDED)
 
 
 def last_poll(data: DeployState) -> Mapping[str, Any]:
@@ -131,7 +140,9 @@ def last_poll(data: DeployState) -> Mapping[str, Any]:
     return rollback_poll or get_mapping(data.data, "observation")
 
 
-def ways_out_of_hold(data: DeployState, record: DeploymentRecord | None, *, managed: bool) -> str:
+def describe_hold_options(
+    data: DeployState, record: DeploymentRecord | None, *, managed: bool
+) -> str:
     """Return advice on ending a failed execution's hold, preferring the last poll's advice."""
     error = get_mapping(get_mapping(data.data, "observation"), "meaning").get("error")
     poll = last_poll(data)
@@ -139,7 +150,7 @@ def ways_out_of_hold(data: DeployState, record: DeploymentRecord | None, *, mana
     advice = (
         record.explain_hold_options(twins=twins)
         if record
-        else ways_out(error == FROZEN, twins=twins)
+        else explain_how_to_end_hold(error == FROZEN, twins=twins)
     )
     good_version_fails = (
         poll.get("failures") and data.error and data.error.name == RollbackFailed.__name__

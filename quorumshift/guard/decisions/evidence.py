@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.deployment.progress import answers_that_count
+from quorumshift.domain.deployment.progress import select_effective_results
 from quorumshift.guard.decisions import baking, labels, node_history, verdict, waits
-from quorumshift.guard.decisions.advice import find_urgent_advice, if_held
+from quorumshift.guard.decisions.advice import advise_if_held, find_urgent_advice
 from quorumshift.guard.decisions.availability import find_static_outage, is_down
 from quorumshift.guard.decisions.outage import LASTING_SECONDS, may_be_cluster_wide_unreadiness
 from quorumshift.guard.model.observation import GuardSettings, Observation
-from quorumshift.guard.model.poll_state import MOST_ITEMS, WAIT, PollHistory, PollState
-from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord, RecordStatus
-from quorumshift.guard.model.services import primary_by_service, select
+from quorumshift.guard.model.poll_state import MAX_HISTORY_ITEMS, WAIT, PollHistory, PollState
+from quorumshift.guard.model.record import ECS_LAG_SECONDS, DeploymentRecord, RecordStatus
+from quorumshift.guard.model.services import primary_by_service, select_services
 
 
 def start_poll(observation: Observation, last: PollState, settings: GuardSettings) -> PollState:
@@ -21,55 +21,57 @@ def start_poll(observation: Observation, last: PollState, settings: GuardSetting
     return replace(
         last,
         at=observation.at,
-        waited=int(observation.at - last.memory.began),
-        cluster=observation.facts.observation,
-        verdict=observation.facts.verdict,
+        waited=int(observation.at - last.history.began),
+        cluster=observation.analysis.observation,
+        verdict=observation.analysis.verdict,
         health=observation.health,
         advice=find_urgent_advice(observation, settings),
-        if_held=if_held(observation, settings),
+        if_held=advise_if_held(observation, settings),
         healthy=tuple(sorted(observation.healthy_tasks)),
         aws_error="",
-        labels=labels.labels_of(observation, last.labels) if last.deployment.id else {},
+        labels=labels.build_labels(observation, last.labels) if last.deployment.id else {},
         assessment=WAIT,
-        memory=node_history.remember_silence(history, observation),
+        history=node_history.remember_silence(history, observation),
     )
 
 
 def collect(observation: Observation, poll: PollState, record: DeploymentRecord) -> PollState:
     """Add the failed tasks, alarms and check results that count against this execution."""
     services = observation.services
-    history = poll.memory
+    history = poll.history
     if record.status is RecordStatus.RUNNING:
-        history = replace(history, targets={**history.targets, **record.shown_targets(services)})
-    targets = record.judged_targets(services)
+        history = replace(
+            history, targets={**history.targets, **record.find_primary_targets(services)}
+        )
+    targets = record.find_targets_to_assess(services)
     if record.rolls_back:
-        targets = primary_by_service(filter(record.is_back, services))
+        targets = primary_by_service(filter(record.is_on_good_version, services))
         if history.failed_before is None:  # a deployment that ECS reactivates has its old failures
             failed = tuple(task.arn for task in observation.all_tasks if task.failure)
             history = replace(history, failed_before=failed)
     failures = list(poll.failures)
-    for service in select(services, targets):
-        failures += service.failures(targets[service.name].id)
+    for service in select_services(services, targets):
+        failures += service.list_task_failures(targets[service.name].id)
     failures_by_task = {
         failure.task: failure
         for failure in failures
-        if waits.counts_against(failure, record)
+        if waits.counts_against_version(failure, record)
         and failure.task not in (history.failed_before or ())
     }
     return replace(
         poll,
-        memory=history,
-        failures=tuple(failures_by_task.values())[-MOST_ITEMS:],
+        history=history,
+        failures=tuple(failures_by_task.values())[-MAX_HISTORY_ITEMS:],
         alarms=tuple(
             alarm
             for alarm in observation.alarms
             if alarm.name not in record.ignored_alarms_and_tasks
         ),
-        checks=answers_that_count((*poll.checks, *observation.checks)),
+        checks=select_effective_results((*poll.checks, *observation.checks)),
     )
 
 
-def judge(
+def evaluate_version(
     observation: Observation,
     poll: PollState,
     record: DeploymentRecord,
@@ -78,9 +80,9 @@ def judge(
 ) -> PollState:
     """Record how the nodes behave, and look for a fault unless one is already known. ``gap`` is
     the number of seconds since the previous observation."""
-    if gap >= LAG_SECONDS:
+    if gap >= ECS_LAG_SECONDS:
         poll = poll.with_more_time(gap)
-    history = node_history.remember_loading(poll.memory, observation)
+    history = node_history.remember_loading(poll.history, observation)
     history = baking.remember_hangs(history, observation, record, settings)
     history = _with_downtime(history, observation, record, settings)
     awaits_version = _awaits_version(observation, poll, record, settings)
@@ -93,9 +95,9 @@ def judge(
     else:
         history = node_history.remember_version(history, observation, record, gap)
     if not history.fault:
-        fault = verdict.find_fault(replace(poll, memory=history), observation, record, settings)
+        fault = verdict.find_fault(replace(poll, history=history), observation, record, settings)
         history = replace(history, fault=fault, fault_at=poll.at)
-    return replace(poll, memory=history)
+    return replace(poll, history=history)
 
 
 def _with_downtime(
@@ -108,7 +110,7 @@ def _with_downtime(
     doesn't count toward any node's timeout."""
     now = observation.at
     if history.down_since is not None and may_be_cluster_wide_unreadiness(
-        observation.facts.observation
+        observation.analysis.observation
     ):
         return history  # the nodes weren't ready before this one restarted, so the outage continues
     since = history.down_since or now
@@ -129,5 +131,5 @@ def _awaits_version(
     wait counts, except for capacity."""
     if record.rolls_back:
         return not waits.lacks_capacity(poll, observation)
-    new = node_history.new_nodes(observation, record, poll.memory)
+    new = node_history.new_nodes(observation, record, poll.history)
     return waits.awaits_version(poll, observation, record, new, managed=settings.managed)

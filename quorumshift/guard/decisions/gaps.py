@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from quorumshift.domain.recovery.gaps import ProtectionGap, find_gaps, first_expiry
+from quorumshift.domain.recovery.gaps import ProtectionGap, find_first_lock_expiry, find_gaps
 from quorumshift.domain.text import and_list
-from quorumshift.guard.decisions.advice import what_to_do, with_advice
-from quorumshift.guard.decisions.identity import GROWN
+from quorumshift.guard.decisions.advice import advise_operator, with_advice
+from quorumshift.guard.decisions.identity import UNGUARDED_VOTER_ADVICE
 from quorumshift.guard.decisions.node_history import why_locks_run_out
 from quorumshift.guard.model.observation import GuardSettings, Observation
 
@@ -16,13 +16,14 @@ _HELD_CODE_PREFIX = "held-"
 _SCALE_TO_ZERO_HINT = ", or set cluster.may_scale_to_zero if you can afford to lose the data"
 
 
-def gaps_of(observation: Observation, settings: GuardSettings) -> Iterator[ProtectionGap]:
+def find_guard_gaps(observation: Observation, settings: GuardSettings) -> Iterator[ProtectionGap]:
     """Yield the protection gaps in one observation. An election may briefly look like a gap."""
-    cluster = observation.facts.observation
-    if observation.missing:
+    cluster = observation.analysis.observation
+    if observation.missing_services:
         yield ProtectionGap(
             "service-missing",
-            f"ECS service {and_list(observation.missing)} no longer exists. If it was replaced, "
+            f"ECS service {and_list(observation.missing_services)} no longer exists. "
+            "If it was replaced, "
             "the new service is not protected",
             "update cluster.services or names.service with the current service names and redeploy "
             "the stack",
@@ -30,18 +31,20 @@ def gaps_of(observation: Observation, settings: GuardSettings) -> Iterator[Prote
     if cluster.unsupported:
         cause = " ".join(cluster.unsupported).rstrip(". ")
         yield ProtectionGap("unsupported", cause, "run `quorumshift status`")
-    yield from gaps_of_growth(observation)
-    for gap in find_gaps(cluster, observation.facts.policy) if observation.services else ():
+    yield from find_unguarded_voter_gaps(observation)
+    for gap in find_gaps(cluster, observation.analysis.policy) if observation.services else ():
         to_zero = gap.code == "too-few-tasks" and not cluster.desired
         fix = gap.fix + _SCALE_TO_ZERO_HINT if to_zero else gap.fix
-        yield with_advice(replace(gap, fix=fix), what_to_do(observation, settings))
+        yield with_advice(replace(gap, fix=fix), advise_operator(observation, settings))
 
 
-def gaps_of_growth(observation: Observation) -> Iterator[ProtectionGap]:
+def find_unguarded_voter_gaps(observation: Observation) -> Iterator[ProtectionGap]:
     """Yield a gap if any voters belong to no guarded service."""
     if observation.outsiders:
         cause = f"Voter {and_list(observation.outsiders)} does not belong to a guarded service"
-        yield ProtectionGap("unguarded-voters", f"{cause}, so it is not locked", GROWN)
+        yield ProtectionGap(
+            "unguarded-voters", f"{cause}, so it is not locked", UNGUARDED_VOTER_ADVICE
+        )
 
 
 def is_hold(gap: ProtectionGap) -> bool:
@@ -50,14 +53,14 @@ def is_hold(gap: ProtectionGap) -> bool:
     return gap.code.startswith(_HELD_CODE_PREFIX)
 
 
-def gaps_of_hold(observation: Observation, limits: GuardSettings) -> Iterator[ProtectionGap]:
+def find_hold_gaps(observation: Observation, settings: GuardSettings) -> Iterator[ProtectionGap]:
     """Yield a gap for a held deployment, and another if its locks are expiring."""
-    if not (record := observation.held):
+    if not (record := observation.held_record):
         return
-    if record.frozen and not observation.frozen:
+    if record.frozen and not observation.freeze_reason:
         return  # the freeze has ended, so the deployment is about to continue
-    advice = what_to_do(observation, limits)
-    expiry = first_expiry(observation.facts.observation)
+    advice = advise_operator(observation, settings)
+    expiry = find_first_lock_expiry(observation.analysis.observation)
     cause = f"Deployment {record.id} is held: {record.message.rstrip('. ')}"
     yield ProtectionGap(
         f"{_HELD_CODE_PREFIX}{record.id}", f"{cause}. {observation.health.rstrip('.')}", advice

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import Node
-from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, ApprovalPoint, approval_of
+from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, ApprovalPoint, find_approval
 from quorumshift.domain.rules import Gate, Rule
 from quorumshift.guard.decisions import baking, node_history, verdict
 from quorumshift.guard.decisions.rules import GATES, RULES, During
@@ -38,12 +38,12 @@ class GateContext:
     @property
     def nodes_left(self) -> int:
         """How many tasks are outdated."""
-        return self.poll.memory.left
+        return self.poll.history.outdated_count
 
     @property
     def why_bad(self) -> str:
         """The evidence against the version."""
-        fault = self.poll.memory.fault
+        fault = self.poll.history.fault
         return fault.cause if fault else ""
 
     @property
@@ -56,7 +56,7 @@ class GateContext:
     def held_deployment(self) -> str:
         """The id of the deployment, if it is held."""
         record = self.record
-        return record.id if record and record.holds(self.observation.services) else ""
+        return record.id if record and record.is_still_held(self.observation.services) else ""
 
     @property
     def why_not_followed(self) -> str:
@@ -64,7 +64,7 @@ class GateContext:
         if self.record and self.during is not During.IDLE:
             if self.record.status is not RecordStatus.RUNNING:
                 return ""
-            not_yet_visible = self.record.targets.keys() - self.poll.memory.targets.keys()
+            not_yet_visible = self.record.targets.keys() - self.poll.history.targets.keys()
             return "The deployment is not visible in ECS yet." if not_yet_visible else ""
         has_mixed_versions = (
             find_unfinished_deployments(self.observation.services) or self.nodes_left
@@ -78,15 +78,15 @@ class GateContext:
     @property
     def is_stable(self) -> bool:
         """Whether the same voters have been healthy for long enough."""
-        seconds = self.observation.at - self.poll.memory.steady_since
-        return seconds >= self.observation.facts.policy.stabilisation_seconds
+        seconds = self.observation.at - self.poll.history.steady_since
+        return seconds >= self.observation.analysis.policy.stabilisation_seconds
 
     @property
     def unchecked(self) -> list[Node]:
         """The healthy new nodes that have not been checked."""
-        history = self.poll.memory
+        history = self.poll.history
         new = node_history.new_nodes(self.observation, self.record, history) if self.record else ()
-        healthy = self.observation.facts.health.healthy
+        healthy = self.observation.analysis.health.healthy
         return [node for node in new if node in healthy and node.task not in history.checked]
 
     @property
@@ -103,11 +103,11 @@ class GateContext:
     def unapproved(self) -> list[ApprovalPoint]:
         """The approvals that are due and missing: one before the first node, and one after it."""
         required = self.record.metadata.approve if self.record else ()
-        due = (TRAFFIC, HANDOVER) if self.poll.memory.checked else (TRAFFIC,)
+        due = (TRAFFIC, HANDOVER) if self.poll.history.checked else (TRAFFIC,)
         return [point for point in due if point.name in required and not self._is_approved(point)]
 
     def _is_approved(self, point: ApprovalPoint) -> bool:
-        answer = approval_of(self.poll.checks, point).answer
+        answer = find_approval(self.poll.checks, point).answer
         return bool(answer and answer.passed)
 
     @property
@@ -123,7 +123,7 @@ def find_gate(
     gates = list(closed_gates(GateContext(observation, poll, record), record.skips))
     if not any(map(stops_bake, gates)):
         history, bake = baking.advance(observation, poll, record, settings)
-        poll = replace(poll, memory=history)
+        poll = replace(poll, history=history)
         if bake:
             first, *later = closed_gates(
                 GateContext(observation, poll, record, bake.why), record.skips
@@ -132,12 +132,14 @@ def find_gate(
     if not gates:
         return poll, None
     gate = gates[0]
-    if RULES[gate.rule].spares_broken and (exempt := baking.exempt(observation, poll, record)):
+    if RULES[gate.rule].spares_broken and (
+        exempt := baking.find_exempt_tasks(observation, poll, record)
+    ):
         # This gate lets broken nodes through, so a later one that holds them takes its place.
         stricter = (other for other in gates if not RULES[other.rule].spares_broken)
         gate = next(stricter, replace(gate, exempt=exempt))
     if RULES[gate.rule].until_deadline:
-        poll = replace(poll, memory=replace(poll.memory, progress_at=poll.at))
+        poll = replace(poll, history=replace(poll.history, progress_at=poll.at))
     return poll, gate
 
 
@@ -164,5 +166,5 @@ def stops_bake(gate: Gate) -> bool:
 def approval_to_ask(context: GateContext) -> ApprovalPoint | None:
     """Return the first missing approval, unless the operator has been asked for it."""
     point = context.unapproved[0]
-    is_stored = approval_of(context.poll.checks, point).question is not None
-    return None if is_stored and point.name in context.poll.memory.notified else point
+    is_stored = find_approval(context.poll.checks, point).invocation_id is not None
+    return None if is_stored and point.name in context.poll.history.notified else point

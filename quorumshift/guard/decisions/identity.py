@@ -16,7 +16,7 @@ from quorumshift.domain.text import and_list
 from quorumshift.guard.model.journals import Identity
 from quorumshift.guard.model.services import Services, ServiceTasks, why_twins
 
-GROWN = (
+UNGUARDED_VOTER_ADVICE = (
     "if you added nodes, add their services to cluster.services, increase service.desired_count "
     "and run `quorumshift install`. If a member is permanently gone, remove it with your server's "
     "admin tool"
@@ -32,7 +32,7 @@ def identity_of(analysis: ClusterAnalysis) -> Identity | None:
     cluster = analysis.observation
     healthy = analysis.health.healthy
     is_healthy = (
-        analysis.known
+        analysis.is_plannable
         and not cluster.unsupported
         and len(healthy) >= analysis.policy.minimum_voters
     )
@@ -49,7 +49,7 @@ def identity_by_leader(analysis: ClusterAnalysis) -> Identity | None:
     return Identity(report.cluster, members, _log_position(analysis, report, report.applied_index))
 
 
-def recognised(
+def check_identity(
     analysis: ClusterAnalysis, expected: Identity, static: Sequence[ServiceTasks]
 ) -> ClusterObservation:
     """Return the observation, marked as unsupported if it shows twins, another cluster or a static
@@ -63,12 +63,12 @@ def recognised(
     why = (
         f"{twins}."
         if twins
-        else why_another(analysis, expected) or _explain_static_learner(analysis, static)
+        else why_different_cluster(analysis, expected) or _explain_static_learner(analysis, static)
     )
     return replace(cluster, unsupported=(why, *cluster.unsupported)) if why else cluster
 
 
-def outsiders(
+def find_unguarded_voters(
     cluster: ClusterObservation, expected: Identity, services: Services, *, managed: bool
 ) -> tuple[str, ...]:
     """Return the addresses of voters outside the guarded services, if each node has its own
@@ -92,12 +92,17 @@ def outsiders(
     return tuple(node.address for node in without_task if node.report or not was_ours(node))
 
 
-def sparing(cluster: ClusterObservation, outside: Sequence[str]) -> ClusterObservation:
+def block_changes_if_unguarded(
+    cluster: ClusterObservation, outside: Sequence[str]
+) -> ClusterObservation:
     """Mark the cluster's state as unknown if any voters are ``outside`` the guarded services, so
     that no membership change is made."""
     if not outside:
         return cluster
-    why = f"Voter {and_list(outside)} does not belong to a guarded service. Next: {GROWN}."
+    why = (
+        f"Voter {and_list(outside)} does not belong to a guarded service. "
+        f"Next: {UNGUARDED_VOTER_ADVICE}."
+    )
     return replace(cluster, unknown=(why, *cluster.unknown))
 
 
@@ -115,7 +120,7 @@ def _explain_static_learner(analysis: ClusterAnalysis, static: Sequence[ServiceT
     return ""
 
 
-def why_another(analysis: ClusterAnalysis, expected: Identity) -> str:
+def why_different_cluster(analysis: ClusterAnalysis, expected: Identity) -> str:
     """Return the evidence that the responding cluster isn't the expected one, or an empty
     string."""
     leader = analysis.health.leader

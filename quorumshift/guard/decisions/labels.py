@@ -8,10 +8,10 @@ from dataclasses import replace
 
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.naming import (
+    build_node_names,
+    match_absent_members_to_services,
     replace_addresses_with_names,
-    services_of_absent,
-    short_ids,
-    stable_names,
+    shorten_task_ids,
 )
 from quorumshift.domain.deployment.poll import DeploymentAssessment
 from quorumshift.domain.deployment.progress import DeploymentStage, StageStatus
@@ -26,7 +26,7 @@ _LOCK_PHRASE = "under protection"
 _ERRORS_WITH_QUOTED_TEXT = ("AlarmRang", "CheckFailed")
 
 
-def labels_of(observation: Observation, before: Mapping[str, Label]) -> dict[str, Label]:
+def build_labels(observation: Observation, before: Mapping[str, Label]) -> dict[str, Label]:
     """Return the label of each node by address, and of each failed task by ARN. A member whose task
     has ended keeps its label from ``before``, the last poll's labels."""
     labels_by_task = _label_tasks(observation)
@@ -36,7 +36,7 @@ def labels_of(observation: Observation, before: Mapping[str, Label]) -> dict[str
         for task, task_label in labels_by_task.items()
         if task_label.name != task_label.task
     }
-    names = stable_names({node.address: node.task for node in nodes}, service_by_task)
+    names = build_node_names({node.address: node.task for node in nodes}, service_by_task)
     task_by_address = {task.address: task.arn for task in observation.all_tasks if task.address}
     labels = {}
     for node in nodes:
@@ -60,8 +60,8 @@ def names_of(labels: Mapping[str, Label]) -> dict[str, str]:
 
 def _label_tasks(observation: Observation) -> dict[str, Label]:
     """Return the label of each task, by its ARN."""
-    ids = short_ids({task.arn for task in observation.all_tasks})
-    suspects = observation.record.suspects if observation.record else ()
+    ids = shorten_task_ids({task.arn for task in observation.all_tasks})
+    suspects = observation.record.suspect_deployment_ids if observation.record else ()
     single_node_services = {
         service.name
         for service in observation.tasks
@@ -81,21 +81,23 @@ def _label_tasks(observation: Observation) -> dict[str, Label]:
 
 def _label_absent_voters(observation: Observation, labels: Mapping[str, Label]) -> dict[str, Label]:
     """Return labels for the voters that have none, where their service can be inferred."""
-    voters = observation.facts.observation.voters
+    voters = observation.analysis.observation.voters
     absent = [node.address for node in voters if node.address not in labels]
     voting = {labels[node.address].node for node in voters if node.address in labels}
     services_without_voter = [
         service.name for service in observation.services if service.name not in voting
     ]
     service_by_member = (
-        services_of_absent(absent, services_without_voter) if len(observation.services) > 1 else {}
+        match_absent_members_to_services(absent, services_without_voter)
+        if len(observation.services) > 1
+        else {}
     )
     return {member: Label(service) for member, service in service_by_member.items()}
 
 
-def blamed(poll: PollState) -> list[str]:
+def list_failed_nodes(poll: PollState) -> list[str]:
     """Return the nodes whose new tasks have stopped, or have been unhealthy."""
-    tasks = {*poll.memory.unhealthy_periods, *poll.memory.missed}
+    tasks = {*poll.history.unhealthy_periods, *poll.history.missed}
     unhealthy = (
         node.address for node in (poll.cluster.nodes if poll.cluster else ()) if node.task in tasks
     )
@@ -103,7 +105,7 @@ def blamed(poll: PollState) -> list[str]:
     return [*dict.fromkeys(poll.labels[key].node for key in keys if key in poll.labels)]
 
 
-def stages(
+def build_stages(
     observation: Observation, record: DeploymentRecord, poll: PollState, baking: str
 ) -> tuple[DeploymentStage, ...]:
     """Return a progress stage for each node: finished nodes, then failed and started ones, then
@@ -116,17 +118,19 @@ def stages(
     targets = observation.tasks_in(record.targets)
 
     def name(task: str) -> str:
-        return labels_by_task[task].name if task in labels_by_task else short_ids({task})[task]
+        return (
+            labels_by_task[task].name if task in labels_by_task else shorten_task_ids({task})[task]
+        )
 
-    done = [*dict.fromkeys(name(task) for task in poll.memory.checked if task != baking)]
-    visible_services = [service for service in targets if service.name in poll.memory.targets]
+    done = [*dict.fromkeys(name(task) for task in poll.history.checked if task != baking)]
+    visible_services = [service for service in targets if service.name in poll.history.targets]
     begun = (
         [service.name for service in visible_services if not service.outdated]
         if has_service_per_node
         else []
     )
     begun += sorted(name(task) for service in visible_services for task in service.current)
-    failed = blamed(poll) if poll.memory.fault else []
+    failed = list_failed_nodes(poll) if poll.history.fault else []
     reached = [*dict.fromkeys((*done, *(failed if has_service_per_node else failed[-1:]), *begun))]
     due = [
         poll.labels[due_node.address].node
@@ -144,14 +148,14 @@ def stages(
     next_node = next((node for node in names if node not in done), None)
 
     def status(node: str) -> StageStatus:
-        is_interrupted = poll.memory.fault and node == next_node and node in reached
+        is_interrupted = poll.history.fault and node == next_node and node in reached
         if node in failed or (not failed and is_interrupted):
             return StageStatus.FAILED
         if node in done:
             return StageStatus.DONE
         return (
             StageStatus.RUNNING
-            if node == next_node and not poll.memory.fault
+            if node == next_node and not poll.history.fault
             else StageStatus.PENDING
         )
 
@@ -162,7 +166,7 @@ def stages(
     )
 
 
-def in_names(poll: PollState, observation: Observation) -> PollState:
+def use_node_names(poll: PollState, observation: Observation) -> PollState:
     """Replace addresses with node names in the poll's messages, and add any ECS event that explains
     the wait."""
     # A stopping declared task isn't listed as a node, so the poll has no label for it.
@@ -174,12 +178,12 @@ def in_names(poll: PollState, observation: Observation) -> PollState:
         if assessment.error in _ERRORS_WITH_QUOTED_TEXT or not assessment.cause:
             return assessment
         cause = replace_addresses_with_names(assessment.cause, names)
-        nodes = blamed(poll) if len(observation.services) > 1 else []
+        nodes = list_failed_nodes(poll) if len(observation.services) > 1 else []
         if assessment.error == "TasksDoNotStart" and nodes and nodes[0] not in cause:
             cause = f"{and_list(nodes)}: {cause}"
         return replace(assessment, cause=cause)
 
-    fault = poll.memory.fault
+    fault = poll.history.fault
     obstacle = _find_blocking_event(observation)
     waits_for = replace_addresses_with_names(poll.waits_for, names)
     if obstacle not in waits_for:
@@ -190,9 +194,9 @@ def in_names(poll: PollState, observation: Observation) -> PollState:
         health=replace_addresses_with_names(poll.health, names),
         advice=replace_addresses_with_names(poll.advice, names),
         if_held=replace_addresses_with_names(poll.if_held, names),
-        blamed=tuple(blamed(poll)) if fault and len(observation.services) > 1 else (),
+        blamed=tuple(list_failed_nodes(poll)) if fault and len(observation.services) > 1 else (),
         assessment=poll.assessment and naming(poll.assessment),
-        memory=replace(poll.memory, fault=fault and naming(fault)),
+        history=replace(poll.history, fault=fault and naming(fault)),
     )
 
 

@@ -12,7 +12,7 @@ from dataclasses import replace
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.serialization import to_json
 from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
-from quorumshift.guard.model.state import Earlier, GuardState
+from quorumshift.guard.model.state import EarlierVersion, GuardState
 from quorumshift.guard.model.versions import Image, Version, Versions, fingerprint
 
 _MAX_EARLIER_VERSIONS = 5
@@ -28,7 +28,7 @@ def newest_first(pages: Iterable[Sequence[DeploymentRecord]]) -> Iterator[Deploy
         yield from sorted(new.values(), key=lambda record: (record.began, record.id), reverse=True)
 
 
-def linked(records: Sequence[DeploymentRecord]) -> list[DeploymentRecord]:
+def link_records(records: Sequence[DeploymentRecord]) -> list[DeploymentRecord]:
     """Set each record's ``after`` to the ID of its predecessor. ``records`` is newest first."""
     previous_ids = (*(record.id for record in records[1:]), "")
     return [
@@ -36,7 +36,7 @@ def linked(records: Sequence[DeploymentRecord]) -> list[DeploymentRecord]:
     ]
 
 
-def state_of(records: Sequence[DeploymentRecord]) -> GuardState:
+def build_state(records: Sequence[DeploymentRecord]) -> GuardState:
     """Build the guard's state from legacy records, given newest first. The good version and the
     images are filled in later, from the services and their revisions."""
     succeeded = [
@@ -45,9 +45,9 @@ def state_of(records: Sequence[DeploymentRecord]) -> GuardState:
         if record.status is RecordStatus.SUCCEEDED and _may_change_version(record)
     ]
     earlier = tuple(
-        Earlier(_versions_before(record)) for record in succeeded[:_MAX_EARLIER_VERSIONS]
+        EarlierVersion(_versions_before(record)) for record in succeeded[:_MAX_EARLIER_VERSIONS]
     )
-    newest = next(iter(linked(records)), None)
+    newest = next(iter(link_records(records)), None)
     return GuardState(
         newest and replace(newest, versions=_versions_before(newest)), earlier=earlier
     )
@@ -75,7 +75,7 @@ def as_logged(record: DeploymentRecord) -> DeploymentRecord:
     return replace(record, versions={}, target_versions={}, rollback_deployments={}, after="")
 
 
-def ended(record: DeploymentRecord, by: str) -> DeploymentRecord:
+def supersede_if_open(record: DeploymentRecord, by: str) -> DeploymentRecord:
     """Mark an open record as superseded ``by`` a later deployment."""
     return replace(record, status=RecordStatus.SUPERSEDED, message=by) if record.is_open else record
 
@@ -84,7 +84,7 @@ def fingerprint_of(records: Iterable[DeploymentRecord]) -> str:
     return fingerprint(*(json.dumps(to_json(record), sort_keys=True) for record in records))
 
 
-def caught_up(state: GuardState, lines: Iterable[DeploymentRecord]) -> GuardState:
+def import_legacy_writes(state: GuardState, lines: Iterable[DeploymentRecord]) -> GuardState:
     """Update the state with the newest record that a legacy Lambda function or CLI has written
     since the migration. ``lines`` is newest first, and legacy lines are those without ``versions``.
     """
@@ -107,12 +107,12 @@ def caught_up(state: GuardState, lines: Iterable[DeploymentRecord]) -> GuardStat
             state,
             record=record,
             good={},
-            earlier=(Earlier(_versions_before(record)), *state.earlier),
+            earlier=(EarlierVersion(_versions_before(record)), *state.earlier),
         )
     return replace(state, record=record)
 
 
-def stops(line: DeploymentRecord, current: DeploymentRecord) -> bool:
+def is_legacy_stop(line: DeploymentRecord, current: DeploymentRecord) -> bool:
     """Whether the line is a legacy CLI's ``stop`` that targets the current deployment, or caused
     it.
 

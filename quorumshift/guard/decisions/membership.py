@@ -16,8 +16,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import Colour, Node, RaftRole, quorum
-from quorumshift.domain.handover.locks import has_external_protection, lock_step
-from quorumshift.domain.handover.planner import plan, urgent_step
+from quorumshift.domain.handover.locks import build_lock_step, has_external_protection
+from quorumshift.domain.handover.planner import plan_handover, plan_urgent_step
 from quorumshift.domain.handover.steps import Goal, PlanDecision, Step, StepKind
 from quorumshift.guard.decisions.due_nodes import ReplacementPlanner
 from quorumshift.guard.decisions.node_steps import (
@@ -35,7 +35,7 @@ from quorumshift.guard.model.moves import Move
 def plan_urgent_change(planner: ReplacementPlanner) -> Step | None:
     """Return the step that moves votes away from a majority that AWS is stopping. It waits for no
     gate or lock, because the tasks end within two minutes."""
-    return urgent_step(planner.facts, planner.list_all_spares()) if planner.managed else None
+    return plan_urgent_step(planner.facts, planner.list_all_spares()) if planner.managed else None
 
 
 def plan_dead_voter_removal(planner: ReplacementPlanner) -> Step | None:
@@ -119,7 +119,7 @@ def plan_explicit_change(planner: ReplacementPlanner, victim: Node | None) -> Mo
         desired=max(len(planner.observation.nodes), planner.wanted),
         wanted_voters=max(planner.wanted, len(goal)),
     )
-    handover_plan = plan(
+    handover_plan = plan_handover(
         observation_with_locks,
         Goal(frozenset(goal)),
         planner.facts.capabilities,
@@ -151,7 +151,7 @@ def _plan_before_promotion(
     if planner.is_locked(node) or node.task in planner.unlocked:
         return None
     if node.role is RaftRole.LEARNER and planner.count_free_locks(planner.service_of(node)) > 0:
-        return lock_step(
+        return build_lock_step(
             StepKind.LOCK, [node], "The task must be locked before it becomes a voter."
         )
     if sum(map(planner.is_locked, planner.healthy)) >= quorum(len(planner.observation.voters) + 1):

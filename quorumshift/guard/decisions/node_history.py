@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from quorumshift.domain.cluster.health import complaint
+from quorumshift.domain.cluster.health import why_member_unhealthy
 from quorumshift.domain.cluster.observation import Node, RaftRole
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.locks import has_our_lock
@@ -18,16 +18,16 @@ from quorumshift.domain.text import comma_list
 from quorumshift.guard.decisions.outage import (
     Outage,
     has_no_ready_node,
-    is_of_old_nodes,
+    is_caused_by_old_nodes,
     may_be_cluster_wide_unreadiness,
 )
-from quorumshift.guard.decisions.waits import shares_trouble
+from quorumshift.guard.decisions.waits import lags_with_old_node
 from quorumshift.guard.model.observation import Observation
 from quorumshift.guard.model.poll_state import (
     Loading,
     PollHistory,
     PollState,
-    Steady,
+    SteadyVoters,
     UnhealthyPeriod,
 )
 from quorumshift.guard.model.record import DeploymentRecord
@@ -58,10 +58,10 @@ def restored_nodes(
     tasks = {
         task.arn
         for service in observation.services
-        if record.is_back(service)
-        for task in service.current
-        if service.primary.id != record.good(service.name).deployment
-        or task.created >= min(record.since, history.began)
+        if record.is_on_good_version(service)
+        for task in service.primary_tasks
+        if service.primary.id != record.get_good_version(service.name).deployment
+        or task.created >= min(record.new_tasks_since, history.began)
     }
     return tuple(observation.nodes_of(tasks))
 
@@ -79,26 +79,28 @@ def remember_cluster(last: PollState, observation: Observation) -> PollHistory:
     """Record the healthy voters, the leader, the number of outdated tasks, and when each ongoing
     problem began. Unproven tasks don't count towards stability, because they may be what disturbs
     the cluster."""
-    analysis = observation.facts
+    analysis = observation.analysis
     now = observation.at
     record = observation.record
-    services = record.mark_tasks(observation.tasks, observation.services) if record else ()
+    services = record.annotate_tasks(observation.tasks, observation.services) if record else ()
     unproven = {task for service in services for task in service.unproven}
     healthy = observation.healthy_tasks
-    history = _remember_voters(last.memory, observation, healthy, unproven)
-    if (outdated_count := len(observation.outdated)) != history.left:
-        history = replace(history, left=outdated_count, progress_at=now, elections=())
+    history = _remember_voters(last.history, observation, healthy, unproven)
+    if (outdated_count := len(observation.outdated)) != history.outdated_count:
+        history = replace(history, outdated_count=outdated_count, progress_at=now, elections=())
     history = _remember_leader(history, last, observation, healthy, unproven)
     unsupported_since = (
         (history.unsupported_since or now) if analysis.observation.unsupported else None
     )
-    locks_expiring_since = (history.short_since or now) if why_locks_run_out(observation) else None
+    locks_expiring_since = (
+        (history.renewal_overdue_since or now) if why_locks_run_out(observation) else None
+    )
     copies = _find_sole_copies(history, analysis)
     none_ready_since = (history.none_ready_since or now) if has_no_ready_node(analysis) else None
     return replace(
         history,
         unsupported_since=unsupported_since,
-        short_since=locks_expiring_since,
+        renewal_overdue_since=locks_expiring_since,
         sole_copies=copies,
         data_places=_find_expected_data_places(history, observation),
         none_ready_since=none_ready_since,
@@ -122,7 +124,7 @@ def _remember_voters(
 ) -> PollHistory:
     """Record the healthy, proven voters, and when that set last changed. A reply that's missed for
     a single observation doesn't reset that time."""
-    cluster = observation.facts.observation
+    cluster = observation.analysis.observation
     now = observation.at
     voters = tuple(sorted(healthy - unproven))
     is_down = not (healthy or unproven or may_be_cluster_wide_unreadiness(cluster))
@@ -134,7 +136,7 @@ def _remember_voters(
         misses_reply = any(
             node.task in history.voters and not node.report for node in cluster.nodes
         )
-        interrupted = Steady(history.voters, history.steady_since) if misses_reply else None
+        interrupted = SteadyVoters(history.voters, history.steady_since) if misses_reply else None
         history = replace(history, voters=voters, steady_since=now, interrupted=interrupted)
     return replace(history, voted=dict.fromkeys(voters, now) | dict(history.voted))
 
@@ -148,9 +150,9 @@ def _remember_leader(
 ) -> PollHistory:
     """Add the leader and its term. A change counts as an election, unless a transfer, an unproven
     task or the loss of the last leader explains it."""
-    analysis = observation.facts
+    analysis = observation.analysis
     now = observation.at
-    leader = analysis.health.leader if analysis.known else None
+    leader = analysis.health.leader if analysis.is_plannable else None
     if leader and (analysis.health.term or 0, leader.task) != (history.term, history.leader):
         transferred = any(
             step.kind is StepKind.TRANSFER and now - step.at < _TRANSFER_SECONDS + now - last.at
@@ -197,15 +199,15 @@ def remember_loading(history: PollHistory, observation: Observation) -> PollHist
     """Record whether a new node is still loading: its log grows while it lags, or ECS keeps it
     running before its health check has passed. Silence alone doesn't count, because it looks the
     same as a hang."""
-    analysis = observation.facts
-    leader = observation.facts.health.leader
+    analysis = observation.analysis
+    leader = observation.analysis.health.leader
     started = observation.started
     new = observation.nodes_of(started - history.voted.keys())
     applied = {
         str(node.task): node.report.applied_index
         for node in new
         if node.report and leader and not analysis.observation.declared
-        if complaint(node, leader, analysis.observation.voters, analysis.policy)
+        if why_member_unhealthy(node, leader, analysis.observation.voters, analysis.policy)
     }
     advancing = {
         task for task, index in applied.items() if index > history.applied.get(task, index)
@@ -232,7 +234,9 @@ def remember_outage(
     )
     began_before = history.outage_is_unrelated or (history.down_since is None and untouched)
     reached = record.forward_targets or record.before
-    of_old_nodes = is_of_old_nodes(observation.facts.observation, observation.tasks, reached)
+    of_old_nodes = is_caused_by_old_nodes(
+        observation.analysis.observation, observation.tasks, reached
+    )
     if not (outage and (began_before or of_old_nodes)):
         return replace(history, outage_is_unrelated=False)
     bake = history.bake if history.bake and history.bake.done else None
@@ -244,7 +248,7 @@ def remember_version(
 ) -> PollHistory:
     """Record the evidence about the new version, such as how long each new voter has been
     unhealthy. ``gap`` is the number of seconds since the previous observation."""
-    analysis = observation.facts
+    analysis = observation.analysis
     new = new_nodes(observation, record, history)
     evaluated = _list_nodes_to_evaluate(history, observation, new)
     unhealthy = (str(node.task) for node in evaluated if node not in analysis.health.healthy)
@@ -271,13 +275,13 @@ def _list_nodes_to_evaluate(
     history: PollHistory, observation: Observation, new: Sequence[Node]
 ) -> list[Node]:
     """Return the new nodes whose health now says something about their version."""
-    analysis = observation.facts
+    analysis = observation.analysis
     if not observation.responding:
         return []  # the fault may be that of our network
     # A declared node may report "not ready" only because another node is away.
     excused = history.outage_is_unrelated or _is_a_node_away(analysis)
     unexcused = (node for node in new if not (excused and node.report))
-    return [node for node in unexcused if not shares_trouble(node, observation, new)]
+    return [node for node in unexcused if not lags_with_old_node(node, observation, new)]
 
 
 def _filter_unhealthy_periods(
@@ -290,7 +294,7 @@ def _filter_unhealthy_periods(
         for task, period in history.unhealthy_periods.items()
         if observation.at - period.at < _EVIDENCE_EXPIRY_SECONDS
     }
-    if _is_a_node_away(observation.facts):
+    if _is_a_node_away(observation.analysis):
         answering = {node.task for node in new if node.report}
         return {task: period for task, period in periods.items() if task not in answering}
     return periods
@@ -302,9 +306,9 @@ def _find_preexisting_alarms(
     """Return the cluster alarms that the new version didn't cause, or ``None`` if they aren't known
     yet."""
     has_no_member = _has_no_member(new, history)
-    if analysis.known and history.earlier_alarms is None:
+    if analysis.is_plannable and history.earlier_alarms is None:
         return list_cluster_alarms(analysis) if has_no_member or record.resumed else ()
-    if analysis.known and has_no_member and not history.checked:
+    if analysis.is_plannable and has_no_member and not history.checked:
         return list_cluster_alarms(analysis)
     return history.earlier_alarms
 
@@ -359,7 +363,7 @@ def why_locks_run_out(observation: Observation) -> str:
     Locks are normally renewed much earlier. But ECS may refuse to renew an outdated task's lock,
     and then stops all old voters when their locks expire.
     """
-    analysis = observation.facts
+    analysis = observation.analysis
     outdated = observation.outdated
     seconds_left = {
         node.address: (node.locked_until or 0) - observation.at

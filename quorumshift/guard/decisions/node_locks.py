@@ -9,7 +9,7 @@ once.
 from __future__ import annotations
 
 from quorumshift.domain.cluster.observation import Colour, Node, RaftRole
-from quorumshift.domain.handover.locks import has_our_lock, lock_step
+from quorumshift.domain.handover.locks import build_lock_step, has_our_lock
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.guard.decisions.due_nodes import ReplacementPlanner
 
@@ -24,7 +24,7 @@ def plan_voter_locks(planner: ReplacementPlanner, excluded: Node | None = None) 
     for service in planner.services:
         own_nodes = [node for node in unlocked if node.task in service.tasks]
         if chosen := own_nodes[: max(0, planner.count_free_locks(service))]:
-            return lock_step(
+            return build_lock_step(
                 StepKind.LOCK,
                 chosen,
                 f"Prevents ECS from stopping this {planner.observation.noun}.",
@@ -66,7 +66,7 @@ def plan_operator_release(planner: ReplacementPlanner) -> Step | None:
         if node.task in planner.unlocked and has_our_lock(node, planner.observation.at)
     ]
     return (
-        lock_step(StepKind.RELEASE, still_locked, "An operator unlocked this node.")
+        build_lock_step(StepKind.RELEASE, still_locked, "An operator unlocked this node.")
         if still_locked
         else None
     )
@@ -82,7 +82,7 @@ def plan_non_member_release(planner: ReplacementPlanner) -> Step | None:
         return None
     for node in planner.tasks:
         if node.role is RaftRole.NON_MEMBER and has_our_lock(node, planner.observation.at):
-            return lock_step(
+            return build_lock_step(
                 StepKind.RELEASE,
                 [node],
                 "The task is not a cluster member, so it is safe to stop.",

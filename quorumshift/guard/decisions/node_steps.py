@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorumshift.domain.cluster.observation import Node
-from quorumshift.domain.handover.locks import lock_step
+from quorumshift.domain.handover.locks import build_lock_step
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.text import comma_list
 from quorumshift.guard.decisions.due_nodes import ReplacementPlanner
@@ -20,7 +20,7 @@ def plan_stop(planner: ReplacementPlanner, victim: Node) -> Move:
     if planner.managed and planner.is_current(victim):  # ECS would keep it without a lock
         final_step = build_step(StepKind.END, victim, why)
     elif planner.is_locked(victim):
-        final_step = lock_step(StepKind.RELEASE, [victim], why)
+        final_step = build_lock_step(StepKind.RELEASE, [victim], why)
     else:
         return Move(f"Waiting for ECS to stop {victim.address}.")
     step = plan_drain(victim) or plan_transfer_from(planner, victim) or final_step

@@ -22,7 +22,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 
-from quorumshift.domain.cluster.replacement import leaving_node
+from quorumshift.domain.cluster.replacement import find_leaving_node
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.rules import Gate, Rule
 from quorumshift.guard.decisions.due_nodes import ReplacementPlanner
@@ -76,7 +76,7 @@ def next_move(
     return replace(_choose_move(planner), due=planner.due_nodes())
 
 
-def may_lead_first(analysis: ClusterAnalysis) -> bool:
+def can_canary_lead(analysis: ClusterAnalysis) -> bool:
     """Whether the first node of a new version can lead the old nodes, and hand leadership back."""
     return analysis.capabilities.leadership_transfer and analysis.capabilities.newer_may_lead
 
@@ -120,7 +120,7 @@ def _is_pending(planner: ReplacementPlanner) -> bool:
     )
     must_leave = (
         any(map(planner.is_current, planner.queue))
-        or leaving_node(planner.observation) in planner.live
+        or find_leaving_node(planner.observation) in planner.live
     )
     may_need_done_request = planner.observation.declared and bool(planner.observation.incomplete)
     return must_leave or may_need_done_request or (has_free_lock and locked_count < planner.wanted)

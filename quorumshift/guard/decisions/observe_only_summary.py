@@ -14,12 +14,12 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from itertools import pairwise
 
-from quorumshift.domain.cluster.health import alarms
+from quorumshift.domain.cluster.health import describe_server_alarms
 from quorumshift.domain.cluster.observation import Node, RaftRole, quorum
 from quorumshift.domain.cluster.state import find_lost_quorum
 from quorumshift.domain.text import and_list
-from quorumshift.guard.decisions.identity import identity_of, why_another
-from quorumshift.guard.decisions.outage import says_leaderless
+from quorumshift.guard.decisions.identity import identity_of, why_different_cluster
+from quorumshift.guard.decisions.outage import nodes_report_no_leader
 from quorumshift.guard.model.observation import GuardSettings, Observation
 from quorumshift.guard.model.observe_only_state import Condition, ObserveOnlyState, Sample, Tally
 from quorumshift.guard.model.services import ServiceState, why_twins
@@ -32,9 +32,9 @@ _QUIET_SECONDS = 60.0
 """How long to wait after a deployment settles, in case the tool continues with another service."""
 
 
-def sample_of(observation: Observation, settings: GuardSettings) -> Sample:
+def build_sample(observation: Observation, settings: GuardSettings) -> Sample:
     """Return which nodes are out, and whether there is a quorum."""
-    cluster = observation.facts.observation
+    cluster = observation.analysis.observation
     down: list[str] = []
     unreachable: list[str] = []
     for service, running in zip(observation.services, observation.tasks, strict=True):
@@ -49,14 +49,14 @@ def sample_of(observation: Observation, settings: GuardSettings) -> Sample:
         unreachable += [service.name] * silent_count
         down += [service.name] * (missing_count - silent_count)
     has_quorum = _has_quorum(observation, settings, cluster.desired - len(down))
-    healthy = len(observation.facts.health.healthy)
+    healthy = len(observation.analysis.health.healthy)
     wanted = max(len(cluster.voters), cluster.desired_voters)
     is_outage = healthy < max(1, cluster.desired - 1) if cluster.declared else not has_quorum
-    if settings.is_scaled_to_zero(observation.services, observation.missing):
+    if settings.is_scaled_to_zero(observation.services, observation.missing_services):
         condition = Condition.WELL
     elif is_outage:
         condition = Condition.OUTAGE
-    elif healthy < wanted or observation.missing or alarms(cluster):
+    elif healthy < wanted or observation.missing_services or describe_server_alarms(cluster):
         condition = Condition.SICK
     else:
         return Sample(cluster.at, cluster.desired, (), (), has_quorum, Condition.WELL)
@@ -72,17 +72,21 @@ def _is_serving(node: Node) -> bool:
 def _has_quorum(observation: Observation, settings: GuardSettings, not_down: int) -> bool | None:
     """Return whether the cluster has a quorum, or ``None`` if that's unknown. ``False`` requires
     evidence from the nodes or ECS, because the guard's own network may be at fault."""
-    cluster = observation.facts.observation
+    cluster = observation.analysis.observation
     if cluster.declared:
         return None
-    if observation.facts.health.leader:
+    if observation.analysis.health.leader:
         return True
     if settings.managed:
         lost = find_lost_quorum(cluster)
         too_few = not not_down or (lost is not None and not lost.may_come_back)
     else:
-        too_few = not_down < quorum(settings.services)
-    return False if says_leaderless(cluster) or (too_few and not observation.missing) else None
+        too_few = not_down < quorum(settings.service_count)
+    return (
+        False
+        if nodes_report_no_leader(cluster) or (too_few and not observation.missing_services)
+        else None
+    )
 
 
 def count_outdated(observation: Observation) -> int:
@@ -90,12 +94,12 @@ def count_outdated(observation: Observation) -> int:
     return sum(len(service.outdated) for service in observation.tasks)
 
 
-def tally_after(
+def update_tally(
     state: ObserveOnlyState, observation: Observation, settings: GuardSettings
 ) -> Tally | None:
     """Add an observation to the tally, or return ``None`` if nothing is being deployed. A
     deployment that was reported as stuck gets a new tally when it progresses again."""
-    sample = sample_of(observation, settings)
+    sample = build_sample(observation, settings)
     if _may_be_election(sample, state, observation):
         sample = replace(sample, quorum=None)
     outdated = count_outdated(observation)
@@ -105,9 +109,17 @@ def tally_after(
     if updated or outdated != state.outdated:
         began = min([sample.at, *(service.primary.at for service in updated)])
         tally = tally or Tally(
-            (), began, sample.at, sample, sample, sample.at, identity=identity_of(observation.facts)
+            (),
+            began,
+            sample.at,
+            sample,
+            sample,
+            sample.at,
+            identity=identity_of(observation.analysis),
         )
-        moving = (service.name for service in by_age if service in updated or service.replaced)
+        moving = (
+            service.name for service in by_age if service in updated or service.outdated_deployments
+        )
         names = tuple(dict.fromkeys((*tally.services, *moving)))
         tally = replace(tally, services=names, moved_at=sample.at)
     if tally is None:
@@ -115,7 +127,7 @@ def tally_after(
     previously_out = tally.last.out
     if state.tally is None:
         tally, previously_out = _backfill_from_timestamps(tally, observation, settings)
-    failing = {service.name for service in by_age if service.failures(service.primary.id)}
+    failing = {service.name for service in by_age if service.list_task_failures(service.primary.id)}
     return replace(
         _add_elapsed_time(tally, sample),
         last=sample,
@@ -131,7 +143,7 @@ def tally_after(
 
 def _may_be_election(sample: Sample, state: ObserveOnlyState, observation: Observation) -> bool:
     """Whether a majority is up, and has not been without a leader for long."""
-    if sample.quorum is not False or find_lost_quorum(observation.facts.observation):
+    if sample.quorum is not False or find_lost_quorum(observation.analysis.observation):
         return False
     since = state.since if state.condition is Condition.OUTAGE else sample.at
     has_majority = sample.nodes - len(sample.out) > sample.nodes // 2
@@ -152,7 +164,7 @@ def _backfill_from_timestamps(
     tasks = (task for service in services for task in service.tasks)
     times = {at for task in tasks for at in (task.created, task.pulled, task.exited)}
     moments = sorted(at for at in times if tally.began <= at < tally.first_seen)
-    has_fixed_voters = not (settings.managed or observation.facts.observation.declared)
+    has_fixed_voters = not (settings.managed or observation.analysis.observation.declared)
     down: tuple[str, ...] = ()
     for at, until in pairwise((*moments, tally.first_seen)):
         previously_down = down
@@ -166,7 +178,7 @@ def _backfill_from_timestamps(
             waits={**_find_missed_waits(tally, previously_down, sample), **tally.waits},
             has_timestamps=tally.has_timestamps or bool(down),
         )
-        if has_fixed_voters and settings.services - len(down) < quorum(settings.services):
+        if has_fixed_voters and settings.service_count - len(down) < quorum(settings.service_count):
             tally = replace(tally, was_lost=True, lost_seconds=tally.lost_seconds + until - at)
     return tally, down
 
@@ -227,7 +239,7 @@ def has_lost_quorum(tally: Tally, observation: Observation) -> bool | None:
     """Return whether the quorum was lost during the deployment, or ``None`` if that's likely but
     unconfirmed."""
     worst = tally.worst
-    if observation.facts.observation.declared:
+    if observation.analysis.observation.declared:
         is_likely = len(worst.out) > max(1, worst.nodes - quorum(worst.nodes))
     else:
         is_likely = tally.last.condition is Condition.OUTAGE
@@ -243,7 +255,9 @@ def is_over(tally: Tally, settings: GuardSettings) -> bool:
 # Report text
 
 
-def report_of(tally: Tally, observation: Observation, settings: GuardSettings) -> str:
+def format_deployment_report(
+    tally: Tally, observation: Observation, settings: GuardSettings
+) -> str:
     """Say what was seen of a deployment, what a guard would have done, and what was not seen."""
     began = f"{datetime.fromtimestamp(tally.began, UTC):%Y-%m-%d %H:%M} UTC"
     subject = f"The deployment of {and_list(tally.services) or 'the cluster'} at {began}"
@@ -263,7 +277,7 @@ def report_of(tally: Tally, observation: Observation, settings: GuardSettings) -
         sentences.append(
             "A new task and an old task ran with the same member ID, which can cause data loss."
         )
-    if tally.identity and why_another(observation.facts, tally.identity):
+    if tally.identity and why_different_cluster(observation.analysis, tally.identity):
         sentences.append("The nodes now report a DIFFERENT OR WIPED CLUSTER. Check your data.")
     sentences.append(_describe_missed_waits(tally, settings))
     unseen = []
@@ -291,7 +305,7 @@ def _describe_worst_sample(worst: Sample) -> str:
 
 
 def _describe_quorum(tally: Tally, observation: Observation) -> str:
-    if observation.facts.observation.declared:
+    if observation.analysis.observation.declared:
         return "This server does not report its quorum status."
     lost = math.floor(tally.lost_seconds)
     unsure = math.ceil(tally.unsure_seconds)
@@ -326,16 +340,19 @@ def _describe_nodes(services: Sequence[str]) -> str:
     return and_list([name if count == 1 else f"{count} nodes in {name}" for name, count in counts])
 
 
-def condition_text(sample: Sample, observation: Observation) -> str:
+def describe_condition(sample: Sample, observation: Observation) -> str:
     """Say what is wrong with the nodes now."""
-    analysis = observation.facts
+    analysis = observation.analysis
     lists = {
-        "Not found in ECS": observation.missing,
+        "Not found in ECS": observation.missing_services,
         "Not serving": sample.down,
         "Unreachable": sample.unreachable,
     }
     sentences = [f"{label}: {_describe_nodes(names)}." for label, names in lists.items() if names]
-    return " ".join((*sentences, *alarms(analysis.observation))) or analysis.verdict.sentence
+    return (
+        " ".join((*sentences, *describe_server_alarms(analysis.observation)))
+        or analysis.verdict.sentence
+    )
 
 
 def advice_for(sample: Sample) -> str:

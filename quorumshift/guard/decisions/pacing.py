@@ -12,9 +12,9 @@ from quorumshift.guard.model.cache import Cache
 from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.poll_state import DoneStep
 
-LONGEST_POLL = 80
+MAX_POLL_SECONDS = 80
 """The Lambda function may run for 290 seconds, which leaves time for a last step or the checks."""
-FRESH = 5.0
+MAX_OBSERVATION_AGE_SECONDS = 5.0
 """No step is taken on an older observation."""
 SOON = 0.01
 """The shortest pause. A pause of zero would keep a poll from returning its updates."""
@@ -35,20 +35,20 @@ def next_pause(context: LoopContext) -> float:
     if context.next_round_seconds is not None:
         return context.next_round_seconds
     poll = context.poll
-    stable_at = poll.memory.steady_since + context.policy.stabilisation_seconds
+    stable_at = poll.history.steady_since + context.policy.stabilisation_seconds
     if poll.at < stable_at:
         return min(BUSY, max(SOON, stable_at - context.now))
     if context.decision.move.at_rest and row_of(poll.rule).is_slow:
         if poll.rule is not Rule.BAKING:
             return IDLE
-        if bake := poll.memory.bake:
-            end = bake.since + context.limits.bake_seconds
+        if bake := poll.history.bake:
+            end = bake.since + context.settings.bake_seconds
             return min(BAKING, max(SOON, end - context.now)) if poll.at < end else QUIET
     changed_at = poll.cache.changed_at if poll.cache else context.now
     if poll.steps:
         changed_at = max(changed_at, poll.steps[-1].at)
     if context.now - changed_at >= IDLE:
-        return BAKING if is_late(poll.memory, context.now, context.limits) else QUIET
+        return BAKING if is_late(poll.history, context.now, context.settings) else QUIET
     return pause_after(poll.steps[-1], context.now) if poll.steps else BUSY
 
 
@@ -60,10 +60,10 @@ def pause_after(step: DoneStep, now: float) -> float:
     return min(BUSY, max(RETRY, (now - step.at) / 4))
 
 
-def without_table(cache: Cache, now: float) -> Cache:
+def postpone_table_reads(cache: Cache, now: float) -> Cache:
     """Make the next rounds use the cache after DynamoDB has failed, because each unanswered call
     takes seconds."""
-    return replace(cache, read_at=now + LONGEST_POLL)
+    return replace(cache, read_at=now + MAX_POLL_SECONDS)
 
 
 def needs_thorough_read(context: LoopContext) -> bool:
@@ -71,4 +71,4 @@ def needs_thorough_read(context: LoopContext) -> bool:
     another step may follow the last one."""
     steps = context.poll.steps
     has_just_stepped = bool(steps) and context.now - steps[-1].at < BUSY
-    return context.must_be_thorough or context.poll.cluster is None or has_just_stepped
+    return context.must_list_tasks or context.poll.cluster is None or has_just_stepped

@@ -5,10 +5,10 @@ from __future__ import annotations
 from itertools import combinations
 
 from quorumshift.domain.arns import arn_suffix
-from quorumshift.domain.cluster.naming import short_ids
+from quorumshift.domain.cluster.naming import shorten_task_ids
 from quorumshift.domain.cluster.observation import Node, quorum
 from quorumshift.domain.handover.locks import has_our_lock
-from quorumshift.guard.decisions.absences import crashing
+from quorumshift.guard.decisions.absences import list_crashing_services
 from quorumshift.guard.decisions.availability import (
     find_static_outage,
 )
@@ -16,17 +16,21 @@ from quorumshift.guard.decisions.current_deployment import (
     classify_tasks,
     list_services_under_evaluation,
 )
-from quorumshift.guard.decisions.outage import Outage, known_broken, may_be_cluster_wide_unreadiness
-from quorumshift.guard.decisions.watch import dismissed
+from quorumshift.guard.decisions.outage import (
+    Outage,
+    list_confirmed_broken_nodes,
+    may_be_cluster_wide_unreadiness,
+)
+from quorumshift.guard.decisions.watch import find_departing_tasks
 from quorumshift.guard.model.observation import GuardSettings, Observation
 from quorumshift.guard.model.record import RecordStatus
-from quorumshift.guard.model.services import as_nodes
+from quorumshift.guard.model.services import split_into_nodes
 
 
-def unreachable_despite_quorum(observation: Observation, settings: GuardSettings) -> list[str]:
+def list_unreachable_despite_quorum(observation: Observation, settings: GuardSettings) -> list[str]:
     """Return the unreachable nodes that keep the guard from verifying a working cluster's leader.
     They include the leader or part of its majority, so at least one of them must be healthy."""
-    analysis = observation.facts
+    analysis = observation.analysis
     if analysis.health.leader or not analysis.observation.has_proven_quorum:
         return []
     return sorted(
@@ -36,7 +40,7 @@ def unreachable_despite_quorum(observation: Observation, settings: GuardSettings
     )
 
 
-def nodes_in_the_way(observation: Observation) -> list[str]:
+def list_blocking_nodes(observation: Observation) -> list[str]:
     """Return the locked nodes that a new version is waiting for, if their data is on a volume."""
     outdated = {
         task
@@ -58,7 +62,7 @@ def find_next_node_to_unlock(observation: Observation) -> str:
     The other nodes seem to be unready only because the successor is starting, but their problem may
     be older.
     """
-    cluster = observation.facts.observation
+    cluster = observation.analysis.observation
     record = observation.record
     if not (
         record
@@ -71,7 +75,7 @@ def find_next_node_to_unlock(observation: Observation) -> str:
     )
     if (
         not (may_be_cluster_wide_unreadiness(cluster) and has_started)
-        or observation.facts.health.healthy
+        or observation.analysis.health.healthy
     ):
         return ""
     with_volume = {service.name for service in observation.services if service.version.keeps_data}
@@ -92,7 +96,7 @@ def choose_nodes_to_unlock(current_outage: Outage, observation: Observation) -> 
     A responding declared node may be healthy and merely have a faulty check. So at most one is
     suggested, and only if no candidate is unreachable.
     """
-    cluster = observation.facts.observation
+    cluster = observation.analysis.observation
     keeps_data = all(service.version.keeps_data for service in observation.services)
     if not cluster.declared and (keeps_data or observation.responding):
         return [*current_outage.waiting]
@@ -103,7 +107,7 @@ def choose_nodes_to_unlock(current_outage: Outage, observation: Observation) -> 
     candidates = [
         name
         for name in current_outage.waiting
-        if keeps_data or observation.facts.health.healthy or name not in answering
+        if keeps_data or observation.analysis.health.healthy or name not in answering
         if name not in only_copies
     ]
     if not keeps_data and len(answering - {*candidates}) < quorum(cluster.desired):
@@ -115,17 +119,23 @@ def find_services_failing_after_rollback(observation: Observation) -> list[str]:
     """Return the services whose restarted nodes fail although every service has been rolled back.
     Neither ``stop`` nor ``resume`` helps them."""
     record = observation.record
-    if not record or record.only_waits or not record.is_back_everywhere(observation.services):
+    if (
+        not record
+        or record.is_held_without_failure
+        or not record.all_on_good_version(observation.services)
+    ):
         return []
     healthy = observation.healthy_tasks
-    never_joined = dismissed(observation.facts) - {node.task for node in observation.responding}
+    never_joined = find_departing_tasks(observation.analysis) - {
+        node.task for node in observation.responding
+    }
     return [
         service.name
         for service, tasks in zip(observation.services, observation.tasks, strict=True)
         if len(tasks.tasks & healthy) < tasks.desired
         or tasks.current & never_joined
-        or service.name in crashing(observation)
-        if any(task.created >= record.since for task in service.current)
+        or service.name in list_crashing_services(observation)
+        if any(task.created >= record.new_tasks_since for task in service.primary_tasks)
     ]
 
 
@@ -135,7 +145,7 @@ def find_services_stopped_by_circuit_breaker(observation: Observation) -> list[s
     return [
         service.name
         for service in observation.services
-        if record and record.is_back(service) and service.why_failed(service.primary.id)
+        if record and record.is_on_good_version(service) and service.why_failed(service.primary.id)
     ]
 
 
@@ -146,7 +156,7 @@ def is_recent_replacement(node: Node, observation: Observation) -> bool:
         task.arn == node.task
         and (not earlier.wanted if service.desired == 1 else 0 < earlier.exited <= task.created)
         for service in observation.services
-        for earlier, task in combinations(service.current, 2)
+        for earlier, task in combinations(service.primary_tasks, 2)
     )
 
 
@@ -156,7 +166,7 @@ def find_tasks_restored_by_rollback(observation: Observation) -> set[str | None]
     lock."""
     outdated = observation.outdated
     tasks: set[str | None] = set()
-    if not observation.facts.observation.declared:
+    if not observation.analysis.observation.declared:
         return tasks
     for service in observation.services:
         arns = [task.arn for task in service.tasks]
@@ -176,11 +186,14 @@ def outlasts_rollback(current_outage: Outage, observation: Observation) -> bool:
     """Whether the outage will outlast the rollback, so that ``unlock`` wouldn't help. The guard
     releases the waiting nodes automatically, but too many other broken nodes won't be replaced."""
     broken = {
-        node.task for node in known_broken(observation.facts.observation, observation.services)
+        node.task
+        for node in list_confirmed_broken_nodes(
+            observation.analysis.observation, observation.services
+        )
     }
     waiting = (
         service
-        for service in as_nodes(observation.tasks, ())
+        for service in split_into_nodes(observation.tasks, ())
         if service.name in current_outage.waiting
     )
     rescued = all(service.tasks & broken for service in waiting)
@@ -195,20 +208,22 @@ def find_hung_nodes(observation: Observation, settings: GuardSettings) -> list[N
     Nodes that may still be starting are excluded. A node is past startup if it has our lock (so it
     once responded), was restored by a rollback, or has run for twice the node timeout.
     """
-    analysis = observation.facts
-    cluster = observation.facts.observation
+    analysis = observation.analysis
+    cluster = observation.analysis.observation
     if find_static_outage(observation, settings):
         stoppable = [
-            node for node in known_broken(cluster, observation.services) if not node.report
+            node
+            for node in list_confirmed_broken_nodes(cluster, observation.services)
+            if not node.report
         ]
     elif may_be_cluster_wide_unreadiness(cluster):
         stoppable = [node for node in cluster.nodes if not node.report]
-    elif analysis.known and not cluster.unsupported:
+    elif analysis.is_plannable and not cluster.unsupported:
         needed = cluster.desired - 1 if cluster.declared else quorum(len(cluster.voters))
         dropped_out = [
             node for node in cluster.nodes if not _is_participating(node, declared=cluster.declared)
         ]
-        removed = dismissed(analysis) - {node.task for node in cluster.voters}
+        removed = find_departing_tasks(analysis) - {node.task for node in cluster.voters}
         dropped_out = [
             node for node in dropped_out if node.task not in removed and not node.why_needed
         ]
@@ -254,5 +269,5 @@ def get_node_name(node: Node, observation: Observation) -> str:
     return (
         own_service.name
         if is_single_node_service
-        else short_ids({*own_service.tasks})[str(node.task)]
+        else shorten_task_ids({*own_service.tasks})[str(node.task)]
     )

@@ -23,7 +23,9 @@ def interval(times: int) -> float:
     return _INTERVAL_SECONDS[max(1, min(times, len(_INTERVAL_SECONDS))) - 1]
 
 
-def due(sent_alerts: Sequence[SentAlert], causes: Collection[str], now: float) -> list[str]:
+def list_due_causes(
+    sent_alerts: Sequence[SentAlert], causes: Collection[str], now: float
+) -> list[str]:
     """Return the causes that are new, or due for a reminder."""
     recent = {alert.cause for alert in sent_alerts if now - alert.at < interval(alert.times)}
     return [cause for cause in causes if cause not in recent]
@@ -50,7 +52,7 @@ def send_once(context: LoopContext, key: str, message: Notify) -> DutyResult:
     """Return a result that sends the message, unless the execution has already sent one with this
     key."""
     poll = context.poll
-    if key in poll.memory.notified:
+    if key in poll.history.notified:
         return DutyResult(context)
-    history = replace(poll.memory, notified=(*poll.memory.notified, key))
-    return DutyResult(replace(context, poll=replace(poll, memory=history)), [message])
+    history = replace(poll.history, notified=(*poll.history.notified, key))
+    return DutyResult(replace(context, poll=replace(poll, history=history)), [message])

@@ -15,9 +15,11 @@ from quorumshift.guard.model.state import GuardState
 def list_revisions(services: Services, state: GuardState) -> list[str]:
     """Return the revisions whose storage :func:`mark_tasks` compares."""
     revisions = {service.primary.revision for service in services}
-    revisions |= {task.version.revision for service in services for task in service.wanted}
+    revisions |= {task.version.revision for service in services for task in service.wanted_tasks}
     revisions |= {_revision_to_restore(service, state.record) for service in services}
-    revisions |= {_previous_revision(service, state) for service in services if service.replaced}
+    revisions |= {
+        _previous_revision(service, state) for service in services if service.outdated_deployments
+    }
     return sorted(filter(None, revisions))
 
 
@@ -65,13 +67,15 @@ def _previous_revision(service: ServiceState, state: GuardState) -> str:
 
 
 def _revision_to_restore(service: ServiceState, record: DeploymentRecord | None) -> str:
-    return record.good(service.name).revision if record and not record.is_finished else ""
+    return (
+        record.get_good_version(service.name).revision if record and not record.is_finished else ""
+    )
 
 
 def _find_unproven(service: ServiceState, record: DeploymentRecord | None) -> set[str]:
     """Return the tasks that an unfinished change has started, other than for its rollback."""
     if record is None or record.is_finished:
         return set()
-    is_restored = record.rolls_back and record.is_back(service)
-    restored = {task.arn for task in service.current} if is_restored else set()
-    return record.suspect_tasks(service) - restored
+    is_restored = record.rolls_back and record.is_on_good_version(service)
+    restored = {task.arn for task in service.primary_tasks} if is_restored else set()
+    return record.find_suspect_tasks(service) - restored

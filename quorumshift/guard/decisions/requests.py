@@ -17,10 +17,10 @@ from quorumshift.domain.maintenance.plan import DUE
 from quorumshift.domain.request.request import PREVIOUS, SKIP, Request
 from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.domain.serialization import get_mapping
-from quorumshift.guard.decisions.change.irreversible import converts
+from quorumshift.guard.decisions.change.irreversible import converts_data_on_start
 from quorumshift.guard.model.actions import Overrule
 from quorumshift.guard.model.events import Requested, TransitionContext
-from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord, id_for
+from quorumshift.guard.model.record import ECS_LAG_SECONDS, DeploymentRecord, derive_record_id
 from quorumshift.guard.model.services import Services
 from quorumshift.guard.model.state import GuardState
 
@@ -36,7 +36,7 @@ _KEYS_INCOMPATIBLE_WITH_FOLLOW = {"image", "source", "taskDefinition", "applySet
 
 
 @dataclass(frozen=True, slots=True)
-class Translated:
+class TranslatedRequest:
     """A guard request, adapted for the validation that all engines share."""
 
     given: Any
@@ -57,7 +57,7 @@ class Translated:
 
 def translate(
     execution_input: Any, services: Sequence[str], restartable: Sequence[str], *, automatic: bool
-) -> Translated:
+) -> TranslatedRequest:
     """Translate an execution's input. ``restartable``: those ``services`` that the operator may
     restart alone. Raises ``InvalidRequest``."""
     if isinstance(execution_input, dict) and RESTART in execution_input:
@@ -66,10 +66,10 @@ def translate(
         )
     if isinstance(execution_input, dict) and FOLLOW in execution_input:
         return _translate_follow(dict(execution_input), automatic=automatic)
-    return Translated(execution_input)
+    return TranslatedRequest(execution_input)
 
 
-def _translate_follow(execution_input: dict[str, Any], *, automatic: bool) -> Translated:
+def _translate_follow(execution_input: dict[str, Any], *, automatic: bool) -> TranslatedRequest:
     """Translate a ``follow`` request. ECS has already begun, so validation bypasses any freeze. The
     original setting is then restored, so that the freeze still holds the nodes."""
     if (
@@ -82,10 +82,14 @@ def _translate_follow(execution_input: dict[str, Any], *, automatic: bool) -> Tr
     overrides = {"overrideFreeze": execution_input.get("overrideFreeze", ""), FOLLOW: True}
     if automatic:  # two reconcilers may each have started one
         overrides["whenBusy"] = SKIP
-    return Translated({"overrideFreeze": FOLLOW, **execution_input}, overrides, {FOLLOW: True})
+    return TranslatedRequest(
+        {"overrideFreeze": FOLLOW, **execution_input}, overrides, {FOLLOW: True}
+    )
 
 
-def _translate_restart(execution_input: dict[str, Any], services: Sequence[str]) -> Translated:
+def _translate_restart(
+    execution_input: dict[str, Any], services: Sequence[str]
+) -> TranslatedRequest:
     """Translate a request to restart a service.
 
     It deploys nothing new, and the node may be why an alarm fires or a snapshot fails. So no alarm,
@@ -104,7 +108,7 @@ def _translate_restart(execution_input: dict[str, Any], services: Sequence[str])
             f"restart: must be one of cluster.services ({', '.join(services) or 'none'}), and can "
             "only be combined with description and initiator"
         )
-    return Translated(
+    return TranslatedRequest(
         {"overrideFreeze": RESTART, "approval": False, **execution_input}, overrides, {DUE: due}
     )
 
@@ -114,7 +118,7 @@ def is_automatic(data: DeployState) -> bool:
     return data.execution.name.startswith(f"{FOLLOW}-")
 
 
-def goes_back(request: Request) -> bool:
+def is_rollback_request(request: Request) -> bool:
     """Whether the operator requests a version that has run before."""
     return request.as_served or request.task_definition == PREVIOUS
 
@@ -122,16 +126,16 @@ def goes_back(request: Request) -> bool:
 def is_repair_by_request(data: DeployState) -> bool:
     """Whether this kind of request needs no healthy cluster: a ``follow``, a restart or a
     rollback."""
-    return bool(data.data.get(FOLLOW) or data.request.restart) or goes_back(data.request)
+    return bool(data.data.get(FOLLOW) or data.request.restart) or is_rollback_request(data.request)
 
 
 def awaits_fix(state: GuardState, services: Services) -> bool:
     """Whether every request counts as a repair, because a deployment is held or failed shortly
     after finishing."""
-    return bool(state.record and state.record.holds(services)) or state.has_failed_late
+    return bool(state.record and state.record.is_still_held(services)) or state.has_failed_late
 
 
-def requested(data: DeployState, firing: Mapping[str, float]) -> Requested:
+def build_requested_event(data: DeployState, firing: Mapping[str, float]) -> Requested:
     """Build the event that begins an execution's deployment. ``firing`` maps each firing alarm to
     the time when it started."""
     lacks_snapshot = "no snapshot was saved" if data.snapshot else ""
@@ -141,15 +145,15 @@ def requested(data: DeployState, firing: Mapping[str, float]) -> Requested:
         revision=data.revision.new,
         automatic=is_automatic(data),
         irreversible=data.irreversible,
-        unfit=data.revision.unfit,
+        unguardable_reason=data.revision.unfit,
         due={task: ReplacementReason(why) for task, why in get_mapping(data.data, DUE).items()},
-        firing=tuple(firing),
+        firing_alarms=tuple(firing),
         firing_since=firing,
         lacks_snapshot=data.saved.error if data.saved else lacks_snapshot,
     )
 
 
-def overrules(data: DeployState) -> list[Overrule]:
+def list_overrules(data: DeployState) -> list[Overrule]:
     """Return an action that logs each safeguard that the operator's request overrides. Restarts and
     automatic requests have none, because the guard sets their options."""
     request = data.request
@@ -160,7 +164,7 @@ def overrules(data: DeployState) -> list[Overrule]:
         "skip baking": request.skip_bake,
         "ignore alarms": request.ignore_alarms or request.ignore_firing_alarms,
     }
-    deployment_id = id_for(data.execution.id)
+    deployment_id = derive_record_id(data.execution.id)
     actions = [
         Overrule(option, node=deployment_id, why=request.description)
         for option, is_set in options.items()
@@ -173,10 +177,10 @@ def overrules(data: DeployState) -> list[Overrule]:
 
 def is_followed_by(record: DeploymentRecord, execution: LastExecution, now: float) -> bool:
     """Whether the deployment's execution is running, or may be too new to be listed."""
-    return execution.running or (not execution.arn and now - record.began < LAG_SECONDS)
+    return execution.running or (not execution.arn and now - record.began < ECS_LAG_SECONDS)
 
 
-def promises(record: DeploymentRecord, context: TransitionContext) -> dict[str, Any]:
+def build_start_details(record: DeploymentRecord, context: TransitionContext) -> dict[str, Any]:
     """Return the details for the notification that a deployment has started."""
     is_rollback_forbidden = record.started_externally and not context.roll_back_others
     bakes = not (record.rolls_back or record.baked or Rule.BAKING in record.skips)
@@ -185,7 +189,9 @@ def promises(record: DeploymentRecord, context: TransitionContext) -> dict[str, 
         "restores": record.rolls_back,
         "adoptsLeftovers": True,
         "pausedBy": record.paused_by,
-        "heldIfBad": is_rollback_forbidden or not record.has_way_back(context.services),
-        "converts": any(converts(record, service, context) for service in context.services),
+        "heldIfBad": is_rollback_forbidden or not record.has_rollback_target(context.services),
+        "converts": any(
+            converts_data_on_start(record, service, context) for service in context.services
+        ),
         "bakeSeconds": context.bake_seconds if bakes else 0,
     }

@@ -24,12 +24,16 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from quorumshift.domain.cluster.observation import Node, quorum
-from quorumshift.domain.handover.locks import has_external_protection, has_our_lock, lock_step
+from quorumshift.domain.handover.locks import build_lock_step, has_external_protection, has_our_lock
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.rules import Gate
 from quorumshift.guard.decisions.gates import GateContext, closed_gates
 from quorumshift.guard.decisions.node_history import started_nodes
-from quorumshift.guard.decisions.outage import LASTING_SECONDS, known_broken, says_leaderless
+from quorumshift.guard.decisions.outage import (
+    LASTING_SECONDS,
+    list_confirmed_broken_nodes,
+    nodes_report_no_leader,
+)
 from quorumshift.guard.decisions.rules import RULES
 from quorumshift.guard.model.observation import Observation
 from quorumshift.guard.model.poll_state import PollState
@@ -43,7 +47,7 @@ def is_due(poll: PollState) -> bool:
     """Whether the outage has outlasted an election, and ECS has had time to show the last
     release."""
     releases = [step.at for step in poll.steps[-1:] if step.kind is StepKind.RELEASE]
-    return poll.at - max([poll.memory.down_since or poll.at, *releases]) >= LASTING_SECONDS
+    return poll.at - max([poll.history.down_since or poll.at, *releases]) >= LASTING_SECONDS
 
 
 def gate_against_rescue(context: GateContext) -> Gate | None:
@@ -61,20 +65,20 @@ def next_release(
     """Return the release that lets this execution make progress without a quorum."""
     if gate_against_rescue(GateContext(observation, poll, record)):
         return None
-    if record.rolls_back or record.restarts:
+    if record.rolls_back or record.restarted_service:
         step = release_broken_node(observation, services)
-        if step or record.restarts or record.is_back_everywhere(observation.services):
+        if step or record.restarted_service or record.all_on_good_version(observation.services):
             return step  # otherwise, a serial revert may be waiting at a healthy node
-    if not poll.memory.outage_is_unrelated:
+    if not poll.history.outage_is_unrelated:
         return None
-    since = poll.memory.down_since or poll.at
-    names = record.judged_targets(observation.services) or record.targets
+    since = poll.history.down_since or poll.at
+    names = record.find_targets_to_assess(observation.services) or record.targets
     reached = [service for service in services if service.name in names]
     tasks = {task for service in reached for task in service.current}
     return release_for_fix(
         observation,
         reached,
-        [node for node in started_nodes(observation, record, poll.memory) if node.task in tasks],
+        [node for node in started_nodes(observation, record, poll.history) if node.task in tasks],
         has_rescued=any(step.rescues and step.at >= since for step in poll.steps),
     )
 
@@ -82,10 +86,12 @@ def next_release(
 def release_broken_node(observation: Observation, services: Sequence[ServiceTasks]) -> Step | None:
     """Release a broken node for a rollback or a restart. A node that still responds is kept,
     because its replacement might not start."""
-    cluster = observation.facts.observation
+    cluster = observation.analysis.observation
     if _find_unprotected_tasks(observation):
         return None  # a replacement gets its lock once it responds
-    return _release_first(known_broken(cluster, observation.services), observation, services)
+    return _release_first(
+        list_confirmed_broken_nodes(cluster, observation.services), observation, services
+    )
 
 
 def release_for_fix(
@@ -101,12 +107,12 @@ def release_for_fix(
     may begin at a healthy node, so that is released too if the nodes report no leader. It may have
     been the last one to respond, in which case ``has_rescued`` stands in for its report.
     """
-    cluster = observation.facts.observation
+    cluster = observation.analysis.observation
     if len(new) >= quorum(cluster.desired) or not _have_started(new, observation):
         return None  # if a majority of new nodes hasn't ended the outage, this is no fix
-    candidates = known_broken(cluster, observation.services)
+    candidates = list_confirmed_broken_nodes(cluster, observation.services)
     none_responds = not observation.responding
-    if says_leaderless(cluster) or (has_rescued and none_responds):
+    if nodes_report_no_leader(cluster) or (has_rescued and none_responds):
         candidates += cluster.nodes
     return _release_first(candidates, observation, services)
 
@@ -114,14 +120,14 @@ def release_for_fix(
 def _have_started(new: Collection[Node], observation: Observation) -> bool:
     """Whether each new node responds. etcd serves no client until it has joined a quorum, so while
     too few nodes are up for one, a task that ECS reports as healthy is enough."""
-    cluster = observation.facts.observation
+    cluster = observation.analysis.observation
     silent = [node for node in new if not node.report]
     up = len(silent) + len(observation.responding)
     running = {
         task.arn
         for service in observation.services
-        for task in service.current
-        if task.healthy and not service.failures(service.primary.id)
+        for task in service.primary_tasks
+        if task.healthy and not service.list_task_failures(service.primary.id)
     }
     return all(
         up < quorum(cluster.desired) and node.ready and node.task in running for node in silent
@@ -156,5 +162,5 @@ def _release_first(
         if node.task in outdated & with_volume and not has_external_protection(
             node, observation.at
         ):
-            return lock_step(StepKind.RELEASE, [node], RESCUED)
+            return build_lock_step(StepKind.RELEASE, [node], RESCUED)
     return None

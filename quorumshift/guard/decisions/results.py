@@ -21,21 +21,23 @@ from quorumshift.guard.model.actions import (
     StartExecution,
     TakeStep,
 )
-from quorumshift.guard.model.cache import Applied
+from quorumshift.guard.model.cache import AppliedChange
 from quorumshift.guard.model.journals import Identity, Journal
 from quorumshift.guard.model.loop_context import LoopContext, Notes
-from quorumshift.guard.model.poll_state import MOST_ITEMS, Compared, DoneStep
+from quorumshift.guard.model.poll_state import MAX_HISTORY_ITEMS, ComparisonHistory, DoneStep
 
 
-def after_event(context: LoopContext, applied: Applied) -> LoopContext:
+def record_event_result(context: LoopContext, applied: AppliedChange) -> LoopContext:
     """Add an applied event to the context. An execution also caches the updated record."""
     cache = context.poll.cache
     return replace(
-        context, applied=applied, poll=replace(context.poll, cache=cache and applied.kept_in(cache))
+        context,
+        applied=applied,
+        poll=replace(context.poll, cache=cache and applied.update_cache(cache)),
     )
 
 
-def after_action(context: LoopContext, action: Action, result: Result) -> LoopContext:
+def record_action_result(context: LoopContext, action: Action, result: Result) -> LoopContext:
     """Add an action's value or error to the context, for later duties and rounds to use."""
     notes = context.notes
     poll = context.poll
@@ -47,18 +49,18 @@ def after_action(context: LoopContext, action: Action, result: Result) -> LoopCo
         case RenewLocks(node=service) if result.error and service:
             notes = replace(notes, failed=(*notes.failed, str(result.error)))
         case Append() | AddEvidence() if result.error:
-            cache = poll.cache and pacing.without_table(poll.cache, result.at)
+            cache = poll.cache and pacing.postpone_table_reads(poll.cache, result.at)
             return replace(context, poll=replace(poll, cache=cache))
         case Append(value=Identity() as identity):
             poll = replace(poll, cache=poll.cache and replace(poll.cache, identity=identity))
             return replace(context, poll=poll).with_input(LoopContext.identity, identity)
         case CompareCopies() if result.value:
-            copies = Compared.after(
-                poll.memory.copies, result.value, context.observation.facts, result.at
+            copies = ComparisonHistory.from_result(
+                poll.history.copies, result.value, context.observation.analysis, result.at
             )
             return replace(
                 context,
-                poll=replace(poll, memory=replace(poll.memory, copies=copies)),
+                poll=replace(poll, history=replace(poll.history, copies=copies)),
                 next_round_seconds=0,
             )
         case _:
@@ -80,7 +82,7 @@ def _update_notes(notes: Notes, action: Action, result: Result) -> Notes:
         case ClaimTurn():  # a failed write may have been stored, so others may rely on us
             return replace(notes, has_turn=bool(result.value or result.error))
         case Bootstrap():
-            return replace(notes, no_cluster=result.value)
+            return replace(notes, no_cluster_reason=result.value)
     return notes
 
 
@@ -99,7 +101,7 @@ def _record_step(context: LoopContext, action: TakeStep, at: float) -> LoopConte
         return replace(context, next_round_seconds=pacing.pause_after(steps[-1], at))
     return replace(
         context,
-        poll=replace(context.poll, steps=(*steps, done_step)[-MOST_ITEMS:]),
+        poll=replace(context.poll, steps=(*steps, done_step)[-MAX_HISTORY_ITEMS:]),
         next_round_seconds=0,
     )
 
@@ -110,7 +112,7 @@ def _record_failed_step(context: LoopContext, action: TakeStep, error: Exception
     why = f"{action.step.kind} {action.node} failed: {error}"
     context = context.with_notes(replace(context.notes, failed=(*context.notes.failed, why)))
     poll = replace(context.poll, waits_for=why)
-    is_lasting = action.cluster.at - poll.memory.progress_at >= pacing.LONGEST_POLL
+    is_lasting = action.cluster.at - poll.history.progress_at >= pacing.MAX_POLL_SECONDS
     if is_lasting or isinstance(error, ChangeRefused):
         return replace(
             context, poll=replace(poll, rule=Rule.STEP_REFUSED), next_round_seconds=pacing.BUSY

@@ -11,11 +11,16 @@ from datetime import datetime
 
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.request.request import CURRENT, Request
-from quorumshift.guard.decisions.requests import FOLLOW, goes_back
+from quorumshift.guard.decisions.requests import FOLLOW, is_rollback_request
 from quorumshift.guard.model.actions import Deploy, Register, RegisterUnpinned, RegisterWithImage
 from quorumshift.guard.model.poll_state import PollState
 from quorumshift.guard.model.record import DeploymentRecord
-from quorumshift.guard.model.services import EcsDeploymentRef, Services, ServiceState, select
+from quorumshift.guard.model.services import (
+    EcsDeploymentRef,
+    Services,
+    ServiceState,
+    select_services,
+)
 from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.versions import Versions
 
@@ -45,7 +50,7 @@ def wanted_revisions(data: DeployState, services: Services) -> Mapping[str, str 
     return wanted
 
 
-def first_deployments(
+def plan_first_deployments(
     data: DeployState,
     state: GuardState,
     services: Services,
@@ -65,7 +70,7 @@ def first_deployments(
         if is_retry and primary.at >= began and primary.revision == revision:
             planned[name] = primary
         else:
-            parameters = state.parameters_for(by_name[name], setups.get(name, ""))
+            parameters = state.build_setup_parameters(by_name[name], setups.get(name, ""))
             planned[name] = Deploy(revision, parameters, node=name, why=data.request.description)
     return planned
 
@@ -73,16 +78,19 @@ def first_deployments(
 def _get_withdrawn_versions(state: GuardState, services: Services) -> Versions:
     """Return the versions that a held deployment has withdrawn from the services whose nodes it
     hadn't replaced."""
-    return state.record.withdrawn if state.record and state.record.holds(services) else {}
+    return state.record.withdrawn if state.record and state.record.is_still_held(services) else {}
 
 
-def updated_by_tool(state: GuardState, services: Services) -> list[ServiceState]:
+def list_externally_updated(state: GuardState, services: Services) -> list[ServiceState]:
     """Return the services that somebody else has updated so far."""
-    names = state.changed(services).keys() - _get_withdrawn_versions(state, services).keys()
-    return select(services, names)
+    names = (
+        state.find_deployments_to_follow(services).keys()
+        - _get_withdrawn_versions(state, services).keys()
+    )
+    return select_services(services, names)
 
 
-def newly_updated(
+def list_newly_updated(
     last: PollState, record: DeploymentRecord, services: Services
 ) -> list[ServiceState]:
     """Return the services that somebody else has updated since the last poll."""
@@ -91,18 +99,18 @@ def newly_updated(
     return [
         service
         for service in services
-        if service.replaced and service.primary.id not in record.failed_deployment_ids
-        if last.memory.targets.get(service.name) != service.primary
+        if service.outdated_deployments and service.primary.id not in record.failed_deployment_ids
+        if last.history.targets.get(service.name) != service.primary
     ]
 
 
-def followed_change(
+def find_followed_change(
     state: GuardState, services: Services, *, automatic: bool
 ) -> tuple[str, str | Register]:
     """Return the old and new revisions of the first service that another tool is deploying. An
     ``automatic`` execution prefers services whose deployment hasn't failed, because only the
     operator may continue a bad version."""
-    changed = state.changed(services)
+    changed = state.find_deployments_to_follow(services)
     record = state.record
     candidates = services
     if record and record.failed_deployment_ids and not record.is_finished and automatic:
@@ -112,18 +120,20 @@ def followed_change(
             if service.primary.id not in record.failed_deployment_ids
         )
         candidates = [
-            service for service in not_failed if service.name in changed or record.is_back(service)
+            service
+            for service in not_failed
+            if service.name in changed or record.is_on_good_version(service)
         ] or services
-    updated = select(candidates, changed) or candidates[:1]
+    updated = select_services(candidates, changed) or candidates[:1]
     # The tool may be about to replace a leftover, so prefer one of its own deployments.
     leftovers = [*record.targets.values(), *record.rollback_deployments.values()] if record else []
     first = min(updated, key=lambda service: service.primary in leftovers)
     new = _get_withdrawn_versions(state, services).get(first.name, first.primary).revision
     old = state.good[first.name].revision
-    return old, (RegisterUnpinned(new) if state.asks_for_tag(first) else new)
+    return old, (RegisterUnpinned(new) if state.needs_unpinning(first) else new)
 
 
-def versions_beside(
+def find_rollback_versions(
     state: GuardState, services: Services, request: Request, revision: str
 ) -> Versions:
     """Return every service's version from when the first service ran ``revision`` (an ARN) as its
@@ -131,12 +141,14 @@ def versions_beside(
     first = services[0]
     if request.has_image or request.task_definition in (None, CURRENT):
         return {}
-    if (request.every_node or revision == first.primary.revision) and not goes_back(request):
+    if (request.every_node or revision == first.primary.revision) and not is_rollback_request(
+        request
+    ):
         return {}
     return next(
         (
             versions
-            for versions in state.ways_back(services)
+            for versions in state.iter_rollback_versions(services)
             if versions[first.name].revision == revision
         ),
         {},
@@ -149,10 +161,10 @@ def edits_first_service(
     """Whether the request names a ``revision`` (ARN) whose settings other services may lack."""
     if len(services) == 1 or request.task_definition in (None, CURRENT):
         return False
-    return not versions_beside(state, services, request, revision)
+    return not find_rollback_versions(state, services, request, revision)
 
 
-def changing(services: Services, versions: Versions) -> list[str]:
+def list_services_to_roll_back(services: Services, versions: Versions) -> list[str]:
     """Return the services that a rollback to these versions deploys."""
     unchanged = {
         service.name
@@ -162,7 +174,13 @@ def changing(services: Services, versions: Versions) -> list[str]:
     return [service.name for service in services if service.name not in unchanged]
 
 
-def previous(state: GuardState, services: Services) -> str:
+def find_previous_revision(state: GuardState, services: Services) -> str:
     """Return the revision ARN that a rollback deploys to the first service, or an empty string if
     none is stored."""
-    return next((versions[services[0].name].revision for versions in state.ways_back(services)), "")
+    return next(
+        (
+            versions[services[0].name].revision
+            for versions in state.iter_rollback_versions(services)
+        ),
+        "",
+    )

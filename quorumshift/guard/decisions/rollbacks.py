@@ -33,27 +33,33 @@ def send_back(
     digests. A ``Deploy`` restarts them, but can also correct percentages that would make the
     rollback lose the quorum. Whoever deployed may have reset those.
     """
-    good = record.good(service.name)
+    good = record.get_good_version(service.name)
     is_bad = service.primary.id in record.failed_deployment_ids
-    is_unsafe = (is_bad and has_twins and service.runs_twice) or (percentages and service.replaced)
+    is_unsafe = (is_bad and has_twins and service.has_overlapping_tasks) or (
+        percentages and service.outdated_deployments
+    )
     abandon = Abandon(node=service.name, why=record.message)
-    if record.is_back(service) and not is_unsafe:
-        return abandon if service.replaced and is_bad else None  # the same version has failed
+    if record.is_on_good_version(service) and not is_unsafe:
+        return (
+            abandon if service.outdated_deployments and is_bad else None
+        )  # the same version has failed
     deploy = Deploy(
         RegisterVersion(good),
-        {**percentages, **state.parameters_for(service, good.setup)},
+        {**percentages, **state.build_setup_parameters(service, good.setup)},
         if_full=abandon,  # if that does not lead back, the polls try again
         node=service.name,
         why=f"Rollback: {record.message}",
     )
-    if is_unsafe or not (service.fallback and good.is_same(service.fallback)):
+    if is_unsafe or not (
+        service.ecs_rollback_version and good.is_same(service.ecs_rollback_version)
+    ):
         return deploy
     # ECS may roll back with a new deployment, whose tag may name the bad image.
     limit = service.primary.at if good.digest_of_tag else None
     return replace(abandon, otherwise=deploy, no_newer_than=limit)
 
 
-def attempts(
+def list_rollback_attempts(
     action: Abandon | Deploy, *, restores_revision: bool
 ) -> list[tuple[Abandon | Deploy, tuple[str, ...]]]:
     """Return a rollback's action and its fallbacks, each with the settings that it omits."""
@@ -61,7 +67,7 @@ def attempts(
     if deploy is None:
         return [(action, ())]
     planned: list[tuple[Abandon | Deploy, tuple[str, ...]]] = [(action, ())]
-    for omitted in service_settings.omissions(
+    for omitted in service_settings.list_retry_omissions(
         deploy.parameters, restores_revision=restores_revision
     ):
         parameters = {
@@ -71,7 +77,7 @@ def attempts(
     return planned
 
 
-def withdrawals(outcome: Outcome) -> list[Abandon]:
+def plan_withdrawals(outcome: Outcome) -> list[Abandon]:
     """Return the actions that make the old tasks of the untouched services current again."""
     why = "Withdrawing the deployment before the locks expire, because ECS is not renewing them."
     return [Abandon(node=service, why=why) for service in outcome.withdraws]

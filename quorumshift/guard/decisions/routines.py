@@ -52,8 +52,8 @@ _STATE_DUTIES = (
 
 POLL = Routine(
     (
-        deployment.store_snapshot,
-        deployment.obey_older_stop,
+        deployment.store_snapshot_result,
+        deployment.apply_legacy_stop,
         deployment.decide_and_save,
         deployment.adopt_decision,
         deployment.outdate_snapshot,
@@ -71,7 +71,7 @@ POLL = Routine(
         warnings.warn_of_delay,
         deployment.poll_again_or_return,
     ),
-    deployment.after_error,
+    deployment.recover_from_error,
 )
 """An execution follows its deployment or rollback."""
 
@@ -86,7 +86,7 @@ REPAIR = Routine(
         reports.report_no_ready_node,
         repair.repair_again_or_return,
     ),
-    repair.after_error,
+    repair.recover_from_error,
 )
 
 WATCH = Routine((repair.end_watch, *_STATE_DUTIES, repair.watch_again))
@@ -94,13 +94,13 @@ WATCH = Routine((repair.end_watch, *_STATE_DUTIES, repair.watch_again))
 EVENT = Routine(
     (
         reconciler.remove_dead_voters,
-        reconciler.leave_to_execution,
+        reconciler.defer_to_execution,
         reconciler.share_observation,
         reconciler.bootstrap,
         steps.take_shared_steps,
         steps.renew_locks,
         reconciler.forget_emptied_cluster,
-        reconciler.obey_older_acceptance,
+        reconciler.apply_legacy_acceptance,
         steps.store_members,
         *_STATE_DUTIES,
         reconciler.report_lost_members,
@@ -120,15 +120,15 @@ SCHEDULE = Routine(
     (
         steps.renew_all_locks,
         *EVENT.duties,
-        reports.confirm_troubles,
+        reports.confirm_problems,
         reports.report_gaps,
-        all_clear.report_ends,
+        all_clear.resolve_alerts,
         reports.report_health,
         reports.measure_tolerance,
         reconciler.store_log_position,
         reconciler.finish_replacement,
         backups.end_series,
-        backups.report_missing,
+        backups.report_missing_snapshot,
     )
 )
 
@@ -146,17 +146,17 @@ OBSERVE = Routine(
 OBSERVE_ON_SCHEDULE = Routine(
     (
         *OBSERVE.duties,
-        observing.report_other_ends,
+        observing.resolve_remaining_alerts,
         reports.measure_tolerance,
         backups.end_series,
-        backups.report_missing,
+        backups.report_missing_snapshot,
     ),
     takes_steps=False,
 )
 
 OBSERVE_CLOSELY = Routine(
     (
-        observing.count_observation,
+        observing.record_observation,
         observing.report_condition,
         observing.report_deployment,
         observing.observe_again_or_return,
@@ -170,7 +170,7 @@ WITHOUT_TABLE = Routine((steps.take_shared_steps, steps.renew_locks))
 didn't respond."""
 
 
-def without_table(context: LoopContext, allowed: tuple[StepKind, ...]) -> LoopContext:
+def build_context_without_table(context: LoopContext, allowed: tuple[StepKind, ...]) -> LoopContext:
     """Build the context for ``WITHOUT_TABLE``, with an empty state and any cached identity, so that
     neither is read from DynamoDB. ``allowed`` lists the kinds of step that it may take."""
     notes = Notes(allowed_steps=allowed, has_renewed=context.notes.has_renewed)

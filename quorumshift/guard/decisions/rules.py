@@ -74,15 +74,15 @@ RULES: dict[Rule, Row] = {
     Rule.TWINS: ForOneNode(holds=lambda planner, _: planner.has_twins()),
     Rule.CLUSTER_UNKNOWN: ForOneNode(holds=lambda planner, _: not planner.known),
     Rule.SERVICE_MISSING: ForAllNodes(
-        holds=lambda context: context.observation.missing,
+        holds=lambda context: context.observation.missing_services,
         sentence=lambda context: (
-            f"ECS service {and_list(context.observation.missing)} no longer exists."
+            f"ECS service {and_list(context.observation.missing_services)} no longer exists."
         ),
         during=During.IDLE,
         undoes_swap=True,
     ),
     Rule.BAD_VERSION: ForAllNodes(
-        holds=lambda context: context.poll.memory.fault,
+        holds=lambda context: context.poll.history.fault,
         sentence=lambda context: context.why_bad,
         during=During.DEPLOYMENT | During.ROLLBACK,
         undoes_swap=True,
@@ -147,7 +147,7 @@ RULES: dict[Rule, Row] = {
     Rule.APPROVAL: ForAllNodes(
         holds=lambda context: context.nodes_left and context.unapproved,
         sentence=lambda context: (
-            f"Waiting for `quorumshift approve` {place_of(context.unapproved[0])}."
+            f"Waiting for `quorumshift approve` {describe_approval_point(context.unapproved[0])}."
         ),
         until_deadline=True,
         at_deadline="it was never approved",
@@ -157,7 +157,7 @@ RULES: dict[Rule, Row] = {
     ),
     Rule.FREEZE: ForAllNodes(
         holds=lambda context: context.nodes_left and context.is_frozen,
-        sentence=lambda context: context.observation.frozen,
+        sentence=lambda context: context.observation.freeze_reason,
         risk="nodes will be replaced during the freeze",
         until_deadline=True,
         lets_fix_in=True,
@@ -212,7 +212,7 @@ def row_of(rule: Rule | None) -> Row:
     return RULES[rule] if rule else _NO_RULE
 
 
-def place_of(point: ApprovalPoint) -> str:
+def describe_approval_point(point: ApprovalPoint) -> str:
     """Say where a rolling deployment waits for this approval."""
     return (
         "before replacing the first node" if point is TRAFFIC else "after replacing the first node"

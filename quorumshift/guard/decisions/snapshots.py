@@ -14,7 +14,7 @@ from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.execution_state import DeployState, SavedSnapshot
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Rule
-from quorumshift.guard.decisions.change.continuation import earlier_part
+from quorumshift.guard.decisions.change.continuation import find_earlier_part
 from quorumshift.guard.decisions.requests import FOLLOW, awaits_fix, is_repair_by_request
 from quorumshift.guard.model.actions import SaveSnapshot
 from quorumshift.guard.model.poll_state import PollState
@@ -45,7 +45,8 @@ def keeps_earlier_snapshot(
         )
     return (
         record.started_externally
-        and earlier_part(state, services, state.changed(services), now) is not None
+        and find_earlier_part(state, services, state.find_deployments_to_follow(services), now)
+        is not None
     )
 
 
@@ -72,9 +73,9 @@ def is_due(poll: PollState, last: SavedSnapshot | None) -> bool:
 def is_outdated(snapshot: SavedSnapshot, poll: PollState) -> bool:
     """Whether the deployment has waited since this snapshot, and needs another. If a node has
     been replaced meanwhile, another would overwrite the only copy from before the new version."""
-    return snapshot.at == poll.memory.outdated_snapshot and not has_begun(poll)
+    return snapshot.at == poll.history.outdated_snapshot and not has_begun(poll)
 
 
 def has_begun(poll: PollState) -> bool:
     """Whether a node has been touched, so that a new snapshot might have the new version's data."""
-    return bool(poll.memory.checked) or any(step.kind is not StepKind.LOCK for step in poll.steps)
+    return bool(poll.history.checked) or any(step.kind is not StepKind.LOCK for step in poll.steps)

@@ -10,10 +10,10 @@ minutes before it suggests ``unlock``.
 
 from __future__ import annotations
 
-from quorumshift.domain.cluster.health import alarms
+from quorumshift.domain.cluster.health import describe_server_alarms
 from quorumshift.domain.rules import Gate, Rule
 from quorumshift.guard.decisions.outage import LASTING_SECONDS
-from quorumshift.guard.decisions.problem_nodes import nodes_in_the_way
+from quorumshift.guard.decisions.problem_nodes import list_blocking_nodes
 from quorumshift.guard.decisions.rules import RISKS_OF_SKIPPING
 from quorumshift.guard.model.moves import Move
 from quorumshift.guard.model.observation import Observation
@@ -37,7 +37,11 @@ def is_outage(observation: Observation, history: PollHistory) -> bool:
     """Whether the cluster rejects writes, or has been down for longer than an election takes."""
     now = observation.at
     is_down = now - (history.down_since or now) >= LASTING_SECONDS
-    return is_down or stays_unready(history, now) or bool(alarms(observation.facts.observation))
+    return (
+        is_down
+        or stays_unready(history, now)
+        or bool(describe_server_alarms(observation.analysis.observation))
+    )
 
 
 def stays_unready(history: PollHistory, now: float) -> bool:
@@ -45,16 +49,18 @@ def stays_unready(history: PollHistory, now: float) -> bool:
     return now - (history.none_ready_since or now) >= RESTART_SECONDS
 
 
-def advice(observation: Observation, history: PollHistory, gate: Gate | None, move: Move) -> str:
+def advise_unblocking(
+    observation: Observation, history: PollHistory, gate: Gate | None, move: Move
+) -> str:
     """Return how to unblock the deployment, or an empty string if it isn't prolonging an outage."""
     if stays_unready(history, observation.at):
         # The new node may only be loading its data, so ``nextCommand`` must not offer this.
         unlocks = (
             f". If this deployment is the fix, `unlock {name}` lets it replace the next node"
-            for name in nodes_in_the_way(observation)
+            for name in list_blocking_nodes(observation)
         )
         return READ_LOGS + next(unlocks, "")
-    if not (move.due and alarms(observation.facts.observation)) or move.compare:
+    if not (move.due and describe_server_alarms(observation.analysis.observation)) or move.compare:
         return ""
     rule = gate.rule if gate else move.rule or move.due[0].rule
     if rule not in _COMMANDS:

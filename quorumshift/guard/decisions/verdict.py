@@ -26,14 +26,14 @@ from quorumshift.domain.deployment.poll import (
     DeploymentAssessment,
     DeploymentDecision,
     failure_limit,
-    first_fault,
+    find_version_fault,
 )
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.locks import has_our_lock
 from quorumshift.domain.rules import Rule
 from quorumshift.domain.text import and_list, comma_list
 from quorumshift.guard.decisions.availability import find_static_outage
-from quorumshift.guard.decisions.copies import current
+from quorumshift.guard.decisions.copies import get_valid_comparison
 from quorumshift.guard.decisions.node_history import (
     list_cluster_alarms,
     new_nodes,
@@ -43,26 +43,26 @@ from quorumshift.guard.decisions.outage import (
     LASTING_SECONDS,
 )
 from quorumshift.guard.decisions.rules import row_of
-from quorumshift.guard.decisions.waits import counts_against, has_waited
+from quorumshift.guard.decisions.waits import counts_against_version, has_waited
 from quorumshift.guard.model.observation import GuardSettings, Observation
 from quorumshift.guard.model.poll_state import (
     PollHistory,
     PollState,
 )
-from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord, RecordStatus
-from quorumshift.guard.model.services import deployment_ids, select, why_twins
+from quorumshift.guard.model.record import ECS_LAG_SECONDS, DeploymentRecord, RecordStatus
+from quorumshift.guard.model.services import deployment_ids, select_services, why_twins
 
 HELD = "DeploymentHeld"
 FROZEN = "DeploymentsFrozen"
 TWINS = "TwinsStarted"
 LOCKS_RUN_OUT = "LocksRunOut"
 OVERDUE = "DeadlinePassed"
-OF_THE_CLUSTER = ("AlarmRang", "ClusterInDanger")
+CLUSTER_WIDE_ERRORS = ("AlarmRang", "ClusterInDanger")
 """The errors that name no task."""
 NOTHING_TO_UNDO = "the version did not change, so there is nothing to roll back to"
-MOST_ELECTIONS = 3
+ELECTION_LIMIT = 3
 """This many elections during one node's replacement or bake fail the deployment."""
-MOST_SETBACKS = 2
+SETBACK_LIMIT = 2
 """This many restarts of the bake fail the deployment. A server that restarts inside its task leaves
 no stopped task, so this is the only sign of it."""
 _LOADING_SECONDS = 120.0
@@ -84,7 +84,7 @@ def is_old_version_down(
     """
     if not history.outage_is_unrelated or history.down_since is None:
         return False
-    has_other_version = record.follows_other_version(observation.services)
+    has_other_version = record.has_leftovers_of_other_version(observation.services)
     is_reachable = bool(observation.responding)
     is_confirmed = is_reachable and observation.at - history.down_since >= LASTING_SECONDS
     return not has_other_version and (is_confirmed or observation.unlock is not None)
@@ -98,12 +98,12 @@ def find_fault(
     if observation.unlock:
         return _check_deadline(poll, observation, record, settings)
     if record.status is not RecordStatus.RUNNING:
-        version_fault = first_fault(
+        version_fault = find_version_fault(
             poll
         )  # the version has been judged, but the rollback's tasks may fail
     else:
         # An irreversible version that has every node can only be finished, once it has baked.
-        is_final = record.is_final(observation.services) and not poll.memory.baking_task
+        is_final = record.is_past_rollback(observation.services) and not poll.history.baking_task
         version_fault = (
             None
             if is_final
@@ -120,8 +120,8 @@ def _find_version_faults(
     poll: PollState, observation: Observation, record: DeploymentRecord, settings: GuardSettings
 ) -> Iterator[DeploymentAssessment]:
     """Yield the reasons to stop the deployment, in priority order. Only the first is reported."""
-    history = poll.memory
-    analysis = observation.facts
+    history = poll.history
+    analysis = observation.analysis
     since = history.unsupported_since
     stays_unsupported = (
         since is not None and observation.at - since >= analysis.policy.stabilisation_seconds
@@ -131,15 +131,15 @@ def _find_version_faults(
         and not settings.managed
         and (twins := why_twins(observation.tasks))
     ):
-        yield fault(
+        yield build_fault(
             TWINS,
             twins,
             "Set minimumHealthyPercent to 0 and maximumPercent to 100 in your service definition.",
         )
     if record.unguardable_reason:
-        yield fault("DeploymentRefused", record.unguardable_reason)
+        yield build_fault("DeploymentRefused", record.unguardable_reason)
     if record.repeats:
-        yield fault(
+        yield build_fault(
             HELD,
             f"this version was already rolled back {record.repeats} times, so the guard will not "
             "deploy it to any node",
@@ -147,46 +147,49 @@ def _find_version_faults(
     failed_in_other_services = record.failed_in and record.own_targets.keys().isdisjoint(
         record.failed_in
     )
-    if failed_in_other_services and poll.waited >= LAG_SECONDS and history.down_since is None:
+    if failed_in_other_services and poll.waited >= ECS_LAG_SECONDS and history.down_since is None:
         service_names = and_list(record.failed_in)
-        yield fault(
+        yield build_fault(
             HELD,
             f"this version failed or was stopped in {service_names}, so the guard will not "
             "deploy it to other services",
         )
     if settings.managed:
         yield from _find_lost_data_faults(history, analysis)
-    if common_fault := first_fault(poll):
+    if common_fault := find_version_fault(poll):
         yield common_fault
-    targets = record.targets if record.rolls_back else record.judged_targets(observation.services)
-    for service in select(observation.services, targets):
+    targets = (
+        record.targets if record.rolls_back else record.find_targets_to_assess(observation.services)
+    )
+    for service in select_services(observation.services, targets):
         if why := service.why_failed(targets[service.name].id):
             cause = f"ECS marked the deployment of {service.name} as failed: {why}"
-            yield fault("RolloutFailed", cause, "If the image is the cause, fix it.")
+            yield build_fault("RolloutFailed", cause, "If the image is the cause, fix it.")
     if stays_unsupported:
-        yield fault("ClusterUnsupported", " ".join(analysis.observation.unsupported))
-    if not record.has_way_back(observation.services):
+        yield build_fault("ClusterUnsupported", " ".join(analysis.observation.unsupported))
+    if not record.has_rollback_target(observation.services):
         return
     yield from _find_new_node_faults(poll, observation, record)
     yield from _find_moved_data_faults(history, observation)
     yield from _find_replica_faults(history, observation, record)
     is_renewal_refused = (
-        history.short_since is not None and observation.at - history.short_since >= _RENEWAL_SECONDS
+        history.renewal_overdue_since is not None
+        and observation.at - history.renewal_overdue_since >= _RENEWAL_SECONDS
     )
     if (
         is_renewal_refused
         and settings.roll_back_others is not False
         and (why := why_locks_run_out(observation))
     ):
-        yield fault(LOCKS_RUN_OUT, why)
+        yield build_fault(LOCKS_RUN_OUT, why)
 
 
 def _find_new_node_faults(
     poll: PollState, observation: Observation, record: DeploymentRecord
 ) -> Iterator[DeploymentAssessment]:
     """Yield the crashes, hangs, alarms and elections that count against the new version."""
-    history = poll.memory
-    analysis = observation.facts
+    history = poll.history
+    analysis = observation.analysis
     service_of_task = {
         task.arn: service.name for service in observation.services for task in service.tasks
     }
@@ -198,38 +201,40 @@ def _find_new_node_faults(
             )
             milestone = "became ready" if analysis.observation.declared else "became a voter"
             cause = f"a new task{where} stopped after it {milestone}: {failure.reason}{code}"
-            yield fault("VoterCrashed", cause, _READ_LOG)
+            yield build_fault("VoterCrashed", cause, _READ_LOG)
     for node in new_nodes(observation, record, history):
         period = history.unhealthy_periods.get(str(node.task))
         if period and period.seconds >= analysis.policy.settle_deadline_seconds:
             why = analysis.health.complaints.get(node.address) or "is not following a leader"
             cause = f"the new {analysis.observation.noun} {node.address} was unhealthy for"
-            yield fault(
+            yield build_fault(
                 "VoterUnhealthy", f"{cause} {period.seconds:.0f} s because it {why}", _READ_LOG
             )
-    if history.bake and history.bake.setbacks >= MOST_SETBACKS:
+    if history.bake and history.bake.setbacks >= SETBACK_LIMIT:
         baking = (node.address for node in observation.nodes_of([history.bake.task]))
         address = next(baking, "")
         subject = (
             f"the new {analysis.observation.noun} {address}" if address else "the first new voter"
         )
         cause = f"{subject} became unhealthy or lost leadership twice during the bake"
-        yield fault("VoterUnhealthy", cause, _READ_LOG)
+        yield build_fault("VoterUnhealthy", cause, _READ_LOG)
     earlier = history.earlier_alarms
     if earlier is not None and (raised := {*list_cluster_alarms(analysis)} - {*earlier}):
         cause = f"the cluster raised an alarm after the new version joined: {min(raised)}"
-        yield fault("ClusterInDanger", cause, "Deploy again when `quorumshift verify` passes.")
-    if len(history.elections) >= MOST_ELECTIONS:
+        yield build_fault(
+            "ClusterInDanger", cause, "Deploy again when `quorumshift verify` passes."
+        )
+    if len(history.elections) >= ELECTION_LIMIT:
         seconds = observation.at - history.elections[0]
         cause = (
-            f"after the new version joined, the cluster had {MOST_ELECTIONS} leader elections in"
+            f"after the new version joined, the cluster had {ELECTION_LIMIT} leader elections in"
         )
-        yield fault("ClusterInDanger", f"{cause} {seconds:.0f} s", _READ_LOG)
+        yield build_fault("ClusterInDanger", f"{cause} {seconds:.0f} s", _READ_LOG)
 
 
 def _find_stopped_voter_tasks(observation: Observation) -> set[str]:
     """Return the tasks that were voters when they stopped, even if no poll saw them voting."""
-    dead = {node.address for node in observation.facts.observation.voters if not node.task}
+    dead = {node.address for node in observation.analysis.observation.voters if not node.task}
     latest_task_by_address = {task.address: task.arn for task in observation.all_tasks}
     return {latest_task_by_address[address] for address in dead & latest_task_by_address.keys()}
 
@@ -243,19 +248,19 @@ def _find_replica_faults(
     for node in new:
         if node.report and node.report.no_space_reason and not history.earlier_alarms:
             cause = f"the new node {node.address} {node.report.no_space_reason}"
-            yield fault("CopyNotWhole", cause, "Give the new version more storage.")
-    comparison = current(history.copies, observation.facts)
+            yield build_fault("CopyNotWhole", cause, "Give the new version more storage.")
+    comparison = get_valid_comparison(history.copies, observation.analysis)
     if not (history.copies and comparison and comparison.odd) or Rule.COPIES_DIFFER in record.skips:
         return
     new_addresses = [node.address for node in new if node.raft_id not in history.copies.odd_before]
-    if why := comparison.against_version(new_addresses):
-        yield fault("CopyNotWhole", why.removesuffix("."))
+    if why := comparison.explain_version_fault(new_addresses):
+        yield build_fault("CopyNotWhole", why.removesuffix("."))
     outdated = observation.outdated
     if not any(
-        node.task in outdated and comparison.spares(node.address)
-        for node in observation.facts.health.healthy
+        node.task in outdated and comparison.can_spare(node.address)
+        for node in observation.analysis.health.healthy
     ):
-        yield fault(HELD, comparison.sentence.removesuffix("."))
+        yield build_fault(HELD, comparison.sentence.removesuffix("."))
 
 
 def _find_moved_data_faults(
@@ -266,7 +271,7 @@ def _find_moved_data_faults(
         for node in observation.nodes_of(service.current):
             places = node.report.data_places if node.report else ()
             if places and not {*history.data_places[service.name]} <= {*places}:
-                yield fault(
+                yield build_fault(
                     "CopyNotWhole",
                     f"the new task in {service.name} uses another data directory than the old "
                     "one, which had the only copy of some data",
@@ -283,7 +288,7 @@ def _find_lost_data_faults(
         names = history.sole_copies.get(str(node.raft_id))
         if names and not (node.task or node.report):
             cause = f"{node.address} stopped while holding the only copy of {comma_list(names)}"
-            yield fault(
+            yield build_fault(
                 "DataLost", cause, "Restore the data from a backup and increase its replica count."
             )
 
@@ -294,18 +299,18 @@ def _check_node_timeout(
     """Return a fault if a node takes too long, and the version is to blame."""
     waits_for = poll.waits_for.rstrip(". ")
     excused = _awaits_end_of_outage(poll, observation, record, settings) or is_loading(
-        poll.memory, observation.at
+        poll.history, observation.at
     )
-    is_caused_by_version = has_waited(poll.memory, observation.at, settings.node_seconds)
-    if is_caused_by_version and is_late(poll.memory, observation.at, settings) and not excused:
-        analysis = observation.facts
+    is_caused_by_version = has_waited(poll.history, observation.at, settings.node_seconds)
+    if is_caused_by_version and is_late(poll.history, observation.at, settings) and not excused:
+        analysis = observation.analysis
         none_answers = not observation.responding
         if none_answers and settings.managed and analysis.capabilities.automatic_promotion:
             why = (
                 "rolling back is unsafe because it would stop new tasks that may already be voters"
             )
-            return fault(HELD, f"no node is responding, and {why}: {waits_for}")
-        return fault(
+            return build_fault(HELD, f"no node is responding, and {why}: {waits_for}")
+        return build_fault(
             "NodeNotReplaced",
             f"node replacement timed out after {settings.node_seconds // 60} minutes "
             f"(deployment.node_minutes): {waits_for}",
@@ -332,10 +337,10 @@ def awaits_spare(poll: PollState, observation: Observation) -> bool:
     first_due = next(
         (due_node for due_node in poll.due[:1] if due_node.rule is Rule.QUORUM_NEEDS_IT), None
     )
-    node = observation.facts.observation.node(first_due.address) if first_due else None
+    node = observation.analysis.observation.node(first_due.address) if first_due else None
     why_needed = node and node.why_needed
     rolls_back = observation.record and observation.record.rolls_back
-    return bool(why_needed) and not (observation.facts.health.complaints or rolls_back)
+    return bool(why_needed) and not (observation.analysis.health.complaints or rolls_back)
 
 
 def _awaits_end_of_outage(
@@ -344,12 +349,12 @@ def _awaits_end_of_outage(
     """Whether the deployment is waiting in an outage that its version didn't cause. Either no node
     responds, or the new nodes respond while the broken old nodes are still locked."""
     outage = find_static_outage(observation, settings)
-    if not (outage and poll.memory.outage_is_unrelated) or record.rolls_back:
+    if not (outage and poll.history.outage_is_unrelated) or record.rolls_back:
         return False
     if not observation.responding:
         return True
     return bool(outage.waiting) and all(
-        node.report for node in new_nodes(observation, record, poll.memory)
+        node.report for node in new_nodes(observation, record, poll.history)
     )
 
 
@@ -358,14 +363,14 @@ def _check_deadline(
 ) -> DeploymentAssessment | None:
     """Return a fault if the deadline, extended by each bake, has passed. This only holds the
     deployment, because a timeout isn't evidence against the version."""
-    bakes = len(poll.memory.baked) + (1 if poll.memory.baking_task else 0)
+    bakes = len(poll.history.baked) + (1 if poll.history.baking_task else 0)
     if poll.waited < poll.deadline + settings.bake_seconds * bakes:
         return None
     waits_for = row_of(poll.rule).at_deadline or poll.waits_for
     waits_for = waits_for.rstrip(". ")
     cause = f"the deployment timed out after {poll.deadline // 60} minutes: {waits_for}"
     error = FROZEN if is_frozen(observation, record) and not record.rolls_back else OVERDUE
-    return fault(
+    return build_fault(
         error,
         cause,
         "If the deployment just needs more time, increase deployment.deadline_minutes.",
@@ -379,22 +384,22 @@ def why_held_version_fails(
 
     ECS starts that version on any node that's lost during the hold, and no execution evaluates it.
     """
-    cluster = observation.facts.observation
+    cluster = observation.analysis.observation
     targets = deployment_ids(record.targets.values())
     tasks = {
         task.arn: task
         for service in observation.services
         if service.primary.id in targets
-        for task in service.current
+        for task in service.primary_tasks
     }
     failures = [
         task.failure
         for task in tasks.values()
-        if task.failure and counts_against(task.failure, record)
+        if task.failure and counts_against_version(task.failure, record)
     ]
     if len(failures) >= failure_limit(cluster.desired):
         return f"{len(failures)} new tasks stopped (latest reason: {failures[-1].reason})"
-    if not observation.facts.health.healthy:
+    if not observation.analysis.health.healthy:
         return ""
     for node in cluster.nodes:
         task = tasks.get(str(node.task))
@@ -414,7 +419,7 @@ def needs_new_tasks(observation: Observation) -> bool:
     """Whether an unlocked new task beyond the desired count may be a voter. A rollback would stop
     it, using up the failure tolerance. The guard can't see a declared node join, so any surge
     counts there."""
-    cluster = observation.facts.observation
+    cluster = observation.analysis.observation
     if cluster.declared:
         return any(service.surges and service.outdated for service in observation.tasks)
     crowded = (service for service in observation.tasks if len(service.tasks) > service.desired)
@@ -426,11 +431,11 @@ def needs_new_tasks(observation: Observation) -> bool:
 
 def is_frozen(observation: Observation, record: DeploymentRecord) -> bool:
     """Whether a freeze holds this deployment up."""
-    return bool(observation.frozen) and not (
+    return bool(observation.freeze_reason) and not (
         record.ignores_freeze or record.ignores_alarms_and_freeze or Rule.FREEZE in record.skips
     )
 
 
-def fault(error: str, cause: str, advice: str = "") -> DeploymentAssessment:
+def build_fault(error: str, cause: str, advice: str = "") -> DeploymentAssessment:
     """Return the assessment that stops a deployment."""
     return DeploymentAssessment(DeploymentDecision.DANGER, error, cause, advice)

@@ -28,7 +28,7 @@ _NO_CAPACITY_PHRASES = ("RESOURCE:", "EMPTY CAPACITY PROVIDER", "Capacity is una
 failure reasons")."""
 
 
-def counts_against(failure: TaskFailure, record: DeploymentRecord) -> bool:
+def counts_against_version(failure: TaskFailure, record: DeploymentRecord) -> bool:
     """Whether a task's failure is evidence against the version. A lack of capacity counts only if
     the deployment changed a placement setting."""
     may_be_its_fault = _edits_placement(record) or not _failed_for_capacity(failure)
@@ -43,13 +43,13 @@ def _edits_placement(record: DeploymentRecord) -> bool:
     return not _PLACEMENT_SETTINGS.isdisjoint(record.edits)
 
 
-def unplaced(poll: PollState, observation: Observation) -> list[str]:
+def list_services_awaiting_placement(poll: PollState, observation: Observation) -> list[str]:
     """Return the services for which ECS has not started a task that the next step needs."""
     awaiting_successor = next(
         (due for due in poll.due[:1] if due.rule is Rule.SUCCESSOR_NOT_READY), None
     )
     node = (
-        observation.facts.observation.node(awaiting_successor.address)
+        observation.analysis.observation.node(awaiting_successor.address)
         if awaiting_successor
         else None
     )
@@ -57,7 +57,7 @@ def unplaced(poll: PollState, observation: Observation) -> list[str]:
     for service, tasks in zip(observation.services, observation.tasks, strict=True):
         successors = 1 if node and node.task in tasks.tasks else 0
         needed = tasks.desired + successors
-        if sum(task.started for task in service.wanted) < needed:
+        if sum(task.started for task in service.wanted_tasks) < needed:
             names.append(service.name)
     return names
 
@@ -65,20 +65,20 @@ def unplaced(poll: PollState, observation: Observation) -> list[str]:
 def lacks_capacity(poll: PollState, observation: Observation) -> bool:
     """Whether a task is missing, and none has failed for a reason other than capacity. After other
     failures, the cause may be ECS's circuit breaker instead."""
-    names = unplaced(poll, observation)
+    names = list_services_awaiting_placement(poll, observation)
     tasks = (
         task
         for service in observation.services
         if service.name in names
-        for task in service.current
+        for task in service.primary_tasks
     )
     return bool(names) and all(_failed_for_capacity(task.failure) for task in tasks if task.failure)
 
 
-def shares_trouble(node: Node, observation: Observation, new: Sequence[Node]) -> bool:
+def lags_with_old_node(node: Node, observation: Observation, new: Sequence[Node]) -> bool:
     """Whether both this node and an old node are lagging, while some voters are healthy."""
-    healthy = observation.facts.health.healthy
-    cluster = observation.facts.observation
+    healthy = observation.analysis.health.healthy
+    cluster = observation.analysis.observation
     lagging = [
         member
         for member in cluster.voters
@@ -97,18 +97,20 @@ def awaits_version(
 ) -> bool:
     """Whether the new version is causing the wait: a ``new`` task is running but not healthy, or
     the change may be why ECS can't place a task."""
-    if _edits_placement(record) and record.targets.keys() & {*unplaced(poll, observation)}:
+    if _edits_placement(record) and record.targets.keys() & {
+        *list_services_awaiting_placement(poll, observation)
+    }:
         return True
     started = observation.started
     unhealthy = (
         node
         for node in new
-        if node.task in started and node not in observation.facts.health.healthy
+        if node.task in started and node not in observation.analysis.health.healthy
     )
     return any(
         not managed or node.role is not RaftRole.NON_MEMBER or _may_join(node, poll, observation)
         for node in unhealthy
-        if not shares_trouble(node, observation, new)
+        if not lags_with_old_node(node, observation, new)
     )
 
 
@@ -132,9 +134,9 @@ def has_waited(history: PollHistory, now: float, seconds: float) -> bool:
 def _may_join(node: Node, poll: PollState, observation: Observation) -> bool:
     """Whether this non-member could join now, because its service is short of voters or has the
     next voter to be replaced."""
-    cluster = observation.facts.observation
-    if not observation.facts.known:  # no member is listed
-        return node.task in poll.memory.voted
+    cluster = observation.analysis.observation
+    if not observation.analysis.is_plannable:  # no member is listed
+        return node.task in poll.history.voted
     service = next(tasks for tasks in observation.tasks if node.task in tasks.tasks)
     voters = {voter.address for voter in cluster.voters if voter.task in service.tasks}
     replaceable = (

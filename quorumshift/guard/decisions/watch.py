@@ -17,21 +17,23 @@ PAUSE_SECONDS = 40
 """The time between observations. A hung node is reported only after two of them."""
 
 
-def begun(record: DeploymentRecord, services: Services, now: float, *, no_way_back: bool) -> Watch:
+def start_watch(
+    record: DeploymentRecord, services: Services, now: float, *, no_way_back: bool
+) -> Watch:
     """Return the watch over the tasks that have started for a deployment."""
-    since = record.since
-    tasks = (task for service in services for task in service.current)
+    since = record.new_tasks_since
+    tasks = (task for service in services for task in service.primary_tasks)
     return Watch(
         deployment=record.id,
         until=now + WATCH_SECONDS,
         irreversible=record.metadata.irreversible,
         voters=tuple(task.arn for task in tasks if task.wanted and task.created >= since),
         since=since,
-        no_way_back=no_way_back,
+        rollback_is_futile=no_way_back,
     )
 
 
-def dismissed(analysis: ClusterAnalysis) -> set[str | None]:
+def find_departing_tasks(analysis: ClusterAnalysis) -> set[str | None]:
     """Return the tasks that are leaving on purpose: the target of ``replace``, and non-voters in a
     cluster with enough healthy voters, as after a scale-in. Such tasks hang or exit once they're
     removed."""
@@ -44,7 +46,7 @@ def dismissed(analysis: ClusterAnalysis) -> set[str | None]:
     }
 
 
-def observed(watch: Watch, analysis: ClusterAnalysis, services: Services) -> Watch | None:
+def update_watch(watch: Watch, analysis: ClusterAnalysis, services: Services) -> Watch | None:
     """Update the watch with one observation, or return ``None`` if it's over.
 
     A watched voter fails if its task stops or stays unhealthy across observations. The failure is
@@ -52,14 +54,14 @@ def observed(watch: Watch, analysis: ClusterAnalysis, services: Services) -> Wat
     """
     cluster = analysis.observation
     healthy = {str(node.task) for node in analysis.health.healthy}
-    current = [(service.name, task) for service in services for task in service.current]
+    current = [(service.name, task) for service in services for task in service.primary_tasks]
     current = [(name, task) for name, task in current if task.created >= watch.since]
-    if not watch.is_on(cluster.at):
+    if not watch.is_active(cluster.at):
         has_problem = any(
             task.failure or (task.wanted and task.arn not in healthy) for _, task in current
         )
         return watch if watch.failure and (has_problem or cluster.at < watch.until) else None
-    watched = {*watch.voters, *healthy} - dismissed(analysis)
+    watched = {*watch.voters, *healthy} - find_departing_tasks(analysis)
     voters = [(name, task) for name, task in current if task.arn in watched]
     for name, task in voters:
         if task.failure:

@@ -48,7 +48,7 @@ class OpenAlert:
 
 
 @dataclass(frozen=True, slots=True)
-class Logged:
+class LoggedAlerts:
     """The open alerts that were sent while the DynamoDB table was unavailable."""
 
     troubles: tuple[OpenAlert, ...] = ()
@@ -127,11 +127,11 @@ _LEGACY_TITLES = {
 """The titles that releases up to 0.5.0 stored for a later state to send. Never reword these."""
 
 
-def kind_of(event: str) -> AlertKind:
+def get_alert_kind(event: str) -> AlertKind:
     return _BY_EVENT.get(event, OTHER)
 
 
-def classify(subject: str) -> Event:
+def classify_legacy_subject(subject: str) -> Event:
     """Infer the event of an outcome that release 0.5.0 or earlier stored only as text."""
     title = subject.partition(": ")[2]
     return next(
@@ -139,13 +139,15 @@ def classify(subject: str) -> Event:
     )
 
 
-def after_report(open_alerts: tuple[OpenAlert, ...], new_alert: OpenAlert) -> tuple[OpenAlert, ...]:
+def add_open_alert(
+    open_alerts: tuple[OpenAlert, ...], new_alert: OpenAlert
+) -> tuple[OpenAlert, ...]:
     """Return the open alerts with ``new_alert`` first. If its event already had an alert, keep that
     alert's start time and whether it has paged anyone."""
     existing = next((alert for alert in open_alerts if alert.event == new_alert.event), new_alert)
     merged = OpenAlert(new_alert.event, existing.since, existing.has_paged or new_alert.has_paged)
-    return (merged, *after_all_clear(open_alerts, new_alert.event))
+    return (merged, *remove_open_alert(open_alerts, new_alert.event))
 
 
-def after_all_clear(open_alerts: tuple[OpenAlert, ...], event: str) -> tuple[OpenAlert, ...]:
+def remove_open_alert(open_alerts: tuple[OpenAlert, ...], event: str) -> tuple[OpenAlert, ...]:
     return tuple(alert for alert in open_alerts if alert.event != event)

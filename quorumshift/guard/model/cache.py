@@ -39,7 +39,7 @@ class Cache:
     listed_at: float = 0.0
     """When the tasks of every service were last listed, without using the cache."""
 
-    def unchanged(self, services: Services, now: float) -> dict[str, tuple[str, ...]]:
+    def find_reusable_tasks(self, services: Services, now: float) -> dict[str, tuple[str, ...]]:
         """Return the cached task ARNs of each service whose task counts haven't changed, unless the
         cache is too old."""
         unchanged = (
@@ -61,17 +61,17 @@ class Cache:
             tasks=tasks,
             counts=counts,
             changed_at=self.changed_at if counts == self.counts else now,
-            listed_at=self.listed_at if self.unchanged(services, now) else now,
+            listed_at=self.listed_at if self.find_reusable_tasks(services, now) else now,
         )
 
-    def over(self, stored: GuardState | None) -> GuardState:
+    def merge_into(self, stored: GuardState | None) -> GuardState:
         """Return the stored state with the cached record's unsaved changes applied.
 
         The operator's stored pause and skipped rules are kept. If someone has ended the deployment
         meanwhile, the stored state wins. ``stored`` is ``None`` if the table can't be read.
         """
         if stored is None or stored.record is None:
-            return GuardState.of(self.record)
+            return GuardState.from_record(self.record)
         was_ended_elsewhere = (
             self.record.status is RecordStatus.RUNNING
             and stored.record.status is not RecordStatus.RUNNING
@@ -87,7 +87,7 @@ class Cache:
         return replace(stored, record=record)
 
 
-class Applied(NamedTuple):
+class AppliedChange(NamedTuple):
     """The result of applying an event or saving the state. ``unsaved`` means that the new state
     couldn't be written to the table."""
 
@@ -100,7 +100,7 @@ class Applied(NamedTuple):
     withdrawn: tuple[str, ...] = ()
     """The services whose deployment ECS has cancelled as a result."""
 
-    def kept_in(self, cache: Cache) -> Cache:
+    def update_cache(self, cache: Cache) -> Cache:
         """Return the cache with the resulting record, unless that belongs to another deployment."""
         record = self.state.record
         if record is None or record.id != cache.record.id:

@@ -37,7 +37,7 @@ class DutyResult:
     """A duty's instructions. The loop adopts ``context``, stores the ``change``, performs the
     ``actions`` until one fails, sleeps, and continues as ``then`` says."""
 
-    known: LoopContext
+    context: LoopContext
     actions: Sequence[Action] = ()
     change: Save | Event | None = None
     steps_without_table: tuple[StepKind, ...] = ()

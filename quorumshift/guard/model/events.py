@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.request.request import Request
 from quorumshift.domain.rules import ReplacementReason, Rule
-from quorumshift.guard.model.services import EcsDeploymentRef, Services, runs_twice
+from quorumshift.guard.model.services import EcsDeploymentRef, Services, may_have_twins
 from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.unlocking import Unlock
 from quorumshift.guard.model.versions import IrreversibleUpgrades
@@ -27,9 +27,9 @@ class Requested:
     """Whether the reconciler started the execution, rather than an operator."""
     irreversible: bool = False
     """Whether the request is marked as irreversible, and is known to change something."""
-    unfit: str = ""
+    unguardable_reason: str = ""
     due: Mapping[str, ReplacementReason] = field(default_factory=dict)
-    firing: tuple[str, ...] = ()
+    firing_alarms: tuple[str, ...] = ()
     firing_since: Mapping[str, float] = field(default_factory=dict)
     """Alarm → when it began to fire, as far as that is known."""
     lacks_snapshot: str = ""
@@ -39,13 +39,13 @@ class Requested:
 class AtRest:
     """The cluster was observed while no execution follows a deployment."""
 
-    facts: ClusterAnalysis
+    analysis: ClusterAnalysis
     steady: bool = False
     """Whether all voters are healthy, and are the same tasks as ten minutes ago."""
 
 
 @dataclass(frozen=True, slots=True)
-class Unwatched:
+class WatchEnded:
     """The watch after a deployment has made all its observations."""
 
 
@@ -57,14 +57,14 @@ class Unlocked:
 
 
 @dataclass(frozen=True, slots=True)
-class OfDeployment:
+class DeploymentEvent:
     """An event that is ignored unless ``deployment`` is the ID of the newest deployment."""
 
     deployment: str
 
 
 @dataclass(frozen=True, slots=True)
-class Updated(OfDeployment):
+class Updated(DeploymentEvent):
     """ECS has accepted the guard's UpdateService calls. ``back`` is true for a rollback."""
 
     targets: Mapping[str, EcsDeploymentRef]
@@ -74,25 +74,25 @@ class Updated(OfDeployment):
 
 
 @dataclass(frozen=True, slots=True)
-class Observed(OfDeployment):
+class Observed(DeploymentEvent):
     """The execution has read the services. ``shown`` holds the targets that ECS has previously
     listed as primary."""
 
     shown: Mapping[str, EcsDeploymentRef] = field(default_factory=dict)
-    unfit: str = ""
+    unguardable_reason: str = ""
     """Why a service that was updated late cannot be deployed one node at a time."""
     old_version_is_down: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class Completed(OfDeployment):
+class Completed(DeploymentEvent):
     """Every node is replaced and healthy. ``baked`` identifies what has passed a bake."""
 
     baked: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class FailureDetected(OfDeployment):
+class FailureDetected(DeploymentEvent):
     """The deployment must not continue. ``urgent`` means that a hold wouldn't last."""
 
     why: str
@@ -104,26 +104,26 @@ class FailureDetected(OfDeployment):
 
 
 @dataclass(frozen=True, slots=True)
-class Expiring(OfDeployment):
+class Expiring(DeploymentEvent):
     """ECS refuses to renew the locks that protect the old tasks."""
 
     why: str
 
 
 @dataclass(frozen=True, slots=True)
-class SnapshotTried(OfDeployment):
+class SnapshotTried(DeploymentEvent):
     """The snapshot that the deployment needs was retried. ``error`` is empty on success."""
 
     error: str
 
 
 @dataclass(frozen=True, slots=True)
-class SnapshotOutdated(OfDeployment):
+class SnapshotOutdated(DeploymentEvent):
     """The first replacement is delayed, so a new snapshot is needed before it begins."""
 
 
 @dataclass(frozen=True, slots=True)
-class Stuck(OfDeployment):
+class Stuck(DeploymentEvent):
     """The deployment can neither continue nor roll back; if ``frozen``, until a freeze ends."""
 
     why: str
@@ -133,19 +133,19 @@ class Stuck(OfDeployment):
 
 
 @dataclass(frozen=True, slots=True)
-class Stopped(OfDeployment):
+class Stopped(DeploymentEvent):
     """The operator wants a rollback; if ``preempted``, to make way for another deployment."""
 
     preempted: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class Straggling(OfDeployment):
+class Straggling(DeploymentEvent):
     """During a rollback, some services are still deploying a version other than the good one."""
 
 
 @dataclass(frozen=True, slots=True)
-class Orphaned(OfDeployment):
+class Orphaned(DeploymentEvent):
     """The execution has ended, but its deployment is still open.
 
     ``succeeded``: the execution succeeded, and only failed to store that.
@@ -159,20 +159,20 @@ class Orphaned(OfDeployment):
 
 
 @dataclass(frozen=True, slots=True)
-class Paused(OfDeployment):
+class Paused(DeploymentEvent):
     """The operator named in ``by`` has paused the deployment. An empty ``by`` ends the pause."""
 
     by: str
 
 
 @dataclass(frozen=True, slots=True)
-class Skipping(OfDeployment):
+class Skipping(DeploymentEvent):
     """The operator lets the deployment skip a rule."""
 
     rule: Rule
 
 
-Event = Requested | AtRest | Unwatched | Unlocked | OfDeployment
+Event = Requested | AtRest | WatchEnded | Unlocked | DeploymentEvent
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,7 +183,7 @@ class TransitionContext:
     now: float
     static: bool = False
     roll_back_others: bool | None = None
-    one_way: IrreversibleUpgrades | None = None
+    irreversible_upgrades: IrreversibleUpgrades | None = None
     image_gone: str = ""
     """Why an image of the good version cannot be pulled."""
     bake_seconds: int = 0
@@ -191,7 +191,7 @@ class TransitionContext:
     @property
     def has_twins(self) -> bool:
         """Whether a static node may be running twice."""
-        return self.static and runs_twice(self.services)
+        return self.static and may_have_twins(self.services)
 
 
 @dataclass(frozen=True, slots=True)

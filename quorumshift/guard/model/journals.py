@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
+
+from quorumshift.domain.serialization import stored_as
 
 
 class Journal(StrEnum):
@@ -64,13 +66,13 @@ class SentAlert:
 
 
 @dataclass(frozen=True, slots=True)
-class Reported:
+class ReportedHealth:
     """The cluster's health as the periodic reconciler last observed and reported it."""
 
     healthy: tuple[str, ...] = ()
     """The tasks of the healthy voters."""
-    told: int | None = None
+    reported_count: int | None = field(default=None, metadata=stored_as("told"))
     """The number of healthy voters in the last message, or ``None`` if nothing was wrong."""
-    told_at: float = 0.0
+    reported_at: float = field(default=0.0, metadata=stored_as("toldAt"))
     times: int = 0
     """How many consecutive messages have reported that number."""

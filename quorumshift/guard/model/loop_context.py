@@ -22,8 +22,8 @@ from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.maintenance.plan import DuePlan
 from quorumshift.domain.recovery.gaps import ProtectionGap
 from quorumshift.guard.model.alerts import OpenAlert
-from quorumshift.guard.model.cache import Applied, Cache
-from quorumshift.guard.model.journals import Backup, Identity, Reported, SentAlert
+from quorumshift.guard.model.cache import AppliedChange, Cache
+from quorumshift.guard.model.journals import Backup, Identity, ReportedHealth, SentAlert
 from quorumshift.guard.model.moves import Decision, Move
 from quorumshift.guard.model.observation import GuardSettings, Observation
 from quorumshift.guard.model.observe_only_state import ObserveOnlyState
@@ -63,7 +63,7 @@ class LazyInput(Generic[T]):
 
 
 @dataclass(frozen=True, slots=True)
-class Polled:
+class PollInputs:
     """What an execution has read for one decision."""
 
     observation: Observation
@@ -89,12 +89,12 @@ class Invocation:
     """The parameters of one run of the loop, which stay the same in all of its rounds."""
 
     began: float
-    first: PollState
+    initial_poll: PollState
     """The poll state that the previous invocation returned."""
     seconds: float = 0.0
     """How long the invocation may keep polling."""
     is_scheduled: bool = False
-    maintains: bool = False
+    checks_maintenance: bool = False
     """Whether to look for nodes that AWS is going to stop."""
     execution: str = ""
     """The name of the repair loop's or the watch's execution."""
@@ -121,10 +121,10 @@ class Notes:
     has_waited: bool = False
     is_followed: bool = False
     """Whether a running ``deploy`` execution is following the open deployment."""
-    no_cluster: str = ""
+    no_cluster_reason: str = ""
     """Why the bootstrap found no cluster."""
     hold_ends_because: str = ""
-    hold_goes_back: bool = False
+    hold_rolls_back: bool = False
     first_observation: Observation | None = None
     """The observation whose problems a second observation must confirm."""
     done: tuple[str, ...] = ()
@@ -134,7 +134,7 @@ class Notes:
     """With ``done``, ``failed`` and ``news``, this makes up the reconciler's result."""
     tolerance: int | None = None
     """The value for the tolerance metric, or ``None`` if it wasn't measured."""
-    next_poll: int | None = None
+    next_poll_seconds: int | None = None
     """The delay until the repair loop or the watch polls again, or ``None`` to end it."""
 
 
@@ -146,7 +146,7 @@ class LoopContext:
     """The loop's settings, its progress so far, and the inputs that it loads on demand. Each round
     starts without the previous round's inputs and decision."""
 
-    limits: GuardSettings
+    settings: GuardSettings
     policy: Policy
     invocation: Invocation
     now: float
@@ -155,11 +155,11 @@ class LoopContext:
     decision: Decision = _UNDECIDED
     next_round_seconds: float | None = None
     """The delay until the next round. It's ``None`` until this round has acted."""
-    applied: Applied | None = None
+    applied: AppliedChange | None = None
     """The result of the last event or save, or ``None`` if another actor saved first."""
-    must_be_thorough: bool = False
+    must_list_tasks: bool = False
     """Whether the poll must list the tasks instead of using the cache."""
-    must_ask_table: bool = False
+    must_read_table: bool = False
     """Whether the poll must try the table even though it has failed recently."""
     inputs: Mapping[str, Any] = field(default_factory=dict)
 
@@ -169,7 +169,7 @@ class LoopContext:
     identity = LazyInput[Identity | None]()
     observation = LazyInput[Observation]()
     second_observation = LazyInput[Observation]()
-    polled = LazyInput[Polled]()
+    polled = LazyInput[PollInputs]()
     services = LazyInput[Services]()
     old_locks = LazyInput[OldLocks]()
     image_gone = LazyInput[str]()
@@ -182,7 +182,7 @@ class LoopContext:
 
     maintenance = LazyInput[tuple[DuePlan, LastExecution]]()
     urgent_maintenance = LazyInput[str]()
-    reported_health = LazyInput[Reported | None]()
+    reported_health = LazyInput[ReportedHealth | None]()
     reported_outages = LazyInput[tuple[SentAlert, ...]]()
     reported_gaps = LazyInput[tuple[SentAlert, ...]]()
     troubles = LazyInput[tuple[OpenAlert, ...]]()
@@ -202,13 +202,15 @@ class LoopContext:
     @property
     def is_scaled_to_zero(self) -> bool:
         """Whether every service's desired count is zero, and the configuration allows that."""
-        return self.limits.is_scaled_to_zero(self.observation.services, self.observation.missing)
+        return self.settings.is_scaled_to_zero(
+            self.observation.services, self.observation.missing_services
+        )
 
     def with_input(self, lazy_input: LazyInput[T], value: T) -> LoopContext:
         """Return a copy in which ``lazy_input`` is loaded and has this value."""
         return replace(self, inputs={**self.inputs, lazy_input.name: value})
 
-    def without(self, *lazy_inputs: LazyInput[Any]) -> LoopContext:
+    def without_inputs(self, *lazy_inputs: LazyInput[Any]) -> LoopContext:
         """Return a copy without these inputs, so that they're read again when needed."""
         names = {lazy_input.name for lazy_input in lazy_inputs}
         inputs = {name: value for name, value in self.inputs.items() if name not in names}
@@ -227,7 +229,7 @@ class LoopContext:
         name = LoopContext.identity.name
         inputs = {name: self.identity} if name in self.inputs else {}
         return LoopContext(
-            self.limits,
+            self.settings,
             self.policy,
             self.invocation,
             self.now,

@@ -46,17 +46,23 @@ class Decision:
     state: GuardState
     """To be saved if it differs from the observed one."""
     move: Move
-    check: Node | None = None
+    node_to_check: Node | None = None
     """A new voter to run the team's checks on."""
-    ask: ApprovalPoint | None = None
+    approval_to_request: ApprovalPoint | None = None
     starts_rollback: bool = False
     """Whether more services have received the bad version since the rollback began."""
-    unpins: tuple[str, ...] = ()
+    services_to_unpin: tuple[str, ...] = ()
     """The services to redeploy with the team's image tags instead of the pinned digests."""
 
     def only_waits(self, observation: Observation) -> bool:
         """Whether the decision is just to keep polling, with no action, failure or state change."""
-        deploys = self.starts_rollback or self.unpins
-        acts = self.move.step or self.move.compare or self.check or self.ask or deploys
-        keeps_polling = self.poll.assessment == WAIT and not self.poll.memory.fault
+        deploys = self.starts_rollback or self.services_to_unpin
+        acts = (
+            self.move.step
+            or self.move.compare
+            or self.node_to_check
+            or self.approval_to_request
+            or deploys
+        )
+        keeps_polling = self.poll.assessment == WAIT and not self.poll.history.fault
         return keeps_polling and not acts and self.state == observation.state

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from quorumshift.domain.cluster.health import readiness_text
+from quorumshift.domain.cluster.health import describe_readiness
 from quorumshift.domain.cluster.observation import Node, RaftRole, quorum
 from quorumshift.domain.deployment.progress import Alarm, HookResult
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
@@ -14,7 +14,7 @@ from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.text import and_list, as_sentence
 from quorumshift.guard.model.events import TransitionContext
 from quorumshift.guard.model.record import DeploymentRecord
-from quorumshift.guard.model.services import RanTask, Services, ServiceState, ServiceTasks
+from quorumshift.guard.model.services import ListedTask, Services, ServiceState, ServiceTasks
 from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.unlocking import Unlock
 from quorumshift.guard.model.versions import IrreversibleUpgrades
@@ -29,27 +29,29 @@ class GuardSettings:
     node_seconds: int
     bake_seconds: int
     roll_back_others: bool | None
-    compares: bool = False
+    can_compare_data: bool = False
     """Whether this type of server can compare its members' data."""
     requests: frozenset[StepKind] = frozenset()
     """The drain-related steps that the server supports; see ``decisions.drains``."""
-    one_way: IrreversibleUpgrades | None = None
+    irreversible_upgrades: IrreversibleUpgrades | None = None
     recovers: bool = False
     """Whether ``recover`` can restart a voter as a cluster of its own."""
-    votes_by_itself: bool = False
+    promotes_automatically: bool = False
     """Whether the server itself promotes new members, so that the guard only removes old ones."""
     may_scale_to_zero: bool = False
     bootstraps: bool = False
     saves_daily: bool = False
     has_checks: bool = False
-    services: int = 1
+    service_count: int = 1
 
     def is_removed(self, node: Node) -> bool:
         """Whether a node isn't a member, and so needn't respond. This is never true with static
         membership, where an unreachable member only looks like a non-member."""
         return self.managed and node.role is RaftRole.NON_MEMBER
 
-    def situation(self, services: Services, now: float, image_gone: str = "") -> TransitionContext:
+    def build_transition_context(
+        self, services: Services, now: float, image_gone: str = ""
+    ) -> TransitionContext:
         """Collect what's needed to apply an event to the stored state. ``image_gone`` is the
         reason, if any, why the good version's image can't be pulled."""
         return TransitionContext(
@@ -57,7 +59,7 @@ class GuardSettings:
             now=now,
             static=not self.managed,
             roll_back_others=self.roll_back_others,
-            one_way=self.one_way,
+            irreversible_upgrades=self.irreversible_upgrades,
             image_gone=image_gone,
             bake_seconds=self.bake_seconds,
         )
@@ -73,23 +75,23 @@ class GuardSettings:
 class Observation:
     """Everything that was read for one decision."""
 
-    facts: ClusterAnalysis
+    analysis: ClusterAnalysis
     services: tuple[ServiceState, ...]
     tasks: tuple[ServiceTasks, ...]
     """The running tasks, grouped by service."""
     state: GuardState
     """The guard's state, with the polling execution's record or else the newest record."""
-    missing: tuple[str, ...] = ()
+    missing_services: tuple[str, ...] = ()
     """The configured services that are gone."""
-    later: str = ""
+    later_record_id: str = ""
     """The id of a record that began after the execution's."""
     alarms: tuple[Alarm, ...] = ()
     checks: tuple[HookResult, ...] = ()
-    frozen: str = ""
+    freeze_reason: str = ""
     """Why new deployments aren't allowed now, or an empty string outside a freeze."""
     outsiders: tuple[str, ...] = ()
     """The addresses of the voters that belong to no guarded service."""
-    unfit: str = ""
+    unguardable_reason: str = ""
     """Why a service that the record lacks so far cannot be deployed one node at a time."""
 
     @property
@@ -99,7 +101,7 @@ class Observation:
     @property
     def nodes(self) -> tuple[Node, ...]:
         """Every running task, and every member without one."""
-        return self.facts.observation.nodes
+        return self.analysis.observation.nodes
 
     @property
     def responding(self) -> list[Node]:
@@ -109,7 +111,7 @@ class Observation:
     @property
     def healthy_tasks(self) -> set[str]:
         """The tasks of the healthy voters."""
-        return {str(node.task) for node in self.facts.health.healthy}
+        return {str(node.task) for node in self.analysis.health.healthy}
 
     @property
     def locked_tasks(self) -> set[str]:
@@ -124,10 +126,10 @@ class Observation:
     @property
     def started(self) -> set[str]:
         """The tasks of the primary deployments in which a container has run."""
-        return {task.arn for service in self.services for task in service.started}
+        return {task.arn for service in self.services for task in service.started_tasks}
 
     @property
-    def all_tasks(self) -> list[RanTask]:
+    def all_tasks(self) -> list[ListedTask]:
         """Every task that ECS lists, including stopped ones."""
         return [task for service in self.services for task in service.tasks]
 
@@ -140,45 +142,45 @@ class Observation:
         return [service for service in self.tasks if service.name in names]
 
     @property
-    def held(self) -> DeploymentRecord | None:
+    def held_record(self) -> DeploymentRecord | None:
         """The deployment record, if the deployment is held with two versions running."""
-        return self.record if self.record and self.record.holds_mixed(self.services) else None
+        return self.record if self.record and self.record.is_held_partway(self.services) else None
 
     @property
     def health(self) -> str:
         """How many voters are healthy, and which are down, as sentences."""
-        return health_text(self.facts, self.tasks)
+        return describe_cluster_health(self.analysis, self.tasks)
 
     @property
     def tolerance(self) -> int | None:
         """How many more nodes may fail, or ``None`` if that's unknown. A declared server's quorum
         is unknown, so it's assumed to need all nodes but one, as in the deployment rules."""
-        cluster = self.facts.observation
-        if not self.facts.known or cluster.unsupported:
+        cluster = self.analysis.observation
+        if not self.analysis.is_plannable or cluster.unsupported:
             return None
         needed = max(1, cluster.desired - 1) if cluster.declared else quorum(len(cluster.voters))
-        return len(self.facts.health.healthy) - needed
+        return len(self.analysis.health.healthy) - needed
 
     @property
     def unlock(self) -> Unlock | None:
         """The operator's ``quorumshift unlock``, if one is in effect."""
-        return self.state.unlocked(self.at)
+        return self.state.get_active_unlock(self.at)
 
     @property
     def at(self) -> float:
         """When the nodes were queried, in epoch seconds."""
-        return self.facts.observation.at
+        return self.analysis.observation.at
 
 
-def health_text(analysis: ClusterAnalysis, services: Sequence[ServiceTasks]) -> str:
+def describe_cluster_health(analysis: ClusterAnalysis, services: Sequence[ServiceTasks]) -> str:
     """Describe how many voters are healthy, how many are required, and which nodes are down. If
     there are several services, nodes are named by service rather than by address."""
     cluster = analysis.observation
     healthy = analysis.health.healthy
-    if not analysis.known or cluster.unsupported:
+    if not analysis.is_plannable or cluster.unsupported:
         return " ".join(map(as_sentence, analysis.verdict.reasons))
     if cluster.declared:
-        return readiness_text(cluster, analysis.health)
+        return describe_readiness(cluster, analysis.health)
     required = quorum(len(cluster.voters))
     total = max(len(cluster.voters), cluster.desired_voters)
     text = f"{len(healthy)} of {total} voters healthy ({required} required)."

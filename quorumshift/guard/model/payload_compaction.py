@@ -32,13 +32,13 @@ _IMAGES_OF = "imagesOf"
 _MAX_SERVICES_WITHOUT_SHARING = 9
 
 
-def last_cache(data: Json) -> Cache | None:
+def unpack_last_cache(data: Json) -> Cache | None:
     """Return the newest cache in an execution's data."""
     cache = _unpack_cache_before(data, "")
     return from_json(Cache, cache) if cache else None
 
 
-def pack(cache: Cache, data: Json, result_key: str) -> dict[str, Any]:
+def pack_cache(cache: Cache, data: Json, result_key: str) -> dict[str, Any]:
     """Compact a cache into a one-entry mapping, for the state result at ``data[result_key]``."""
     packed: dict[str, Any] = to_json(cache)
     record = packed["record"]
@@ -61,13 +61,13 @@ def pack_poll(poll: PollState, data: Json, result_key: str) -> dict[str, Any]:
     cache = poll.cache
     if poll.assessment != WAIT:
         poll = replace(
-            poll, memory=replace(poll.memory, targets={}, voters=(), voted={}, inherited=())
+            poll, history=replace(poll.history, targets={}, voters=(), voted={}, inherited=())
         )
         if cache:
             cache = replace(cache, tasks={}, counts={})
     return {
         **to_json(replace(poll, cache=None)),
-        **(pack(cache, data, result_key) if cache else {}),
+        **(pack_cache(cache, data, result_key) if cache else {}),
     }
 
 

@@ -12,8 +12,8 @@ from quorumshift.domain.deployment.poll import (
     DeploymentAssessment,
     DeploymentDecision,
     DeploymentObservation,
-    stopped_by_request,
-    where_it_is,
+    describe_progress,
+    describe_requested_stop,
 )
 from quorumshift.domain.deployment.progress import (
     Deployment,
@@ -28,7 +28,7 @@ from quorumshift.domain.serialization import stored_as
 from quorumshift.guard.model.cache import Cache
 from quorumshift.guard.model.services import EcsDeploymentRef
 
-MOST_ITEMS = 100
+MAX_HISTORY_ITEMS = 100
 """How many steps and failed tasks an execution keeps."""
 WAIT = DeploymentAssessment(DeploymentDecision.WAIT)
 
@@ -93,7 +93,7 @@ class Loading:
 
 
 @dataclass(frozen=True, slots=True)
-class Steady:
+class SteadyVoters:
     """The tasks of the healthy voters, and ``since`` when they had been the same."""
 
     voters: tuple[str, ...]
@@ -101,7 +101,7 @@ class Steady:
 
 
 @dataclass(frozen=True, slots=True)
-class Compared:
+class ComparisonHistory:
     """The latest comparison of the members' data.
 
     ``at``: when it ended, or last allowed a step.
@@ -118,9 +118,13 @@ class Compared:
     odd_before: frozenset[str] = frozenset()
 
     @classmethod
-    def after(
-        cls, previous: Compared | None, result: Comparison, analysis: ClusterAnalysis, at: float
-    ) -> Compared:
+    def from_result(
+        cls,
+        previous: ComparisonHistory | None,
+        result: Comparison,
+        analysis: ClusterAnalysis,
+        at: float,
+    ) -> ComparisonHistory:
         """Record a new comparison of the healthy voters, remembering which members' data differed
         in the previous ones."""
         healthy = analysis.health.healthy
@@ -130,13 +134,13 @@ class Compared:
         return cls(
             result,
             at,
-            compared_tasks(analysis),
+            list_comparable_tasks(analysis),
             divergent_ids,
             previous.odd | previous.odd_before if previous else frozenset(),
         )
 
 
-def compared_tasks(analysis: ClusterAnalysis) -> frozenset[str]:
+def list_comparable_tasks(analysis: ClusterAnalysis) -> frozenset[str]:
     """Return the healthy voters' tasks, which a data comparison would cover now. A voter without a
     task is identified by its address."""
     return frozenset(node.task or node.address for node in analysis.health.healthy)
@@ -153,9 +157,9 @@ class PollHistory:
     """The tasks of the healthy voters."""
     steady_since: float = 0.0
     """When ``voters`` last changed, or an unexpected election last happened."""
-    interrupted: Steady | None = None
+    interrupted: SteadyVoters | None = None
     """The earlier ``voters`` and ``steady_since``, if a voter has only missed the last poll."""
-    left: int = -1
+    outdated_count: int = field(default=-1, metadata=stored_as("left"))
     """How many tasks are outdated, or -1 if they haven't been counted yet."""
     progress_at: float = 0.0
     """When that number last changed, or a bake, an approval or a freeze was last awaited."""
@@ -212,9 +216,9 @@ class PollHistory:
     earlier_alarms: tuple[str, ...] | None = None
     """The cluster's own alarms from before the new version had a member."""
     unsupported_since: float | None = None
-    short_since: float | None = None
+    renewal_overdue_since: float | None = field(default=None, metadata=stored_as("shortSince"))
     """When the renewal of an outdated task's lock became overdue."""
-    copies: Compared | None = None
+    copies: ComparisonHistory | None = None
     outdated_snapshot: float | None = None
     """The timestamp of the snapshot that has become too old to use; see ``snapshots``."""
     rolled_back_at: float = 0.0
@@ -233,16 +237,16 @@ class NodeByNodeObservation(DeploymentObservation):
     new_tasks: ClassVar[str] = "new"
     about_alarms: ClassVar[str] = ""
 
-    def special_ending(self) -> DeploymentAssessment | None:
+    def find_special_failure(self) -> DeploymentAssessment | None:
         """Return the assessment of a deployment that was superseded or that an operator stopped, or
         ``None`` if the rules that all engines share should assess it."""
         if self.deployment.replaced_by:
-            cause = f"a later deployment superseded this one ({where_it_is(self)})"
+            cause = f"a later deployment superseded this one ({describe_progress(self)})"
             advice = "Run `quorumshift status` to see the newer deployment's progress."
             return DeploymentAssessment(DeploymentDecision.FAILED, REPLACED, cause, advice)
         # ECS shows the rollback of `quorumshift stop` before the table shows who asked for it.
         if self.deployment.ended_by is EndedBy.ENGINE and find_stop(self.checks):
-            return stopped_by_request(self)
+            return describe_requested_stop(self)
         return None
 
 
@@ -250,7 +254,9 @@ class NodeByNodeObservation(DeploymentObservation):
 class PollState(NodeByNodeObservation):
     """The stored state of an execution, which every view prints."""
 
-    memory: PollHistory = field(default_factory=lambda: PollHistory(0.0))
+    history: PollHistory = field(
+        default_factory=lambda: PollHistory(0.0), metadata=stored_as("memory")
+    )
     steps: tuple[DoneStep, ...] = ()
     phase: Phase = Phase.REPLACING
     waits_for: str = ""
@@ -278,7 +284,7 @@ class PollState(NodeByNodeObservation):
     cache: Cache | None = None
 
     @classmethod
-    def first(cls, deployment: str, now: float, deadline: int, phase: Phase) -> PollState:
+    def create_initial(cls, deployment: str, now: float, deadline: int, phase: Phase) -> PollState:
         """Create the state before the first poll of the deployment with this ID."""
         running = Deployment(deployment, DeploymentStatus.RUNNING)
         return cls(
@@ -286,24 +292,24 @@ class PollState(NodeByNodeObservation):
             0,
             deadline,
             running,
-            memory=PollHistory(now, steady_since=now, progress_at=now),
+            history=PollHistory(now, steady_since=now, progress_at=now),
             phase=phase,
         )
 
     @classmethod
     def without_execution(cls, now: float) -> PollState:
         """Create a blank poll state for a reconciler, which has no deployment or deadline."""
-        return cls.first("", now, 0, Phase.ENDED)
+        return cls.create_initial("", now, 0, Phase.ENDED)
 
     def with_more_time(self, seconds: float) -> PollState:
         """Return a copy with the progress timeout extended by ``seconds``, so that a period in
         which the guard couldn't act doesn't count against a node."""
-        history = self.memory
-        return replace(self, memory=replace(history, progress_at=history.progress_at + seconds))
+        history = self.history
+        return replace(self, history=replace(history, progress_at=history.progress_at + seconds))
 
 
 @dataclass(frozen=True, slots=True)
-class Repairing:
+class RepairLoopState:
     """The state of the repair loop. ``pause`` is the number of seconds until its next poll."""
 
     poll: PollState

@@ -15,7 +15,7 @@ from enum import StrEnum
 
 from quorumshift.domain.deployment.metadata import DeploymentMetadata, build_metadata
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, EndedBy
-from quorumshift.domain.messages.failure import LOOK_OUTSIDE, ways_out
+from quorumshift.domain.messages.failure import LOOK_OUTSIDE, explain_how_to_end_hold
 from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.domain.serialization import KeepsUnknownKeys, stored_as
 from quorumshift.guard.model.services import (
@@ -25,14 +25,14 @@ from quorumshift.guard.model.services import (
     ServiceTasks,
     deployment_ids,
     find_unfinished_deployments,
-    primaries,
-    select,
+    list_primary_ids,
+    select_services,
 )
-from quorumshift.guard.model.versions import Version, Versions, differ
+from quorumshift.guard.model.versions import Version, Versions, versions_differ
 
-BACK = "-rollback"
+ROLLBACK_ID_SUFFIX = "-rollback"
 """Appended to a deployment's ID to form the ID of its rollback."""
-LAG_SECONDS = 60.0
+ECS_LAG_SECONDS = 60.0
 """How long ECS may show the state from before a change."""
 
 
@@ -70,7 +70,7 @@ class DeploymentRecord(KeepsUnknownKeys):
     status: RecordStatus = RecordStatus.RUNNING
     ended_by: EndedBy = EndedBy.NOTHING
     message: str = ""
-    held_at: tuple[str, ...] = ()
+    primaries_when_held: tuple[str, ...] = field(default=(), metadata=stored_as("heldAt"))
     """The primary deployments' IDs when the hold began. A new deployment ends the hold."""
     frozen: bool = False
     """Whether the hold only lasts until the freeze ends."""
@@ -82,7 +82,7 @@ class DeploymentRecord(KeepsUnknownKeys):
     """Why ECS can't deploy this one node at a time."""
     leftover_deployment_ids: tuple[str, ...] = field(default=(), metadata=stored_as("unproven"))
     """Ids of ECS's deployments that unfinished records before it have left."""
-    restarts: str = ""
+    restarted_service: str = field(default="", metadata=stored_as("restarts"))
     """The service to redeploy, if the request is only a restart."""
     due: Mapping[str, ReplacementReason] = field(default_factory=dict)
     """Task → why AWS is going to stop it, if the guard started this deployment to replace it."""
@@ -168,21 +168,21 @@ class DeploymentRecord(KeepsUnknownKeys):
             return {**self.rollback_deployments, **self.targets}
         return self.rollback_deployments
 
-    def shown_targets(self, services: Services) -> dict[str, EcsDeploymentRef]:
+    def find_primary_targets(self, services: Services) -> dict[str, EcsDeploymentRef]:
         """Return the targets that ECS shows as their service's primary deployment."""
         return {
             service.name: self.targets[service.name]
-            for service in select(services, self.targets)
+            for service in select_services(services, self.targets)
             if service.primary.id == self.targets[service.name].id
         }
 
-    def judged_targets(self, services: Services) -> dict[str, EcsDeploymentRef]:
+    def find_targets_to_assess(self, services: Services) -> dict[str, EcsDeploymentRef]:
         """Return the targets whose failures count against the version that is being deployed. A
         failing rollback that this execution has taken over says nothing about that version."""
         targets = dict(self.forward_targets) if self.status is RecordStatus.RUNNING else {}
         adopted_rollbacks = dict(targets.items() & self.rollback_deployments.items())
-        for service in select(services, adopted_rollbacks):
-            if self.is_back(service):
+        for service in select_services(services, adopted_rollbacks):
+            if self.is_on_good_version(service):
                 del targets[service.name]
         return targets
 
@@ -202,7 +202,7 @@ class DeploymentRecord(KeepsUnknownKeys):
         return self.status is RecordStatus.RUNNING and not (self.failed_in or self.rolls_back)
 
     @property
-    def suspects(self) -> set[str]:
+    def suspect_deployment_ids(self) -> set[str]:
         """The ECS deployments that haven't proved good: the new targets, and any leftovers of
         earlier executions. Once their tasks are outdated, those are replaced first."""
         new_target_ids = {*deployment_ids(self.forward_targets.values())} - self.good_deployments
@@ -216,7 +216,7 @@ class DeploymentRecord(KeepsUnknownKeys):
         }
 
     @property
-    def since(self) -> float:
+    def new_tasks_since(self) -> float:
         """The earliest time at which ECS may have started a task for this deployment.
 
         ECS doesn't wait for the execution, so this can precede ``began``. A record that restores
@@ -230,7 +230,7 @@ class DeploymentRecord(KeepsUnknownKeys):
         return min((undone_change_began or self.began, *creation_times))
 
     @property
-    def only_waits(self) -> bool:
+    def is_held_without_failure(self) -> bool:
         """Whether the deployment is only held by a freeze, a timeout or a lost execution."""
         return self.status is RecordStatus.HELD and (self.frozen or self.overdue)
 
@@ -239,15 +239,18 @@ class DeploymentRecord(KeepsUnknownKeys):
         """Whether the deployment is known to just restart the good version. That takes a restart
         request or a target that matches the good version, and no target may differ from it."""
         matches = (
-            self.good(name).is_same(version) for name, version in self.target_versions.items()
+            self.get_good_version(name).is_same(version)
+            for name, version in self.target_versions.items()
         )
-        is_confirmed = bool(self.restarts) or any(matches)
-        return is_confirmed and not differ(self.target_versions, self.versions)
+        is_confirmed = bool(self.restarted_service) or any(matches)
+        return is_confirmed and not versions_differ(self.target_versions, self.versions)
 
     @property
     def restarts_in_outage(self) -> bool:
         """Whether the deployment only redeploys the version on which the cluster went down."""
-        is_restart = bool(self.target_versions) and not differ(self.target_versions, self.versions)
+        is_restart = bool(self.target_versions) and not versions_differ(
+            self.target_versions, self.versions
+        )
         return self.old_version_was_down and is_restart
 
     @property
@@ -257,22 +260,25 @@ class DeploymentRecord(KeepsUnknownKeys):
         has_failed = self.ended_by in (EndedBy.CHECK, EndedBy.ENGINE)
         return has_failed and self.only_restarts and not self.unguardable_reason
 
-    def holds(self, services: Services) -> bool:
+    def is_still_held(self, services: Services) -> bool:
         """Whether the deployment is held, and nobody has deployed a service since. A withdrawn
         service's return to its good deployment doesn't end the hold."""
-        if self.status is not RecordStatus.HELD or len(self.held_at) != len(services):
+        if self.status is not RecordStatus.HELD or len(self.primaries_when_held) != len(services):
             return False
-        expected_ids = {*self.held_at, *(self.good(name).deployment for name in self.withdrawn)}
-        return expected_ids >= {*primaries(services)}
+        expected_ids = {
+            *self.primaries_when_held,
+            *(self.get_good_version(name).deployment for name in self.withdrawn),
+        }
+        return expected_ids >= {*list_primary_ids(services)}
 
-    def holds_mixed(self, services: Services) -> bool:
+    def is_held_partway(self, services: Services) -> bool:
         """Whether the deployment is still held, and hasn't reached every node. Even if ECS has
         finished each service, only some of them may be on the good version."""
         mixed = (
             find_unfinished_deployments(services)
-            or len({self.is_back(service) for service in services}) > 1
+            or len({self.is_on_good_version(service) for service in services}) > 1
         )
-        return self.holds(services) and bool(mixed or self.withdrawn)
+        return self.is_still_held(services) and bool(mixed or self.withdrawn)
 
     def explain_hold_options(self, *, twins: bool = False) -> str:
         """Tell the operator how to end the hold. ``twins`` is whether any node has a twin."""
@@ -286,7 +292,9 @@ class DeploymentRecord(KeepsUnknownKeys):
                 "deploy a good version with your usual tool, or run `quorumshift resume` to "
                 "continue"
             )
-        return ways_out(self.frozen, twins=twins, one_way=one_way, gone=self.image_gone)
+        return explain_how_to_end_hold(
+            self.frozen, twins=twins, one_way=one_way, gone=self.image_gone
+        )
 
     def suggest_hold_command(self, *, twins: bool = False) -> str:
         """Return the command that ends the hold without moving a node to a bad version. Return an
@@ -300,29 +308,31 @@ class DeploymentRecord(KeepsUnknownKeys):
 
     # Versions
 
-    def good(self, service: str) -> Version:
+    def get_good_version(self, service: str) -> Version:
         """Return the version to which a service rolls back. Old records only have its revision."""
         return self.versions.get(service) or Version(self.before.get(service, ""))
 
-    def edit_hashes(self, services: Services) -> dict[str, str]:
+    def hash_edits(self, services: Services) -> dict[str, str]:
         """Return the hash of the edit that each service has received in this change."""
         return {
             service.name: service.edit_hash(
-                self.good(service.name), self.target_versions[service.name]
+                self.get_good_version(service.name), self.target_versions[service.name]
             )
-            for service in select(services, self.target_versions.keys() & self.targets.keys())
+            for service in select_services(
+                services, self.target_versions.keys() & self.targets.keys()
+            )
         }
 
-    def is_back(self, service: ServiceState) -> bool:
+    def is_on_good_version(self, service: ServiceState) -> bool:
         """Whether a service is heading for the good version, even if other tasks still run.
 
         Until a task has pulled the image, its digest is unknown. The version is then assumed to be
         good only if the deployment is the recorded rollback, or nothing suggests that a tag has
         moved.
         """
-        good = self.good(service.name)
+        good = self.get_good_version(service.name)
         rollback = self.rollback_deployments.get(service.name)
-        running_versions = (task.version for task in service.current if task.wanted)
+        running_versions = (task.version for task in service.primary_tasks if task.wanted)
         if any(map(good.differs, (service.version, *running_versions))):
             return False
         if good.is_same(service.version) or (rollback and rollback.id == service.primary.id):
@@ -348,44 +358,46 @@ class DeploymentRecord(KeepsUnknownKeys):
                 return True
         return False
 
-    def was_sent_back(self, service: ServiceState) -> bool:
+    def is_rollback_deployed(self, service: ServiceState) -> bool:
         """Whether the service's primary deployment is the recorded rollback and has the good
         images, so that rolling back again would change nothing. If a tag has moved meanwhile, this
         is false, and the next rollback pins the image by digest."""
-        has_images = self.good(service.name).has_images_of(service.version)
+        has_images = self.get_good_version(service.name).has_images_of(service.version)
         return has_images and self.rollback_deployments.get(service.name) == service.primary
 
-    def has_way_back(self, services: Services) -> bool:
+    def has_rollback_target(self, services: Services) -> bool:
         """Whether there's a version to roll back to. There's none if this deployment is itself
         restoring the good version in every service."""
-        return not (self.restores and self.is_back_everywhere(services))
+        return not (self.restores and self.all_on_good_version(services))
 
-    def not_back(self, services: Services) -> list[ServiceState]:
+    def list_services_to_roll_back(self, services: Services) -> list[ServiceState]:
         """Return the services that aren't heading for the good version."""
-        return [service for service in services if not self.is_back(service)]
+        return [service for service in services if not self.is_on_good_version(service)]
 
-    def is_back_everywhere(self, services: Services) -> bool:
+    def all_on_good_version(self, services: Services) -> bool:
         """Whether all of these services are heading for the good version."""
-        return not self.not_back(services)
+        return not self.list_services_to_roll_back(services)
 
-    def follows_other_version(self, services: Services) -> bool:
+    def has_leftovers_of_other_version(self, services: Services) -> bool:
         """Whether an earlier, unfinished execution started a task that isn't the good version."""
         return any(
-            self.good(service.name).differs(task.version)
+            self.get_good_version(service.name).differs(task.version)
             for service in services
             for task in service.tasks_of(*self.leftover_deployment_ids)
         )
 
-    def is_final(self, services: Services) -> bool:
+    def is_past_rollback(self, services: Services) -> bool:
         """Whether the deployment is irreversible, and no task of the good version is left. If no
         running tasks are known, it's enough that ECS has finished deploying."""
-        tasks = [(service.name, task) for service in services for task in service.wanted]
-        has_old_task = any(not self.good(name).differs(task.version) for name, task in tasks)
+        tasks = [(service.name, task) for service in services for task in service.wanted_tasks]
+        has_old_task = any(
+            not self.get_good_version(name).differs(task.version) for name, task in tasks
+        )
         if not self.metadata.irreversible:
             return False
         return not has_old_task if tasks else not find_unfinished_deployments(services)
 
-    def mark_tasks(
+    def annotate_tasks(
         self, service_tasks: Sequence[ServiceTasks], services: Services
     ) -> tuple[ServiceTasks, ...]:
         """Return each service's tasks, annotated with what this record knows about their versions.
@@ -394,7 +406,7 @@ class DeploymentRecord(KeepsUnknownKeys):
         (``may_retire``). A fix doesn't wait for the services that it hasn't reached, because the
         team's tool may be waiting for the current service first.
         """
-        failed_primaries = {*self.failed_deployment_ids} & {*primaries(services)}
+        failed_primaries = {*self.failed_deployment_ids} & {*list_primary_ids(services)}
         requires_good_version = self.status is RecordStatus.ROLLING_BACK or (
             failed_primaries and not self.may_be_fix
         )
@@ -402,19 +414,21 @@ class DeploymentRecord(KeepsUnknownKeys):
             replace(
                 tasks,
                 may_retire=service.primary.id not in self.failed_deployment_ids
-                and (not requires_good_version or self.is_back(service)),
-                unproven=tasks.outdated & self.suspect_tasks(service),
+                and (not requires_good_version or self.is_on_good_version(service)),
+                unproven=tasks.outdated & self.find_suspect_tasks(service),
                 due=self.due,
-                has_failures=any(map(service.failures, deployment_ids(service.replaced))),
+                has_failures=any(
+                    map(service.list_task_failures, deployment_ids(service.outdated_deployments))
+                ),
             )
             for tasks, service in zip(service_tasks, services, strict=True)
         )
 
-    def suspect_tasks(self, service: ServiceState) -> set[str]:
+    def find_suspect_tasks(self, service: ServiceState) -> set[str]:
         """Return the ARNs of the tasks that haven't proved good: they belong to a suspect
         deployment, differ from the good version, or were created since ``unproven_since``."""
-        good = self.good(service.name)
-        suspects = self.suspects
+        good = self.get_good_version(service.name)
+        suspects = self.suspect_deployment_ids
         since = math.inf if self.unproven_since is None else self.unproven_since
         return {
             task.arn
@@ -424,7 +438,7 @@ class DeploymentRecord(KeepsUnknownKeys):
             or task.created >= since
         }
 
-    def deployment(self) -> Deployment:
+    def to_deployment(self) -> Deployment:
         """Convert the record to the ``Deployment`` type that all engines share."""
         stopped = self.ended_by is EndedBy.REQUEST or self.status is RecordStatus.SUPERSEDED
         unsuccessful_status = DeploymentStatus.STOPPED if stopped else DeploymentStatus.FAILED
@@ -438,7 +452,7 @@ class DeploymentRecord(KeepsUnknownKeys):
             progress=progress.get(self.status, unsuccessful_status),
             ended_by=self.ended_by,
             message=self.message,
-            undone_by=self.id + BACK if has_rollback else None,
+            undone_by=self.id + ROLLBACK_ID_SUFFIX if has_rollback else None,
             revision=self.metadata.revision,
             ignores_alarms=self.ignores_alarms_and_freeze,
             irreversible=self.metadata.irreversible,
@@ -447,7 +461,7 @@ class DeploymentRecord(KeepsUnknownKeys):
         )
 
 
-def id_for(execution: str) -> str:
+def derive_record_id(execution: str) -> str:
     """Derive a record's ID from its execution's ARN. Only the hash of the execution is taken from
     the metadata, so the revision is a placeholder."""
     return f"r-{build_metadata(execution, 'none:0').execution}"

@@ -25,7 +25,7 @@ _RESET_VALUES = {**_DEPLOYMENT_SETTINGS, **_SERVICE_SETTINGS}
 """Each UpdateService parameter → the value that clears it, or ``None`` if it can't be cleared."""
 
 
-def read(service: Mapping[str, Any], primary: Mapping[str, Any]) -> str:
+def extract_setup(service: Mapping[str, Any], primary: Mapping[str, Any]) -> str:
     """Return the setup of a service's primary deployment as canonical JSON, without unset
     values."""
     settings = {
@@ -37,7 +37,7 @@ def read(service: Mapping[str, Any], primary: Mapping[str, Any]) -> str:
     return json.dumps(_sort_recursively(in_use), separators=(",", ":"))
 
 
-def hashes(setup: str) -> str:
+def hash_settings(setup: str) -> str:
     """Return a comma-separated hash of each setting. The subnets count as a setting of their own.
 
     The order is stored, so add new settings at the end. Names are left out to save space, because
@@ -49,14 +49,16 @@ def hashes(setup: str) -> str:
     return ",".join(fingerprint(json.dumps(value))[:8] if value else "" for value in values)
 
 
-def parameters(current: str, wanted: str) -> dict[str, Any]:
+def build_update_parameters(current: str, wanted: str) -> dict[str, Any]:
     """Return the UpdateService parameters that change the ``current`` setup to the ``wanted``
     one."""
     old, new = ({**_RESET_VALUES, **json.loads(setup)} for setup in (current, wanted))
     return {key: new[key] for key in _RESET_VALUES if new[key] not in (old[key], None)}
 
 
-def omissions(names: Collection[str], *, restores_revision: bool) -> list[tuple[str, ...]]:
+def list_retry_omissions(
+    names: Collection[str], *, restores_revision: bool
+) -> list[tuple[str, ...]]:
     """Return which of a rollback's parameters to leave out in each retry, fewest first.
 
     ECS rejects the whole call for a single setting, such as a deleted security group, or a volume

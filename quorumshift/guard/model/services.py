@@ -13,20 +13,20 @@ from functools import cached_property
 from typing import Any
 
 from quorumshift.domain.arns import arn_suffix
-from quorumshift.domain.cluster.naming import short_ids
+from quorumshift.domain.cluster.naming import shorten_task_ids
 from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.rules import ReplacementReason
 from quorumshift.domain.serialization import KeepsUnknownKeys
-from quorumshift.domain.text import and_list, counted
+from quorumshift.domain.text import and_list, format_count
 from quorumshift.guard.model import service_settings
 from quorumshift.guard.model.versions import Version, fingerprint
 
-UNFOLLOWED = "ecs-svc-"
+UNFOLLOWED_ID_PREFIX = "ecs-svc-"
 """The prefix of the ID shown for an ECS deployment that no execution is following."""
 SETUP = "setup"
 """The name under which a change to a service's setup is listed among the edited settings."""
-_FAILED = ") deployment failed: "
+_FAILURE_EVENT_TEXT = ") deployment failed: "
 _SHORT_DIGEST_LENGTH = 19
 """``sha256:`` and twelve hex digits."""
 
@@ -43,11 +43,11 @@ class EcsDeploymentRef(KeepsUnknownKeys):
     @property
     def name(self) -> str:
         """The ID that users see for this deployment while no execution is following it."""
-        return UNFOLLOWED + arn_suffix(self.id)
+        return UNFOLLOWED_ID_PREFIX + arn_suffix(self.id)
 
 
 @dataclass(frozen=True, slots=True)
-class RanTask:
+class ListedTask:
     """A task that is running, or has stopped but is still listed by ECS."""
 
     arn: str
@@ -76,7 +76,7 @@ class ServiceState:
     until its tasks have been read."""
 
     described: Mapping[str, Any]
-    tasks: tuple[RanTask, ...] = ()
+    tasks: tuple[ListedTask, ...] = ()
     """Oldest first."""
     planned: Version | None = None
     """The primary deployment's version, as far as its revision alone determines it."""
@@ -92,14 +92,14 @@ class ServiceState:
         """The service's primary deployment. Raises ``MissingResource`` if there is none."""
         for described in self._deployments:
             if described.get("status") == "PRIMARY":
-                return _target(described)
+                return _parse_deployment(described)
         raise MissingResource(
             f"service {self.name} has no primary deployment. Either it is still being created, or "
             "it doesn't use the ECS deployment controller"
         )
 
     @cached_property
-    def current(self) -> tuple[RanTask, ...]:
+    def primary_tasks(self) -> tuple[ListedTask, ...]:
         """The primary deployment's tasks, including stopped ones."""
         return self.tasks_of(self.primary.id)
 
@@ -109,19 +109,19 @@ class ServiceState:
         return int(self.described["desiredCount"])
 
     @cached_property
-    def wanted(self) -> tuple[RanTask, ...]:
+    def wanted_tasks(self) -> tuple[ListedTask, ...]:
         """The tasks that haven't been told to stop."""
         return tuple(task for task in self.tasks if task.wanted)
 
     @cached_property
-    def started(self) -> tuple[RanTask, ...]:
+    def started_tasks(self) -> tuple[ListedTask, ...]:
         """The primary deployment's tasks in which a container has run."""
-        return tuple(task for task in self.current if task.started)
+        return tuple(task for task in self.primary_tasks if task.started)
 
     @property
     def active_deployments(self) -> tuple[EcsDeploymentRef, ...]:
         """The primary deployment, and the older ones that still have tasks."""
-        return (*self.replaced, self.primary)
+        return (*self.outdated_deployments, self.primary)
 
     @property
     def events(self) -> Sequence[Mapping[str, Any]]:
@@ -134,13 +134,13 @@ class ServiceState:
         newest started task, preferably one that isn't stopping, or else from the revision."""
         primary = self.primary
         version = self.planned or Version(primary.revision)
-        if started := self.started:
+        if started := self.started_tasks:
             version = ([task for task in started if task.wanted] or started)[-1].version
         return replace(
             version,
             deployment=primary.id,
             setup=fingerprint(self.setup),
-            setup_hashes=service_settings.hashes(self.setup),
+            setup_hashes=service_settings.hash_settings(self.setup),
         )
 
     @cached_property
@@ -149,9 +149,9 @@ class ServiceState:
         primary = next(
             described for described in self._deployments if described["id"] == self.primary.id
         )
-        return service_settings.read(self.described, primary)
+        return service_settings.extract_setup(self.described, primary)
 
-    def edits(self, before: Version) -> set[str]:
+    def find_edited_settings(self, before: Version) -> set[str]:
         """Return the names of the settings that have changed since version ``before``. Unlike the
         values, the names are the same for all services that receive one change."""
         version = self.version
@@ -181,9 +181,9 @@ class ServiceState:
 
     def runs_only(self, version: Version) -> bool:
         """Whether the service is known to run this version, and no other."""
-        return version.is_same(self.version) and not self.replaced
+        return version.is_same(self.version) and not self.outdated_deployments
 
-    def as_read_now(self, stored: Version) -> Version:
+    def refresh_fingerprints(self, stored: Version) -> Version:
         """Update a stored version's fingerprints from this service, if it still has the same setup
         or revision. An older release may have omitted them, or computed them from fewer fields."""
         if stored.setup == self.version.setup:
@@ -194,15 +194,15 @@ class ServiceState:
                 return replace(stored, settings=version.settings) if is_stale else stored
         return stored
 
-    def failures(self, deployment: str) -> tuple[TaskFailure, ...]:
+    def list_task_failures(self, deployment: str) -> tuple[TaskFailure, ...]:
         return tuple(task.failure for task in self.tasks_of(deployment) if task.failure)
 
-    def tasks_of(self, *deployments: str) -> tuple[RanTask, ...]:
+    def tasks_of(self, *deployments: str) -> tuple[ListedTask, ...]:
         """Return the tasks that these deployments started, including stopped ones."""
         return tuple(task for task in self.tasks if task.version.deployment in deployments)
 
     @property
-    def fallback(self) -> Version | None:
+    def ecs_rollback_version(self) -> Version | None:
         """The version that ECS's built-in rollback would restore: that of the last completed
         deployment. ``None`` if that deployment is the primary one, or has no running task."""
         completed = [
@@ -210,17 +210,17 @@ class ServiceState:
             for described in self._deployments
             if described.get("rolloutState") == "COMPLETED"
         ]
-        last = max(map(_target, completed), key=lambda target: target.at, default=None)
+        last = max(map(_parse_deployment, completed), key=lambda target: target.at, default=None)
         if last is None or last == self.primary:
             return None
         tasks = self.tasks_of(last.id)
         return next((task.version for task in tasks if task.wanted and task.started), None)
 
     @cached_property
-    def replaced(self) -> tuple[EcsDeploymentRef, ...]:
+    def outdated_deployments(self) -> tuple[EcsDeploymentRef, ...]:
         """The non-primary deployments that still have tasks, oldest first."""
         targets = (
-            _target(described)
+            _parse_deployment(described)
             for described in self._deployments
             if described.get("status") != "PRIMARY"
             and (described.get("runningCount") or described.get("pendingCount"))
@@ -228,21 +228,23 @@ class ServiceState:
         return tuple(sorted(targets, key=lambda target: target.at))
 
     @property
-    def serving(self) -> str:
+    def baseline_revision(self) -> str:
         """The ARN of the revision that served before the deployments in progress: the oldest one
         that hasn't failed. During ECS's built-in rollback, that's the primary deployment's."""
-        not_failed = (target for target in self.replaced if not self.why_failed(target.id))
+        not_failed = (
+            target for target in self.outdated_deployments if not self.why_failed(target.id)
+        )
         return min((*not_failed, self.primary), key=lambda target: target.at).revision
 
     @property
-    def runs_twice(self) -> bool:
+    def has_overlapping_tasks(self) -> bool:
         """Whether an outdated deployment still has tasks, and the total exceeds the desired
         count."""
         counts = [
             described.get("runningCount", 0) + described.get("pendingCount", 0)
             for described in self._deployments
         ]
-        return bool(self.replaced) and sum(counts) > self.described["desiredCount"]
+        return bool(self.outdated_deployments) and sum(counts) > self.described["desiredCount"]
 
     @property
     def counts(self) -> str:
@@ -270,18 +272,18 @@ class ServiceState:
                     return ""
                 return str(described.get("rolloutStateReason") or "ECS gave no reason")
         # ECS stops listing a deployment that has no tasks, but the events still mention it.
-        prefix = f"(deployment {deployment}{_FAILED}"
+        prefix = f"(deployment {deployment}{_FAILURE_EVENT_TEXT}"
         messages = (str(event.get("message")) for event in self.events)
         return next((text.partition(prefix)[2] for text in messages if prefix in text), "")
 
-    def given_up_since(self, at: float) -> str:
+    def find_failure_event_since(self, at: float) -> str:
         """Return the newest "deployment failed" event message since ``at``, or an empty string."""
-        events = (event for event in self.events if _FAILED in event["message"])
+        events = (event for event in self.events if _FAILURE_EVENT_TEXT in event["message"])
         return next(
             (event["message"] for event in events if event["createdAt"].timestamp() >= at), ""
         )
 
-    def has_known(self, target: EcsDeploymentRef) -> bool:
+    def was_read_after(self, target: EcsDeploymentRef) -> bool:
         """Whether this description is recent enough to reflect ``target``: it lists that
         deployment, a later one, or its failure. DescribeServices is only eventually consistent."""
         is_listed = any(described["id"] == target.id for described in self._deployments)
@@ -292,7 +294,7 @@ class ServiceState:
         return self.described.get("deployments") or ()
 
 
-def _target(deployment: Mapping[str, Any]) -> EcsDeploymentRef:
+def _parse_deployment(deployment: Mapping[str, Any]) -> EcsDeploymentRef:
     created = deployment["createdAt"].timestamp()
     return EcsDeploymentRef(str(deployment["id"]), str(deployment["taskDefinition"]), created)
 
@@ -300,7 +302,7 @@ def _target(deployment: Mapping[str, Any]) -> EcsDeploymentRef:
 Services = Sequence[ServiceState]
 
 
-def select(services: Services, names: Collection[str]) -> list[ServiceState]:
+def select_services(services: Services, names: Collection[str]) -> list[ServiceState]:
     """Return the services with these names, in their configured order."""
     return [service for service in services if service.name in names]
 
@@ -324,38 +326,40 @@ def versions_of(services: Services) -> dict[str, Version]:
     return {service.name: service.version for service in services}
 
 
-def primaries(services: Iterable[ServiceState]) -> tuple[str, ...]:
+def list_primary_ids(services: Iterable[ServiceState]) -> tuple[str, ...]:
     """Return the ID of each service's primary deployment."""
     return tuple(service.primary.id for service in services)
 
 
-def runs_twice(services: Services) -> bool:
+def may_have_twins(services: Services) -> bool:
     """Whether old and new tasks overlap in a way that gives a static member a twin."""
-    return not may_run_beside(services) and any(service.runs_twice for service in services)
+    return not can_tasks_overlap(services) and any(
+        service.has_overlapping_tasks for service in services
+    )
 
 
 def find_unfinished_deployments(services: Services) -> dict[str, EcsDeploymentRef]:
     """Return the primary deployment of each service that still has outdated tasks."""
-    return {service.name: service.primary for service in services if service.replaced}
+    return {service.name: service.primary for service in services if service.outdated_deployments}
 
 
-def serving(services: Services, healthy: Collection[str] | None) -> list[Version]:
+def list_serving_versions(services: Services, healthy: Collection[str] | None) -> list[Version]:
     """Return the version of each healthy task that isn't stopping. ``healthy`` holds the healthy
     nodes' task ARNs, or is ``None`` to rely on ECS's health status instead."""
-    tasks = (task for service in services for task in service.wanted)
+    tasks = (task for service in services for task in service.wanted_tasks)
     return [
         task.version for task in tasks if (task.healthy if healthy is None else task.arn in healthy)
     ]
 
 
-def serving_revision(services: Services, healthy: Collection[str] | None) -> str:
+def find_serving_revision(services: Services, healthy: Collection[str] | None) -> str:
     """Return the ARN of one revision to report as serving, or an empty string if no task serves.
 
     That's the first service's primary revision, once a healthy task runs it or any service's
     healthy task runs its new main image. Until then, it's a revision with the most common images.
     """
     first_service = services[0]
-    versions = serving(services, healthy)
+    versions = list_serving_versions(services, healthy)
     main_images = first_service.version.images[:1]
 
     def has_image(version: Version) -> bool:
@@ -366,24 +370,30 @@ def serving_revision(services: Services, healthy: Collection[str] | None) -> str
         )
 
     old_versions = (
-        task.version for task in first_service.wanted if task not in first_service.current
+        task.version
+        for task in first_service.wanted_tasks
+        if task not in first_service.primary_tasks
     )
-    is_new_image = bool(first_service.replaced) and not any(map(has_image, old_versions))
+    is_new_image = bool(first_service.outdated_deployments) and not any(
+        map(has_image, old_versions)
+    )
     if any(
         version.deployment == first_service.primary.id or (is_new_image and has_image(version))
         for version in versions
     ):
         return first_service.primary.revision
-    counts = Counter(version.key_of_images for version in versions)
-    most_common = max(versions, key=lambda version: counts[version.key_of_images], default=None)
+    counts = Counter(version.images_fingerprint for version in versions)
+    most_common = max(
+        versions, key=lambda version: counts[version.images_fingerprint], default=None
+    )
     return most_common.revision if most_common else ""
 
 
-def running_text(services: Services, healthy: Collection[str] | None) -> str:
+def describe_running_versions(services: Services, healthy: Collection[str] | None) -> str:
     """Describe which revisions the healthy tasks run. A revision that uses an image tag is shown
     with its digest. If several revisions all have the same digest, it's shown once, after the list.
     """
-    versions = serving(services, healthy)
+    versions = list_serving_versions(services, healthy)
     digests = {version.images[0].digest if version.images else "" for version in versions}
     tagged_revisions = {version.revision for version in versions if version.digest_of_tag}
     is_shared = len(digests) == 1 and len(tagged_revisions) > 1
@@ -395,7 +405,7 @@ def running_text(services: Services, healthy: Collection[str] | None) -> str:
         return f"{revision} at {digest}" if digest and not shared_digest else revision
 
     counts = sorted(Counter(map(format_version, versions)).items())
-    descriptions = [f"{version} ({counted(count, 'task')})" for version, count in counts]
+    descriptions = [f"{version} ({format_count(count, 'task')})" for version, count in counts]
     return (
         f"Now running: {and_list(descriptions)}{shared_digest}"
         if counts
@@ -403,7 +413,7 @@ def running_text(services: Services, healthy: Collection[str] | None) -> str:
     )
 
 
-def copies_text(services: Services, copies: Collection[str]) -> str:
+def describe_copied_revisions(services: Services, copies: Collection[str]) -> str:
     """Explain which services use a revision that the guard registered, or return an empty string.
     That covers revisions pinned by digest, and those whose ARNs are in ``copies``."""
     affected = [
@@ -457,7 +467,7 @@ class ServiceTasks:
         return bool(self.outdated and self.current) and len(self.tasks) > self.desired
 
 
-def may_run_beside(services: Sized) -> bool:
+def can_tasks_overlap(services: Sized) -> bool:
     """Whether a new task can safely run beside an old one without managed membership.
 
     That's the case for a declared server whose nodes all share one service. The desired count can't
@@ -466,7 +476,7 @@ def may_run_beside(services: Sized) -> bool:
     return len(services) == 1
 
 
-def as_nodes(
+def split_into_nodes(
     services: Sequence[ServiceTasks], serving_tasks: Collection[str | None]
 ) -> list[ServiceTasks]:
     """Split the services into one ``ServiceTasks`` per desired node.
@@ -479,7 +489,7 @@ def as_nodes(
         if service.desired <= 1:
             nodes.append(service)
             continue
-        ids = short_ids({*service.tasks})
+        ids = shorten_task_ids({*service.tasks})
         single = replace(service, desired=1)
         tasks = sorted(
             service.tasks,
@@ -500,7 +510,7 @@ def as_nodes(
 def why_twins(services: Sequence[ServiceTasks]) -> str:
     """Explain which static nodes have a twin and what that risks, or return an empty string."""
     names = [service.name for service in services if service.has_twins]
-    if not names or may_run_beside(services):
+    if not names or can_tasks_overlap(services):
         return ""
     return (
         f"ECS started a second task with the same member ID in {', '.join(names)} because "

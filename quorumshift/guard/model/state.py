@@ -11,22 +11,22 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from quorumshift.domain.serialization import KeepsUnknownKeys
+from quorumshift.domain.serialization import KeepsUnknownKeys, stored_as
 from quorumshift.guard.model import service_settings, unlocking
-from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord, RecordStatus
+from quorumshift.guard.model.record import ECS_LAG_SECONDS, DeploymentRecord, RecordStatus
 from quorumshift.guard.model.services import (
     EcsDeploymentRef,
     Services,
     ServiceState,
     find_unfinished_deployments,
     primary_by_service,
-    select,
+    select_services,
     versions_of,
 )
 from quorumshift.guard.model.unlocking import Unlock
-from quorumshift.guard.model.versions import Version, Versions, differ
+from quorumshift.guard.model.versions import Version, Versions, versions_differ
 
-_DUPLICATE_ROLLBACK_SECONDS = LAG_SECONDS / 2
+_DUPLICATE_ROLLBACK_SECONDS = ECS_LAG_SECONDS / 2
 """The period within which the CLI and an execution may both roll back the same service."""
 WATCH_SECONDS = 1800
 
@@ -47,7 +47,7 @@ class Watch(KeepsUnknownKeys):
     """What has happened to the first voter that failed."""
     since: float = 0.0
     """Only the tasks that were created since then are watched."""
-    no_way_back: bool = False
+    rollback_is_futile: bool = field(default=False, metadata=stored_as("noWayBack"))
     """Whether the version didn't change, or the previous version had failed too."""
 
     @property
@@ -55,13 +55,13 @@ class Watch(KeepsUnknownKeys):
         """When the watch began, which is when its deployment ended."""
         return self.until - WATCH_SECONDS
 
-    def is_on(self, now: float) -> bool:
+    def is_active(self, now: float) -> bool:
         """Whether the voters must still be observed."""
         return not self.failure and now < self.until
 
 
 @dataclass(frozen=True, slots=True)
-class Rejected(KeepsUnknownKeys):
+class RejectedVersion(KeepsUnknownKeys):
     """The last version that failed. ``last`` is the ID of the latest record that deployed it."""
 
     versions: Versions
@@ -74,7 +74,7 @@ class Rejected(KeepsUnknownKeys):
 
 
 @dataclass(frozen=True, slots=True)
-class Earlier(KeepsUnknownKeys):
+class EarlierVersion(KeepsUnknownKeys):
     """A version that was good for the whole cluster."""
 
     versions: Versions
@@ -97,14 +97,14 @@ class GuardState(KeepsUnknownKeys):
     """The newest deployment. While it is open and its execution runs, no other one begins."""
     good: Versions = field(default_factory=dict)
     """The version that last worked for the whole cluster."""
-    earlier: tuple[Earlier, ...] = ()
+    earlier: tuple[EarlierVersion, ...] = ()
     """The previous good versions, newest first."""
     pins: Mapping[str, EcsDeploymentRef] = field(default_factory=dict)
     """The guard's deployment of a pinned revision, for each service that is still pinned."""
     watch: Watch | None = None
     unlock: Unlock | None = None
     """The operator's latest unlock, which may have ended."""
-    rejected: Rejected | None = None
+    rejected: RejectedVersion | None = None
     setups: Mapping[str, str] = field(default_factory=dict)
     """The fingerprint of each stored version's setup → that setup. No execution carries them."""
     migration: Migration | None = None
@@ -112,7 +112,7 @@ class GuardState(KeepsUnknownKeys):
     """How many times the item has been written."""
 
     @classmethod
-    def of(cls, record: DeploymentRecord) -> GuardState:
+    def from_record(cls, record: DeploymentRecord) -> GuardState:
         """Build a state from a record alone, for use when the table can't be read."""
         return cls(record, record.versions)
 
@@ -126,8 +126,8 @@ class GuardState(KeepsUnknownKeys):
         """Whether an execution should be following the newest deployment."""
         return bool(self.record and self.record.is_open)
 
-    def unlocked(self, now: float) -> Unlock | None:
-        return self.unlock if self.unlock and self.unlock.is_on(now) else None
+    def get_active_unlock(self, now: float) -> Unlock | None:
+        return self.unlock if self.unlock and self.unlock.is_active(now) else None
 
     def was_unlocked_since(self, at: float) -> bool:
         """Whether the operator has unlocked nodes since ``at``, even if that unlock has ended."""
@@ -135,9 +135,9 @@ class GuardState(KeepsUnknownKeys):
 
     def with_unlock_tags(self, services: Services, now: float) -> GuardState:
         """Return a copy whose ``unlock`` is updated from the ECS service tags that record it."""
-        return replace(self, unlock=unlocking.current(self.unlock, services, now))
+        return replace(self, unlock=unlocking.resolve_unlock(self.unlock, services, now))
 
-    def changed(self, services: Services) -> dict[str, EcsDeploymentRef]:
+    def find_deployments_to_follow(self, services: Services) -> dict[str, EcsDeploymentRef]:
         """Return the primary deployments that need an execution, by service.
 
         A service needs one if it has tasks to replace, isn't known to have the good version, must
@@ -148,28 +148,35 @@ class GuardState(KeepsUnknownKeys):
         def has_changed(service: ServiceState) -> bool:
             good = self.good.get(service.name)
             unproven = good is not None and not good.is_same(service.version)
-            return bool(service.replaced) or unproven or self.asks_for_tag(service)
+            return bool(service.outdated_deployments) or unproven or self.needs_unpinning(service)
 
         targets = primary_by_service(filter(has_changed, services))
         record = self.record
-        if not targets and record and record.status is RecordStatus.SUPERSEDED and record.held_at:
-            return primary_by_service(select(services, record.targets))
-        if record and record.withdrawn and record.holds(services):
-            targets |= primary_by_service(select(services, record.withdrawn))
+        if (
+            not targets
+            and record
+            and record.status is RecordStatus.SUPERSEDED
+            and record.primaries_when_held
+        ):
+            return primary_by_service(select_services(services, record.targets))
+        if record and record.withdrawn and record.is_still_held(services):
+            targets |= primary_by_service(select_services(services, record.withdrawn))
         # A node that is gone or failing has no lock, so ECS may already have replaced it.
         known_ids = {
-            *(record.held_at if record else ()),
+            *(record.primaries_when_held if record else ()),
             *(version.deployment for version in self.good.values()),
         }
         for service in services:
             if service.primary.id in known_ids:
                 continue
-            has_no_running_task = service.tasks and not any(task.started for task in service.wanted)
+            has_no_running_task = service.tasks and not any(
+                task.started for task in service.wanted_tasks
+            )
             if (record and self.has_failed_late) or (has_no_running_task and service.desired):
                 targets[service.name] = service.primary
         return targets
 
-    def asks_for_tag(self, service: ServiceState) -> bool:
+    def needs_unpinning(self, service: ServiceState) -> bool:
         """Whether someone has redeployed the guard's pinned revision, or a copy of it.
 
         They expect the image that the original tag points to now, as ``--force-new-deployment``
@@ -187,20 +194,24 @@ class GuardState(KeepsUnknownKeys):
         pinned_digests = {image.digest for image in version.images if image.pinned}
         return primary.revision == pin.revision or pinned_digests <= good_digests
 
-    def parameters_for(self, service: ServiceState, setup: str) -> dict[str, Any]:
+    def build_setup_parameters(self, service: ServiceState, setup: str) -> dict[str, Any]:
         """Return the UpdateService parameters that restore the setup with this fingerprint. There
         are none if that setup isn't stored."""
-        return service_settings.parameters(service.setup, self.setups.get(setup, service.setup))
+        return service_settings.build_update_parameters(
+            service.setup, self.setups.get(setup, service.setup)
+        )
 
-    def ways_back(self, services: Services) -> Iterator[Versions]:
+    def iter_rollback_versions(self, services: Services) -> Iterator[Versions]:
         """Yield the good versions that the cluster could roll back to, newest first. Each covers
         every service, and either differs from what ECS is deploying or undoes a held deployment."""
         running = versions_of(services)
         for versions in (self.good, *(entry.versions for entry in self.earlier)):
             undoes_hold = (
-                versions is self.good and self.record and self.record.holds_mixed(services)
+                versions is self.good and self.record and self.record.is_held_partway(services)
             )
-            if versions.keys() >= running.keys() and (undoes_hold or differ(running, versions)):
+            if versions.keys() >= running.keys() and (
+                undoes_hold or versions_differ(running, versions)
+            ):
                 yield versions
 
     def with_good_versions(self, services: Services) -> GuardState:
@@ -211,7 +222,7 @@ class GuardState(KeepsUnknownKeys):
         """
         good = {
             **self.good,
-            **{service.name: self._good_version_of(service, services) for service in services},
+            **{service.name: self._infer_good_version(service, services) for service in services},
         }
         good = _refresh_fingerprints(good, services)
         state = replace(self, good=good)
@@ -224,10 +235,12 @@ class GuardState(KeepsUnknownKeys):
             and (versions := _refresh_fingerprints(record.versions, services)) != record.versions
         ):
             record = replace(record, versions=versions)
-        pins = {service.name: pin for service in services if (pin := state._pin_of(service))}
-        return replace(state, record=record, pins=pins, setups=state._setups_to_keep(services))
+        pins = {service.name: pin for service in services if (pin := state._find_pin(service))}
+        return replace(
+            state, record=record, pins=pins, setups=state._collect_needed_setups(services)
+        )
 
-    def _setups_to_keep(self, services: Services) -> dict[str, str]:
+    def _collect_needed_setups(self, services: Services) -> dict[str, str]:
         """Return the setups of the stored versions and of the services, by fingerprint."""
         stored_versions = [self.good, *(entry.versions for entry in self.earlier)]
         if self.record:
@@ -236,7 +249,7 @@ class GuardState(KeepsUnknownKeys):
         stored_setups = {key: setup for key, setup in self.setups.items() if key in needed}
         return stored_setups | {service.version.setup: service.setup for service in services}
 
-    def _good_version_of(self, service: ServiceState, services: Services) -> Version:
+    def _infer_good_version(self, service: ServiceState, services: Services) -> Version:
         """Return a service's good version, inferring it if it isn't fully stored.
 
         An older release stored only the revision, and a new guard uses the revision that's serving.
@@ -248,13 +261,15 @@ class GuardState(KeepsUnknownKeys):
         if stored and stored.deployment:
             return stored
         under_way = record and (
-            record.is_open or record.holds(services) or find_unfinished_deployments(services)
+            record.is_open
+            or record.is_still_held(services)
+            or find_unfinished_deployments(services)
         )
         unfinished = record if record and under_way and not record.is_finished else None
         if not stored and unfinished:
             stored = unfinished.versions.get(service.name)
-        revision = stored.revision if stored else service.serving
-        suspects = unfinished.suspects if unfinished else ()
+        revision = stored.revision if stored else service.baseline_revision
+        suspects = unfinished.suspect_deployment_ids if unfinished else ()
         tasks = [
             task for task in service.tasks if task.started and task.version.revision == revision
         ]
@@ -268,7 +283,7 @@ class GuardState(KeepsUnknownKeys):
             return service.version
         return stored or Version(revision)
 
-    def _pin_of(self, service: ServiceState) -> EcsDeploymentRef | None:
+    def _find_pin(self, service: ServiceState) -> EcsDeploymentRef | None:
         """Return the guard's deployment that pinned this service, or ``None`` if it isn't pinned.
         That's the primary deployment if it's the guard's own or the good one, or else the stored
         pin."""
@@ -294,8 +309,11 @@ class GuardState(KeepsUnknownKeys):
 def _refresh_fingerprints(versions: Versions, services: Services) -> dict[str, Version]:
     """Return the stored versions with their settings' fingerprints updated from the services, so
     that they can be compared with versions that were just read."""
-    matching = select(services, versions)
+    matching = select_services(services, versions)
     return {
         **versions,
-        **{service.name: service.as_read_now(versions[service.name]) for service in matching},
+        **{
+            service.name: service.refresh_fingerprints(versions[service.name])
+            for service in matching
+        },
     }

@@ -48,14 +48,14 @@ class Unlock(KeepsUnknownKeys):
     by: str = ""
     reason: str = ""
 
-    def is_on(self, now: float) -> bool:
+    def is_active(self, now: float) -> bool:
         return now < self.until
 
     def covers(self, service: str, task: str) -> bool:
         """Whether the unlock applies to this task (an ARN). No prefixes means every task."""
         return service in self.tasks and arn_suffix(task).startswith(self.tasks[service] or "")
 
-    def mark_tasks(self, service_tasks: Sequence[ServiceTasks]) -> tuple[ServiceTasks, ...]:
+    def annotate_tasks(self, service_tasks: Sequence[ServiceTasks]) -> tuple[ServiceTasks, ...]:
         """Return each service's tasks with ``unlocked`` set to those that this unlock covers."""
         return tuple(
             replace(
@@ -67,7 +67,7 @@ class Unlock(KeepsUnknownKeys):
             for service in service_tasks
         )
 
-    def after(self, earlier: Unlock) -> Unlock:
+    def merge_with(self, earlier: Unlock) -> Unlock:
         """Return a copy that also covers the nodes of an earlier, still active unlock. If either
         covers a whole service (an empty tuple), so does the result."""
         tasks = {**earlier.tasks, **self.tasks}
@@ -77,11 +77,11 @@ class Unlock(KeepsUnknownKeys):
             tasks[name] = tuple(sorted({*old, *new})) if old and new else ()
         return replace(self, tasks=tasks)
 
-    def tags(self, service: str) -> dict[str, str]:
+    def build_tags(self, service: str) -> dict[str, str]:
         """Build the tags that record the unlock on a service, replacing characters that ECS
         rejects."""
         task_ids = "+".join(self.tasks[service]) or "all"
-        who = re.sub(r"[^\w +=.:/@-]", " ", self._who)[:_MAX_TAG_VALUE_LENGTH].strip()
+        who = re.sub(r"[^\w +=.:/@-]", " ", self._author_and_reason)[:_MAX_TAG_VALUE_LENGTH].strip()
         return {TAG: f"until:{self.until:.0f} tasks:{task_ids}", WHO_TAG: who}
 
     @property
@@ -97,11 +97,11 @@ class Unlock(KeepsUnknownKeys):
         return f"{self.by or 'Someone'} unlocked {self.nodes} until {until}{why}."
 
     @property
-    def _who(self) -> str:
+    def _author_and_reason(self) -> str:
         return f"{self.by}: {self.reason}" if self.reason else self.by
 
 
-def current(stored: Unlock | None, services: Services, now: float) -> Unlock | None:
+def resolve_unlock(stored: Unlock | None, services: Services, now: float) -> Unlock | None:
     """Combine the services' tags and the stored unlock into the latest unlock, which may have
     ended.
 
@@ -113,7 +113,7 @@ def current(stored: Unlock | None, services: Services, now: float) -> Unlock | N
         for service in services
         if (from_tags := _parse_unlock_tags(service, now))
     }
-    if active := [unlock for unlock in by_service.values() if unlock.is_on(now)]:
+    if active := [unlock for unlock in by_service.values() if unlock.is_active(now)]:
         latest = max(active, key=lambda unlock: unlock.until)
         if stored and stored.until == latest.until:  # a tool may have removed some of the tags
             latest = stored

@@ -74,7 +74,7 @@ class Version(KeepsUnknownKeys):
         return main.digest if main and not (main.pinned or "@" in main.name) else ""
 
     @property
-    def by_names(self) -> Version:
+    def without_pinned_digests(self) -> Version:
         """A copy in which pinned images compare by their original tags, wherever those now
         point."""
         images = (replace(image, digest="") if image.pinned else image for image in self.images)
@@ -120,7 +120,7 @@ class Version(KeepsUnknownKeys):
         return is_comparable and not self.differs(other)
 
     @property
-    def key_of_images(self) -> str:
+    def images_fingerprint(self) -> str:
         """A hash that's equal for versions with the same images, whatever their settings are."""
         return fingerprint(*sorted(image.digest or image.name for image in self.images))
 
@@ -129,7 +129,7 @@ Versions = Mapping[str, Version]
 """The version of a whole cluster, by service."""
 
 
-def differ(versions: Versions, others: Versions) -> bool:
+def versions_differ(versions: Versions, others: Versions) -> bool:
     """Whether any service that's in both mappings is known to have different versions in them."""
     return any(
         version.differs(others[name]) for name, version in versions.items() if name in others
@@ -159,11 +159,11 @@ class IrreversibleUpgrades(NamedTuple):
 
     def covers(self, old: Version, new: Version) -> bool:
         """Whether upgrading from ``old`` to ``new`` is known to be irreversible."""
-        before = self._release(old)
-        after = self._release(new)
+        before = self._parse_release(old)
+        after = self._parse_release(new)
         return bool(before and after) and after[: self.numbers] > before[: self.numbers]
 
-    def _release(self, version: Version) -> tuple[int, ...]:
+    def _parse_release(self, version: Version) -> tuple[int, ...]:
         """Parse (major, minor, patch) from the server's image tag, or return an empty tuple."""
         for image in version.images:
             if (match := _IMAGE_WITH_RELEASE.match(image.name)) and match[1] in self.images:

@@ -12,15 +12,15 @@ from quorumshift.domain.deployment.approval import TRAFFIC, ApprovalPoint
 from quorumshift.domain.execution_state import CaughtError, DeploymentRef, DeployState
 from quorumshift.domain.messages import notice
 from quorumshift.domain.messages.failure import STATUS, Command, Failure
-from quorumshift.domain.messages.guard import GuardSender, without_quorum
+from quorumshift.domain.messages.guard import GuardSender, with_lost_quorum
 from quorumshift.domain.messages.headlines import Event, Headline
 from quorumshift.domain.messages.notice import (
     WATCH,
     Notification,
-    answers_to,
-    compose,
-    for_execution,
+    compose_notification,
+    list_approval_commands,
     revision_names,
+    suggest_execution_command,
 )
 from quorumshift.domain.messages.outcome import (
     REPLACED_HEADLINE,
@@ -32,9 +32,9 @@ from quorumshift.domain.messages.outcome import (
 from quorumshift.domain.observe_only_text import HOW_TO_GUARD
 from quorumshift.domain.serialization import get_mapping, to_json
 from quorumshift.domain.text import and_list
-from quorumshift.guard.decisions.endings import Left, last_poll
+from quorumshift.guard.decisions.endings import FailureOutcome, last_poll
 from quorumshift.guard.decisions.gaps import is_hold
-from quorumshift.guard.decisions.labels import labels_of, names_of
+from quorumshift.guard.decisions.labels import build_labels, names_of
 from quorumshift.guard.decisions.verdict import NOTHING_TO_UNDO
 from quorumshift.guard.model.notifications import (
     DeploymentSeen,
@@ -51,10 +51,14 @@ from quorumshift.guard.model.notifications import (
     Waits,
 )
 from quorumshift.guard.model.observation import Observation
-from quorumshift.guard.model.payload_compaction import last_cache
+from quorumshift.guard.model.payload_compaction import unpack_last_cache
 from quorumshift.guard.model.poll_state import NodeByNodeObservation
 from quorumshift.guard.model.record import DeploymentRecord
-from quorumshift.guard.model.services import Services, copies_text, running_text
+from quorumshift.guard.model.services import (
+    Services,
+    describe_copied_revisions,
+    describe_running_versions,
+)
 from quorumshift.guard.model.unlocking import Unlock
 from quorumshift.guard.views.version_names import version_names
 
@@ -75,7 +79,7 @@ _RESOLVED = {
 _NAMES_FAILED_NODES = (Event.ROLLING_BACK, Event.ROLLED_BACK, Event.HELD)
 
 
-def sender_of(settings: Settings, observation: Observation | None = None) -> GuardSender:
+def build_sender(settings: Settings, observation: Observation | None = None) -> GuardSender:
     """Build a notification's sender, with the cluster's health and node names if it was
     observed."""
     region = "".join(settings.deploy.split(":")[3:4])
@@ -83,8 +87,8 @@ def sender_of(settings: Settings, observation: Observation | None = None) -> Gua
     sender = replace(sender, only_observes=bool(settings.observe_only))
     if observation is None:
         return sender
-    sender = sender.seeing(to_json(observation.facts.verdict.evidence), observation.health)
-    return replace(sender, names=names_of(labels_of(observation, {})))
+    sender = sender.with_health(to_json(observation.analysis.verdict.evidence), observation.health)
+    return replace(sender, names=names_of(build_labels(observation, {})))
 
 
 class GuardMessages(Messages):
@@ -105,13 +109,13 @@ class GuardMessages(Messages):
             Headline(Event.STARTED, "started"), state, _describe_start(state), offered
         )
 
-    def waits(
+    def compose_waiting(
         self, deployment: str, headline: Headline, text: str, pause: ApprovalPoint | None
     ) -> Notification:
         """Report why a deployment waits. ``pause``: the approval that it waits for."""
         commands: Iterable[Command] = (WATCH, STATUS)
         if pause:
-            commands = answers_to(
+            commands = list_approval_commands(
                 deployment, pause, self.after_approval(pause), "stop the deployment"
             )
         state = DeployState(deployment=DeploymentRef(deployment))
@@ -129,7 +133,7 @@ class GuardMessages(Messages):
 
     def snapshot_missing(self, cause: str) -> Notification:
         """Report that the daily snapshot has failed."""
-        return notice.snapshot_missing(self.service, cause)
+        return notice.build_snapshot_failure_notice(self.service, cause)
 
     def relocked(self, unlock: Unlock) -> Notification:
         """Report that an unlock has ended."""
@@ -140,16 +144,16 @@ class GuardMessages(Messages):
         headline = Headline(Event.UNLOCKED, "the guard is back", resolved=True)
         return self._compose(headline, DeployState(), text, (STATUS,))
 
-    def down(self, text: str, *, leaderless: bool) -> Notification:
+    def compose_outage(self, text: str, *, leaderless: bool) -> Notification:
         """Report an outage of static nodes."""
         if not leaderless:
             headline = Headline(Event.OUTAGE, "nodes are unreachable or not ready")
             return self._compose(headline, DeployState(), text, (STATUS,))
-        messages = replace(self, service=without_quorum(self.service))
+        messages = replace(self, service=with_lost_quorum(self.service))
         headline = Headline(Event.OUTAGE, "the Raft cluster has lost its quorum")
         return messages._compose(headline, DeployState(), text, (STATUS,))
 
-    def over(self, action: ResolveAlert) -> Notification:
+    def compose_resolved(self, action: ResolveAlert) -> Notification:
         """Report that an alert is resolved."""
         title = action.kind.all_clear
         if self.service.only_observes:
@@ -176,7 +180,10 @@ class GuardMessages(Messages):
         failure = Failure(
             failure.code, self._with_earlier_cause(failure, state), service_status, advice
         )
-        commands = (STATUS, for_execution(state, "report", "what happened to each node"))
+        commands = (
+            STATUS,
+            suggest_execution_command(state, "report", "what happened to each node"),
+        )
         return self._outcome(Headline(Event.HELD, "held"), state, failure, commands)
 
     @staticmethod
@@ -251,98 +258,106 @@ class GuardMessages(Messages):
         """
         lead = ""
         if error and headline != _STOPPING:
-            lead = notice.rollback_lead(headline, state, version_names(state), error)
+            lead = notice.format_rollback_lead(headline, state, version_names(state), error)
         if error and not lead:
             text = f"{headline.title.capitalize()} ({error}): {text}"
-        sender = self.service.seeing(*_get_latest_health(state.data))
+        sender = self.service.with_health(*_get_latest_health(state.data))
         sender = replace(sender, names=sender.names or _get_node_names(state.data))
         failed = _list_failed_nodes(state.data)
         if error and failed and headline.event in _NAMES_FAILED_NODES:
             headline = replace(headline, title=f"{headline.title}: {and_list(failed)} failed")
         if state.observation.checks is not None:
             state = replace(state, verification=None)  # nodes have stopped since it was made
-        return compose(
+        return compose_notification(
             sender, headline, state, text, commands, error, without=("traffic",), lead=lead
         )
 
 
-def word(action: Notify, settings: Settings, observation: Observation | None) -> Notification:
+def compose_for_action(
+    action: Notify, settings: Settings, observation: Observation | None
+) -> Notification:
     """Return the subject and the text of a message that a decision has asked for."""
-    sender = sender_of(settings, observation)
+    sender = build_sender(settings, observation)
     messages = GuardMessages(sender)
     match action:
         case Waits(deployment, headline, text, pause):
-            return messages.waits(deployment, headline, text, pause)
+            return messages.compose_waiting(deployment, headline, text, pause)
         case UnlockChanged(unlock, is_on):
             return messages.unlocked(unlock) if is_on else messages.relocked(unlock)
         case NodesDown(text, leaderless):
-            return messages.down(text, leaderless=leaderless)
+            return messages.compose_outage(text, leaderless=leaderless)
         case QuorumLost(lost):
-            return notice.quorum_lost(sender_of(settings), lost)
+            return notice.build_quorum_lost_notice(build_sender(settings), lost)
         case ResolveAlert():
-            return messages.over(action)
+            return messages.compose_resolved(action)
         case NotGuarded((gap,)) if is_hold(gap):
             return messages.still_held(f"{gap.cause}. Next: {gap.fix}.")
         case NotGuarded(gaps):
-            return notice.not_guarded(sender, (gap.sentence for gap in gaps))
+            return notice.build_not_guarded_notice(sender, (gap.sentence for gap in gaps))
         case HealthChanged(text, advice, is_well):
-            return notice.health_changed(sender, text, advice, well=is_well)
-        case FailedLate(watch, text, advice) if watch.no_way_back:
-            return notice.failed_again(sender, watch.deployment, text, advice)
+            return notice.build_health_notice(sender, text, advice, well=is_well)
+        case FailedLate(watch, text, advice) if watch.rollback_is_futile:
+            return notice.build_restart_failure_notice(sender, watch.deployment, text, advice)
         case FailedLate(watch, text):
-            return notice.failed_late(sender, watch.deployment, text, final=watch.irreversible)
+            return notice.build_late_failure_notice(
+                sender, watch.deployment, text, final=watch.irreversible
+            )
         case DeploymentSeen(text, lost_quorum, advice):
             text = f"{text} Next: {advice or f'to guard the cluster, {HOW_TO_GUARD}'}."
-            return compose(sender, _OBSERVED[lost_quorum], DeployState(), text, (STATUS,))
+            return compose_notification(
+                sender, _OBSERVED[lost_quorum], DeployState(), text, (STATUS,)
+            )
         case SnapshotMissing(cause):
             return messages.snapshot_missing(cause)
         case NodesDue(text):
-            return notice.nodes_due(sender, text)
+            return notice.build_nodes_due_notice(sender, text)
     raise TypeError(f"unknown notification type: {type(action).__name__}")
 
 
-def left_text(end_state: Left, record: DeploymentRecord | None) -> str:
+def describe_end_state(end_state: FailureOutcome, record: DeploymentRecord | None) -> str:
     """Say how a failed execution has left the services."""
-    if end_state is Left.UNTOUCHED:
+    if end_state is FailureOutcome.UNTOUCHED:
         return "Nothing was changed"
-    if end_state is Left.HELD:
+    if end_state is FailureOutcome.HELD:
         return (
             "The deployment is held, so no more nodes will be replaced and the voters remain locked"
         )
-    if end_state is Left.LOCKED or record is None:
+    if end_state is FailureOutcome.LOCKED or record is None:
         return "The voters remain locked"
-    if end_state is Left.ROLLING_BACK:
+    if end_state is FailureOutcome.ROLLING_BACK:
         return f"Deployment {record.id} is rolling back, tracked by another execution"
-    return f"Deployment {record.id} has ended ({record.deployment().progress.value})"
+    return f"Deployment {record.id} has ended ({record.to_deployment().progress.value})"
 
 
-def nodes_text(state: DeployState, services: Services) -> str:
+def describe_nodes(state: DeployState, services: Services) -> str:
     """Describe the nodes' health at the last poll, and the running versions.
 
     After a stop, the health is omitted, because a rollback's error has a more recent account.
     """
     poll = last_poll(state)
     health = "" if "stop" in state.data else str(poll.get("health") or "")
-    return f"{health} {what_runs(state, services, poll.get('healthy'))}"
+    return f"{health} {describe_what_runs(state, services, poll.get('healthy'))}"
 
 
-def what_runs(state: DeployState, services: Services, healthy: Collection[str] | None) -> str:
+def describe_what_runs(
+    state: DeployState, services: Services, healthy: Collection[str] | None
+) -> str:
     """Describe the versions that are serving when an execution ends, the revisions that quorumshift
     copied, and anything that a rollback left out."""
     copies = {*state.revision.copies}
     unrestored_note = ""
-    if cache := last_cache(state.data):
+    if cache := unpack_last_cache(state.data):
         record = cache.record
         restored_from_copy = (
             name
             for name in record.rollback_deployments
-            if record.before.get(name) != record.good(name).revision
+            if record.before.get(name) != record.get_good_version(name).revision
         )
         copies |= {record.before[name] for name in restored_from_copy}
         unrestored_note = _describe_unrestored_settings(record)
     sentences = (
-        running_text(services, healthy),
-        copies_text(services, copies),
+        describe_running_versions(services, healthy),
+        describe_copied_revisions(services, copies),
         unrestored_note,
         _describe_skipped_services(state, services),
     )

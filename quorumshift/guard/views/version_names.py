@@ -7,13 +7,13 @@ from collections.abc import Iterable
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.rollback import (
     VersionNames,
+    name_versions_by_revision,
     requested_image,
-    revisions_of,
     short_image,
 )
 from quorumshift.domain.text import and_list
-from quorumshift.guard.model.payload_compaction import last_cache
-from quorumshift.guard.model.versions import Image, Version, differ
+from quorumshift.guard.model.payload_compaction import unpack_last_cache
+from quorumshift.guard.model.versions import Image, Version, versions_differ
 
 _MAX_LISTED_IMAGES = 3
 
@@ -25,14 +25,15 @@ def version_names(state: DeployState) -> VersionNames:
     the fallback, because releases up to 0.3.0 stored no images.
     """
     try:
-        cache = last_cache(state.data)
+        cache = unpack_last_cache(state.data)
     except (AttributeError, KeyError, TypeError, ValueError):  # truncated, or an unknown format
         cache = None
     if cache is None or not any(version.images for version in cache.record.versions.values()):
-        return revisions_of(state)
+        return name_versions_by_revision(state)
     record = cache.record
     changes = (
-        _find_changed_image(record.good(name), new) for name, new in record.target_versions.items()
+        _find_changed_image(record.get_good_version(name), new)
+        for name, new in record.target_versions.items()
     )
     if pairs := [pair for pair in changes if pair]:
         old, new = map(_format_image_list, zip(*pairs, strict=True))
@@ -41,7 +42,7 @@ def version_names(state: DeployState) -> VersionNames:
     else:
         images = (image for version in record.versions.values() for image in version.images[:1])
         old = _format_image_list(short_image(image.name) for image in images)
-        is_edited = differ(record.target_versions, record.versions)
+        is_edited = versions_differ(record.target_versions, record.versions)
         new = "a configuration change" if is_edited else "a redeployment"
     if record.not_restored:
         old += ", except for some service settings"

@@ -11,8 +11,8 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.adapters.aws.ecs import service as active_service
-from quorumshift.adapters.aws.listeners import group_name, weights
-from quorumshift.domain.deployment.appspec import Blueprint, app_spec
+from quorumshift.adapters.aws.listeners import group_name, parse_weights
+from quorumshift.domain.deployment.appspec import Blueprint, build_app_spec
 from quorumshift.domain.deployment.strategy import BAKE_TIME
 from quorumshift.probe.questions import CODEDEPLOY_PROTECTS, ROLLED_BACK, SUCCESSFUL
 from quorumshift.probe.sandbox.infrastructure import CONTAINER, PORT
@@ -57,7 +57,7 @@ class CodeDeploySandbox(EcsSandbox):
             if self._clock.now() > deadline:
                 raise self._not_up("its task set never reached a steady state.")
             self._clock.sleep(PAUSE_SECONDS)
-        self._make_group()
+        self._create_deployment_group()
 
     def deploy(self, *held: str, bake_minutes: int = 0, alarmed: bool = False) -> str:
         """Redeploy the current revision, and return the CodeDeploy deployment's ID.
@@ -66,7 +66,9 @@ class CodeDeploySandbox(EcsSandbox):
         """
         self._old = self._tasks()
         self._idle = self._without_traffic()
-        spec = app_spec(self._around.definition, Blueprint(CONTAINER, PORT, None, None, ()), {})
+        spec = build_app_spec(
+            self._around.definition, Blueprint(CONTAINER, PORT, None, None, ()), {}
+        )
         del spec["Hooks"]
         response = self._ask("codedeploy").create_deployment(
             applicationName=self._name,
@@ -79,11 +81,11 @@ class CodeDeploySandbox(EcsSandbox):
         self._deployment = str(response["deploymentId"])
         return self._deployment
 
-    def stop(self, deployment: str, *, back: bool = True) -> bool:
+    def stop(self, deployment: str, *, roll_back: bool = True) -> bool:
         """Stop the deployment. Return ``False`` if it had already finished."""
         try:
             self._ask("codedeploy").stop_deployment(
-                deploymentId=deployment, autoRollbackEnabled=back
+                deploymentId=deployment, autoRollbackEnabled=roll_back
             )
         except ClientError as error:
             if aws_error_code(error) != "DeploymentAlreadyCompletedException":
@@ -99,7 +101,7 @@ class CodeDeploySandbox(EcsSandbox):
             for task_set in task_sets
         )
 
-    def _make_group(self) -> None:
+    def _create_deployment_group(self) -> None:
         """Create the CodeDeploy application and its deployment group. Only the application is
         registered for cleanup, because deleting it also deletes the group."""
         codedeploy = self._ask("codedeploy")
@@ -108,10 +110,10 @@ class CodeDeploySandbox(EcsSandbox):
 
         def remove() -> None:
             if self._deployment:
-                self.stop(self._deployment, back=False)
+                self.stop(self._deployment, roll_back=False)
             codedeploy.delete_application(applicationName=name)
 
-        self._removals.made(
+        self._removals.create_and_track(
             f"the CodeDeploy application {name}",
             f"aws deploy delete-application --application-name {name}",
             remove,
@@ -172,11 +174,11 @@ class CodeDeploySandbox(EcsSandbox):
     def _weights(self) -> dict[str, int]:
         """Fetch the production listener's weight for each target group, by ARN."""
         response = self._ask("elbv2").describe_listeners(ListenerArns=[self._around.rule])
-        listener_weights = weights(response["Listeners"][0]["DefaultActions"])
+        listener_weights = parse_weights(response["Listeners"][0]["DefaultActions"])
         return {group: listener_weights.get(group, 0) for group in self._around.groups}
 
 
-def sandbox_for(probe: str) -> type[EcsSandbox]:
+def choose_sandbox_class(probe: str) -> type[EcsSandbox]:
     """Return the sandbox class that the named blue/green probe needs."""
     return CodeDeploySandbox if probe == CODEDEPLOY_PROTECTS.name else EcsSandbox
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import missing_action
+from quorumshift.adapters.aws.client import find_denied_action
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.ports.system import Clock
 
@@ -34,7 +34,7 @@ def wait_until_ready(lambda_client: Any, function: Mapping[str, Any], clock: Clo
         try:
             function = lambda_client.get_function_configuration(FunctionName=name)
         except ClientError as error:
-            if not missing_action(error):
+            if not find_denied_action(error):
                 raise
             # An IAM policy written for 0.6.0's `probe` doesn't allow reading the status.
             clock.sleep(_FALLBACK_WAIT_SECONDS)

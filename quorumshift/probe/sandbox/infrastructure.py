@@ -27,7 +27,7 @@ from quorumshift.probe.sandbox.port import HANDOVER
 
 T = TypeVar("T")
 
-LONGEST_SECONDS = 900.0
+CLEANUP_TIMEOUT_SECONDS = 900.0
 """The timeout for all deletions. AWS frees a deleted load balancer's addresses minutes later."""
 PAUSE_SECONDS = 5.0
 _NOT_FOUND_CODES = (
@@ -71,13 +71,13 @@ class _TrackedResource:
 class Removals:
     """The resources to delete. The newest is deleted first, because it may use the others."""
 
-    def __init__(self, clock: Clock, tell: Callable[[str], None]) -> None:
+    def __init__(self, clock: Clock, report_progress: Callable[[str], None]) -> None:
         self._clock = clock
-        self._report_progress = tell
+        self._report_progress = report_progress
         self._resources: list[_TrackedResource] = []
         self.interrupted = False
 
-    def made(
+    def create_and_track(
         self, description: str, command: str, remove: Callable[[], object], create: Callable[[], T]
     ) -> T:
         """Register a resource for cleanup, then call ``create`` and return its result.
@@ -98,14 +98,14 @@ class Removals:
                 self._resources.pop()
             raise
 
-    def carry_out(self) -> tuple[LeftoverResource, ...]:
+    def delete_all(self) -> tuple[LeftoverResource, ...]:
         """Delete the resources, newest first, and return those that couldn't be deleted.
 
         Ctrl-C stops the cleanup and sets ``interrupted``.
         """
         leftovers: list[LeftoverResource] = []
         try:
-            deadline = self._clock.now() + LONGEST_SECONDS
+            deadline = self._clock.now() + CLEANUP_TIMEOUT_SECONDS
             while self._resources:
                 resource = self._resources[-1]
                 if reason := self._delete_with_retries(resource, deadline):
@@ -115,10 +115,10 @@ class Removals:
                 self._resources.pop()
         except KeyboardInterrupt:
             self.interrupted = True
-            leftovers += self.remaining("interrupted before it was removed")
+            leftovers += self.list_remaining("interrupted before it was removed")
         return tuple(leftovers)
 
-    def remaining(self, reason: str) -> tuple[LeftoverResource, ...]:
+    def list_remaining(self, reason: str) -> tuple[LeftoverResource, ...]:
         """List the resources that still await deletion, as leftovers with the given ``reason``."""
         return tuple(
             LeftoverResource(resource.description, reason, resource.command)
@@ -160,7 +160,7 @@ _TEST_PORT_OFFSET = 100
 """The offset from the production listener's port to the test listener's."""
 
 
-class Balancing:
+class LoadBalancerBuilder:
     """Creates the load balancer and its target groups, all named after ``name``.
 
     ``elb`` is the ELBv2 client, and ``port`` is the production listener's port.
@@ -189,7 +189,7 @@ class Balancing:
             for group, weight in zip(groups, (100, 0), strict=True)
         ]
         forward = {"Type": "forward", "ForwardConfig": {"TargetGroups": weighted_groups}}
-        create_route = self._create_listener_with_rule if rules else self._listener
+        create_route = self._create_listener_with_rule if rules else self._create_listener
         production_route = create_route(balancer, forward, self._port)
         return (
             groups,
@@ -214,7 +214,9 @@ class Balancing:
             HealthyThresholdCount=2,
             Matcher={"HttpCode": "200-499"},
         )
-        response = self._removals.made(f"the target group {name}", command, remove, create)
+        response = self._removals.create_and_track(
+            f"the target group {name}", command, remove, create
+        )
         arn = str(response["TargetGroups"][0]["TargetGroupArn"])
         elb.modify_target_group_attributes(
             TargetGroupArn=arn,
@@ -237,10 +239,12 @@ class Balancing:
             Scheme="internal",
             Type="application",
         )
-        response = self._removals.made(f"the load balancer {name}", command, remove, create)
+        response = self._removals.create_and_track(
+            f"the load balancer {name}", command, remove, create
+        )
         return str(response["LoadBalancers"][0]["LoadBalancerArn"])
 
-    def _listener(self, balancer: str, action: dict[str, Any], port: int) -> str:
+    def _create_listener(self, balancer: str, action: dict[str, Any], port: int) -> str:
         """Create a listener, which is deleted together with the load balancer."""
         response = self._elb.create_listener(
             LoadBalancerArn=balancer, Protocol="HTTP", Port=port, DefaultActions=[action]
@@ -253,7 +257,7 @@ class Balancing:
         not_found = {"StatusCode": "404", "ContentType": "text/plain"}
         default_action = {"Type": "fixed-response", "FixedResponseConfig": not_found}
         response = self._elb.create_rule(
-            ListenerArn=self._listener(balancer, default_action, port),
+            ListenerArn=self._create_listener(balancer, default_action, port),
             Priority=1,
             Conditions=[{"Field": "path-pattern", "Values": ["/*"]}],
             Actions=[action],
@@ -275,7 +279,7 @@ def _format_elb_delete_command(kind: str, name: str, arn_query: str) -> str:
 
 
 STAGES = (HANDOVER, "PRODUCTION_TRAFFIC_SHIFT", "TEST_TRAFFIC_SHIFT")
-SOURCE = """
+HOOK_SOURCE = """
 import json, os
 
 def handler(event, context):
@@ -298,15 +302,15 @@ uses the pseudo-stages from ``port.py``. ``HELD`` lists the stages at which it s
 _INVOCATION_LOG_PREFIX = "asked "
 
 
-def package() -> bytes:
+def build_hook_package() -> bytes:
     """Return the hook function's ZIP file."""
     buffer = io.BytesIO()
     with zipfile.ZipFile(buffer, "w") as archive:
-        archive.writestr("hook.py", SOURCE)
+        archive.writestr("hook.py", HOOK_SOURCE)
     return buffer.getvalue()
 
 
-def asked(logs: Any, log_group: str) -> set[tuple[str, str]]:
+def read_hook_invocations(logs: Any, log_group: str) -> set[tuple[str, str]]:
     """Read the deployment ARN and stage of each invocation from the hook function's log."""
     events = paginate(logs.filter_log_events, "events", logGroupName=log_group)
     messages = [str(event["message"]) for event in events]
@@ -324,7 +328,7 @@ IMAGE = "public.ecr.aws/docker/library/busybox:stable"
 CONTAINER = "httpd"
 NAMESPACE = "quorumshift/probe"
 """The CloudWatch namespace of the alarm's metric."""
-ROLE_SECONDS = 60.0
+ROLE_PROPAGATION_SECONDS = 60.0
 """How long a new IAM role may take to propagate."""
 _TRUSTED_SERVICES = ("codedeploy.amazonaws.com", "ecs.amazonaws.com", "lambda.amazonaws.com")
 _TASK_SET_ACTIONS = ("DescribeServices", "DeleteTaskSet", "UpdateServicePrimaryTaskSet")
@@ -341,7 +345,7 @@ _LOAD_BALANCER_ACTIONS = (
 
 
 @dataclass(frozen=True, slots=True)
-class Surroundings:
+class SandboxResources:
     """The ARNs of the sandbox's resources, and its service's ``network`` configuration.
 
     ``groups``: the two target groups.
@@ -383,7 +387,7 @@ class Builder:
 
     def __init__(
         self,
-        ask: Callable[[str], Any],
+        get_client: Callable[[str], Any],
         name: str,
         removals: Removals,
         clock: Clock,
@@ -391,13 +395,13 @@ class Builder:
         workload: Workload | None = None,
     ) -> None:
         self._workload = workload or Workload()
-        self._get_client = ask
+        self._get_client = get_client
         self._name = name
         self._removals = removals
         self._clock = clock
         self._port = port
 
-    def build(self, subnets: Sequence[str], *, rules: bool = True) -> Surroundings:
+    def build(self, subnets: Sequence[str], *, rules: bool = True) -> SandboxResources:
         """Create all resources. Raises ``InvalidRequest`` unless the subnets span at least two
         zones.
 
@@ -418,7 +422,7 @@ class Builder:
         role = self._create_role()
         function = self._create_hook_function(role)
         security_group = self._create_security_group(vpc)
-        balancer_builder = Balancing(
+        balancer_builder = LoadBalancerBuilder(
             self._get_client("elbv2"), self._name, self._removals, self._port
         )
         groups, rule, test_rule = balancer_builder.build(
@@ -432,7 +436,7 @@ class Builder:
             "securityGroups": [security_group],
             "assignPublicIp": "ENABLED" if public or self._workload.public else "DISABLED",
         }
-        return Surroundings(
+        return SandboxResources(
             role, function, groups, rule, test_rule, self._register_task_definition(), network
         )
 
@@ -445,10 +449,10 @@ class Builder:
             f"aws iam delete-role-policy --role-name {name} --policy-name {name}; "
             f"aws iam delete-role --role-name {name}"
         )
-        trust_policy = allowing(
+        trust_policy = build_allow_policy(
             {"Action": "sts:AssumeRole", "Principal": {"Service": list(_TRUSTED_SERVICES)}}
         )
-        response = self._removals.made(
+        response = self._removals.create_and_track(
             f"the role {name}",
             command,
             remove,
@@ -462,7 +466,7 @@ class Builder:
             for resource in (f"service/*/{name}", f"task-set/*/{name}/*")
         ]
         pull_role = self._workload.execution_role
-        permissions = allowing(
+        permissions = build_allow_policy(
             *([{"Action": "iam:PassRole", "Resource": pull_role}] if pull_role else []),
             {"Action": [f"ecs:{verb}" for verb in _TASK_SET_ACTIONS], "Resource": service_arns},
             {"Action": "ecs:CreateTaskSet", "Resource": "*"},
@@ -483,7 +487,7 @@ class Builder:
         lambda_client = self._get_client("lambda")
         name = self._name
         log_group = f"/aws/lambda/{name}"
-        self._removals.made(
+        self._removals.create_and_track(
             f"the log group {log_group}",
             f"aws logs delete-log-group --log-group-name {log_group}",
             lambda: logs.delete_log_group(logGroupName=log_group),
@@ -495,21 +499,21 @@ class Builder:
             Role=role,
             Runtime="python3.13",
             Handler="hook.handler",
-            Code={"ZipFile": package()},
+            Code={"ZipFile": build_hook_package()},
             Environment={"Variables": {"HELD": ""}},
         )
-        response = self._removals.made(
+        response = self._removals.create_and_track(
             f"the function {name}",
             f"aws lambda delete-function --function-name {name}",
             lambda: lambda_client.delete_function(FunctionName=name),
-            lambda: self.once_known(create),
+            lambda: self.call_when_role_ready(create),
         )
         wait_until_ready(lambda_client, response, self._clock)
         return str(response["FunctionArn"])
 
-    def once_known(self, call: Callable[[], Any]) -> Any:
+    def call_when_role_ready(self, call: Callable[[], Any]) -> Any:
         """Retry a call that AWS refuses because a new IAM role has not propagated yet."""
-        return once_role_is_known(call, self._clock)
+        return retry_until_role_propagates(call, self._clock)
 
     def _create_security_group(self, vpc: str) -> str:
         """Create the security group that the load balancer and tasks share, and return its ID. Its
@@ -528,9 +532,9 @@ class Builder:
         if tags := [{"Key": key, "Value": value} for key, value in self._workload.group_tags]:
             tag_specifications = [{"ResourceType": "security-group", "Tags": tags}]
             create = functools.partial(create, TagSpecifications=tag_specifications)
-        group_id = self._removals.made(f"the security group {name}", command, remove, create)[
-            "GroupId"
-        ]
+        group_id = self._removals.create_and_track(
+            f"the security group {name}", command, remove, create
+        )["GroupId"]
         task_port = {"IpProtocol": "tcp", "FromPort": PORT, "ToPort": PORT}
         same_group = [{"GroupId": group_id}]
         ec2.authorize_security_group_ingress(
@@ -554,7 +558,7 @@ class Builder:
             ComparisonOperator="GreaterThanThreshold",
             TreatMissingData="ignore",
         )
-        self._removals.made(
+        self._removals.create_and_track(
             f"the alarm {name}",
             f"aws cloudwatch delete-alarms --alarm-names {name}",
             lambda: cloudwatch.delete_alarms(AlarmNames=[name]),
@@ -588,13 +592,15 @@ class Builder:
         )
         if self._workload.execution_role:
             create = functools.partial(create, executionRoleArn=self._workload.execution_role)
-        response = self._removals.made(f"the task definition {name}", command, remove, create)
+        response = self._removals.create_and_track(
+            f"the task definition {name}", command, remove, create
+        )
         return str(response["taskDefinition"]["taskDefinitionArn"])
 
 
-def once_role_is_known(call: Callable[[], T], clock: Clock) -> T:
+def retry_until_role_propagates(call: Callable[[], T], clock: Clock) -> T:
     """Retry a call that AWS refuses because a new IAM role has not propagated yet."""
-    deadline = clock.now() + ROLE_SECONDS
+    deadline = clock.now() + ROLE_PROPAGATION_SECONDS
     while True:
         try:
             return call()
@@ -655,7 +661,7 @@ def delete_family(ecs: Any, family: str) -> None:
         ecs.delete_task_definitions(taskDefinitions=batch)
 
 
-def allowing(*statements: dict[str, Any]) -> str:
+def build_allow_policy(*statements: dict[str, Any]) -> str:
     """Return a policy document that allows these statements."""
     allowed = [{"Effect": "Allow", **statement} for statement in statements]
     return json.dumps({"Version": "2012-10-17", "Statement": allowed})

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Set
 from typing import Protocol
 
-from quorumshift.probe.questions import Seen
+from quorumshift.probe.questions import SandboxState
 
 HANDOVER = "POST_PRODUCTION_TRAFFIC_SHIFT"
 """The lifecycle stage in which a real handover runs, once the new tasks have all traffic."""
-BACK = "back"
+ROLLBACK_SHIFT = "back"
 """A pseudo-stage that matches any traffic shift during a rollback."""
-GUARD = "guard"
+ROLLBACK_TEST_SHIFT = "guard"
 """A pseudo-stage for a rollback's test traffic shift, where quorumshift's real hook pauses it."""
 
 
@@ -26,13 +26,13 @@ class Sandbox(Protocol):
         is set, the sandbox's alarm can roll the deployment back.
         """
 
-    def release(self) -> None:
+    def release_hook(self) -> None:
         """Make the lifecycle hook succeed from now on, so that a waiting deployment continues."""
 
-    def look(self, deployment: str) -> Seen:
+    def observe(self, deployment: str) -> SandboxState:
         """Fetch the deployment's status, task counts and traffic share."""
 
-    def asked(self, moment: str) -> bool:
+    def was_hook_called(self, moment: str) -> bool:
         """Whether the last deployment has invoked the hook at ``moment``, a stage or
         pseudo-stage."""
 
@@ -53,6 +53,6 @@ class Sandbox(Protocol):
         current tasks, or unprotects those that predate the last deployment.
         """
 
-    def measure(self, *, bad: bool) -> bool:
+    def publish_metric(self, *, bad: bool) -> bool:
         """Publish one value of the alarm's metric, above the threshold if ``bad``. Return whether
         the alarm's state matches that value yet."""

@@ -13,10 +13,10 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, chunks, paginate
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.probe.questions import Seen
+from quorumshift.probe.questions import SandboxState
 from quorumshift.probe.sandbox.service import PROTECTED_MINUTES, EcsSandbox
 
-TASKS = 2
+TASK_COUNT = 2
 """ECS protects at most ``desiredCount`` tasks, and a probe needs one from each of two
 deployments."""
 BLOCKED = "DEPLOYMENT_BLOCKED"
@@ -30,12 +30,12 @@ class RollingSandbox(EcsSandbox):
     of the ECS cluster and service, and ``_around`` holds the service's supporting resources.
     """
 
-    _hooked: Sequence[str] = ()
-    _instance = ""
+    _hook_stages: Sequence[str] = ()
+    _instance_arn = ""
     """The container instance that the tasks run on, or empty for Fargate."""
-    _launch: Mapping[str, Any] = MappingProxyType({})
+    _launch_options: Mapping[str, Any] = MappingProxyType({})
 
-    def run_on(self, instance_id: str) -> None:
+    def use_instance(self, instance_id: str) -> None:
         """Make ``build`` place the tasks on this EC2 instance instead of Fargate.
 
         The probe will drain the instance, so this raises ``InvalidRequest`` unless it's an active
@@ -52,25 +52,25 @@ class RollingSandbox(EcsSandbox):
                     and candidate["status"] == "ACTIVE"
                     and not has_tasks
                 ):
-                    self._instance = candidate["containerInstanceArn"]
-        if not self._instance:
+                    self._instance_arn = candidate["containerInstanceArn"]
+        if not self._instance_arn:
             raise InvalidRequest(
                 f"--instance must be an active container instance in {cluster['cluster']} with no "
                 "running tasks, because the probe drains it"
             )
         constraint = {"type": "memberOf", "expression": f"ec2InstanceId == {instance_id}"}
-        self._launch = {"launchType": "EC2", "placementConstraints": [constraint]}
+        self._launch_options = {"launchType": "EC2", "placementConstraints": [constraint]}
 
     def drain_instance(self) -> str:
         """Set the tasks' instance to DRAINING until cleanup reactivates it. Return the ARN of the
         service's latest deployment, for the caller to poll."""
-        target = {"cluster": self._which["cluster"], "containerInstances": [self._instance]}
+        target = {"cluster": self._which["cluster"], "containerInstances": [self._instance_arn]}
         set_state = functools.partial(self._ecs.update_container_instances_state, **target)
         command = (
             f"aws ecs update-container-instances-state --cluster {target['cluster']} "
-            f"--container-instances {self._instance} --status ACTIVE"
+            f"--container-instances {self._instance_arn} --status ACTIVE"
         )
-        self._removals.made(
+        self._removals.create_and_track(
             "the instance's DRAINING status",
             command,
             lambda: set_state(status="ACTIVE"),
@@ -83,19 +83,23 @@ class RollingSandbox(EcsSandbox):
         builder = self._builder()
         self._around = builder.build(subnets)
         configuration = self._configuration(0, alarmed=False)
-        if self._instance:
+        if self._instance_arn:
             # Draining respects the deployment percentages, so let it stop every task.
             configuration |= {"minimumHealthyPercent": 0, "maximumPercent": 100}
             self._around.network.pop("assignPublicIp")  # tasks on EC2 can't have public IPs
         self._create(
-            builder, {}, desiredCount=TASKS, deploymentConfiguration=configuration, **self._launch
+            builder,
+            {},
+            desiredCount=TASK_COUNT,
+            deploymentConfiguration=configuration,
+            **self._launch_options,
         )
         self._await_start(self._newest_but(""))  # the service's first deployment
 
     def deploy_with_hook(self, stages: Sequence[str]) -> str:
         """Start a deployment with the lifecycle hook at these stages. Return its ARN, or an empty
         string if ECS rejects the hook."""
-        self._hooked = stages
+        self._hook_stages = stages
         try:
             return self.deploy()
         except ClientError as error:
@@ -106,13 +110,13 @@ class RollingSandbox(EcsSandbox):
                 return ""
             raise
         finally:
-            self._hooked = ()
+            self._hook_stages = ()
 
-    def look(self, deployment: str) -> Seen:
+    def observe(self, deployment: str) -> SandboxState:
         """Fetch the deployment's state, without a traffic share: rolling deployments shift none."""
-        return replace(super().look(deployment), share=None)
+        return replace(super().observe(deployment), new_traffic_percent=None)
 
-    def having(self, status: str, tasks: Set[str]) -> list[str]:
+    def filter_by_status(self, status: str, tasks: Set[str]) -> list[str]:
         """Return the ARNs in ``tasks`` whose ``lastStatus`` is ``status``."""
         if not tasks:
             return []
@@ -128,7 +132,7 @@ class RollingSandbox(EcsSandbox):
         )
         return next((str(failure["reason"]) for failure in response.get("failures") or ()), "")
 
-    def drain_for(self, seconds: int) -> None:
+    def set_drain_seconds(self, seconds: int) -> None:
         """Set how long a stopping task waits for the load balancer."""
         self._ask("elbv2").modify_target_group_attributes(
             TargetGroupArn=self._around.groups[0],
@@ -147,5 +151,7 @@ class RollingSandbox(EcsSandbox):
             "strategy": "ROLLING",
             "minimumHealthyPercent": 100,
             "maximumPercent": 300,  # room for the tasks of three deployments
-            "lifecycleHooks": [hook | {"lifecycleStages": [*self._hooked]}] if self._hooked else [],
+            "lifecycleHooks": [hook | {"lifecycleStages": [*self._hook_stages]}]
+            if self._hook_stages
+            else [],
         }

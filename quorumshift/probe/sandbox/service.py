@@ -12,7 +12,7 @@ from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.adapters.aws.ecs import service as active_service
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.ports.system import Clock
-from quorumshift.probe.questions import SUCCESSFUL, Seen
+from quorumshift.probe.questions import SUCCESSFUL, SandboxState
 from quorumshift.probe.sandbox import infrastructure as hook
 from quorumshift.probe.sandbox.functions import wait_until_ready
 from quorumshift.probe.sandbox.infrastructure import (
@@ -125,7 +125,9 @@ class EcsSandbox:
             networkConfiguration={"awsvpcConfiguration": around.network},
             loadBalancers=[balancer],
         )
-        self._make_service(lambda: builder.once_known(functools.partial(create, **of_engine)))
+        self._make_service(
+            lambda: builder.call_when_role_ready(functools.partial(create, **of_engine))
+        )
 
     def deploy(self, *held: str, bake_minutes: int = 0, alarmed: bool = False) -> str:
         """See ``ports.Sandbox``."""
@@ -139,15 +141,15 @@ class EcsSandbox:
         )
         return self._newest_but(before)
 
-    def release(self) -> None:
+    def release_hook(self) -> None:
         """See ``ports.Sandbox``."""
         self._hold()
 
-    def look(self, deployment: str) -> Seen:
+    def observe(self, deployment: str) -> SandboxState:
         """See ``ports.Sandbox``."""
         found = self._described(deployment)
         tasks, weights = self._tasks(), self._weights()
-        return Seen(
+        return SandboxState(
             str(found["status"]),
             str(found.get("lifecycleStage") or ""),
             len(tasks & self._old),
@@ -156,10 +158,10 @@ class EcsSandbox:
             str(found.get("statusReason") or ""),
         )
 
-    def asked(self, moment: str) -> bool:
+    def was_hook_called(self, moment: str) -> bool:
         """See ``ports.Sandbox``."""
         group = f"/aws/lambda/{self._name}"
-        return (self._deployment, moment) in hook.asked(self._ask("logs"), group)
+        return (self._deployment, moment) in hook.read_hook_invocations(self._ask("logs"), group)
 
     def shows_details(self) -> bool:
         """See ``ports.Sandbox``."""
@@ -202,7 +204,7 @@ class EcsSandbox:
             if on and said.get("failures"):
                 raise ObservationFailed(f"ECS refused to protect the task: {said['failures']}")
 
-    def measure(self, *, bad: bool) -> bool:
+    def publish_metric(self, *, bad: bool) -> bool:
         """See ``ports.Sandbox``."""
         watch = self._ask("cloudwatch")
         measured = {"MetricName": self._name, "Value": float(bad)}
@@ -213,11 +215,11 @@ class EcsSandbox:
     def _make_service(self, create: Callable[[], Any]) -> None:
         cluster, name = self._which.values()
         find = f"aws ecs list-tasks --cluster {cluster} --family {name} --query 'taskArns[0]'"
-        self._removals.made(
+        self._removals.create_and_track(
             f"the tasks of {name}",
             f'aws ecs stop-task --cluster {cluster} --task "$({find} --output text)"',
             self._end_tasks,
-            lambda: self._removals.made(
+            lambda: self._removals.create_and_track(
                 f"the service {name}",
                 f"aws ecs delete-service --cluster {cluster} --service {name} --force",
                 lambda: delete_service(self._ecs, cluster, name),

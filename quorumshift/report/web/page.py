@@ -15,22 +15,22 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.messages.console import execution_page
+from quorumshift.domain.messages.console import link_to_execution
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
 from quorumshift.domain.serialization import get_mapping
 from quorumshift.domain.text import as_json
-from quorumshift.report.execution_data import failures
+from quorumshift.report.execution_data import list_failed_tasks
 from quorumshift.report.record import (
-    facts,
-    failure_of,
-    record,
-    shown_cause,
-    titled,
-    word,
-    worth_a_line,
+    build_execution_record,
+    describe_record_fields,
+    format_cause,
+    format_full_title,
+    get_entry_label,
+    get_failure,
+    select_notable_entries,
 )
 from quorumshift.report.timeline import Timeline, TimelineEntry
-from quorumshift.report.views import view_of
+from quorumshift.report.views import choose_view
 from quorumshift.report.web.snapshots import SnapshotSeries
 
 if TYPE_CHECKING:
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 _ASSETS = files("quorumshift.report.web") / "assets"
 
 
-def as_html(document: dict[str, Any], live: str = "") -> str:
+def render_html(document: dict[str, Any], live: str = "") -> str:
     """Render the page. ``live`` is the URL of its update stream, or empty for a saved report.
 
     The security policy allows only the embedded style and script, and requests to the page's own
@@ -54,14 +54,14 @@ def as_html(document: dict[str, Any], live: str = "") -> str:
     embedded_json = as_json({**document, "live": live}, indent=None).replace("<", "\\u003c")
     return (
         _read_asset("page.html")
-        .replace("{{policy}}", policy(style, script))
+        .replace("{{policy}}", build_content_security_policy(style, script))
         .replace("{{style}}", style)
         .replace("{{script}}", script)
         .replace("{{data}}", embedded_json)
     )
 
 
-def without_advice_to_report(document: dict[str, Any]) -> dict[str, Any]:
+def remove_report_advice(document: dict[str, Any]) -> dict[str, Any]:
     """Remove the advice to run ``quorumshift report`` from a page that this very command writes.
 
     The live page and the GitHub action's page keep the advice, because they include no logs.
@@ -82,7 +82,7 @@ def without_advice_to_report(document: dict[str, Any]) -> dict[str, Any]:
     return document | overrides
 
 
-def policy(style: str, script: str) -> str:
+def build_content_security_policy(style: str, script: str) -> str:
     return (
         f"default-src 'none'; style-src {_format_csp_hash(style)}; "
         f"script-src {_format_csp_hash(script)}; "
@@ -120,63 +120,67 @@ class PageModel(Timeline):
         """The events that the snapshots do not include yet, each with the method that adds it."""
         self._frames_sent = self._entries_sent = 0
 
-    def take(self, event: Event) -> list[TimelineEntry]:
+    def add_event(self, event: Event) -> list[TimelineEntry]:
         """Add one event of ``deploy``, and return the new timeline entries."""
-        self._pending.append((event, self._snapshots.take))
-        return super().take(event)
+        self._pending.append((event, self._snapshots.add_event))
+        return super().add_event(event)
 
-    def take_all(self, events: Iterable[Event], handover_events: Iterable[Event]) -> None:
+    def add_histories(self, events: Iterable[Event], handover_events: Iterable[Event]) -> None:
         """Add the complete histories of ``deploy`` and its handovers."""
         for event in events:
-            self.take(event)
-        self.take_handovers(handover_events)
+            self.add_event(event)
+        self.add_handover_events(handover_events)
 
-    def take_handovers(self, events: Iterable[Event]) -> None:
+    def add_handover_events(self, events: Iterable[Event]) -> None:
         """Queue events of ``handover`` executions. They affect the frames, but not the timeline."""
-        self._pending += [(event, self._snapshots.take_handover) for event in events]
+        self._pending += [(event, self._snapshots.add_handover_event) for event in events]
 
-    def whole(self, execution: Execution, now: float) -> dict[str, Any]:
+    def build_full_data(self, execution: Execution, now: float) -> dict[str, Any]:
         """Build the page's JSON data with all frames and entries. ``now`` is in epoch seconds."""
         self._frames_sent = self._entries_sent = 0
-        return self.more(execution, now)
+        return self.build_update(execution, now)
 
-    def more(self, execution: Execution, now: float) -> dict[str, Any]:
+    def build_update(self, execution: Execution, now: float) -> dict[str, Any]:
         """Build the page's JSON data with only the ``frames`` and ``news`` not yet returned."""
-        execution_record = record(execution, self.place, now)
-        self._take_pending()
+        execution_record = build_execution_record(execution, self.position, now)
+        self._apply_pending_events()
         frames = self._snapshots.frames
         entries = self.entries
         is_held = get_mapping(execution_record, "nodeByNode").get("held")
         is_inconclusive = execution_record["ending"] in _INCONCLUSIVE_RESULTS and not is_held
         page_data = {
-            **view_of(execution_record).page(),
-            "title": titled(execution_record),
+            **choose_view(execution_record).build_page_extras(),
+            "title": format_full_title(execution_record),
             "note": _LAST_KNOWN_STATE_NOTE if is_inconclusive else "",
             "ending": execution_record["ending"],
-            "cause": shown_cause(execution_record, failure_of(execution, self.place).text("\n")),
+            "cause": format_cause(
+                execution_record, get_failure(execution, self.position).text("\n")
+            ),
             "execution": execution.name,
             **_parse_name_and_region(execution),
             "cluster": self._cluster,
-            "console": execution_page(execution.id),
+            "console": link_to_execution(execution.id),
             "began": execution.started,
             "ended": execution.stopped,
             "now": round(now if execution.stopped is None else execution.stopped, 2),
-            "facts": facts(execution_record),
+            "facts": describe_record_fields(execution_record),
             "checks": execution_record["checks"],
             "tasks": [
                 {"task": arn_suffix(failure["task"]), "reason": failure["reason"]}
-                | view_of(self.document).failed_task(str(failure["task"]))
-                for failure in failures(self.document)
+                | choose_view(self.document).get_failed_task_details(str(failure["task"]))
+                for failure in list_failed_tasks(self.document)
             ],
             "next": execution_record["next"],
             "frames": frames[self._frames_sent :],
-            "news": list(map(_serialize_entry, worth_a_line(entries[self._entries_sent :]))),
+            "news": list(
+                map(_serialize_entry, select_notable_entries(entries[self._entries_sent :]))
+            ),
         }
         self._frames_sent = len(frames)
         self._entries_sent = len(entries)
         return page_data
 
-    def _take_pending(self) -> None:
+    def _apply_pending_events(self) -> None:
         """Add the queued events to the snapshots in chronological order.
 
         They need sorting because a viewer who joins late reads one whole history and then the
@@ -196,7 +200,7 @@ def _parse_name_and_region(execution: Execution) -> dict[str, str]:
 def _serialize_entry(entry: TimelineEntry) -> dict[str, Any]:
     """Convert a timeline entry to JSON, flagging failures and failed tasks as ``bad``."""
     is_bad = entry.is_failure or entry.kind == "task"
-    fields = {"at": round(entry.at, 2), "kind": word(entry), "text": entry.text}
+    fields = {"at": round(entry.at, 2), "kind": get_entry_label(entry), "text": entry.text}
     return {**fields, "bad": True} if is_bad else fields
 
 
@@ -210,12 +214,12 @@ def read_page_model(
     """Read the histories of the execution ``arn`` and of its handovers."""
     model = PageModel(policy, cluster)
     for event in executions.history(arn):
-        model.take(event)
+        model.add_event(event)
     add_handovers(model, handovers)
     return model
 
 
 def add_handovers(model: PageModel, handovers: HandoverHistories) -> None:
     """Add the events of the deployment's handovers since the last call."""
-    if deployment := view_of(model.document).handovers_of():
-        model.take_handovers(handovers.news(deployment))
+    if deployment := choose_view(model.document).get_handover_deployment_id():
+        model.add_handover_events(handovers.read_new_events(deployment))

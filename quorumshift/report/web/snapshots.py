@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from quorumshift.domain.cluster.health import assess, lag_of
+from quorumshift.domain.cluster.health import assess_health, measure_lag
 from quorumshift.domain.cluster.observation import ClusterObservation, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
@@ -22,22 +22,22 @@ from quorumshift.domain.messages.execution import Event, EventType
 from quorumshift.domain.serialization import from_json, get_mapping, to_json
 from quorumshift.report.execution_data import (
     Document,
-    alarms,
-    approval,
-    nodes,
-    rollout,
-    stages,
-    texts,
-    verdict,
-    waits_for,
+    explain_wait,
+    get_approval,
+    get_health_verdict,
+    get_rollout,
+    get_strings,
+    list_alarms,
+    list_observed_nodes,
+    list_stages,
 )
-from quorumshift.report.nodes import Nodes
-from quorumshift.report.plan import step_text
+from quorumshift.report.nodes import NodeNames
+from quorumshift.report.plan import format_step
 from quorumshift.report.view import View
-from quorumshift.report.views import view_of
+from quorumshift.report.views import choose_view
 from quorumshift.states import ACT, OBSERVE, PLAN, STATES, WAITS
 
-STAGES_SAY = {
+STAGE_CAPTIONS = {
     "BeforeInstall": "Checking the cluster and locking its voters",
     "Install": "Starting the green tasks",
     "AfterInstall": "Checking the green tasks",
@@ -77,7 +77,7 @@ class SnapshotSeries:
         self.frames: list[dict[str, Any]] = []
         self._policy = policy
         self._current_fields: dict[str, Any] = {}
-        self._names: Nodes | None = None
+        self._names: NodeNames | None = None
         self._iteration: Iteration | None = None
         self._completed_steps: list[dict[str, Any]] = []
         self._remaining_steps: list[dict[str, Any]] = []
@@ -92,19 +92,23 @@ class SnapshotSeries:
         self._observed_at = 0.0
         """When the displayed state of the cluster was observed."""
 
-    def take(self, event: Event) -> None:
+    def add_event(self, event: Event) -> None:
         """Add a ``deploy`` event. Entering a state sets the caption, and leaving one adds data."""
-        self._view = view_of(event.document, type(self._view))
+        self._view = choose_view(event.document, type(self._view))
         if event.type is EventType.ENTERED and event.state in STATES:
-            if not STATES[event.state].quiet:
-                self._add_frame(event.at, says=_get_first_sentence(self._view.comment(event.state)))
+            if not STATES[event.state].is_hidden_in_reports:
+                self._add_frame(
+                    event.at, says=_get_first_sentence(self._view.describe_state(event.state))
+                )
         # A wait state's output repeats the previous poll, and the handover may have newer data.
         elif event.type is EventType.LEFT and event.document and event.state not in WAITS:
             self._add_frame(
-                event.at, **self._deployment(event.document), **self._track_approval(event)
+                event.at,
+                **self._build_deployment_fields(event.document),
+                **self._track_approval(event),
             )
 
-    def take_handover(self, event: Event) -> None:
+    def add_handover_event(self, event: Event) -> None:
         """Add a ``handover`` event. Only its observe, plan and act states produce frames."""
         if event.type is EventType.ENDED:
             self._handover_caption = ""
@@ -127,35 +131,35 @@ class SnapshotSeries:
             previous_at = self.frames[-1]["at"] if self.frames else 0.0
             self.frames.append({"at": max(previous_at, round(at, 2)), **changed})
 
-    def _deployment(self, document: Document) -> dict[str, Any]:
+    def _build_deployment_fields(self, document: Document) -> dict[str, Any]:
         """Build the frame fields that can be read from the ``deploy`` execution's data."""
         fields: dict[str, Any] = {}
-        if stage_rows := stages(document):
+        if stage_rows := list_stages(document):
             fields["stages"] = [
                 {"name": stage["name"], "status": stage["status"]} for stage in stage_rows
             ]
-        if rollout(document):  # ECS reports no stages during a rollback
+        if get_rollout(document):  # ECS reports no stages during a rollback
             fields["says"] = self._choose_caption(document, stage_rows)
-        if weights := self._view.traffic():
+        if weights := self._view.get_traffic():
             fields["traffic"] = {colour: weights[colour] for colour in ("blue", "green")}
-        if alarm_rows := alarms(document):
+        if alarm_rows := list_alarms(document):
             fields["alarms"] = [str(alarm["name"]) for alarm in alarm_rows if alarm["ringing"]]
         fields |= self._parse_cluster_fields(document)
-        return fields | self._view.frame()
+        return fields | self._view.build_frame_extras()
 
     def _track_approval(self, event: Event) -> dict[str, Any]:
         """Return the ``approval`` field while an approval is pending, and clear it afterwards."""
         document = event.document
-        stage_statuses = {stage["name"]: stage["status"] for stage in stages(document)}
+        stage_statuses = {stage["name"]: stage["status"] for stage in list_stages(document)}
         if (
             self._before_hook_at is None
             or stage_statuses.get(TRAFFIC.stage, "pending") == "pending"
         ):
             self._before_hook_at = event.at
-        if not self._view.waits_for_approval():
+        if not self._view.find_pending_approval():
             return {"approval": {}} if "approval" in self._current_fields else {}
-        until = self._view.approval_ends(self._before_hook_at)
-        return {"approval": {"testUrl": approval(document).test_url, "until": until}}
+        until = self._view.get_approval_deadline(self._before_hook_at)
+        return {"approval": {"testUrl": get_approval(document).test_url, "until": until}}
 
     def _choose_caption(self, document: Document, stage_rows: list[Document]) -> str:
         """Describe what the deployment is doing, defaulting to the previous caption."""
@@ -166,13 +170,13 @@ class SnapshotSeries:
             return f"Rolling back: {rollback}"
         if stop and stop.get("progress") != "succeeded":  # else it was too late to stop it
             return "The deployment is being rolled back"
-        if approval_point := self._view.waits_for_approval():
+        if approval_point := self._view.find_pending_approval():
             next_action = self._view.messages.after_approval(approval_point)
             return f"Waiting for approval before {next_action}"
         running_stage = next(
             (str(stage["name"]) for stage in stage_rows if stage["status"] == "running"), ""
         )
-        if wait_reason := waits_for(document):
+        if wait_reason := explain_wait(document):
             return wait_reason
         if running_stage == _HANDOVER_STAGE:
             if self._handover_caption:
@@ -181,7 +185,7 @@ class SnapshotSeries:
                 return "Green has all the traffic. Checking its metrics before the handover"
             if self._iteration is None and _are_all_members_blue(document):
                 return "Green has all the traffic, but the blue tasks are still the voters"
-        return STAGES_SAY.get(running_stage, str(self._current_fields.get("says", "")))
+        return STAGE_CAPTIONS.get(running_stage, str(self._current_fields.get("says", "")))
 
     def _parse_cluster_fields(self, document: Document) -> dict[str, Any]:
         """Build the ``nodes`` and ``cluster`` fields from the latest poll's observation, if valid.
@@ -201,9 +205,11 @@ class SnapshotSeries:
         except ValueError:  # the data is truncated, or from another release
             return {}
         if not self._names:
-            self._old_tasks = self._view.old_tasks(observation)
-        observation = self._view.coloured(observation, self._old_tasks)
-        return self._build_cluster_fields(observation, get_mapping(verdict(document), "evidence"))
+            self._old_tasks = self._view.find_old_tasks(observation)
+        observation = self._view.recolour_old_tasks(observation, self._old_tasks)
+        return self._build_cluster_fields(
+            observation, get_mapping(get_health_verdict(document), "evidence")
+        )
 
     def _build_cluster_fields(
         self, observation: ClusterObservation, stored_evidence: Document
@@ -214,15 +220,15 @@ class SnapshotSeries:
         stale one from state to state. Without ``stored_evidence`` from a health verdict, assess the
         cluster here.
         """
-        self._names = self._view.names(observation, self._names)
+        self._names = self._view.assign_short_names(observation, self._names)
         if observation.at < self._observed_at:
             return {}
         self._observed_at = observation.at
-        evidence = stored_evidence or to_json(assess(observation, self._policy).evidence)
-        healthy = set(texts(evidence, "healthy"))
+        evidence = stored_evidence or to_json(assess_health(observation, self._policy).evidence)
+        healthy = set(get_strings(evidence, "healthy"))
         leader = str(evidence.get("leader") or "")
         labels = {
-            node.address: self._view.label(node.address, self._names[node.address])
+            node.address: self._view.build_node_label(node.address, self._names[node.address])
             for node in observation.nodes
         }
         return {
@@ -303,7 +309,7 @@ class SnapshotSeries:
 
     def _serialize_step(self, row: PathRow) -> dict[str, Any]:
         return {
-            "step": step_text(row.step, self._names) if self._names else "",
+            "step": format_step(row.step, self._names) if self._names else "",
             "why": row.step.reason if row.step else "",
             "tolerance": row.tolerance,
             "noReturn": row.point_of_no_return,
@@ -326,7 +332,7 @@ def _serialize_node(
         "standing": "node" if observation.declared and is_voter else node.role.value,
         "leads": node.address == leader,
         "healthy": node.address in healthy_voters if is_voter else node.ready,
-        "lag": lag_of(node, leader_node)
+        "lag": measure_lag(node, leader_node)
         if has_log_position and leader_node and leader_node.report
         else None,
         "locked": is_locked(node, observation.at),
@@ -336,7 +342,9 @@ def _serialize_node(
 
 def _are_all_members_blue(document: Document) -> bool:
     """Whether all members are blue. ECS bakes green in its last stage, before the votes move."""
-    members = (node for node in nodes(document) if node["standing"] in ("voter", "learner"))
+    members = (
+        node for node in list_observed_nodes(document) if node["standing"] in ("voter", "learner")
+    )
     return {node["colour"] for node in members} == {"blue"}
 
 

@@ -88,9 +88,11 @@ class AutopilotKind(ServerKind):
             "raft.tls": "this dialect does not support TLS",
             "raft.secret": "this dialect does not use credentials",
         }
-        return ConfigExtension(exclusive=exclusive, defaults=self.defaults, check=self._check)
+        return ConfigExtension(
+            exclusive=exclusive, defaults=self.defaults, check=self._check_configuration
+        )
 
-    def _check(self, configuration: Configuration, source: ConfigSource) -> None:
+    def _check_configuration(self, configuration: Configuration, source: ConfigSource) -> None:
         raft = configuration.raft
         if raft.voters != "all":
             source.refuse(
@@ -123,7 +125,7 @@ class AutopilotKind(ServerKind):
         client = AutopilotRaft(self, nodes.port, access, capabilities)
         return client, NodeApi(self.manual, self.manual, blue_green=False)
 
-    def judge_container(
+    def check_container(
         self, container: Mapping[str, Any], serving: Mapping[str, Any]
     ) -> Iterable[Finding]:
         from quorumshift.servers.autopilot.unsafe_settings import judge_container

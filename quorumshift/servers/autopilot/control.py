@@ -33,10 +33,14 @@ from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
 from quorumshift.servers.autopilot import AutopilotKind
 from quorumshift.servers.autopilot.copies import Listings
 from quorumshift.servers.autopilot.nodes import NO_VOTE, REMOVE, Agent, Agents, Poll
-from quorumshift.servers.autopilot.unsafe_settings import restriction
-from quorumshift.servers.changes import LOOK_AGAIN, READ_THE_LOG, stalls
-from quorumshift.servers.snapshots import PIECE, failures
-from quorumshift.servers.statuses import UnreachableReason, find
+from quorumshift.servers.autopilot.unsafe_settings import suggest_restriction_fix
+from quorumshift.servers.changes import (
+    CHECK_LOG_ADVICE,
+    RETRY_ADVICE,
+    explain_unreachable_transferee,
+)
+from quorumshift.servers.snapshots import CHUNK_BYTES, translate_download_errors
+from quorumshift.servers.statuses import UnreachableReason, locate_member
 
 _TOKEN = "store a management token in raft.secret"
 _CHANGE_SECONDS = 5.0
@@ -108,9 +112,9 @@ class AutopilotRaft:
         if leader.report.raft_id == raft_id:
             return
         _require_vote(what, raft_id, leader)
-        report, address = find(raft_id, poll.view)
+        report, address = locate_member(raft_id, poll.view)
         if report is None:
-            raise Transient(stalls(what, f"{address} did not respond"))
+            raise Transient(explain_unreachable_transferee(what, f"{address} did not respond"))
         if not self.dialect.leadership_transfer:
             raise ChangeRefused(f'Cannot {what}: raft.without includes "transfer"')
         method, path = self._kind.transfer
@@ -156,7 +160,7 @@ class AutopilotRaft:
             poll = self._agents.poll([*via, *others])
         if poll.leader is None:
             why = " ".join((*poll.view.unsupported, *poll.view.unknown))
-            raise Transient(f"Cannot {what}: {why} {LOOK_AGAIN}")
+            raise Transient(f"Cannot {what}: {why} {RETRY_ADVICE}")
         return poll, poll.leader
 
     def _change(
@@ -171,7 +175,7 @@ class AutopilotRaft:
         refused = False
         try:
             response = self._agents.call(leader.address, *request, _CHANGE_SECONDS)
-            remedy = restriction(response)
+            remedy = suggest_restriction_fix(response)
             seen = f"{leader.address} returned {response}" + (remedy and f"; {remedy}")
             refused = HTTPStatus.BAD_REQUEST <= response.status < HTTPStatus.TOO_MANY_REQUESTS
         except CallFailed as error:
@@ -179,10 +183,10 @@ class AutopilotRaft:
         if done(self._agents.poll(observe_at)):
             return
         if refused:
-            raise ChangeRefused(f"Cannot {what}: {seen}. {READ_THE_LOG}")
+            raise ChangeRefused(f"Cannot {what}: {seen}. {CHECK_LOG_ADVICE}")
         raise Transient(
             f"Cannot {what} yet: {seen}, and the change is not confirmed in the member list. "
-            f"{LOOK_AGAIN}"
+            f"{RETRY_ADVICE}"
         )
 
 
@@ -190,7 +194,7 @@ def _require_vote(what: str, raft_id: str, leader: Agent) -> None:
     if raft_id not in leader.ids:
         raise ChangeRefused(f"Cannot {what}: member not found. Check the current member list")
     if raft_id in leader.non_voters:
-        raise Transient(f"Cannot {what}: the member {NO_VOTE}. {LOOK_AGAIN}")
+        raise Transient(f"Cannot {what}: the member {NO_VOTE}. {RETRY_ADVICE}")
 
 
 class AutopilotSnapshots:
@@ -202,7 +206,7 @@ class AutopilotSnapshots:
 
     def snapshot(self, address: str, seconds: float) -> Iterator[bytes]:
         """See ``ports.SnapshotSource``."""
-        with failures(address, seconds):
+        with translate_download_errors(address, seconds):
             yield from self._checked(address, seconds)
 
     def _checked(self, address: str, seconds: float) -> Iterator[bytes]:
@@ -212,14 +216,17 @@ class AutopilotSnapshots:
         with http.request(address, self._port, *request, connect_seconds=CONNECT_SECONDS) as reply:
             if reply.status == HTTPStatus.FORBIDDEN:
                 text = reply.read(LONGEST_TEXT).decode(errors="replace")
-                remedy = restriction(http.JsonResponse(reply.status, {"error": text})) or _TOKEN
+                remedy = (
+                    suggest_restriction_fix(http.JsonResponse(reply.status, {"error": text}))
+                    or _TOKEN
+                )
                 raise SnapshotFailed(
                     f"no snapshot was saved: {address} denied the request. Either {remedy}, or "
                     "set raft.snapshot_days to 0"
                 )
             if reply.status != HTTPStatus.OK:
                 raise NoReply(f"the server returned HTTP {reply.status}")
-            while piece := reply.read(PIECE):
+            while piece := reply.read(CHUNK_BYTES):
                 archive.decompress(piece)
                 yield piece
         if not archive.eof:

@@ -72,9 +72,9 @@ class Listings:
         try:
             self._access.refresh()
         except (Transient, MissingResource) as error:
-            return replica_consistency.cannot_tell_now(str(error))
+            return replica_consistency.build_unknown_comparison(str(error))
         if not addresses:
-            return replica_consistency.cannot_tell_now("No server responded")
+            return replica_consistency.build_unknown_comparison("No server responded")
         readings, skipped = [], []
         for table in self._kind.tables:
             rounds = [self._round(table, addresses)]
@@ -87,8 +87,8 @@ class Listings:
                 rounds.append(self._round(table, addresses))
             readings.append(reading_of(table.name, rounds))
         if not readings:
-            return replica_consistency.can_never_tell("; ".join(skipped))
-        return replica_consistency.compare(
+            return replica_consistency.build_unsupported_comparison("; ".join(skipped))
+        return replica_consistency.compare_readings(
             and_list([one.subject for one in readings]), readings, _REMEDY
         )
 

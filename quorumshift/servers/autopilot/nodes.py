@@ -33,25 +33,25 @@ from quorumshift.servers.autopilot import AutopilotKind
 from quorumshift.servers.autopilot.unsafe_settings import (
     UNBLOCK,
     Version,
-    blocked,
-    dotted,
+    are_too_far_apart,
+    find_agent_warnings,
+    find_blocked_paths,
+    format_version,
     read_version,
-    restriction,
-    skips,
-    warnings,
+    suggest_restriction_fix,
 )
 from quorumshift.servers.statuses import (
     NodeStatus,
     UnreachableReason,
-    ip_address,
-    reports,
-    self_bootstrapped,
-    several_clusters,
-    tls_troubles,
-    unconfirmed,
+    build_unconfirmed_view,
+    describe_split_clusters,
+    describe_tls_problems,
+    find_self_bootstrapped_nodes,
+    index_reports_by_address,
+    normalize_ip,
+    resolve_member_addresses,
     view_if_unqueryable,
     voters_of,
-    with_addresses,
 )
 
 NO_VOTE = "is not a voter yet (autopilot promotes it after server_stabilization_time)"
@@ -136,7 +136,7 @@ def read_agent(address: str, body: Mapping[str, Any], role: str) -> Agent:
     if version is None:
         raise ValueError("build")
     members = tuple(
-        RaftMember(raft_id, ip_address(host) or host, RaftRole.VOTER)
+        RaftMember(raft_id, normalize_ip(host) or host, RaftRole.VOTER)
         for _, raft_id, at in servers
         for host in endpoint(at)[:1]
     )
@@ -168,7 +168,7 @@ def read_agent(address: str, body: Mapping[str, Any], role: str) -> Agent:
 
 def _refused(address: str, response: JsonResponse, seen: str) -> UnreachableReason | None:
     """Tell a refusal by an option from one by the ACLs; ``None``: it is neither."""
-    if remedy := restriction(response):
+    if remedy := suggest_restriction_fix(response):
         return Restricted(f"{seen}; {remedy}", refused=response.status)
     if response.status == HTTPStatus.FORBIDDEN:
         return UnreachableReason(seen, denied=(address, response.message))
@@ -247,12 +247,16 @@ class Agents:
             answers = in_parallel(lambda address: self.ask(address, pool), asked)
             unreachable = [one for one in answers if isinstance(one, UnreachableReason)]
             agents = _with_clusters([one for one in answers if isinstance(one, Agent)])
-            apart = self_bootstrapped([one for one in agents if one.members], _JOIN_HINT)
+            apart = find_self_bootstrapped_nodes([one for one in agents if one.members], _JOIN_HINT)
             agents = [one for one in agents if one.address not in apart]
             joined = [one for one in agents if one.members]
             if len({one.cluster for one in joined}) > 1:
-                warning = several_clusters(joined, _JOIN_HINT)
-                return Poll(RaftView((), MemberListSource.UNKNOWN, reports(agents), (warning,)))
+                warning = describe_split_clusters(joined, _JOIN_HINT)
+                return Poll(
+                    RaftView(
+                        (), MemberListSource.UNKNOWN, index_reports_by_address(agents), (warning,)
+                    )
+                )
             limits = tuple(self._unsupported(agents, unreachable))
             leader = self._leader(joined, asked, pool)
             if leader is None:
@@ -270,8 +274,10 @@ class Agents:
                 limits += (self._refusal([failure]),)
             elif isinstance(failure, Restricted) and failure.lasts:
                 limits += (f"{failure.why}.",)
-            return Poll(replace(unconfirmed(agents, why, limits), other_cluster=apart), agents)
-        members, unknown = with_addresses(leader.members or (), agents)
+            return Poll(
+                replace(build_unconfirmed_view(agents, why, limits), other_cluster=apart), agents
+            )
+        members, unknown = resolve_member_addresses(leader.members or (), agents)
         found = {
             one.address: replace(one.report, unhealthy_reason=self._complaint(one, leader, agents))
             for one in agents
@@ -286,7 +292,9 @@ class Agents:
         self, leader: Agent, joined: Sequence[Agent], unreachable: Sequence[UnreachableReason]
     ) -> dict[str, str]:
         """What was seen → what to do: risky settings, and servers that run and do not count."""
-        found = warnings(self._kind, [one for one in joined if one.report.raft_id in leader.ids])
+        found = find_agent_warnings(
+            self._kind, [one for one in joined if one.report.raft_id in leader.ids]
+        )
         for one in joined:
             if one.report.raft_id not in leader.ids:
                 found[f"{one.address} was removed from the cluster but is still running"] = (
@@ -344,12 +352,12 @@ class Agents:
         far = [
             one.version
             for one in agents
-            if one.report.raft_id in leader.ids and skips(one.version, agent.version)
+            if one.report.raft_id in leader.ids and are_too_far_apart(one.version, agent.version)
         ]
         if 2 * len(far) > len(leader.ids):
             return (
-                f"runs {self._kind.title} {dotted(agent.version)}, which is more than two "
-                f"releases away from the other servers ({dotted(far[0])})"
+                f"runs {self._kind.title} {format_version(agent.version)}, which is more than two "
+                f"releases away from the other servers ({format_version(far[0])})"
             )
         if agent.report.raft_id not in leader.non_voters:
             return ""
@@ -362,7 +370,7 @@ class Agents:
         that is still joining refuses every token, so refusals count only if nobody accepts us."""
         kind = self._kind
         if not agents:
-            yield from tls_troubles(unreachable)
+            yield from describe_tls_problems(unreachable)
             if denied := [one for one in unreachable if any(one.denied)]:
                 yield self._refusal(denied)
             yield from [f"{o.why}." for o in unreachable if isinstance(o, Restricted) and o.lasts][
@@ -372,23 +380,24 @@ class Agents:
                 yield f"{stranger.why}. Check raft.dialect and raft.port."
             return
         newest = max(agents, key=lambda one: one.version)  # one older task is a bad version
-        runs = f"{newest.address} runs {kind.title} {dotted(newest.version)}"
+        runs = f"{newest.address} runs {kind.title} {format_version(newest.version)}"
         if newest.version < kind.oldest:
             yield (
-                f"{runs}, but the oldest supported version is {dotted(kind.oldest)}. Upgrade the "
+                f"{runs}, but the oldest supported version is "
+                f"{format_version(kind.oldest)}. Upgrade the "
                 "cluster first."
             )
         elif self._transfers and any(o.leads and o.version < kind.transfers_from for o in agents):
             yield (
                 f"The leader runs a {kind.title} version older than "
-                f"{dotted(kind.transfers_from)}, which cannot transfer leadership. Set "
+                f"{format_version(kind.transfers_from)}, which cannot transfer leadership. Set "
                 'raft.without = ["transfer"].'
             )
         changes = (kind.join, REMOVE) if self._managed else ()
         needed = [*changes, *([kind.transfer[1]] if self._transfers else ())]
         # Only the leader is called, and a bad version on another server must stay replaceable.
         for one in agents:
-            if one.leads and (paths := blocked(one, needed)):
+            if one.leads and (paths := find_blocked_paths(one, needed)):
                 yield (
                     f"{one.address} blocks the {paths[0]} endpoint, which deployments need. To "
                     f"fix this, {UNBLOCK}."

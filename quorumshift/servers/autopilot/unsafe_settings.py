@@ -44,11 +44,11 @@ def read_version(text: str) -> Version | None:
     return tuple(map(int, match[1].split("."))) if match else None
 
 
-def dotted(version: Version) -> str:
+def format_version(version: Version) -> str:
     return ".".join(map(str, version))
 
 
-def skips(version: Version, other: Version) -> bool:
+def are_too_far_apart(version: Version, other: Version) -> bool:
     """Whether two versions are known to be too far apart to run in one cluster."""
     return version[0] == other[0] and abs(version[1] - other[1]) > _MAX_MINOR_VERSION_STEP
 
@@ -93,14 +93,16 @@ def _parse_official_version(kind: AutopilotKind, container: Mapping[str, Any]) -
 
 def _check_version_change(kind: AutopilotKind, new: Version, old: Version) -> Finding:
     """Check that ``new`` may replace ``old``. A finding without a fix means that it may."""
-    summary = f"{kind.title} {dotted(new)}" + ("" if new == old else f" (from {dotted(old)})")
+    summary = f"{kind.title} {format_version(new)}" + (
+        "" if new == old else f" (from {format_version(old)})"
+    )
     notes = "read HashiCorp's upgrade notes for both versions"
     if new < kind.oldest:
-        return Finding("version", summary, f"use {dotted(kind.oldest)} or later")
+        return Finding("version", summary, f"use {format_version(kind.oldest)} or later")
     if new[:2] < old[:2]:
         fix = "restore a snapshot of the older version into a new cluster instead"
         return Finding("version", f"{summary} is a downgrade", fix)
-    if skips(new, old):
+    if are_too_far_apart(new, old):
         fix = f"deploy {old[0]}.{old[1] + _MAX_MINOR_VERSION_STEP} first"
         return Finding("version", f"{summary} is a jump of more than two releases", fix)
     is_patch_downgrade = new < old[: len(new)]
@@ -111,7 +113,7 @@ def _check_version_change(kind: AutopilotKind, new: Version, old: Version) -> Fi
     return Finding("version", summary)
 
 
-def warnings(kind: AutopilotKind, agents: Sequence[Agent]) -> dict[str, str]:
+def find_agent_warnings(kind: AutopilotKind, agents: Sequence[Agent]) -> dict[str, str]:
     """Map each risky setting of the running servers to its fix. These problems don't block a
     deployment, because only a deployment can fix them."""
     fixes = {}
@@ -133,17 +135,18 @@ def warnings(kind: AutopilotKind, agents: Sequence[Agent]) -> dict[str, str]:
             "variables"
         )
         fixes[problem] = (
-            f"upgrade to {dotted(kind.whole_snapshots_from)} or later. Until then, back up the "
+            f"upgrade to {format_version(kind.whole_snapshots_from)} or later. "
+            "Until then, back up the "
             "server/keystore directory, which is needed to read restored variables"
         )
     versions = sorted({agent.version for agent in agents})
     if len(versions) > 1:
-        problem = f"the servers run different versions: {comma_list(map(dotted, versions))}"
+        problem = f"the servers run different versions: {comma_list(map(format_version, versions))}"
         fixes[problem] = "finish this upgrade before starting another"
     return fixes
 
 
-def restriction(response: JsonResponse) -> str:
+def suggest_restriction_fix(response: JsonResponse) -> str:
     """Return the fix if a server rejected a request because of an option other than its ACLs.
     Otherwise, return an empty string."""
     if response.status < HTTPStatus.BAD_REQUEST:
@@ -151,7 +154,7 @@ def restriction(response: JsonResponse) -> str:
     return next((fix for phrase, fix in _RESTRICTIONS.items() if phrase in response.message), "")
 
 
-def blocked(agent: Agent, paths: Iterable[str]) -> list[str]:
+def find_blocked_paths(agent: Agent, paths: Iterable[str]) -> list[str]:
     """Return the paths that the server's ``block_endpoints`` option rejects, with the ``/v1/``
     prefix and without queries or placeholders."""
     full_paths = (f"/v1/{re.split('[?{]', path)[0]}" for path in paths)

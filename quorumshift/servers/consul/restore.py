@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from quorumshift.domain.recovery.quorum_recovery import ManualStep
-from quorumshift.servers.restore import FILE, Target
+from quorumshift.servers.restore import SNAPSHOT_FILE, RestoreTarget
 
 
-def steps(target: Target) -> list[ManualStep]:
+def steps(target: RestoreTarget) -> list[ManualStep]:
     """List the manual steps that send the snapshot to the leader of a running cluster."""
     return [
         ManualStep(
@@ -17,6 +17,6 @@ def steps(target: Target) -> list[ManualStep]:
             "Set CONSUL_HTTP_ADDR to a server's address. If you use ACLs, set CONSUL_HTTP_TOKEN "
             "to a management token. Then run this command, and use the old cluster's tokens "
             "afterwards.",
-            (f"consul snapshot restore {FILE}",),
+            (f"consul snapshot restore {SNAPSHOT_FILE}",),
         ),
     ]

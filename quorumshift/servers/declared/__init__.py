@@ -61,7 +61,7 @@ class Declared(ServerKind):
             settings.raft_options, settings.raft_port, access, self.full_capabilities
         )
 
-    def requests(self, settings: Settings) -> frozenset[StepKind]:
+    def list_restart_steps(self, settings: Settings) -> frozenset[StepKind]:
         """Return the restart steps for which ``[raft.declared]`` defines a request."""
         from quorumshift.domain.handover.steps import StepKind
 
@@ -74,10 +74,10 @@ class Declared(ServerKind):
             step for key, step in step_by_key.items() if getattr(settings.raft_options, key)
         )
 
-    def one_way(self, settings: Settings) -> IrreversibleUpgrades | None:
-        from quorumshift.servers.declared.upgrades import ONE_WAY
+    def find_irreversible_upgrades(self, settings: Settings) -> IrreversibleUpgrades | None:
+        from quorumshift.servers.declared.upgrades import IRREVERSIBLE_UPGRADES
 
-        return ONE_WAY.get(settings.raft_options.server)
+        return IRREVERSIBLE_UPGRADES.get(settings.raft_options.server)
 
     def checks_replacements(self, settings: Settings) -> bool:
         """Whether replacements must be checked for a storage change that could lose a shard."""
@@ -105,7 +105,9 @@ class Declared(ServerKind):
         """Whether the user has declared that a node can restart without its data."""
         return bool(settings.raft_options.empty_disk)
 
-    def judge_task(self, settings: Settings, definition: Mapping[str, Any]) -> Iterable[Finding]:
+    def check_task_definition(
+        self, settings: Settings, definition: Mapping[str, Any]
+    ) -> Iterable[Finding]:
         """Check that each declared container has a health check, and that the preset is up to date.
 
         An outdated preset, or an absent ``spare`` or ``leader`` container, is only reported as
@@ -155,10 +157,12 @@ class Declared(ServerKind):
 
         return doctor
 
-    def own_raft_check(self, options: Namespace, nodes: Nodes, access: Access) -> list[Group]:
-        from quorumshift.servers.declared.doctor import try_declaration
+    def run_custom_raft_check(
+        self, options: Namespace, nodes: Nodes, access: Access
+    ) -> list[Group]:
+        from quorumshift.servers.declared.doctor import check_declaration_on_nodes
 
-        return try_declaration(options, nodes, access, self.full_capabilities)
+        return check_declaration_on_nodes(options, nodes, access, self.full_capabilities)
 
 
 KIND = Declared()

@@ -8,16 +8,16 @@ from typing import TYPE_CHECKING
 
 from quorumshift.config.keys import SAFE, ConfigExtension, key, keyword
 from quorumshift.servers.declared.http_checks import HttpCheck
-from quorumshift.servers.mapping import CHANGE, PLACEHOLDER, request_of
+from quorumshift.servers.mapping import CHANGE, PLACEHOLDER, parse_request_template
 
 if TYPE_CHECKING:
     from quorumshift.config.raft import Raft
     from quorumshift.config.schema import ConfigSource
 
 PAGE = "docs/servers/any-server.md"
-QUESTIONS = ("ready", "caught_up", "spare", "leader", "drain_if", "drained", "done_if")
-VALUES = ("id", "members")
-CHANGES = ("handover", "drain", "done")
+CHECK_KEYS = ("ready", "caught_up", "spare", "leader", "drain_if", "drained", "done_if")
+QUERY_KEYS = ("id", "members")
+REQUEST_KEYS = ("handover", "drain", "done")
 _CONTAINER = {"pattern": r"|[\w-]{1,255}", "allowed": "a container name, or empty"}
 _KEY_DEPENDENCIES = {
     "drain": ("done", "a drained node that is not replaced would stay drained"),
@@ -96,7 +96,9 @@ class Declaration:
     @property
     def calls(self) -> tuple[str, ...]:
         """The names of the configured keys that send an HTTP request to the nodes."""
-        return tuple(name for name in (*QUESTIONS, *VALUES, *CHANGES) if getattr(self, name))
+        return tuple(
+            name for name in (*CHECK_KEYS, *QUERY_KEYS, *REQUEST_KEYS) if getattr(self, name)
+        )
 
 
 def _validate_declaration(raft: Raft, source: ConfigSource) -> None:
@@ -127,18 +129,18 @@ def _validate_key_syntax(name: str, text: str, *, has_id: bool) -> None:
     Placeholders are replaced with sample values. ``has_id`` says whether ``{id}`` is allowed."""
     if "{id}" in text and not has_id:
         raise ValueError("uses {id}, but raft.declared.id is not set. Set it, or use {address}")
-    if name in QUESTIONS:
+    if name in CHECK_KEYS:
         for line in text.splitlines():
             HttpCheck.parse(line)
-    elif name in VALUES:
-        HttpCheck.of_value(text)
+    elif name in QUERY_KEYS:
+        HttpCheck.parse_query(text)
     elif not re.fullmatch(CHANGE, PLACEHOLDER.sub("1", text)):
         raise ValueError(
             "must be a request such as 'POST /drain' or 'PUT /settings {\"move\": false}'"
         )
     else:
         try:
-            request_of(text, {"address": "10.0.0.1", "id": "1"})
+            parse_request_template(text, {"address": "10.0.0.1", "id": "1"})
         except ValueError:
             raise ValueError("has a request body that is not valid JSON") from None
 

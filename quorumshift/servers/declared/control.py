@@ -36,12 +36,12 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.servers.declared.config import VALUES, Declaration
+from quorumshift.servers.declared.config import QUERY_KEYS, Declaration
 from quorumshift.servers.declared.http_checks import HttpCheck
-from quorumshift.servers.declared.members import SINGLE_LEADER, rival_leaders, strays
+from quorumshift.servers.declared.members import SINGLE_LEADER, find_rival_leaders, find_stray_nodes
 from quorumshift.servers.declared.metrics import is_metrics_page, read_node_count
 from quorumshift.servers.declared.shards import HAS_NO_ONLY_COPY
-from quorumshift.servers.mapping import PLACEHOLDER, filled, request_of
+from quorumshift.servers.mapping import PLACEHOLDER, fill_path, parse_request_template
 
 _REQUEST_TIMEOUT_SECONDS = 3.0
 """Kept short, because the guard doesn't act on an observation that took much longer."""
@@ -56,7 +56,7 @@ _MISCONFIGURATION_BY_STATUS = {
 }
 
 
-class Answer(NamedTuple):
+class CallResult(NamedTuple):
     """The result of a check, query or request.
 
     ``passed``: the check passed, the query found a value, or the request succeeded.
@@ -68,13 +68,13 @@ class Answer(NamedTuple):
     ``has_error_status``: the HTTP status wasn't a success.
     """
 
-    yes: bool
+    passed: bool
     text: str
-    came: bool = True
+    responded: bool = True
     usable: bool = True
     value: Any = None
-    late: bool = False
-    fails: bool = False
+    timed_out: bool = False
+    has_error_status: bool = False
 
 
 class _NodeResult(NamedTuple):
@@ -95,15 +95,15 @@ class DeclaredNodes:
 
     def observe_tasks(self, tasks: Sequence[Task]) -> RaftView:
         """Check all tasks in parallel, using both HTTP checks and ECS container health."""
-        return self._view({task.address: task for task in tasks})
+        return self._build_view({task.address: task for task in tasks})
 
     def observe(self, addresses: Sequence[str]) -> RaftView:
         """Check the nodes without any data from ECS, so no container counts as healthy."""
-        return self._view(
+        return self._build_view(
             {address: Task("", address, Colour.BLUE, ready=True) for address in addresses}
         )
 
-    def _view(self, tasks: Mapping[str, Task]) -> RaftView:
+    def _build_view(self, tasks: Mapping[str, Task]) -> RaftView:
         """Check the tasks (keyed by address) in parallel, and build a view in which each is a
         voter.
 
@@ -118,7 +118,7 @@ class DeclaredNodes:
         ] or [*tasks]
         all_tasks = [*tasks.values()]
         results = in_parallel(
-            lambda address: self._report(
+            lambda address: self._check_node(
                 tasks[address], all_tasks, may_stop=address in stop_candidates
             ),
             [*tasks],
@@ -135,9 +135,9 @@ class DeclaredNodes:
             if result.members is not None
         }
         locked = [address for address in tasks if tasks[address].locked_until]
-        stray_nodes = strays(member_lists, locked)
+        stray_nodes = find_stray_nodes(member_lists, locked)
         if self.table.server in SINGLE_LEADER:
-            stray_nodes |= rival_leaders(
+            stray_nodes |= find_rival_leaders(
                 [address for address in reports if reports[address].leader], locked
             )
         for address, reason in stray_nodes.items():
@@ -145,7 +145,7 @@ class DeclaredNodes:
         members = tuple(RaftMember(address, address, RaftRole.VOTER) for address in tasks)
         return RaftView(members, MemberListSource.DECLARED, reports)
 
-    def _report(
+    def _check_node(
         self, task: Task, all_tasks: Sequence[Task], *, may_stop: bool
     ) -> _NodeResult | str:
         """Check whether a node is ready, whether it leads and, with ``may_stop``, whether it's safe
@@ -155,31 +155,31 @@ class DeclaredNodes:
         """
         table = self.table
         address = task.address
-        ready = self.ask("ready", address)
-        if not ready.came:
+        ready = self.run_checks("ready", address)
+        if not ready.responded:
             return f"{address}: {ready.text}."
         if not _lacks_container(table.ready_container, task):
             ready = _find_container_failure(table.ready_container, task) or ready
         elif not task.ready:
-            ready = Answer(False, "ECS does not report the task as healthy")
-        if ready.yes and not task.locked_until:
-            ready = self.ask("caught_up", address)
-        if ready.yes and table.members:
-            ready = self.read("members", address)
-        if not ready.yes:
+            ready = CallResult(False, "ECS does not report the task as healthy")
+        if ready.passed and not task.locked_until:
+            ready = self.run_checks("caught_up", address)
+        if ready.passed and table.members:
+            ready = self.run_query("members", address)
+        if not ready.passed:
             return _NodeResult(
                 MemberStatus(address, 0, None, 0, 0, unhealthy_reason=f"is not ready: {ready.text}")
             )
-        leader = self.ask("leader", address)
-        is_leader = leader.yes if table.leader else table.leader_container in task.healthy
+        leader = self.run_checks("leader", address)
+        is_leader = leader.passed if table.leader else table.leader_container in task.healthy
         report = MemberStatus(address, 0, address if is_leader else None, 0, 0)
         if may_stop:
-            report = self._before_release(report, task, all_tasks)
-        if table.handover and not leader.came:  # it would be stopped without a handover
+            report = self._add_release_blockers(report, task, all_tasks)
+        if table.handover and not leader.responded:  # it would be stopped without a handover
             report = replace(report, needed=f"may be the leader: {leader.text}")
         return _NodeResult(report, ready.value if table.members else None)
 
-    def _before_release(
+    def _add_release_blockers(
         self, report: MemberStatus, task: Task, all_tasks: Sequence[Task]
     ) -> MemberStatus:
         """Add any reasons to keep the node locked: ``needed`` if the cluster can't spare the node,
@@ -189,20 +189,26 @@ class DeclaredNodes:
         copy.
         """
         if data_move := task.explain_data_move():
-            replica_check = self._get("spare", task.address, HttpCheck.parse(HAS_NO_ONLY_COPY))
-            if not replica_check.yes:
+            replica_check = self._fetch_and_evaluate(
+                "spare", task.address, HttpCheck.parse(HAS_NO_ONLY_COPY)
+            )
+            if not replica_check.passed:
                 needed = f"is not safe to stop: {data_move}, and {replica_check.text}"
                 return replace(report, needed=needed, loses_data=True)
-        spare = self._spare_by_container(task, all_tasks) or self.ask("spare", task.address)
-        drained = self.ask("drained", task.address)
-        undrained = "" if drained.yes else f"is not drained yet: {drained.text}"
+        spare = self._find_spare_container_failure(task, all_tasks) or self.run_checks(
+            "spare", task.address
+        )
+        drained = self.run_checks("drained", task.address)
+        undrained = "" if drained.passed else f"is not drained yet: {drained.text}"
         return replace(
             report,
-            needed="" if spare.yes else f"is not safe to stop: {spare.text}",
+            needed="" if spare.passed else f"is not safe to stop: {spare.text}",
             undrained="is still the leader" if self.table.handover and report.leader else undrained,
         )
 
-    def _spare_by_container(self, task: Task, all_tasks: Sequence[Task]) -> Answer | None:
+    def _find_spare_container_failure(
+        self, task: Task, all_tasks: Sequence[Task]
+    ) -> CallResult | None:
         """Return a failure if the task's ``spare`` container isn't healthy, or else ``None``.
 
         If the task has neither a ``spare`` nor a ``ready`` container, use the other tasks'
@@ -218,7 +224,7 @@ class DeclaredNodes:
                 return failure._replace(text=f"{failure.text} on {other.address}")
         return None
 
-    def ask(self, name: str, address: str, path: str = "") -> Answer:
+    def run_checks(self, name: str, address: str, path: str = "") -> CallResult:
         """Run the checks in the key ``name`` on one node, and stop at the first failure.
 
         A key without checks passes, and a node that doesn't respond fails. If set, ``path``
@@ -227,90 +233,98 @@ class DeclaredNodes:
         texts = []
         for line in getattr(self.table, name).splitlines():
             check = HttpCheck.parse(line)
-            result = self._get(name, address, check._replace(path=path or check.path))
-            if not result.yes:
+            result = self._fetch_and_evaluate(
+                name, address, check._replace(path=path or check.path)
+            )
+            if not result.passed:
                 return result
             texts.append(result.text)
-        return Answer(True, "; ".join(texts))
+        return CallResult(True, "; ".join(texts))
 
-    def read(self, name: str, address: str) -> Answer:
+    def run_query(self, name: str, address: str) -> CallResult:
         """Run the ``id`` or ``members`` query on one node. The result passes if it has a value."""
-        return self._get(name, address, HttpCheck.of_value(getattr(self.table, name)))
+        return self._fetch_and_evaluate(
+            name, address, HttpCheck.parse_query(getattr(self.table, name))
+        )
 
-    def _get(self, name: str, address: str, check: HttpCheck) -> Answer:
+    def _fetch_and_evaluate(self, name: str, address: str, check: HttpCheck) -> CallResult:
         """Send the GET request for one check or query of the key ``name``, and evaluate the
         response's status or body. A check that reads the body also needs a successful status."""
-        placeholders = self._own(address, str(check))
-        if isinstance(placeholders, Answer):
+        placeholders = self._resolve_placeholders(address, str(check))
+        if isinstance(placeholders, CallResult):
             return placeholders
-        result, status, body = self._call("GET", address, filled(check.path, placeholders))
+        result, status, body = self._send_http("GET", address, fill_path(check.path, placeholders))
         if not (result.usable and check.reads_json):
-            return result._replace(yes=result.usable and str(status) in check.values)
-        has_error_status = result.fails
+            return result._replace(passed=result.usable and str(status) in check.values)
+        has_error_status = result.has_error_status
         try:
             if name == "members" and check.expression and is_metrics_page(body):
                 value = read_node_count(body, check.expression)
             else:
-                value = check.value_in(_parse_json(body), f"raft.declared.{name}", placeholders)
+                value = check.select_value(_parse_json(body), f"raft.declared.{name}", placeholders)
         except ValueError as error:
             if has_error_status:
                 return result
-            return Answer(False, f"{result.text}, but {error}", usable=False)
-        passed, detail = (True, "") if name in VALUES else check.meaning(value, placeholders)
+            return CallResult(False, f"{result.text}, but {error}", usable=False)
+        passed, detail = (
+            (True, "") if name in QUERY_KEYS else check.evaluate_value(value, placeholders)
+        )
         return result._replace(
-            yes=passed and not has_error_status,
-            text=result.text + self._masked(detail),
+            passed=passed and not has_error_status,
+            text=result.text + self._mask_secrets(detail),
             value=value,
         )
 
-    def _own(self, address: str, text: str) -> dict[str, str] | Answer:
+    def _resolve_placeholders(self, address: str, text: str) -> dict[str, str] | CallResult:
         """Return the node's values for ``{address}`` and, if ``text`` uses it, ``{id}``. Return a
         failed result instead if the node's ID can't be fetched."""
         placeholders = {"address": endpoint(address)[0]}
         if "{id}" not in text:
             return placeholders
-        if not (result := self.read("id", address)).yes:
+        if not (result := self.run_query("id", address)).passed:
             return result
         if not re.fullmatch(r"[\w.@:-]{1,255}", str(result.value)):
-            return Answer(
+            return CallResult(
                 False,
                 f"{result.text}, but raft.declared.id did not select a valid node ID",
                 usable=False,
             )
         return placeholders | {"id": str(result.value)}
 
-    def _masked(self, text: str) -> str:
+    def _mask_secrets(self, text: str) -> str:
         """Hide our credentials in response text, because an unknown server may echo them."""
         for credentials in self.access.known.logins:
             for secret in _list_secret_strings(credentials):
                 text = text.replace(secret, "***")
         return text
 
-    def send(self, name: str, address: str) -> Answer:
+    def send(self, name: str, address: str) -> CallResult:
         """Send the ``handover``, ``drain`` or ``done`` request to one node.
 
         The request isn't sent if its ``drain_if`` or ``done_if`` check fails. That counts as a
         success, unless the check itself got an unusable response or an error status.
         """
-        condition = self.ask(f"{name}_if", address) if name != "handover" else Answer(True, "")
-        if not condition.yes:
-            is_skipped = condition.usable and not condition.fails
+        condition = (
+            self.run_checks(f"{name}_if", address) if name != "handover" else CallResult(True, "")
+        )
+        if not condition.passed:
+            is_skipped = condition.usable and not condition.has_error_status
             text = f"skipped because {condition.text}" if is_skipped else condition.text
-            return condition._replace(yes=is_skipped, text=text)
+            return condition._replace(passed=is_skipped, text=text)
         template = getattr(self.table, name)
-        placeholders = self._own(address, template)
-        if isinstance(placeholders, Answer):
+        placeholders = self._resolve_placeholders(address, template)
+        if isinstance(placeholders, CallResult):
             return placeholders
-        method, path, body = request_of(template, placeholders)
-        result, status, reply = self._call(method, address, path, body)
+        method, path, body = parse_request_template(template, placeholders)
+        result, status, reply = self._send_http(method, address, path, body)
         if status == HTTPStatus.PRECONDITION_FAILED:  # Patroni's body says why no node can lead
-            reason = self._masked(reply.decode(errors="replace"))[:_MAX_REASON_CHARS]
+            reason = self._mask_secrets(reply.decode(errors="replace"))[:_MAX_REASON_CHARS]
             result = result._replace(text=f"{result.text} with {reason!r}")
-        return result._replace(yes=result.usable and not result.fails)
+        return result._replace(passed=result.usable and not result.has_error_status)
 
-    def _call(
+    def _send_http(
         self, method: str, address: str, path: str, body: Mapping[str, Any] | None = None
-    ) -> tuple[Answer, int, bytes]:
+    ) -> tuple[CallResult, int, bytes]:
         """Send one HTTP request, and return a result, the status (0 without a response) and the
         body.
 
@@ -333,15 +347,19 @@ class DeclaredNodes:
             if isinstance(error, Untrusted):
                 description += _UNTRUSTED_CERTIFICATE_ADVICE
             timed_out = isinstance(error, TimedOut)
-            return Answer(False, description, came=False, usable=False, late=timed_out), 0, b""
+            return (
+                CallResult(False, description, responded=False, usable=False, timed_out=timed_out),
+                0,
+                b"",
+            )
         misconfiguration = _MISCONFIGURATION_BY_STATUS.get(status, "")
         if status == HTTPStatus.OK and is_html and text.lstrip().startswith(b"<"):
             misconfiguration = "an HTML page that may be a login form (use an API path instead)"
         description = f"{method} {path} returned {status}"
         if misconfiguration:
             description += f", {misconfiguration}"
-        result = Answer(
-            False, description, usable=not misconfiguration, fails=status not in SUCCESS
+        result = CallResult(
+            False, description, usable=not misconfiguration, has_error_status=status not in SUCCESS
         )
         return result, status, text
 
@@ -371,12 +389,12 @@ class DeclaredNodes:
         A ``handover`` that times out isn't an error, since it may take longer than our timeout.
         """
         self.access.refresh()
-        if self.table.handover and self.ask("leader", raft_id).yes:
+        if self.table.handover and self.run_checks("leader", raft_id).passed:
             result = self.send("handover", raft_id)
-            if not (result.yes or result.late):
+            if not (result.passed or result.timed_out):
                 raise _build_request_error("handover", result)
         if self.table.drain:
-            self._change("drain", [raft_id])
+            self._send_until_accepted("drain", [raft_id])
 
     def done(self, via: Sequence[str]) -> None:
         """Undo the drain. If the ``done`` request has a placeholder, send it to every node in
@@ -384,16 +402,16 @@ class DeclaredNodes:
         self.access.refresh()
         if PLACEHOLDER.search(self.table.done):
             for address in via:
-                self._change("done", [address])
+                self._send_until_accepted("done", [address])
         else:
-            self._change("done", via)
+            self._send_until_accepted("done", via)
 
-    def _change(self, name: str, addresses: Sequence[str]) -> None:
+    def _send_until_accepted(self, name: str, addresses: Sequence[str]) -> None:
         """Send a request to each address until one accepts it. If none does, raise the last
         failure."""
-        result = Answer(False, "no node responded", came=False)
+        result = CallResult(False, "no node responded", responded=False)
         for address in addresses:
-            if (result := self.send(name, address)).yes:
+            if (result := self.send(name, address)).passed:
                 return
         raise _build_request_error(name, result)
 
@@ -412,16 +430,16 @@ def _lacks_container(name: str, task: Task) -> bool:
     return bool(name and task.containers) and name not in task.containers
 
 
-def _find_container_failure(name: str, task: Task) -> Answer | None:
+def _find_container_failure(name: str, task: Task) -> CallResult | None:
     """Return a failure if a container is named and ECS doesn't report it as healthy."""
     if not name or name in task.healthy:
         return None
-    return Answer(False, f"ECS does not report the {name} container as healthy")
+    return CallResult(False, f"ECS does not report the {name} container as healthy")
 
 
-def _build_request_error(name: str, result: Answer) -> Exception:
+def _build_request_error(name: str, result: CallResult) -> Exception:
     """Build ``ChangeRefused`` if the response suggests misconfiguration, or else ``Transient``."""
-    error_class = ChangeRefused if result.came and not result.usable else Transient
+    error_class = ChangeRefused if result.responded and not result.usable else Transient
     return error_class(f"raft.declared.{name}: {result.text}")
 
 

@@ -15,18 +15,18 @@ from quorumshift.config.choices import SERVERS
 from quorumshift.config.reading import load_raft
 from quorumshift.doctor.checks import Checklist, Group, PendingStacks, check
 from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.liveness import ONLY_ALIVE, is_liveness_command, is_liveness_path
-from quorumshift.doctor.preset_fit import Configured, mismatches
-from quorumshift.doctor.preset_limits import EXPERIMENTAL, limits_of_preset
+from quorumshift.doctor.liveness import LIVENESS_ONLY_WARNING, is_liveness_command, is_liveness_path
+from quorumshift.doctor.preset_fit import PresetSettings, find_preset_mismatches
+from quorumshift.doctor.preset_limits import EXPERIMENTAL, describe_preset_limits
 from quorumshift.doctor.queries import Facts
 from quorumshift.doctor.service import read_definition
-from quorumshift.doctor.sidecars import UNWRITTEN, Recipe, Sidecars
+from quorumshift.doctor.sidecars import PLACEHOLDER_COMMAND, Recipe, Sidecars
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.text import and_list
-from quorumshift.servers.declared.config import PAGE, QUESTIONS, Declaration
-from quorumshift.servers.declared.control import Answer, DeclaredNodes
+from quorumshift.servers.declared.config import CHECK_KEYS, PAGE, Declaration
+from quorumshift.servers.declared.control import CallResult, DeclaredNodes
 from quorumshift.servers.declared.http_checks import HttpCheck
-from quorumshift.servers.declared.members import SINGLE_LEADER, rival_leaders, strays
+from quorumshift.servers.declared.members import SINGLE_LEADER, find_rival_leaders, find_stray_nodes
 from quorumshift.servers.declared.only_copy import BROKEN_EXPRESSION, find_broken_keys, rewrite_key
 from quorumshift.servers.declared.upgrades import why_spare_is_outdated
 
@@ -57,7 +57,7 @@ def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: Pen
     outdated, and print the container definitions to use."""
     raft = expected.raft
     definition = facts[read_definition].value
-    deployed = definition.deployed(expected) if definition else None
+    deployed = definition.find_deployed_container(expected) if definition else None
     if not (definition and deployed):
         return
     health_checked = {
@@ -80,21 +80,25 @@ def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: Pen
         missing = {"spare": name}
         problem = f"the {name} container is outdated: {defect}"
         action = "replace it in each task definition, and deploy"
-    recipe = recipe_of(raft.options.server)
-    server = definition.running_raft([raft.port], "") or deployed
+    recipe = load_sidecar_recipe(raft.options.server)
+    server = definition.find_server_container([raft.port], "") or deployed
     sidecars = Sidecars(recipe, raft, expected.service.desired_count, definition, server)
     fix = [action, recipe.note]
-    if any(getattr(recipe, check_name) == UNWRITTEN for check_name in missing):
+    if any(getattr(recipe, check_name) == PLACEHOLDER_COMMAND for check_name in missing):
         fix.append(
-            f"Replace {UNWRITTEN} with a command that exits with 0 when the check passes ({PAGE})"
+            f"Replace {PLACEHOLDER_COMMAND} with a command that exits with "
+            f"0 when the check passes ({PAGE})"
         )
-    if sidecars.withheld:
-        fix.append(f"Pass the server's password to each container as {and_list(sidecars.withheld)}")
+    if sidecars.withheld_variables:
+        fix.append(
+            "Pass the server's password to each container as "
+            f"{and_list(sidecars.withheld_variables)}"
+        )
     checks.warn(
         "containers",
         problem,
         ". ".join(filter(None, fix)),
-        tuple(json.dumps(sidecars.container(key, name)) for key, name in missing.items()),
+        tuple(json.dumps(sidecars.build_container(key, name)) for key, name in missing.items()),
     )
 
 
@@ -116,10 +120,10 @@ def check_preset(checks: Checklist, expected: Expected, facts: Facts, _: Pending
             "real server",
             fix,
         )
-    if limits := limits_of_preset(declaration.server):
+    if limits := describe_preset_limits(declaration.server):
         checks.warn("preset limits", limits, "see `quorumshift manual any-server#presets`")
     if definition := facts[read_definition].value:
-        configured = Configured(
+        configured = PresetSettings(
             declaration.server,
             raft.port,
             raft.peer_port,
@@ -128,7 +132,7 @@ def check_preset(checks: Checklist, expected: Expected, facts: Facts, _: Pending
             raft.stabilisation_seconds,
             declaration.members,
         )
-        for mismatch in mismatches(configured, definition.containers):
+        for mismatch in find_preset_mismatches(configured, definition.containers):
             checks.warn(*mismatch)
 
 
@@ -146,7 +150,7 @@ def _flag_broken_checks(checks: Checklist, declaration: Declaration, next_step: 
         )
 
 
-def recipe_of(server: str) -> Recipe:
+def load_sidecar_recipe(server: str) -> Recipe:
     """Load the commands with which sidecars check a preset's server. For any other server, return a
     recipe whose commands are placeholders."""
     text = Path(__file__).with_name("containers.toml").read_text(encoding="utf-8")
@@ -171,14 +175,16 @@ def check_readiness(checks: Checklist, expected: Expected, facts: Facts, _: Pend
         return
     fix = f"use a check that fails until the node has caught up ({PAGE})"
     if not declaration.ready_container:
-        checks.warn("readiness", f"{ready_checks[0].path} probably {ONLY_ALIVE}", fix)
+        checks.warn("readiness", f"{ready_checks[0].path} probably {LIVENESS_ONLY_WARNING}", fix)
     for container in definition.containers if definition else ():
         is_ready_container = container.name == declaration.ready_container
         if is_ready_container and is_liveness_command(container.health_command):
-            checks.fail("readiness", f"the health check of {container.name} {ONLY_ALIVE}", fix)
+            checks.fail(
+                "readiness", f"the health check of {container.name} {LIVENESS_ONLY_WARNING}", fix
+            )
 
 
-def try_declaration(
+def check_declaration_on_nodes(
     options: Namespace, nodes: Nodes, access: Access, dialect: Capabilities
 ) -> list[Group]:
     """Run ``raft check`` for a declared server. Return a group of results for each node, and a last
@@ -196,38 +202,45 @@ def try_declaration(
         )
     client = DeclaredNodes(declaration, nodes.port, access, dialect)
     member_results = {
-        address: client.read("members", address)
+        address: client.run_query("members", address)
         for address in nodes.addresses
         if declaration.members
     }
-    stray_nodes = strays(
-        {address: result.value for address, result in member_results.items() if result.yes}, ()
+    stray_nodes = find_stray_nodes(
+        {address: result.value for address, result in member_results.items() if result.passed}, ()
     )
     if declaration.server in SINGLE_LEADER and declaration.leader:
-        stray_nodes |= rival_leaders(
-            [address for address in nodes.addresses if client.ask("leader", address).yes], ()
+        stray_nodes |= find_rival_leaders(
+            [address for address in nodes.addresses if client.run_checks("leader", address).passed],
+            (),
         )
     groups = [
-        _ask(client, address, member_results.get(address), stray_nodes.get(address, ""))
+        _check_node(client, address, member_results.get(address), stray_nodes.get(address, ""))
         for address in nodes.addresses
     ]
     return [*groups, _check_requests(client, nodes.addresses[0], change=options.change)]
 
 
-def _ask(client: DeclaredNodes, address: str, members: Answer | None, stray_reason: str) -> Group:
+def _check_node(
+    client: DeclaredNodes, address: str, members: CallResult | None, stray_reason: str
+) -> Group:
     """Run each declared check on one node, and report the results.
 
     ``members`` is the result of the node's ``members`` query, if one is declared. ``stray_reason``
     says why the node seems to be outside the cluster, or is empty.
     """
     checks = Checklist(address)
-    for name in (key for key in QUESTIONS if key in client.table.calls):
-        result = client.ask(name, address)
+    for name in (key for key in CHECK_KEYS if key in client.table.calls):
+        result = client.run_checks(name, address)
         failed_label, passed_label = _RESULT_LABELS[name]
-        detail = f"{result.text}: {passed_label if result.yes else failed_label}"
+        detail = f"{result.text}: {passed_label if result.passed else failed_label}"
         if not result.usable:
             checks.fail(name, result.text, f"fix raft.declared.{name} or the node's URL ({PAGE})")
-        elif name == "ready" and result.yes and client.ask(name, address, _NONEXISTENT_PATH).yes:
+        elif (
+            name == "ready"
+            and result.passed
+            and client.run_checks(name, address, _NONEXISTENT_PATH).passed
+        ):
             checks.warn(
                 name,
                 f"{detail}, but the nonexistent path {_NONEXISTENT_PATH} also passes",
@@ -235,15 +248,15 @@ def _ask(client: DeclaredNodes, address: str, members: Answer | None, stray_reas
             )
         else:
             fix = f"wait until the node passes this check, or fix raft.declared.{name}"
-            checks.require(result.yes or name not in _CHECKS_THAT_MUST_PASS, name, detail, fix)
+            checks.require(result.passed or name not in _CHECKS_THAT_MUST_PASS, name, detail, fix)
     if members:
         detail = (
             f"{members.text}: the node {stray_reason or 'is in the cluster'}"
-            if members.yes
+            if members.passed
             else members.text
         )
         fix = "configure the same peers as on the other nodes, or fix raft.declared.members"
-        checks.require(members.yes and not stray_reason, "members", detail, fix)
+        checks.require(members.passed and not stray_reason, "members", detail, fix)
     elif stray_reason:
         checks.fail(
             "members", f"the node {stray_reason}", "configure the same peer list on every node"
@@ -274,7 +287,7 @@ def _check_requests(client: DeclaredNodes, address: str, *, change: bool) -> Gro
             checks.skip("not set in [raft.declared]", name)
         elif change:
             result = client.send(name, address)
-            checks.require(result.yes, name, result.text, f"fix raft.declared.{name}")
+            checks.require(result.passed, name, result.text, f"fix raft.declared.{name}")
         else:
             checks.skip("this request is only sent with --change", name)
     return checks.group()

@@ -7,14 +7,14 @@ import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from quorumshift.servers.mapping import PATH, PLACEHOLDER, POINTER, pick
+from quorumshift.servers.mapping import PATH, PLACEHOLDER, POINTER, resolve_pointer
 
 _UNLESS = " unless "
 _SEPARATORS = (r"\s+==?\s*", r"==?\s+", r"==(?=[25]\d\d(\s*\|\s*[25]\d\d)*$)")
 _QUOTED = r"\"[^\"]*\"|'[^']*'"
 _MAX_VALUE_CHARS = 40
 _MAX_REASON_CHARS = 160
-_FORMS = 'must be a check such as "/ready", "/ready = 204" or "/health#/status = green"'
+_SYNTAX_ERROR = 'must be a check such as "/ready", "/ready = 204" or "/health#/status = green"'
 
 
 class HttpCheck(NamedTuple):
@@ -50,7 +50,7 @@ class HttpCheck(NamedTuple):
                 "contains a comma"
             )
         if not re.fullmatch(f"{PATH}({POINTER})?", PLACEHOLDER.sub("1", selector)):
-            raise ValueError(_FORMS)
+            raise ValueError(_SYNTAX_ERROR)
         if hash_sign and not values:
             raise ValueError(f'must specify the expected value, as in "{selector} = true"')
         if not hash_sign and not all(re.fullmatch(r"[25]\d\d", value) for value in values):
@@ -60,7 +60,7 @@ class HttpCheck(NamedTuple):
         return cls(path, hash_sign + pointer, values or ("200",))
 
     @classmethod
-    def of_value(cls, text: str) -> HttpCheck:
+    def parse_query(cls, text: str) -> HttpCheck:
         """Parse ``PATH#POINTER`` or ``PATH#EXPRESSION``, which selects a value without testing
         it."""
         path, _, selector = text.removeprefix("GET ").partition("#")
@@ -77,13 +77,13 @@ class HttpCheck(NamedTuple):
         """Whether the check reads the response's body, and not just its HTTP status."""
         return bool(self.pointer or self.expression)
 
-    def value_in(self, document: Any, key: str, placeholders: Mapping[str, str]) -> Any:
+    def select_value(self, document: Any, key: str, placeholders: Mapping[str, str]) -> Any:
         """Return the value that the pointer or expression selects in a JSON document.
 
         If there's no such value, raises a ``ValueError`` that mentions the configuration ``key``.
         """
         if self.pointer:
-            value = pick(key, self.pointer, document)
+            value = resolve_pointer(key, self.pointer, document)
             if value in (None, "") and not self.values:
                 raise ValueError(f"the field that {key} selects is empty")
             return value
@@ -100,7 +100,7 @@ class HttpCheck(NamedTuple):
             raise ValueError(f"the {key} expression matched nothing in the response")
         return value
 
-    def meaning(self, value: Any, placeholders: Mapping[str, str]) -> tuple[bool, str]:
+    def evaluate_value(self, value: Any, placeholders: Mapping[str, str]) -> tuple[bool, str]:
         """Return whether the selected value passes the check, and a message suffix that shows the
         value."""
         text = value if isinstance(value, str) else json.dumps(value)

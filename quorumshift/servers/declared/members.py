@@ -13,7 +13,7 @@ SINGLE_LEADER = frozenset({"typesense"})
 can't apply to every server: a sharded one has several leaders."""
 
 
-def strays(answers: Mapping[str, Any], locked: Collection[str]) -> dict[str, str]:
+def find_stray_nodes(answers: Mapping[str, Any], locked: Collection[str]) -> dict[str, str]:
     """Find the nodes outside the guarded cluster, and map their addresses to a phrase that says
     why.
 
@@ -23,7 +23,7 @@ def strays(answers: Mapping[str, Any], locked: Collection[str]) -> dict[str, str
     are reported.
     """
     names = {
-        address: _names(answer)
+        address: _to_comparable_set(answer)
         for address, answer in answers.items()
         if not isinstance(answer, int | float)
     }
@@ -58,7 +58,7 @@ def strays(answers: Mapping[str, Any], locked: Collection[str]) -> dict[str, str
     return reasons
 
 
-def rival_leaders(leaders: Collection[str], locked: Collection[str]) -> dict[str, str]:
+def find_rival_leaders(leaders: Collection[str], locked: Collection[str]) -> dict[str, str]:
     """If several nodes claim to be the only leader, map each untrusted one's address to the reason.
 
     If exactly one of them is locked, it was in the cluster first. Otherwise none can be trusted.
@@ -71,7 +71,7 @@ def rival_leaders(leaders: Collection[str], locked: Collection[str]) -> dict[str
     }
 
 
-def _names(answer: Any) -> frozenset[str]:
+def _to_comparable_set(answer: Any) -> frozenset[str]:
     """Convert a cluster ID or a list of nodes to a set of JSON strings, to test for overlap."""
     items = [answer] if isinstance(answer, str) else answer
     return frozenset(json.dumps(item, sort_keys=True) for item in items)

@@ -11,7 +11,7 @@ import json
 import re
 from pathlib import Path
 
-from quorumshift.servers.declared.config import QUESTIONS, Declaration
+from quorumshift.servers.declared.config import CHECK_KEYS, Declaration
 
 BROKEN_EXPRESSION = "indices.*.shards.*[]"
 _PRESET = Path(__file__).with_name("presets") / "opensearch.toml"
@@ -20,7 +20,7 @@ _FIXED_CHECK = re.compile(r'"""/_cluster/state/routing_table.*?"""', re.DOTALL)
 
 def find_broken_keys(declaration: Declaration) -> list[str]:
     """Return the keys that contain the broken check."""
-    return [key for key in QUESTIONS if _is_broken(getattr(declaration, key))]
+    return [key for key in CHECK_KEYS if _is_broken(getattr(declaration, key))]
 
 
 def rewrite_key(declaration: Declaration, key: str) -> list[str]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from quorumshift.guard.model.versions import MAJOR, MINOR, PATCH, IrreversibleUpgrades
 from quorumshift.servers.declared.config import Declaration
 
-ONE_WAY = {
+IRREVERSIBLE_UPGRADES = {
     # "Upgrade Elasticsearch": a node cannot be downgraded.
     "elasticsearch": IrreversibleUpgrades(("elasticsearch",), PATCH, at_first_start=True),
     # An older node exits on a folder that a newer one has opened (OpenSearch issue 2405).

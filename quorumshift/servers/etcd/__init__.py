@@ -53,7 +53,7 @@ class Etcd(ServerKind):
         joins_need_every_voter=True,
     )
 
-    def one_way(self, settings: Settings) -> IrreversibleUpgrades:
+    def find_irreversible_upgrades(self, settings: Settings) -> IrreversibleUpgrades:
         """Return the rule that a minor upgrade is irreversible once every member runs the new
         version (see "Upgrade etcd from v3.5 to v3.6")."""
         from quorumshift.guard.model.versions import MINOR, IrreversibleUpgrades

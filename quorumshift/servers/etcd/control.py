@@ -32,19 +32,19 @@ from quorumshift.domain.cluster.observation import MemberListSource, RaftRole, R
 from quorumshift.domain.cluster.replica_consistency import Comparison
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.changes import (
-    LOOK_AGAIN,
-    READ_THE_LOG,
+    CHECK_LOG_ADVICE,
+    RETRY_ADVICE,
     Change,
-    Changes,
+    HttpMembershipClient,
+    build_membership_test,
     refuse_if_leader,
-    shows,
 )
 from quorumshift.servers.etcd import KIND
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.config import ETCD_PEER_PORT, ETCD_PORT
 from quorumshift.servers.etcd.copies import EtcdCopies
 from quorumshift.servers.etcd.nodes import EtcdNodes
-from quorumshift.servers.etcd.view import EtcdStatus, Peers, read_members
+from quorumshift.servers.etcd.view import EtcdStatus, Peers, parse_members
 from quorumshift.servers.statuses import UnreachableReason, voters_of
 
 _TRANSFER = "/v3/maintenance/transfer-leadership"
@@ -53,8 +53,8 @@ _PROMOTE = "/v3/cluster/member/promote"
 _REMOVE = "/v3/cluster/member/remove"
 
 
-class EtcdRaft(Changes):
-    """Observes and changes an etcd cluster (implements :class:`~quorumshift.ports.RaftControl`).
+class EtcdRaft(HttpMembershipClient):
+    """Observes and changes an etcd cluster (implements :class:`~quorumshift.ports.raft.RaftControl`).
 
     ``timeout``: seconds for one call to one node. :meth:`observe` takes at most two timeouts,
     however many nodes are unreachable, and a third to test the user's role. Signing in, at all
@@ -98,7 +98,7 @@ class EtcdRaft(Changes):
         """Add the node at ``address`` as a learner, through the nodes in ``via``. Its process need
         not be running yet. A rejection is ignored if the node turns out to be admitted already."""
         host = self._hosts.get(address) or endpoint(address)[0]
-        peer_url = f"{self._nodes.peer_scheme(via)}://{url_host(host)}:{self._peer_port}"
+        peer_url = f"{self._nodes.fetch_peer_scheme(via)}://{url_host(host)}:{self._peer_port}"
         change = Change(
             what=f"add {address} as a learner",
             path=_ADD,
@@ -107,7 +107,7 @@ class EtcdRaft(Changes):
         )
         addresses_to_observe = (*via, address)
         try:
-            self._make(change, via, addresses_to_observe)
+            self._apply_change(change, via, addresses_to_observe)
         except ChangeRefused:
             if not change.done(self.observe(addresses_to_observe)):
                 raise
@@ -118,10 +118,10 @@ class EtcdRaft(Changes):
             what=f"promote member {raft_id}",
             path=_PROMOTE,
             body={"ID": raft_id},
-            done=shows(lambda members: raft_id in voters_of(members)),
+            done=build_membership_test(lambda members: raft_id in voters_of(members)),
             already=("can only promote a learner member",),
         )
-        self._make(change, via)
+        self._apply_change(change, via)
 
     def remove(self, raft_id: str, via: Sequence[str]) -> None:
         """Remove a member, or raise if it's the leader. The member's process exits a moment
@@ -130,24 +130,26 @@ class EtcdRaft(Changes):
             what=f"remove member {raft_id}",
             path=_REMOVE,
             body={"ID": raft_id},
-            done=shows(lambda members: raft_id not in {member.raft_id for member in members}),
+            done=build_membership_test(
+                lambda members: raft_id not in {member.raft_id for member in members}
+            ),
             already=("member not found",),
         )
         refuse_if_leader(change.what, raft_id, self.observe(via))
-        self._make(change, via)
+        self._apply_change(change, via)
 
     def transfer(self, raft_id: str, via: Sequence[str]) -> None:
         """Move leadership to this voter, and check that it leads."""
         self._move_leadership(raft_id, via, _TRANSFER, {"targetID": raft_id})
 
-    def _ask(self, address: str) -> EtcdStatus | UnreachableReason:
-        return self._nodes.ask(address)
+    def _fetch_status(self, address: str) -> EtcdStatus | UnreachableReason:
+        return self._nodes.fetch_status(address)
 
     def _send(self, change: Change, address: str) -> JsonResponse:
         return self._nodes.post(address, change.path, change.body)
 
-    def _is_done(self, change: Change, address: str, response: JsonResponse) -> bool:
-        return is_done(change.what, change.already, address, response)
+    def _is_change_confirmed(self, change: Change, address: str, response: JsonResponse) -> bool:
+        return is_change_confirmed(change.what, change.already, address, response)
 
 
 def _is_admitted(address: str, view: RaftView) -> bool:
@@ -169,24 +171,24 @@ def _is_admitted(address: str, view: RaftView) -> bool:
 
 _LEARNER_ERROR = "not supported for learner"
 _TOO_MANY_REQUESTS = 429
-_FAILED = 500
+_MIN_SERVER_ERROR_STATUS = 500
 """From this HTTP status on, etcd may have begun the change before it failed, so it is no
 refusal."""
 
 _TRANSIENT_ERROR_ADVICE = {
     "unhealthy cluster": (
         "etcd only allows membership changes after the voters have been connected for 5 s. "
-        f"{LOOK_AGAIN}. If this persists, look for an unreachable voter"
+        f"{RETRY_ADVICE}. If this persists, look for an unreachable voter"
     ),
     "in sync with leader": (
-        f"The learner has not started, or is still catching up. {LOOK_AGAIN}. If this persists, "
+        f"The learner has not started, or is still catching up. {RETRY_ADVICE}. If this persists, "
         "check the learner's log"
     ),
     "not enough started members": (
-        f"A voter never started, or has not published its name. {LOOK_AGAIN}. If this persists, "
+        f"A voter never started, or has not published its name. {RETRY_ADVICE}. If this persists, "
         "start or remove the unnamed member"
     ),
-    "not leader": f"The leader has changed. {LOOK_AGAIN}",
+    "not leader": f"The leader has changed. {RETRY_ADVICE}",
 }
 _PERMANENT_ERROR_ADVICE = {
     "too many learner": (
@@ -201,7 +203,7 @@ _PERMANENT_ERROR_ADVICE = {
 }
 
 
-def is_done(
+def is_change_confirmed(
     action: str, already_done_errors: Sequence[str], address: str, response: JsonResponse
 ) -> bool:
     """Return ``True`` if the response confirms the change, or ``False`` to try another node.
@@ -221,8 +223,8 @@ def is_done(
         return True
     if (advice := _find_advice(_PERMANENT_ERROR_ADVICE, message)) is not None:
         raise ChangeRefused(f"{failure}. {advice}")
-    if response.status < _FAILED and response.status != _TOO_MANY_REQUESTS:
-        raise ChangeRefused(f"{failure}. {READ_THE_LOG}")
+    if response.status < _MIN_SERVER_ERROR_STATUS and response.status != _TOO_MANY_REQUESTS:
+        raise ChangeRefused(f"{failure}. {CHECK_LOG_ADVICE}")
     return False
 
 
@@ -230,7 +232,7 @@ def _has_member_list(response: JsonResponse) -> bool:
     """Whether a response includes the new member list. The response to a leadership transfer
     doesn't, so the caller has to observe the cluster."""
     try:
-        return bool(read_members(response.body))
+        return bool(parse_members(response.body))
     except ValueError:
         return False
 

@@ -24,14 +24,14 @@ from quorumshift.domain.cluster.replica_consistency import (
     Agreement,
     Comparison,
     Reading,
-    cannot_tell_now,
-    compare,
+    build_unknown_comparison,
+    compare_readings,
 )
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.servers.etcd.client import EtcdClient
-from quorumshift.servers.etcd.view import number, release
+from quorumshift.servers.etcd.view import parse_int64, parse_version
 
-MOST_HASHED_BYTES = 64 << 20
+MAX_HASHED_BYTES = 64 << 20
 """A larger database is not hashed: a member applies no write while it hashes (``hashByRev`` in
 ``mvcc/kvstore.go`` holds the read lock)."""
 _MIN_GATEWAY_HASH_VERSION = (3, 5, 10)
@@ -54,7 +54,7 @@ class _Position:
     committed: int
     applied: int
     size: int
-    hashes: bool
+    can_hash: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +66,7 @@ class _CopySummary:
     """
 
     text: str
-    lacks: bool = False
+    lacks_revision: bool = False
     hashed: tuple[int, int] | None = None
 
 
@@ -82,7 +82,7 @@ class EtcdCopies:
         A single difference is inconclusive, because a running compaction can cause it."""
         deadline = Deadline(self._seconds)
         differed_before = False
-        comparison = cannot_tell_now("There are no members to query")
+        comparison = build_unknown_comparison("There are no members to query")
         for attempt in range(_MAX_ATTEMPTS if addresses else 0):
             comparison = self._compare_once(addresses, deadline, uncached=attempt > 0)
             differs = comparison.agreement is Agreement.DIFFER
@@ -92,7 +92,7 @@ class EtcdCopies:
                 break
             differed_before |= differs
         if comparison.agreement is Agreement.DIFFER:
-            return cannot_tell_now(
+            return build_unknown_comparison(
                 "The nodes' data differed in one consistency check, but a second check has not "
                 "confirmed the difference yet"
             )
@@ -111,11 +111,11 @@ class EtcdCopies:
                 lambda address: self._fetch_position(address, deadline), addresses
             )
         except _UnreadError as error:
-            return cannot_tell_now(f"{error.address} {error}")
+            return build_unknown_comparison(f"{error.address} {error}")
         revision = max(position.revision for position in positions)
         index = max(position.committed for position in positions)
-        is_small_enough = max(position.size for position in positions) <= MOST_HASHED_BYTES
-        must_count_keys = not (is_small_enough and all(position.hashes for position in positions))
+        is_small_enough = max(position.size for position in positions) <= MAX_HASHED_BYTES
+        must_count_keys = not (is_small_enough and all(position.can_hash for position in positions))
         initial_positions = dict(zip(addresses, positions, strict=True))
 
         def summarize_copy(address: str) -> _CopySummary | str:
@@ -124,13 +124,13 @@ class EtcdCopies:
                 if current.revision < revision:
                     current = self._wait_until_applied(address, index, deadline)
                 if current.revision < revision:
-                    return _CopySummary(f"only revision {current.revision}", lacks=True)
+                    return _CopySummary(f"only revision {current.revision}", lacks_revision=True)
                 copy = _CopySummary(f"revision {revision}")
                 if must_count_keys:
                     request = {**_COUNT_ALL_KEYS, "revision": revision}
                     key_count = self._call(address, "kv/range", request, deadline).get("count")
-                    copy = _CopySummary(f"{number(key_count):,} keys")
-                if not (is_small_enough and current.hashes):
+                    copy = _CopySummary(f"{parse_int64(key_count):,} keys")
+                if not (is_small_enough and current.can_hash):
                     return copy
                 newest = uncached and current.revision == revision
                 return replace(
@@ -139,7 +139,7 @@ class EtcdCopies:
             except (_UnreadError, ValueError) as error:
                 return str(error)
 
-        return _judge(
+        return _compare_summaries(
             revision, dict(zip(addresses, in_parallel(summarize_copy, addresses), strict=True))
         )
 
@@ -164,16 +164,18 @@ class EtcdCopies:
         response = self._call(address, "maintenance/hashkv", {}, deadline) if newest else {}
         if _parse_revision(response) != revision:
             response = self._call(address, "maintenance/hashkv", {"revision": revision}, deadline)
-        return number(response.get("compact_revision")), number(response.get("hash"))
+        return parse_int64(response.get("compact_revision")), parse_int64(response.get("hash"))
 
     def _fetch_position(self, address: str, deadline: Deadline) -> _Position:
         status = self._call(address, "maintenance/status", {}, deadline)
         try:
             names = ("raftIndex", "raftAppliedIndex", "dbSizeInUse")
-            committed, applied, size = (number(status.get(name)) for name in names)
+            committed, applied, size = (parse_int64(status.get(name)) for name in names)
             if not _parse_revision(status):
                 raise ValueError("the revision is missing")
-            gateway_can_hash = release(str(status.get("version"))) >= _MIN_GATEWAY_HASH_VERSION
+            gateway_can_hash = (
+                parse_version(str(status.get("version"))) >= _MIN_GATEWAY_HASH_VERSION
+            )
             can_hash = (gateway_can_hash or self._client.speaks_grpc) and not status.get(
                 "isLearner"
             )
@@ -204,10 +206,10 @@ class _UnreadError(Exception):
 
 def _parse_revision(body: Mapping[str, Any]) -> int:
     header = body.get("header")
-    return number(header.get("revision")) if isinstance(header, dict) else 0
+    return parse_int64(header.get("revision")) if isinstance(header, dict) else 0
 
 
-def _judge(revision: int, summaries: Mapping[str, _CopySummary | str]) -> Comparison:
+def _compare_summaries(revision: int, summaries: Mapping[str, _CopySummary | str]) -> Comparison:
     """Compare the members' key counts, and their hashes if at least two members have one.
 
     ``summaries`` maps each address to its summary, or to the reason why it couldn't be read. If a
@@ -237,8 +239,10 @@ def _judge(revision: int, summaries: Mapping[str, _CopySummary | str]) -> Compar
         readings.append(
             Reading(f"the key history at revision {revision}", hashes, read_errors | not_compacted)
         )
-    result = compare(subject, readings, _REMEDY)
-    if any(summary.lacks and address not in result.odd for address, summary in copies.items()):
+    result = compare_readings(subject, readings, _REMEDY)
+    if any(
+        summary.lacks_revision and address not in result.odd for address, summary in copies.items()
+    ):
         # The outlier has writes that the majority lacks, and may be their only copy.
         return replace(result, majority=False, odd=result.members, spare=())
     return result

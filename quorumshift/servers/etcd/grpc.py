@@ -51,11 +51,11 @@ def post(
     """Make the gRPC call for a gateway ``path``, and return the response that the gateway would.
     This is the gRPC equivalent of :func:`~quorumshift.adapters.http.post`."""
     try:
-        message = grpc.call(address, port, *_request(path, body), seconds, security)
+        message = grpc.call(address, port, *_encode_request(path, body), seconds, security)
     except grpc.Declined as error:
         return JsonResponse(_HTTP_STATUS_BY_GRPC_CODE.get(error.code, 500), {"message": str(error)})
     with awaiting_reply(endpoint(address, port)[1], seconds, DecodeError):
-        return JsonResponse(200, _response(path, message))
+        return JsonResponse(200, _decode_response(path, message))
 
 
 def stream(
@@ -64,16 +64,16 @@ def stream(
     """Make the streaming gRPC call for a gateway ``path``, and yield each message as a
     dictionary."""
     with awaiting_reply(port, seconds, grpc.Declined, DecodeError):
-        for message in grpc.stream(address, port, *_request(path, {}), seconds, security):
-            yield _response(path, message)
+        for message in grpc.stream(address, port, *_encode_request(path, {}), seconds, security):
+            yield _decode_response(path, message)
 
 
-def _request(path: str, body: Mapping[str, object]) -> tuple[str, bytes]:
+def _encode_request(path: str, body: Mapping[str, object]) -> tuple[str, bytes]:
     """Return the gRPC method and serialized request for a gateway path and JSON body."""
     name, request_type, _ = _CALLS[path]
     return f"/etcdserverpb.{name}", ParseDict(dict(body), request_type()).SerializeToString()
 
 
-def _response(path: str, message: bytes) -> dict[str, Any]:
+def _decode_response(path: str, message: bytes) -> dict[str, Any]:
     _, _, response_type = _CALLS[path]
     return MessageToDict(response_type.FromString(message), preserving_proto_field_name=True)

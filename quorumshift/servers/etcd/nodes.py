@@ -35,22 +35,22 @@ from quorumshift.adapters.http import COMMON_NAME, NO_PAGE, JsonResponse
 from quorumshift.domain.cluster.observation import MemberListSource, RaftMember, RaftView
 from quorumshift.servers.etcd.client import EtcdClient, lacks_token, refuses_us
 from quorumshift.servers.etcd.view import (
-    OLDEST,
+    MIN_VERSION,
     EtcdStatus,
     Peers,
-    peer_scheme,
-    read_members,
-    read_status,
+    parse_members,
+    parse_peer_scheme,
+    parse_status,
 )
 from quorumshift.servers.statuses import (
     UnreachableReason,
-    reports,
-    self_bootstrapped,
-    several_clusters,
-    tls_troubles,
-    unconfirmed,
+    build_unconfirmed_view,
+    describe_split_clusters,
+    describe_tls_problems,
+    find_self_bootstrapped_nodes,
+    index_reports_by_address,
+    resolve_member_addresses,
     view_if_unqueryable,
-    with_addresses,
 )
 
 _JOIN_HINT = " by fixing --initial-cluster-state"
@@ -96,27 +96,31 @@ class EtcdNodes:
         with self._client.for_one_observation() as reader:
             nodes = copy.copy(self)
             nodes._client = reader
-            return nodes._observe(unique_addresses)
+            return nodes._build_view(unique_addresses)
 
-    def _observe(self, addresses: Sequence[str]) -> RaftView:
+    def _build_view(self, addresses: Sequence[str]) -> RaftView:
         """Fetch every status, exclude the nodes that formed their own cluster or wrongly reject our
         user, and ask the rest for a confirmed member list."""
         with ThreadPoolExecutor(max_workers=len(addresses)) as pool:
-            answers = list(pool.map(self.ask, addresses))
-            answers = list(pool.map(self._ask_again, addresses, answers))
+            answers = list(pool.map(self.fetch_status, addresses))
+            answers = list(pool.map(self._retry_if_token_missing, addresses, answers))
         statuses = [answer for answer in answers if isinstance(answer, EtcdStatus)]
         unreachable = [answer for answer in answers if isinstance(answer, UnreachableReason)]
-        lone_nodes = self_bootstrapped(statuses, _JOIN_HINT)
+        lone_nodes = find_self_bootstrapped_nodes(statuses, _JOIN_HINT)
         statuses = [node for node in statuses if node.address not in lone_nodes]
         if len({node.cluster for node in statuses}) > 1:
-            warning = several_clusters(statuses, _JOIN_HINT)
-            return RaftView((), MemberListSource.UNKNOWN, reports(statuses), (warning,))
+            warning = describe_split_clusters(statuses, _JOIN_HINT)
+            return RaftView(
+                (), MemberListSource.UNKNOWN, index_reports_by_address(statuses), (warning,)
+            )
         statuses, refusing = _split_off_rejecting_nodes(statuses)
         unreachable += refusing
-        confirmed_members = self._confirmed([node.address for node in statuses if node.confirms])
+        confirmed_members = self._fetch_confirmed_members(
+            [node.address for node in statuses if node.can_confirm_members]
+        )
         if confirmed_members is not None:
-            statuses = [self._with_role_tested(node) for node in statuses]
-        limitations = unsupported(
+            statuses = [self._check_change_permission(node) for node in statuses]
+        limitations = describe_unsupported_setup(
             statuses,
             unreachable,
             confirmed=confirmed_members is not None,
@@ -124,20 +128,20 @@ class EtcdNodes:
         )
         if confirmed_members is None:
             return replace(
-                unconfirmed(statuses, [node.why for node in unreachable], limitations),
+                build_unconfirmed_view(statuses, [node.why for node in unreachable], limitations),
                 other_cluster=lone_nodes,
             )
-        members, warnings = with_addresses(confirmed_members, statuses)
+        members, warnings = resolve_member_addresses(confirmed_members, statuses)
         return RaftView(
             members,
             MemberListSource.CONFIRMED,
-            reports(statuses),
+            index_reports_by_address(statuses),
             warnings,
             limitations,
             lone_nodes,
         )
 
-    def _with_role_tested(self, status: EtcdStatus) -> EtcdStatus:
+    def _check_change_permission(self, status: EtcdStatus) -> EtcdStatus:
         """If this node leads and lets our user read, test whether the user may also change members.
         Return the status with any rejection in ``refusal``."""
         if status.refusal != "" or status.report.leader != status.report.raft_id:
@@ -146,14 +150,14 @@ class EtcdNodes:
             status, refusal=self._client.refusal_of_changes(status.address, self._timeout)
         )
 
-    def _ask_again(
+    def _retry_if_token_missing(
         self, address: str, status: EtcdStatus | UnreachableReason
     ) -> EtcdStatus | UnreachableReason:
         """Query a learner again if it was queried before any voter had signed us in."""
         was_too_early = isinstance(status, UnreachableReason) and lacks_token(status.why)
-        return self.ask(address) if was_too_early else status
+        return self.fetch_status(address) if was_too_early else status
 
-    def ask(self, address: str) -> EtcdStatus | UnreachableReason:
+    def fetch_status(self, address: str) -> EtcdStatus | UnreachableReason:
         """Fetch a node's status, or return why it's unreachable. For a voter, also fetch its local
         member list, and test whether it accepts our user."""
         deadline = Deadline(self._timeout)
@@ -163,17 +167,19 @@ class EtcdNodes:
                 denied = (address, status.message) if refuses_us(status.message) else ("", "")
                 return UnreachableReason(f"{address} returned {status}", denied=denied)
             is_learner = bool(status.body.get("isLearner"))
-            members = None if is_learner else self._members(address, deadline.remaining(), False)
+            members = (
+                None if is_learner else self._fetch_members(address, deadline.remaining(), False)
+            )
             refusal = "" if is_learner else self._client.refusal(address, deadline.remaining())
-            return read_status(address, status.body, members, refusal=refusal)
+            return parse_status(address, status.body, members, refusal=refusal)
         except Untrusted as error:
             return UnreachableReason(f"{address}: {error}", untrusted=address)
         except (NotSent, TimedOut, ValueError) as error:
             return UnreachableReason(f"{address}: {error}")
         except NoReply as error:
-            return self._other_protocol(address, error, deadline)
+            return self._diagnose_protocol_mismatch(address, error, deadline)
 
-    def _other_protocol(
+    def _diagnose_protocol_mismatch(
         self, address: str, error: NoReply, deadline: Deadline
     ) -> UnreachableReason:
         """Explain why a node sent no usable response, probing whether it requires TLS or gRPC."""
@@ -201,26 +207,28 @@ class EtcdNodes:
         """Call etcd's API on one node, with the default timeout unless ``seconds`` is set."""
         return self._client.post(address, path, body, seconds or self._timeout)
 
-    def peer_scheme(self, addresses: Sequence[str]) -> str:
+    def fetch_peer_scheme(self, addresses: Sequence[str]) -> str:
         """Return the scheme of the members' peer URLs: ``https`` or ``http``. If no node returns
         the member list, assume that peers use the same scheme as clients."""
         for address in addresses:
             try:
                 response = self.post(address, _LIST, {"linearizable": False})
                 if response.ok:
-                    return peer_scheme(response.body)
+                    return parse_peer_scheme(response.body)
             except (NotSent, NoReply, ValueError):
                 continue
         return "https" if self._client.speaks_tls else "http"
 
-    def _confirmed(self, voters: Sequence[str]) -> tuple[RaftMember, ...] | None:
+    def _fetch_confirmed_members(self, voters: Sequence[str]) -> tuple[RaftMember, ...] | None:
         """Ask all voters for a quorum-confirmed member list, and return the first one, or
         ``None``."""
         if not voters:
             return None
         pool = ThreadPoolExecutor(max_workers=len(voters))
         try:
-            futures = [pool.submit(self._members, voter, self._timeout, True) for voter in voters]
+            futures = [
+                pool.submit(self._fetch_members, voter, self._timeout, True) for voter in voters
+            ]
             for future in as_completed(futures):
                 if (members := future.result()) is not None:
                     return members
@@ -229,14 +237,14 @@ class EtcdNodes:
             # Don't wait for a partitioned voter, which would use its whole timeout.
             pool.shutdown(wait=False, cancel_futures=True)
 
-    def _members(
+    def _fetch_members(
         self, address: str, seconds: float, linearizable: bool
     ) -> tuple[RaftMember, ...] | None:
         """Fetch one node's member list, or return ``None`` on failure. With ``linearizable``, a
         quorum must confirm the list."""
         try:
             response = self.post(address, _LIST, {"linearizable": linearizable}, seconds)
-            return read_members(response.body, self._peers) if response.ok else None
+            return parse_members(response.body, self._peers) if response.ok else None
         except (NotSent, NoReply, ValueError):
             return None
 
@@ -262,7 +270,7 @@ def _split_off_rejecting_nodes(
     return [status for status in statuses if status not in rejecting], unreachable
 
 
-def unsupported(
+def describe_unsupported_setup(
     statuses: Sequence[EtcdStatus],
     unreachable: Sequence[UnreachableReason],
     *,
@@ -284,10 +292,10 @@ def unsupported(
     outdated_nodes = [
         f"{node.address} ({node.version or 'unknown version'})"
         for node in voters
-        if not node.confirms
+        if not node.can_confirm_members
     ]
     if outdated_nodes and not confirmed:
-        min_version = ".".join(map(str, OLDEST))
+        min_version = ".".join(map(str, MIN_VERSION))
         problems.append(
             f"These nodes run an etcd version older than {min_version}: "
             f"{', '.join(outdated_nodes)}. Older versions cannot confirm the member list with a "
@@ -295,7 +303,7 @@ def unsupported(
             "following etcd's documentation."
         )
     if not statuses:
-        problems += tls_troubles(unreachable)
+        problems += describe_tls_problems(unreachable)
         for error_text, explanation in _ERRORS_REQUIRING_GRPC.items():
             if any(error_text in node.why for node in unreachable):
                 problems.append(f"{explanation} Set raft.grpc = true, and redeploy the stacks.")

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from quorumshift.domain.recovery.quorum_recovery import ManualStep
-from quorumshift.servers.restore import FILE, Target
+from quorumshift.servers.restore import SNAPSHOT_FILE, RestoreTarget
 
 _NAME, _CLUSTER, _URLS = "name", "initial-cluster", "initial-advertise-peer-urls"
 _IDENTITY = (_NAME, _CLUSTER, _URLS)
@@ -27,7 +27,7 @@ _CHECK_TOOL = ManualStep(
 )
 
 
-def steps(target: Target) -> list[ManualStep]:
+def steps(target: RestoreTarget) -> list[ManualStep]:
     """List the manual steps that restore the cluster.
 
     With managed membership, one node is restored and the others join it. With static membership,
@@ -42,7 +42,8 @@ def steps(target: Target) -> list[ManualStep]:
     restore_steps = (
         ManualStep(
             f"Mount the volume for {service} at the same path as in its task, then run this as "
-            f"root in the directory that contains {FILE}. The command moves the old data aside. "
+            f"root in the directory that contains {SNAPSHOT_FILE}. "
+            "The command moves the old data aside. "
             "Continue only if it succeeds.",
             _build_restore_commands(container, target.stamp),
         )
@@ -54,7 +55,7 @@ def steps(target: Target) -> list[ManualStep]:
 def _build_restore_commands(container: Mapping[str, Any], stamp: str) -> tuple[str, ...]:
     """Return one chain of commands, which moves nothing unless the restore has worked. The data
     directory itself stays, because it may be the mount point."""
-    options = _options(container)
+    options = _read_etcd_options(container)
     if urls := _find_own_peer_urls(options):
         options[_URLS] = urls
     data_dir = _format_shell_value(_DATA, options)
@@ -62,7 +63,7 @@ def _build_restore_commands(container: Mapping[str, Any], stamp: str) -> tuple[s
     flags = (*_IDENTITY, *([_TOKEN] if _TOKEN in options else []))
     lines = [
         f"mkdir -p {data_dir}/member &&",
-        f"etcdutl snapshot restore {FILE} --data-dir {restored_dir} \\",
+        f"etcdutl snapshot restore {SNAPSHOT_FILE} --data-dir {restored_dir} \\",
         *(f"  --{flag} {_format_shell_value(flag, options)} \\" for flag in flags[:-1]),
         f"  --{flags[-1]} {_format_shell_value(flags[-1], options)} &&",
         f"chown -R --reference={data_dir} {restored_dir} &&",
@@ -75,7 +76,7 @@ def _build_restore_commands(container: Mapping[str, Any], stamp: str) -> tuple[s
     return (*lines, f"mv {restored_dir}/member {data_dir}/member && rmdir {restored_dir}")
 
 
-def _options(container: Mapping[str, Any]) -> dict[str, str]:
+def _read_etcd_options(container: Mapping[str, Any]) -> dict[str, str]:
     """Return the restore-related etcd options that the container sets through flags or variables.
     An option that comes from a secret has an empty value."""
     entries = (*container.get("environment", ()), *container.get("secrets", ()))

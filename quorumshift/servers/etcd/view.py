@@ -15,11 +15,11 @@ from urllib.parse import urlsplit
 
 from quorumshift.adapters.connection import LOCALHOST, LONGEST_TEXT
 from quorumshift.domain.cluster.observation import MemberStatus, RaftMember, RaftRole
-from quorumshift.servers.statuses import NodeStatus, ip_address, voters_of
+from quorumshift.servers.statuses import NodeStatus, normalize_ip, voters_of
 
 Peers = Mapping[tuple[str, int | None], str]
 """Host and port of a peer URL → the address of that node, with its port for clients."""
-OLDEST = (3, 5)
+MIN_VERSION = (3, 5)
 """The first version that confirms a member list by a quorum: ``linearizable`` is new in it."""
 _REPLICA_NAME_MARKER = "read-replica"
 """Marks a permanent learner when it appears in the name, since etcd members have no other label."""
@@ -47,19 +47,19 @@ class EtcdStatus(NodeStatus):
     refusal: str | None = ""
 
     @property
-    def confirms(self) -> bool:
+    def can_confirm_members(self) -> bool:
         """Whether the node can read the member list through a quorum. An unreadable version counts
         as an old one."""
-        return release(self.version) >= OLDEST and not self.report.learns
+        return parse_version(self.version) >= MIN_VERSION and not self.report.learns
 
 
-def release(version: str) -> tuple[int, ...]:
+def parse_version(version: str) -> tuple[int, ...]:
     """Parse ``3.5.10`` as ``(3, 5, 10)``. Return an empty tuple if the text isn't a version."""
     match = re.match(r"(\d+)\.(\d+)\.(\d+)", version)
     return tuple(map(int, match.groups())) if match else ()
 
 
-def read_status(
+def parse_status(
     address: str,
     status: Mapping[str, Any],
     members: tuple[RaftMember, ...] | None,
@@ -69,16 +69,16 @@ def read_status(
     """Parse a status response. ``raftIndex`` is the last index that the node knows to be committed,
     not the end of its log. ``raftTerm`` is the term of the last entry that it has applied."""
     header = status.get("header")
-    if not isinstance(header, dict) or not number(header.get("member_id")):
+    if not isinstance(header, dict) or not parse_int64(header.get("member_id")):
         raise ValueError("the response is not a valid etcd status")
-    leader = number(status.get("leader"))
-    own_id = str(number(header["member_id"]))
+    leader = parse_int64(status.get("leader"))
+    own_id = str(parse_int64(header["member_id"]))
     report = MemberStatus(
         raft_id=own_id,
-        term=number(status.get("raftTerm")),
+        term=parse_int64(status.get("raftTerm")),
         leader=str(leader) if leader else None,
-        last_index=number(status.get("raftIndex")),
-        applied_index=number(status.get("raftAppliedIndex")),
+        last_index=parse_int64(status.get("raftIndex")),
+        applied_index=parse_int64(status.get("raftAppliedIndex")),
         voters=None if members is None else voters_of(members),
         alarms=_describe_alarms(status.get("errors")),
         learns=bool(status.get("isLearner")),
@@ -86,7 +86,7 @@ def read_status(
         no_space_reason=_NO_SPACE_REASON
         if own_id in _list_member_ids_with_alarm(status.get("errors"), "NOSPACE")
         else "",
-        cluster=str(number(header.get("cluster_id"))),
+        cluster=str(parse_int64(header.get("cluster_id"))),
     )
     version = str(status.get("version") or "")[:LONGEST_TEXT]
     return EtcdStatus(address, report.cluster, report, members, version, refusal)
@@ -113,7 +113,7 @@ def _list_member_ids_with_alarm(errors: Any, alarm: str) -> tuple[str, ...]:
     return tuple(sorted(match[1] or "0" for match in matches if match and match[2] == alarm))
 
 
-def read_members(body: Mapping[str, Any], peers: Peers | None = None) -> tuple[RaftMember, ...]:
+def parse_members(body: Mapping[str, Any], peers: Peers | None = None) -> tuple[RaftMember, ...]:
     """Parse a member list. Addresses come from the peer URLs, because a member that hasn't started
     has no name or client URL. ``peers`` overrides the address for specific peer URLs."""
     entries = body.get("members")
@@ -124,12 +124,12 @@ def read_members(body: Mapping[str, Any], peers: Peers | None = None) -> tuple[R
         urls = entry.get("peerURLs") if isinstance(entry, dict) else None
         url = urlsplit(str(urls[0]) if isinstance(urls, list) and urls else "")
         host = url.hostname
-        raft_id = number(entry.get("ID")) if host else 0
+        raft_id = parse_int64(entry.get("ID")) if host else 0
         if not host or not raft_id:
             raise ValueError("a member has no ID or peer URL")
         role = RaftRole.LEARNER if entry.get("isLearner") else RaftRole.VOTER
         replica = role is RaftRole.LEARNER and _REPLICA_NAME_MARKER in str(entry.get("name"))
-        address = ip_address(host) or host
+        address = normalize_ip(host) or host
         if peers:
             peer = (LOCALHOST if host == "localhost" else address, url.port)
             address = peers.get(peer, address)
@@ -137,14 +137,14 @@ def read_members(body: Mapping[str, Any], peers: Peers | None = None) -> tuple[R
     return tuple(members)
 
 
-def peer_scheme(body: Mapping[str, Any]) -> str:
+def parse_peer_scheme(body: Mapping[str, Any]) -> str:
     """Return ``http`` or ``https``, from the first member's peer URL. Raises ``ValueError`` if the
     member list is invalid."""
-    read_members(body)
+    parse_members(body)
     return "https" if body["members"][0]["peerURLs"][0].startswith("https:") else "http"
 
 
-def number(value: Any) -> int:
+def parse_int64(value: Any) -> int:
     """Parse a 64-bit integer from protobuf's JSON, which uses a decimal string and omits 0."""
     if value is None:
         return 0

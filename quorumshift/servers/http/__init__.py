@@ -99,7 +99,7 @@ class Http(ServerKind):
             f"add the missing keys to [raft.http] if your API provides them. Otherwise, see {PAGE}"
         )
         client = MappedRaft(api, nodes.port, access, dialect=self.capabilities(api.without))
-        return client, NodeApi(PAGE, PAGE, api.gaps(), remedy)
+        return client, NodeApi(PAGE, PAGE, api.list_handover_risks(), remedy)
 
 
 KIND = Http()

@@ -12,11 +12,18 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.config.checks import MOST_CHARACTERS, length_of
+from quorumshift.config.checks import MAX_CHECKS_CHARACTERS, measure_check
 from quorumshift.config.keys import LEARNERS, STATIC, TRANSFER, ConfigExtension
-from quorumshift.config.raft import STATIC_NEEDS
+from quorumshift.config.raft import STATIC_MEMBERSHIP_ADVICE
 from quorumshift.domain.text import and_list
-from quorumshift.servers.mapping import CHANGE, PATH, PLACEHOLDER, POINTER, pick, request_of
+from quorumshift.servers.mapping import (
+    CHANGE,
+    PATH,
+    PLACEHOLDER,
+    POINTER,
+    parse_request_template,
+    resolve_pointer,
+)
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
@@ -34,7 +41,7 @@ _ATOMIC_STATUS_KEYS = (
     "committed",
 )
 """The values that must come from a single response, so that they're consistent."""
-FACTS = (*_ATOMIC_STATUS_KEYS, "cluster")
+STATUS_KEYS = (*_ATOMIC_STATUS_KEYS, "cluster")
 """The keys that point to a value that each node reports."""
 _MEMBER_KEYS = ("member_id", "member_address", "member_votes")
 _CHANGE_KEYS = ("admit", "promote", "remove", "transfer")
@@ -51,10 +58,11 @@ _HANDOVER_KEYS = {
 }
 """Key → what would go wrong without it."""
 _KEY_BY_CAPABILITY = {LEARNERS: "promote", TRANSFER: "transfer"}
-_FORMS = {
+_SYNTAX_BY_KEY = {
     "status": (PATH, 'a path, such as "/status"'),
     **dict.fromkeys(
-        FACTS, (f"({PATH})?{POINTER}", 'a JSON pointer, such as "#/raft/term" or "/nodes#/list"')
+        STATUS_KEYS,
+        (f"({PATH})?{POINTER}", 'a JSON pointer, such as "#/raft/term" or "/nodes#/list"'),
     ),
     **dict.fromkeys(
         _MEMBER_KEYS, (POINTER, 'a JSON pointer within a member entry, such as "#/id"')
@@ -74,12 +82,12 @@ class AdminApi:
     static: bool = False
     """The members are never changed (``cluster.membership``)."""
 
-    def mistakes(self) -> Iterator[tuple[str, str]]:
+    def find_errors(self) -> Iterator[tuple[str, str]]:
         """Yield each unknown, missing or malformed key, with a message that follows the key's
         name."""
-        for name in sorted(self.table.keys() - _FORMS.keys()):
-            yield name, f"is not a valid key. Valid keys: {'|'.join(_FORMS)}"
-        for name, (pattern, expected_form) in _FORMS.items():
+        for name in sorted(self.table.keys() - _SYNTAX_BY_KEY.keys()):
+            yield name, f"is not a valid key. Valid keys: {'|'.join(_SYNTAX_BY_KEY)}"
+        for name, (pattern, expected_form) in _SYNTAX_BY_KEY.items():
             text = self.table.get(name)
             if text is None:
                 if name in _REQUIRED_KEYS:
@@ -94,7 +102,7 @@ class AdminApi:
                 except ValueError:
                     yield name, "has a request body that is not valid JSON"
 
-    def gaps(self) -> tuple[str, ...]:
+    def list_handover_risks(self) -> tuple[str, ...]:
         """Return the reasons why a handover through this API is unsafe, if any.
 
         Static membership has none: a list that never changes is always committed and consistent.
@@ -121,23 +129,23 @@ class AdminApi:
         """Return the URL path that serves a key's value, which defaults to the ``status`` path."""
         return self.table[key].partition("#")[0] or self.table["status"]
 
-    def pick(self, name: str, document: Any) -> Any:
+    def select_value(self, name: str, document: Any) -> Any:
         """Return the value that the JSON pointer in the key ``name`` selects. Raises
         ``ValueError``."""
-        return pick(f"raft.http.{name}", self.table[name], document)
+        return resolve_pointer(f"raft.http.{name}", self.table[name], document)
 
     def request(self, change: str, raft_id: str, address: str) -> tuple[str, str, dict[str, Any]]:
         """Return method, path and body of a membership change. Raises ``ValueError``."""
-        return request_of(self.table[change], {"id": raft_id, "address": address})
+        return parse_request_template(self.table[change], {"id": raft_id, "address": address})
 
-    def means_never(self, status: int) -> bool:
+    def is_permanent_rejection(self, status: int) -> bool:
         """Whether ``raft.http.never`` lists this HTTP status, so that a retry is pointless."""
         return str(status) in self.table.get("never", "").split()
 
 
 def _validate_syntax(raft: Raft, source: ConfigSource) -> None:
     if raft.http:
-        for name, problem in AdminApi(raft.http).mistakes():
+        for name, problem in AdminApi(raft.http).find_errors():
             source.refuse(f"raft.http.{name}", f"{problem} ({PAGE})")
 
 
@@ -163,11 +171,13 @@ def _check_admin_api(configuration: Configuration, source: ConfigSource) -> None
     """Reject a ``[raft.http]`` table that's unsafe for a handover, omits ``transfer`` without
     declaring so, or doesn't fit in Lambda's environment variables."""
     raft = configuration.raft
-    if risks := AdminApi(raft.http, raft.without, configuration.membership == STATIC).gaps():
+    if risks := AdminApi(
+        raft.http, raft.without, configuration.membership == STATIC
+    ).list_handover_risks():
         source.refuse(
             "raft.http",
             f"does not support a safe handover: {'; '.join(risks)}. See {PAGE} to fix this. The "
-            f"current mapping requires {STATIC_NEEDS}",
+            f"current mapping requires {STATIC_MEMBERSHIP_ADVICE}",
         )
     if "transfer" not in raft.http and TRANSFER not in raft.without:
         source.refuse(
@@ -175,7 +185,7 @@ def _check_admin_api(configuration: Configuration, source: ConfigSource) -> None
             f'is missing. If the server cannot transfer leadership, add "{TRANSFER}" to '
             "raft.without. Restarting the leader will then trigger an election",
         )
-    max_length = MOST_CHARACTERS - sum(map(length_of, configuration.checks))
+    max_length = MAX_CHECKS_CHARACTERS - sum(map(measure_check, configuration.checks))
     if (length := len(json.dumps(dict(raft.http)))) > max_length:
         source.refuse(
             "raft.http",

@@ -45,28 +45,28 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.changes import (
-    LOOK_AGAIN,
-    READ_THE_LOG,
+    CHECK_LOG_ADVICE,
+    RETRY_ADVICE,
     Change,
-    Changes,
+    HttpMembershipClient,
+    build_membership_test,
     refuse_if_leader,
-    shows,
 )
 from quorumshift.servers.http import KIND
 from quorumshift.servers.statuses import (
     NodeStatus,
     UnreachableReason,
-    find,
-    ip_address,
+    build_unconfirmed_view,
+    describe_split_clusters,
+    describe_tls_problems,
+    find_self_bootstrapped_nodes,
+    index_reports_by_address,
     leader_of,
-    reports,
-    self_bootstrapped,
-    several_clusters,
-    tls_troubles,
-    unconfirmed,
+    locate_member,
+    normalize_ip,
+    resolve_member_addresses,
     view_if_unqueryable,
     voters_of,
-    with_addresses,
 )
 
 STATUS, MEMBERS, LEADER = "/raft/status", "/raft/members", "/raft/leader"
@@ -93,7 +93,7 @@ NOT_TOLD = "not told"
 """Stands for the id of a cluster whose admin API has none."""
 
 
-class HttpRaft(Changes):
+class HttpRaft(HttpMembershipClient):
     """Implements :class:`~quorumshift.ports.RaftControl`.
 
     ``port``: the same on every node.
@@ -127,26 +127,33 @@ class HttpRaft(Changes):
         answers = self._ask_all(asked, self._timeout)
         statuses = [answer for answer in answers if isinstance(answer, HttpStatus)]
         unreachable = [answer for answer in answers if isinstance(answer, UnreachableReason)]
-        apart = self_bootstrapped(statuses)
+        apart = find_self_bootstrapped_nodes(statuses)
         statuses = [one for one in statuses if one.address not in apart]
-        limits = () if statuses else (*tls_troubles(unreachable), *_refusals(unreachable))
+        limits = () if statuses else (*describe_tls_problems(unreachable), *_refusals(unreachable))
         limits += tuple(_unsupported(statuses))
         if len({one.cluster for one in statuses}) > 1:
-            warning = several_clusters(statuses)
+            warning = describe_split_clusters(statuses)
             return RaftView(
-                (), MemberListSource.UNKNOWN, reports(statuses), (warning,), limits, apart
+                (),
+                MemberListSource.UNKNOWN,
+                index_reports_by_address(statuses),
+                (warning,),
+                limits,
+                apart,
             )
         why = [one.why for one in unreachable]
         for leader in self._leaders(statuses, deadline):
             no = self._why_not(leader, statuses, deadline)
             if not no:
-                listed, warnings = with_addresses(leader.members or (), statuses)
-                reported = reports([one for one in statuses if not _runs_ahead(one, leader)])
+                listed, warnings = resolve_member_addresses(leader.members or (), statuses)
+                reported = index_reports_by_address(
+                    [one for one in statuses if not _runs_ahead(one, leader)]
+                )
                 return RaftView(
                     listed, MemberListSource.CONFIRMED, reported, warnings, limits, apart
                 )
             why.append(no)
-        return replace(unconfirmed(statuses, why, limits), other_cluster=apart)
+        return replace(build_unconfirmed_view(statuses, why, limits), other_cluster=apart)
 
     def admit(self, address: str, via: Sequence[str]) -> None:
         """Make the node at ``address`` a learner; a voter, if the Raft has no learners."""
@@ -155,9 +162,9 @@ class HttpRaft(Changes):
             what=f"add {address} as a {role}",
             path=MEMBERS,
             body={"address": address},
-            done=shows(lambda members: address in {one.address for one in members}),
+            done=build_membership_test(lambda members: address in {one.address for one in members}),
         )
-        self._make(change, via)
+        self._apply_change(change, via)
 
     def promote(self, raft_id: str, via: Sequence[str]) -> None:
         """Make a learner a voter. ``Transient`` while the learner is catching up."""
@@ -165,9 +172,9 @@ class HttpRaft(Changes):
             what=f"promote member {raft_id}",
             path=f"{_member(raft_id)}/promote",
             body={},
-            done=shows(lambda members: raft_id in voters_of(members)),
+            done=build_membership_test(lambda members: raft_id in voters_of(members)),
         )
-        self._make(change, via)
+        self._apply_change(change, via)
 
     def remove(self, raft_id: str, via: Sequence[str]) -> None:
         """Remove a member, unless it leads."""
@@ -175,11 +182,13 @@ class HttpRaft(Changes):
             what=f"remove member {raft_id}",
             path=_member(raft_id),
             body={},
-            done=shows(lambda members: raft_id not in {one.raft_id for one in members}),
+            done=build_membership_test(
+                lambda members: raft_id not in {one.raft_id for one in members}
+            ),
             method="DELETE",
         )
         refuse_if_leader(change.what, raft_id, self.observe(via))
-        self._make(change, via)
+        self._apply_change(change, via)
 
     def transfer(self, raft_id: str, via: Sequence[str]) -> None:
         """Move leadership to this voter, and check that it leads."""
@@ -241,7 +250,7 @@ class HttpRaft(Changes):
             "follow it"
         )
 
-    def _ask(self, address: str) -> HttpStatus | UnreachableReason:
+    def _fetch_status(self, address: str) -> HttpStatus | UnreachableReason:
         return self._status(address, self._timeout)
 
     def _status(self, address: str, seconds: float) -> HttpStatus | UnreachableReason:
@@ -280,18 +289,18 @@ class HttpRaft(Changes):
             )
         return read_status(address, response.body)
 
-    def _whom(self, via: Sequence[str]) -> Iterator[str]:
+    def _list_recipients(self, via: Sequence[str]) -> Iterator[str]:
         """Yield the addresses in ``via``, and last the leader that they name."""
         yield from (asked := dict.fromkeys(via))
         view = self.observe(via)
-        _, leads_at = find(leader_of(view), view)
+        _, leads_at = locate_member(leader_of(view), view)
         if leads_at and leads_at not in asked:
             yield leads_at
 
     def _send(self, change: Change, address: str) -> JsonResponse:
         return self._call(change.method, address, change.path, change.body, self._timeout)
 
-    def _is_done(self, change: Change, address: str, response: JsonResponse) -> bool:
+    def _is_change_confirmed(self, change: Change, address: str, response: JsonResponse) -> bool:
         return is_done(change, address, response)
 
     def _call(
@@ -415,7 +424,7 @@ def _members(body: Mapping[str, Any], *, local: bool) -> tuple[RaftMember, ...]:
         if not isinstance(role, str) or role not in ROLES:
             raise ValueError("a member's role must be voter or learner")
         host = _text(entry, "address")
-        address = LOCALHOST if local and host == "localhost" else ip_address(host)
+        address = LOCALHOST if local and host == "localhost" else normalize_ip(host)
         if address is None:
             raise ValueError(f"member address {host!r} is not an IP address")
         found.append(RaftMember(_text(entry, "id"), address, ROLES[role], role == "replica"))
@@ -456,10 +465,10 @@ def is_done(change: Change, address: str, response: JsonResponse) -> bool:
     if response.status == http.client.CONFLICT:
         raise ChangeRefused(
             f"{seen}, which is a permanent rejection (a node returns 503 to request a retry). "
-            f"{READ_THE_LOG}"
+            f"{CHECK_LOG_ADVICE}"
         )
     if response.status in _NOT_YET:
-        raise Transient(f"{seen}. {LOOK_AGAIN}")
+        raise Transient(f"{seen}. {RETRY_ADVICE}")
     if response.status in STRANGERS:
         raise ChangeRefused(f"{seen}. {TOKEN}")
     if response.status in UNKNOWN_CALLS:

@@ -21,13 +21,13 @@ from quorumshift.adapters.connection import LONGEST_TEXT, Deadline, NoReply, Not
 from quorumshift.domain.cluster.observation import MemberListSource, RaftView
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.changes import (
-    LOOK_AGAIN,
-    READ_THE_LOG,
-    no_leader,
+    CHECK_LOG_ADVICE,
+    RETRY_ADVICE,
+    explain_missing_leader,
+    explain_unreachable_transferee,
     refuse_if_leader,
-    stalls,
 )
-from quorumshift.servers.http.config import FACTS, AdminApi
+from quorumshift.servers.http.config import STATUS_KEYS, AdminApi
 from quorumshift.servers.http.control import (
     NOT_TOLD,
     STRANGERS,
@@ -37,7 +37,13 @@ from quorumshift.servers.http.control import (
     HttpStatus,
     read_status,
 )
-from quorumshift.servers.statuses import UnreachableReason, find, ip_address, leader_of, voters_of
+from quorumshift.servers.statuses import (
+    UnreachableReason,
+    leader_of,
+    locate_member,
+    normalize_ip,
+    voters_of,
+)
 
 _ROLES = {
     **dict.fromkeys(("true", "voter"), "voter"),
@@ -52,7 +58,7 @@ _ACTION_TEMPLATES = {
 
 
 class MappedRaft(HttpRaft):
-    """Implements :class:`~quorumshift.ports.RaftControl`. If ``api`` is unsafe for a handover, no
+    """Implements :class:`~quorumshift.ports.raft.RaftControl`. If ``api`` is unsafe for a handover, no
     member list is ever confirmed, so nothing is ever changed."""
 
     def __init__(
@@ -63,43 +69,50 @@ class MappedRaft(HttpRaft):
 
     def admit(self, address: str, via: Sequence[str]) -> None:
         """Add the node at ``address``. If the request uses ``{id}``, the node must be reachable."""
-        self._change("admit", address, via)
+        self._apply_mapped_change("admit", address, via)
 
     def promote(self, raft_id: str, via: Sequence[str]) -> None:
         """Make a learner a voter. The planner has already checked that the learner has caught
         up."""
-        self._change("promote", raft_id, via)
+        self._apply_mapped_change("promote", raft_id, via)
 
     def remove(self, raft_id: str, via: Sequence[str]) -> None:
         """Remove a member, unless it leads."""
-        self._change("remove", raft_id, via)
+        self._apply_mapped_change("remove", raft_id, via)
 
     def transfer(self, raft_id: str, via: Sequence[str]) -> None:
         """Move leadership to this voter, and check that it leads."""
-        self._change("transfer", raft_id, via)
+        self._apply_mapped_change("transfer", raft_id, via)
 
-    def _change(self, kind: str, whom: str, via: Sequence[str]) -> None:
+    def _apply_mapped_change(self, kind: str, target: str, via: Sequence[str]) -> None:
         """Send a change to the leader unless it's already in effect, and verify the result.
 
         Raises ``ChangeRefused`` if a retry can't help, and ``Transient`` if it might.
         """
-        action = _ACTION_TEMPLATES[kind].format(whom)
+        action = _ACTION_TEMPLATES[kind].format(target)
         if self._api.static and kind != "transfer":
             raise ChangeRefused(
                 f"Cannot {action}: the member list is read-only with static membership"
             )
         view = self.observe(via)
-        if _is_change_visible(view, kind, whom):
+        if _is_change_visible(view, kind, target):
             return
         if kind not in self._api.table:
             raise ChangeRefused(
                 f"Cannot {action}: no request is configured for this change. Set raft.http.{kind}"
             )
-        _, leader = find(leader_of(view), view)
+        _, leader = locate_member(leader_of(view), view)
         if view.membership is not MemberListSource.CONFIRMED or not leader:
             queried = ", ".join(via) or "no nodes"
-            raise Transient(f"Cannot {action} (queried {queried}): {no_leader(view)} {LOOK_AGAIN}")
-        id_and_address = self._newcomer(whom) if kind == "admit" else self._member(kind, whom, view)
+            raise Transient(
+                f"Cannot {action} (queried {queried}): "
+                f"{explain_missing_leader(view)} {RETRY_ADVICE}"
+            )
+        id_and_address = (
+            self._identify_new_node(target)
+            if kind == "admit"
+            else self._validate_target_member(kind, target, view)
+        )
         try:
             method, path, body = self._api.request(kind, *id_and_address)
         except ValueError:
@@ -114,37 +127,37 @@ class MappedRaft(HttpRaft):
         except (NotSent, NoReply) as error:
             status = 0
             outcome = f"{leader}: {error}"
-        if _is_change_visible(self.observe([*via, leader]), kind, whom):
+        if _is_change_visible(self.observe([*via, leader]), kind, target):
             return
         if status in STRANGERS:  # 401 or 403
             raise ChangeRefused(f"Cannot {action}: {outcome}. {TOKEN}")
         if status in UNKNOWN_CALLS:
             raise ChangeRefused(f"Cannot {action}: {outcome}. Fix raft.http.{kind}")
-        if self._api.means_never(status):
-            raise ChangeRefused(f"Cannot {action}: {outcome}. {READ_THE_LOG}")
+        if self._api.is_permanent_rejection(status):
+            raise ChangeRefused(f"Cannot {action}: {outcome}. {CHECK_LOG_ADVICE}")
         raise Transient(
             f"Cannot {action}: {outcome}, and the change is not visible in the cluster. "
-            f"{LOOK_AGAIN}"
+            f"{RETRY_ADVICE}"
         )
 
-    def _newcomer(self, address: str) -> tuple[str, str]:
+    def _identify_new_node(self, address: str) -> tuple[str, str]:
         """Return the ID and address of a node to admit. The ID is fetched only if the request uses
         it, and is otherwise empty. Raises ``Transient`` if the node doesn't report one."""
         if "{id}" not in self._api.table["admit"]:
             return "", address
         try:
             response = self._call("GET", address, self._api.path("id"), {}, self._timeout)
-            raft_id = _normalize_id(self._api.pick("id", response.body))
+            raft_id = _normalize_id(self._api.select_value("id", response.body))
             if not (raft_id and isinstance(raft_id, str)):
                 raise ValueError("no ID assigned yet")
         except (NotSent, NoReply, ValueError) as error:
             raise Transient(
                 f"Cannot add {address} to the cluster: the node did not report its ID ({error}). "
-                f"{LOOK_AGAIN}"
+                f"{RETRY_ADVICE}"
             ) from None
         return raft_id, address
 
-    def _member(self, kind: str, raft_id: str, view: RaftView) -> tuple[str, str]:
+    def _validate_target_member(self, kind: str, raft_id: str, view: RaftView) -> tuple[str, str]:
         """Check that the change is safe for this member, and return the member's ID and address.
 
         A server that follows our contract makes these checks itself, but a mapped API may not.
@@ -154,7 +167,7 @@ class MappedRaft(HttpRaft):
             (member.address for member in view.members if member.raft_id == raft_id), None
         )
         if address is None:
-            raise ChangeRefused(f"Cannot {action}: member not found. {READ_THE_LOG}")
+            raise ChangeRefused(f"Cannot {action}: member not found. {CHECK_LOG_ADVICE}")
         if kind == "remove":
             refuse_if_leader(action, raft_id, view)
         if kind == "transfer" and raft_id not in voters_of(view.members):
@@ -167,10 +180,10 @@ class MappedRaft(HttpRaft):
             )
         if kind != "remove" and (reason := self.why_unreachable(address)):
             if kind == "transfer":
-                raise Transient(stalls(action, reason))
+                raise Transient(explain_unreachable_transferee(action, reason))
             raise Transient(
                 f"Cannot {action}: could not verify that the member is in sync ({reason}). "
-                f"{LOOK_AGAIN}"
+                f"{RETRY_ADVICE}"
             )
         return raft_id, address
 
@@ -178,7 +191,7 @@ class MappedRaft(HttpRaft):
         """Fetch each mapped path once, and assemble the node's status from the responses."""
         deadline = Deadline(seconds)
         api = self._api
-        paths = {key: api.path(key) for key in FACTS if key in api.table}
+        paths = {key: api.path(key) for key in STATUS_KEYS if key in api.table}
         body_by_path = {}
         for path in dict.fromkeys(paths.values()):
             response = self._call("GET", address, path, {}, deadline.remaining())
@@ -188,11 +201,11 @@ class MappedRaft(HttpRaft):
                     f"{address} returned {response} for GET {path}", refused=refused
                 )
             body_by_path[path] = response.body
-        values = {key: api.pick(key, body_by_path[path]) for key, path in paths.items()}
-        return read_status(address, as_agreed(api, address, values))
+        values = {key: api.select_value(key, body_by_path[path]) for key, path in paths.items()}
+        return read_status(address, to_contract_status(api, address, values))
 
 
-def as_agreed(api: AdminApi, address: str, values: Mapping[str, Any]) -> dict[str, Any]:
+def to_contract_status(api: AdminApi, address: str, values: Mapping[str, Any]) -> dict[str, Any]:
     """Convert the values that a node reported to our contract's status. Raises ``ValueError``.
 
     Unmapped values get stand-ins, which are only good for display: the member list then never
@@ -202,8 +215,8 @@ def as_agreed(api: AdminApi, address: str, values: Mapping[str, Any]) -> dict[st
         raise ValueError("raft.http.members must point to a list")
     members = [
         {
-            "id": _normalize_id(api.pick("member_id", member)),
-            "address": _parse_host(api.pick("member_address", member)),
+            "id": _normalize_id(api.select_value("member_id", member)),
+            "address": _parse_host(api.select_value("member_address", member)),
             "role": _parse_role(votes),
         }
         for member, votes in zip(
@@ -234,7 +247,7 @@ def as_agreed(api: AdminApi, address: str, values: Mapping[str, Any]) -> dict[st
         "lastIndex": _normalize_number(values["last_index"]),
         "appliedIndex": applied,
         "members": members,
-        "membersCommitted": not api.gaps()
+        "membersCommitted": not api.list_handover_risks()
         and _is_membership_committed(_normalize_number(values.get("committed", True)), applied),
     }
 
@@ -273,7 +286,7 @@ def _read_vote_flags(api: AdminApi, members: Sequence[Any]) -> list[Any]:
     lookup_error = None
     for member in members:
         try:
-            flags.append(api.pick("member_votes", member))
+            flags.append(api.select_value("member_votes", member))
         except ValueError as error:
             flags.append(False)
             lookup_error = error
@@ -296,8 +309,8 @@ def _parse_role(value: Any) -> str:
 def _parse_host(value: Any) -> str:
     """Extract the host from an address that may include a scheme and a port."""
     text = str(value)
-    host = ip_address(text) or urlsplit(text if "//" in text else f"//{text}").hostname or text
-    return ip_address(host) or host
+    host = normalize_ip(text) or urlsplit(text if "//" in text else f"//{text}").hostname or text
+    return normalize_ip(host) or host
 
 
 def _normalize_id(value: Any) -> Any:

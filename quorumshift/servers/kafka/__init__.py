@@ -112,14 +112,16 @@ class Kafka(ServerKind):
     def may_lose_disk(self, settings: Settings) -> bool:
         return bool(settings.raft_options.empty_disk)
 
-    def judge_node(
+    def check_static_node(
         self, settings: Settings, container: Mapping[str, Any], volumes: Collection[str]
     ) -> Iterable[Finding]:
-        from quorumshift.servers.kafka.revisions import judge
+        from quorumshift.servers.kafka.revisions import check_container
 
-        return judge(settings, container, volumes)
+        return check_container(settings, container, volumes)
 
-    def own_raft_check(self, options: Namespace, nodes: Nodes, access: Access) -> list[Group]:
+    def run_custom_raft_check(
+        self, options: Namespace, nodes: Nodes, access: Access
+    ) -> list[Group]:
         _require_library()
         from quorumshift.servers.kafka.doctor import check_nodes
 

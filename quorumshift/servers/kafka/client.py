@@ -38,7 +38,7 @@ from quorumshift.servers.kafka.connection import (
     Denied,
     Unusable,
     WrongPassword,
-    name_error,
+    describe_error_code,
 )
 from quorumshift.servers.kafka.model import (
     FETCH_TIMEOUT_MS,
@@ -320,4 +320,4 @@ def _require_permission(code: int, operation: str, resource: str) -> None:
 def _require_success(code: int, operation: str, resource: str) -> None:
     _require_permission(code, operation, resource)
     if code:
-        raise Unusable(f"it returned {name_error(code)} for {resource}")
+        raise Unusable(f"it returned {describe_error_code(code)} for {resource}")

@@ -82,6 +82,6 @@ class Connection:
                 exchange.receive(bytes(reply.auth_bytes))
 
 
-def name_error(code: int) -> str:
+def describe_error_code(code: int) -> str:
     """Return Kafka's name for an error code."""
     return f"{for_code(code).message} (error {code})"

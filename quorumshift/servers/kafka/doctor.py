@@ -74,7 +74,7 @@ def _check_cluster(cluster: Cluster, rules: Rules) -> Group:
             "is the active controller",
             "check the logs of the other controllers",
         )
-    for problem, fix in rules.warn(()):
+    for problem, fix in rules.find_warnings(()):
         checks.warn("server settings", problem, fix)
     checks.skip("only ECS knows the tasks' volumes, so run `quorumshift doctor`", "storage")
     return checks.group()

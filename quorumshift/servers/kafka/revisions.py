@@ -39,7 +39,7 @@ def find_log_dirs(container: Mapping[str, Any]) -> tuple[str, ...]:
     return split_paths(next(filter(None, values), ""))
 
 
-def judge(
+def check_container(
     settings: Settings, container: Mapping[str, Any], volumes: Collection[str]
 ) -> Iterator[Finding]:
     """Yield the problems with a container's storage and listener settings. ``volumes`` are its

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
 
-from quorumshift.domain.cluster.data_loss import add_places, find_misplaced
+from quorumshift.domain.cluster.data_loss import add_data_locations, find_misplaced_data
 from quorumshift.domain.cluster.observation import (
     MemberListSource,
     MemberStatus,
@@ -37,9 +37,11 @@ def build_view(cluster: Cluster, tasks: Sequence[Task]) -> RaftView:
     if tasks and (reasons := _explain_unreadable(cluster)):
         return RaftView((), MemberListSource.UNKNOWN, {}, reasons)
     rules = Rules(cluster, tasks)
-    reports = {task.address: report for task in tasks if (report := rules.report(task))}
+    reports = {task.address: report for task in tasks if (report := rules.build_status(task))}
     members = tuple(RaftMember(task.address, task.address, RaftRole.VOTER) for task in tasks)
-    return RaftView(members, MemberListSource.DECLARED, reports, warnings=dict(rules.warn(tasks)))
+    return RaftView(
+        members, MemberListSource.DECLARED, reports, warnings=dict(rules.find_warnings(tasks))
+    )
 
 
 def _explain_unreadable(cluster: Cluster) -> tuple[str, ...]:
@@ -63,7 +65,7 @@ def _find_misplaced(cluster: Cluster, tasks: Sequence[Task]) -> dict[str, str]:
     by_role: dict[bool, dict[str, tuple[str, ...]]] = {True: {}, False: {}}
     for address, server in cluster.servers.items():
         by_role[server.is_broker][address] = server.vital_dirs
-    return find_misplaced(tasks, by_role[True]) | find_misplaced(tasks, by_role[False])
+    return find_misplaced_data(tasks, by_role[True]) | find_misplaced_data(tasks, by_role[False])
 
 
 class Rules:
@@ -83,7 +85,7 @@ class Rules:
         self._unreachable = find_unreachable_leaders(cluster.metadata) if cluster.metadata else ()
         self._misplaced = _find_misplaced(cluster, tasks)
 
-    def report(self, task: Task) -> MemberStatus | None:
+    def build_status(self, task: Task) -> MemberStatus | None:
         """Report whether a task is ready and whether it's safe to stop. Return ``None`` if it
         didn't respond and nothing depends on it."""
         is_leader = False
@@ -126,7 +128,7 @@ class Rules:
             for partition in self._hosted[server.node_id]
             if len(partition.replicas) == 1
         )
-        return add_places(report, task, NodeData(server.log_dirs, next(unreplicated, "")))
+        return add_data_locations(report, task, NodeData(server.log_dirs, next(unreplicated, "")))
 
     def explain_unready(self, server: Server) -> str:
         """Return why a node isn't ready, or an empty string."""
@@ -241,7 +243,7 @@ class Rules:
             "min.insync.replicas"
         )
 
-    def warn(self, tasks: Sequence[Task]) -> Iterator[tuple[str, str]]:
+    def find_warnings(self, tasks: Sequence[Task]) -> Iterator[tuple[str, str]]:
         """Yield each lasting risk, with what to do about it."""
         if topics := {
             partition.topic for partition in self._partitions if not partition.tolerates_restart

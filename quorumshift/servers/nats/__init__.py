@@ -94,12 +94,12 @@ class Nats(ServerKind):
         raft = NatsRaft(client, trailing, managed=True, known=nodes.addresses)
         return raft, NodeApi(self.manual, self.manual, blue_green=False)
 
-    def judge_container(
+    def check_container(
         self, container: Mapping[str, Any], serving: Mapping[str, Any]
     ) -> Iterable[Finding]:
-        from quorumshift.servers.nats.versions import judge_images
+        from quorumshift.servers.nats.versions import check_image_change
 
-        return judge_images(container, serving)
+        return check_image_change(container, serving)
 
     def checks(self) -> ModuleType:
         from quorumshift.servers.nats import doctor

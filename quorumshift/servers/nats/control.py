@@ -17,17 +17,26 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from quorumshift.domain.cluster.observation import MemberListSource, RaftView, quorum
-from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison, cannot_tell_now
+from quorumshift.domain.cluster.replica_consistency import (
+    Agreement,
+    Comparison,
+    build_unknown_comparison,
+)
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.text import comma_list
-from quorumshift.servers.changes import LOOK_AGAIN, READ_THE_LOG, refuse_if_leader
+from quorumshift.servers.changes import CHECK_LOG_ADVICE, RETRY_ADVICE, refuse_if_leader
 from quorumshift.servers.nats import KIND
 from quorumshift.servers.nats.client import MOVE, REMOVE, STEP_DOWN, NatsClient, NoAnswerError
 from quorumshift.servers.nats.copies import Samples
-from quorumshift.servers.nats.placement import AT_ONCE, must_move, next_moves, obstacles
-from quorumshift.servers.nats.replies import Json, Replica, Server, raft_id_of
+from quorumshift.servers.nats.placement import (
+    MAX_CONCURRENT_MOVES,
+    choose_next_moves,
+    find_obstacles,
+    find_streams_to_move,
+)
+from quorumshift.servers.nats.replies import Json, Replica, Server, derive_raft_id
 from quorumshift.servers.nats.versions import AIMS_LEADERSHIP
-from quorumshift.servers.nats.view import meta_leader, view_of
+from quorumshift.servers.nats.view import build_view, find_meta_leader
 from quorumshift.servers.statuses import UnreachableReason, view_if_unqueryable
 
 _RIGHTS_SECONDS = 300.0
@@ -87,11 +96,11 @@ class NatsRaft:
     def compare(self, addresses: Sequence[str]) -> Comparison:
         """See ``ports.Comparing``."""
         if view := view_if_unqueryable(addresses, self._client.access.refresh):
-            return cannot_tell_now(" ".join(view.unknown).removesuffix("."))
+            return build_unknown_comparison(" ".join(view.unknown).removesuffix("."))
         earlier = self._recent()
         answers = self._client.servers(list(dict.fromkeys(addresses)), {})
         if silent := [one.why for one in answers if isinstance(one, UnreachableReason)]:
-            return cannot_tell_now("; ".join(silent))
+            return build_unknown_comparison("; ".join(silent))
         servers = [one for one in answers if isinstance(one, Server)]
         return self._sample(servers, earlier, moving=True).comparison()
 
@@ -130,7 +139,7 @@ class NatsRaft:
         if not cluster.lists(raft_id):
             raise ChangeRefused(f"Cannot {what}: member not found. Check the current member list")
         if raft_id not in cluster.members:
-            raise Transient(f"Cannot {what}: the member did not respond. {LOOK_AGAIN}")
+            raise Transient(f"Cannot {what}: the member did not respond. {RETRY_ADVICE}")
         if cluster.leader.raft_id != raft_id:
             aim = {"placement": {"preferred": cluster.members[raft_id].name}}
             aims = cluster.leader.version >= AIMS_LEADERSHIP
@@ -141,9 +150,9 @@ class NatsRaft:
         what = f"move the streams off member {raft_id}"
         cluster = self._confirmed(what, via)
         if raft_id not in cluster.members:
-            raise Transient(f"Cannot {what}: the member did not respond. {LOOK_AGAIN}")
+            raise Transient(f"Cannot {what}: the member did not respond. {RETRY_ADVICE}")
         server = cluster.members[raft_id]
-        self._move(what, cluster, server, must_move(server, managed=self._managed))
+        self._move(what, cluster, server, find_streams_to_move(server, managed=self._managed))
 
     def remove(self, raft_id: str, via: Sequence[str]) -> None:
         """Move every stream off a member, and remove it. ``Transient`` until they have moved."""
@@ -156,14 +165,14 @@ class NatsRaft:
         if len(staying) < quorum(len(cluster.view.members) - 1):
             raise Transient(
                 f"Cannot {what}: too few of the other members responded to form a quorum. "
-                f"{LOOK_AGAIN}"
+                f"{RETRY_ADVICE}"
             )
         if server := cluster.members.get(raft_id):
             self._evacuate(what, cluster, server)
         elif self._may_be_connected(raft_id, cluster):
             raise Transient(
                 f"Cannot {what}: the member did not respond, but may still be connected and hold "
-                f"the only copy of a stream. {LOOK_AGAIN}. If this persists, stop its task"
+                f"the only copy of a stream. {RETRY_ADVICE}. If this persists, stop its task"
             )
         self._request(what, cluster.leader, {REMOVE: {"peer_id": raft_id}})
 
@@ -173,7 +182,9 @@ class NatsRaft:
         leader = cluster.leader
         unknown = leader.routes - {one.process for one in cluster.members.values()}
         try:
-            return raft_id in map(raft_id_of, self._client.names(leader.address, sorted(unknown)))
+            return raft_id in map(
+                derive_raft_id, self._client.names(leader.address, sorted(unknown))
+            )
         except NoAnswerError:
             return True
 
@@ -181,10 +192,10 @@ class NatsRaft:
         """Return if this server has no stream, and the others are whole without it."""
         if streams := [one for one in server.replicas if not one.consumer]:
             self._move(what, cluster, server, streams)
-            names = comma_list(one.title for one in streams[:AT_ONCE])
-            raise Transient(f"Cannot {what} yet: the member still hosts {names}. {LOOK_AGAIN}")
+            names = comma_list(one.title for one in streams[:MAX_CONCURRENT_MOVES])
+            raise Transient(f"Cannot {what} yet: the member still hosts {names}. {RETRY_ADVICE}")
         if cluster.view.incomplete:
-            raise Transient(f"Cannot {what} yet: {cluster.view.incomplete[0]} {LOOK_AGAIN}")
+            raise Transient(f"Cannot {what} yet: {cluster.view.incomplete[0]} {RETRY_ADVICE}")
 
     def _move(
         self, what: str, cluster: _Cluster, server: Server, streams: Sequence[Replica]
@@ -192,9 +203,9 @@ class NatsRaft:
         """Start the next moves, unless one of the streams cannot move. NATS adds a replica, waits
         until it has caught up, and then drops this server's. The consumers move with it."""
         members = list(cluster.members.values())
-        if found := next(obstacles(server, streams, members), None):
-            raise ChangeRefused(f"Cannot {what}: {found.seen}. To continue, {found.fix}")
-        if moves := next_moves(streams):
+        if found := next(find_obstacles(server, streams, members), None):
+            raise ChangeRefused(f"Cannot {what}: {found.problem}. To continue, {found.fix}")
+        if moves := choose_next_moves(streams):
             if any(one.wanted > 1 for one in moves):
                 self._require_sound_copies(what, cluster, server)
             source = {"server": server.name}
@@ -209,7 +220,7 @@ class NatsRaft:
             return
         found = samples.comparison()
         if found.agreement is Agreement.UNKNOWN:
-            raise Transient(f"Cannot {what} yet: {found.sentence} {LOOK_AGAIN}")
+            raise Transient(f"Cannot {what} yet: {found.sentence} {RETRY_ADVICE}")
         raise ChangeRefused(f"Cannot {what}: {found.sentence.removesuffix('.')}")
 
     def _sample(
@@ -229,7 +240,7 @@ class NatsRaft:
         addresses, now = list(dict.fromkeys(addresses)), time.monotonic()
         probes = self._probes if now >= self._allowed_until else {}
         answers = dict(zip(addresses, self._client.servers(addresses, probes), strict=True))
-        view = view_of(answers, self._trailing, managed=self._managed)
+        view = build_view(answers, self._trailing, managed=self._managed)
         if probes and view.membership is MemberListSource.CONFIRMED:
             self._allowed_until = now + _RIGHTS_SECONDS
         servers = [one for one in answers.values() if isinstance(one, Server)]
@@ -244,11 +255,11 @@ class NatsRaft:
     def _confirmed(self, what: str, via: Sequence[str]) -> _Cluster:
         earlier = self._recent()
         view, servers = self._observe([*via, *self._known])
-        leader = meta_leader(servers)
+        leader = find_meta_leader(servers)
         if view.unsupported:
             raise ChangeRefused(f"Cannot {what}: {' '.join(view.unsupported)}")
         if leader is None or view.membership is not MemberListSource.CONFIRMED:
-            raise Transient(f"Cannot {what}: {' '.join(view.unknown)} {LOOK_AGAIN}")
+            raise Transient(f"Cannot {what}: {' '.join(view.unknown)} {RETRY_ADVICE}")
         listed = {one.raft_id for one in view.members}
         members = {one.raft_id: one for one in servers if one.size and one.raft_id in listed}
         return _Cluster(view, leader, members, earlier)
@@ -257,18 +268,18 @@ class NatsRaft:
         try:
             replies = self._client.request(leader.address, requests)
         except NoAnswerError as error:
-            raise Transient(f"Cannot {what}: {error}. {LOOK_AGAIN}") from None
+            raise Transient(f"Cannot {what}: {error}. {RETRY_ADVICE}") from None
         for subject, reply in zip(requests, replies, strict=True):
             if not isinstance(error := reply.get("error"), dict):
                 continue
             seen = f"Cannot {what}: NATS returned {error.get('description')!r} for {subject}"
             code = error.get("err_code")
             if code in _NOT_YET or (code, subject) == (_NO_PEERS, STEP_DOWN):
-                raise Transient(f"{seen}. {LOOK_AGAIN}")
+                raise Transient(f"{seen}. {RETRY_ADVICE}")
             if code == _NO_PEERS:
                 raise ChangeRefused(
                     f"{seen}. The move requires another server with the stream's placement tags, "
                     "enough storage, and fewer Raft groups than max_ha_assets. If unique_tag is "
                     "set, that server must be in a zone that has no replica yet"
                 )
-            raise ChangeRefused(f"{seen}. {READ_THE_LOG}")
+            raise ChangeRefused(f"{seen}. {CHECK_LOG_ADVICE}")

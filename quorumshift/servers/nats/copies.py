@@ -21,9 +21,9 @@ from dataclasses import replace
 from enum import Enum, auto
 from typing import NamedTuple
 
-from quorumshift.domain.cluster.replica_consistency import Comparison, Reading, compare
+from quorumshift.domain.cluster.replica_consistency import Comparison, Reading, compare_readings
 from quorumshift.servers.nats.replies import Messages, Replica, Server
-from quorumshift.servers.nats.versions import COMPARES_CONSUMERS, dotted
+from quorumshift.servers.nats.versions import COMPARES_CONSUMERS, format_version
 
 _REMEDY = (
     "If that node is the stream or consumer leader, run `nats stream cluster step-down` or `nats "
@@ -99,10 +99,13 @@ class Samples:
         if self._compares_consumers:
             subject += ", and each durable consumer's acknowledgements"
         else:
-            subject += f" (comparing consumers requires NATS {dotted(COMPARES_CONSUMERS)} or later)"
+            subject += (
+                " (comparing consumers requires NATS "
+                f"{format_version(COMPARES_CONSUMERS)} or later)"
+            )
         doubtful = [title for title in self.open if self._odd_copy_has_more_data(title)]
         titles = dict.fromkeys((*doubtful, *sorted(self._readings)))
-        result = compare(subject, (self._readings[title] for title in titles), _REMEDY)
+        result = compare_readings(subject, (self._readings[title] for title in titles), _REMEDY)
         if not doubtful:
             return result
         holders = {address for title in doubtful for address in self._readings[title].values}
@@ -134,7 +137,7 @@ class Samples:
     def _should_compare(self, replica: Replica) -> bool:
         """Whether this is a stream, or a durable consumer on a version that can compare
         consumers."""
-        return replica.lasts and (self._compares_consumers or not replica.consumer)
+        return replica.is_durable and (self._compares_consumers or not replica.consumer)
 
     def _sample_open_groups(self, servers: Sequence[Server]) -> dict[str, Reading | None]:
         """Sample each group that hasn't agreed yet, and return the results by title."""
@@ -248,7 +251,7 @@ def _classify_replicas(
     unread: dict[str, str] = {}
     for address in sorted(samples, key=lambda address: samples[address][-1].content, reverse=True):
         history = samples[address]
-        verdicts = {other: _judge(history, samples[other]) for other in values}
+        verdicts = {other: _compare_histories(history, samples[other]) for other in values}
         if matching := [other for other, verdict in verdicts.items() if verdict is _Verdict.SAME]:
             values[address] = values[matching[0]]
         elif _Verdict.BEHIND in verdicts.values():
@@ -260,7 +263,9 @@ def _classify_replicas(
     return values, unread
 
 
-def _judge(first: Sequence[_ReplicaSample], second: Sequence[_ReplicaSample]) -> _Verdict:
+def _compare_histories(
+    first: Sequence[_ReplicaSample], second: Sequence[_ReplicaSample]
+) -> _Verdict:
     """Compare two replicas' samples. They agree if the ranges of each counter overlap.
 
     Otherwise the lower replica is only behind, unless its counter has stalled even though NATS

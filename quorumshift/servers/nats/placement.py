@@ -16,9 +16,9 @@ from typing import NamedTuple
 
 from quorumshift.domain.text import and_list
 from quorumshift.servers.nats.replies import Replica, Server
-from quorumshift.servers.nats.versions import COPIES_SEALED, MOVES_CONSUMERS, dotted
+from quorumshift.servers.nats.versions import COPIES_SEALED, MOVES_CONSUMERS, format_version
 
-AT_ONCE = 10
+MAX_CONCURRENT_MOVES = 10
 _TAKES_NO_STREAM = "!jetstream"
 _STORAGE_LIMIT_OPTION = {True: "max_memory_store", False: "max_file_store"}
 """The server option that limits a stream's storage, keyed by whether the stream is in memory."""
@@ -27,17 +27,19 @@ _STORAGE_LIMIT_OPTION = {True: "max_memory_store", False: "max_file_store"}
 class Obstacle(NamedTuple):
     """Why a stream cannot move, and what to do. Each is a sentence without its full stop."""
 
-    seen: str
+    problem: str
     fix: str
 
 
-def sole_copies(server: Server, *, managed: bool) -> list[Replica]:
+def find_sole_copies(server: Server, *, managed: bool) -> list[Replica]:
     """Return the streams and durable consumers that a restart of this server would lose. A lost
     stream's consumers aren't listed separately.
 
     With ``managed`` membership, the server's files are lost with its task.
     """
-    unreplicated = [replica for replica in server.replicas if replica.wanted == 1 and replica.lasts]
+    unreplicated = [
+        replica for replica in server.replicas if replica.wanted == 1 and replica.is_durable
+    ]
     lost = [replica for replica in unreplicated if managed or replica.in_memory or server.temporary]
     streams = {_get_stream_key(replica) for replica in lost if not replica.consumer}
     return [
@@ -47,20 +49,20 @@ def sole_copies(server: Server, *, managed: bool) -> list[Replica]:
     ]
 
 
-def must_move(server: Server, *, managed: bool) -> list[Replica]:
+def find_streams_to_move(server: Server, *, managed: bool) -> list[Replica]:
     """Return the streams to move before a restart. A consumer moves only with its stream."""
-    keys = {_get_stream_key(replica) for replica in sole_copies(server, managed=managed)}
+    keys = {_get_stream_key(replica) for replica in find_sole_copies(server, managed=managed)}
     return [replica for replica in _list_streams(server) if _get_stream_key(replica) in keys]
 
 
-def next_moves(streams: Sequence[Replica]) -> list[Replica]:
+def choose_next_moves(streams: Sequence[Replica]) -> list[Replica]:
     """Choose the streams to start moving now, within each account's storage limit. The extra copy
     counts toward that limit until the move ends, and an account over its limit rejects messages."""
     chosen: list[Replica] = []
     moving = [stream for stream in streams if _is_moving(stream)]
     for stream in streams:
         under_way = [*moving, *chosen]
-        if len(under_way) >= AT_ONCE:
+        if len(under_way) >= MAX_CONCURRENT_MOVES:
             break
         sharing_quota = (
             other
@@ -73,7 +75,7 @@ def next_moves(streams: Sequence[Replica]) -> list[Replica]:
     return chosen
 
 
-def obstacles(
+def find_obstacles(
     server: Server, streams: Sequence[Replica], members: Sequence[Server]
 ) -> Iterator[Obstacle]:
     """Yield why any of these streams cannot move off this server to the other members."""
@@ -85,30 +87,34 @@ def obstacles(
             yield obstacle
 
 
-def foreseen(server: Server, members: Sequence[Server], *, managed: bool) -> Iterator[Obstacle]:
+def predict_obstacles(
+    server: Server, members: Sequence[Server], *, managed: bool
+) -> Iterator[Obstacle]:
     """Yield the obstacles that a deployment would meet when it moves streams off this server.
 
     With ``managed`` membership, streams move to new servers, whose tags and free space aren't known
     yet. Those servers are assumed to run this server's version.
     """
     if not managed:
-        yield from obstacles(server, must_move(server, managed=False), members)
+        yield from find_obstacles(server, find_streams_to_move(server, managed=False), members)
         return
     plan = _MovePlan(server, members)
-    yield from filter(None, (plan.danger(stream, server) for stream in _list_streams(server)))
+    yield from filter(
+        None, (plan.find_move_risk(stream, server) for stream in _list_streams(server))
+    )
 
 
-def cannot_leave(server: Server, members: Sequence[Server]) -> bool:
+def has_pinned_streams(server: Server, members: Sequence[Server]) -> bool:
     """Whether tags or zones keep a stream on this server. Free space is ignored, because a server
     that has just been emptied would be mistaken for a target."""
     if not any(member.tags for member in members):
         return False
     plan = _MovePlan(server, members)
     streams = (stream for stream in _list_streams(server) if not _is_moving(stream))
-    return any(isinstance(plan.targets(stream), Obstacle) for stream in streams)
+    return any(isinstance(plan.find_targets(stream), Obstacle) for stream in streams)
 
 
-def over_limit(server: Server) -> str:
+def describe_exceeded_limit(server: Server) -> str:
     """Describe the storage limit that a server exceeds, to follow its name in a sentence. Return an
     empty string if it exceeds none."""
     for in_memory, usage in server.room.items():
@@ -150,7 +156,7 @@ class _MovePlan:
         NATS prefers the server with the most free space. For a replicated stream, it first prefers
         the servers with the fewest replicated streams.
         """
-        targets = self.targets(stream)
+        targets = self.find_targets(stream)
         if isinstance(targets, Obstacle):
             return targets
 
@@ -181,9 +187,9 @@ class _MovePlan:
         self._free_bytes[target.name, stream.in_memory] = free_bytes(target) - needed_bytes
         if stream.wanted > 1:
             self._replicated_counts[target.name] += 1
-        return self.danger(stream, target)
+        return self.find_move_risk(stream, target)
 
-    def targets(self, stream: Replica) -> list[Server] | Obstacle:
+    def find_targets(self, stream: Replica) -> list[Server] | Obstacle:
         """Return the servers on which the stream may live, or why there is none."""
         holders = {peer.name for peer in stream.peers}
         candidates = [server for server in self._others if server.name not in holders]
@@ -220,7 +226,7 @@ class _MovePlan:
             return _build_obstacle(stream, why, f"start the new task in {zone}")
         return candidates
 
-    def danger(self, stream: Replica, target: Server) -> Obstacle | None:
+    def find_move_risk(self, stream: Replica, target: Server) -> Obstacle | None:
         """Return an obstacle if the move can't be requested, or may lose data on these versions."""
         if "." in stream.account:
             why = (
@@ -229,12 +235,13 @@ class _MovePlan:
             return _build_obstacle(stream, why, "store the data on volumes")
         if stream.sealed and stream.messages.count and target.version < COPIES_SEALED:
             why = (
-                f"it is sealed, and nats-server {dotted(target.version)} may leave the new "
+                f"it is sealed, and nats-server {format_version(target.version)} may leave the new "
                 "replica empty"
             )
             fix = (
                 "copy the messages to an unsealed stream and delete the sealed one, or store the "
-                f"data on volumes (nats-server {dotted(COPIES_SEALED)} can move sealed streams)"
+                f"data on volumes (nats-server {format_version(COPIES_SEALED)} "
+                "can move sealed streams)"
             )
             return _build_obstacle(stream, why, fix)
         if self._oldest_version >= MOVES_CONSUMERS:
@@ -246,12 +253,12 @@ class _MovePlan:
         if at_risk := next(in_use, None):
             why = (
                 f"its consumer {at_risk.consumer} has one replica, and nats-server "
-                f"{dotted(self._oldest_version)} may lose the consumer's acknowledgements "
+                f"{format_version(self._oldest_version)} may lose the consumer's acknowledgements "
                 "during the move"
             )
             fix = (
                 "configure three replicas for both the stream and the consumer (nats-server "
-                f"{dotted(MOVES_CONSUMERS)} can move them without extra replicas)"
+                f"{format_version(MOVES_CONSUMERS)} can move them without extra replicas)"
             )
             return _build_obstacle(stream, why, fix)
         return None

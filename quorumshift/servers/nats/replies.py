@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import Any
 
 from quorumshift.servers.nats.config import META_GROUP
-from quorumshift.servers.nats.versions import Version, version_of
+from quorumshift.servers.nats.versions import Version, parse_version
 
 Json = Mapping[str, Any]
 _DIGITS = string.digits + string.ascii_uppercase + string.ascii_lowercase
@@ -52,7 +52,7 @@ class Messages:
 
 
 @dataclass(frozen=True, slots=True)
-class Progress:
+class ConsumerProgress:
     """A durable consumer's position, as stream sequence numbers. ``acknowledged`` is its ack
     floor."""
 
@@ -61,7 +61,7 @@ class Progress:
 
 
 @dataclass(frozen=True, slots=True)
-class Room:
+class StorageUsage:
     """A limit on storage, and its use, in bytes. ``reserved``: by streams with ``max_bytes``."""
 
     limit: int
@@ -96,14 +96,14 @@ class Replica:
     peers: tuple[Peer, ...]
     in_memory: bool
     messages: Messages = Messages()
-    progress: Progress | None = None
+    progress: ConsumerProgress | None = None
     tags: tuple[str, ...] = ()
     max_bytes: int = 0
     sealed: bool = False
-    quota: Room | None = None
+    quota: StorageUsage | None = None
 
     @property
-    def lasts(self) -> bool:
+    def is_durable(self) -> bool:
         """Whether this is a stream or a durable consumer. Clients recreate ephemeral consumers."""
         return not self.consumer or self.progress is not None
 
@@ -146,17 +146,17 @@ class Server:
     position: tuple[int, int, int] | None
     tags: frozenset[str] = frozenset()
     unique_tag: str = ""
-    room: Mapping[bool, Room] = field(default_factory=dict)
+    room: Mapping[bool, StorageUsage] = field(default_factory=dict)
     temporary: bool = False
     store_dir: str = ""
 
     @property
     def raft_id(self) -> str:
         """Its id in every group."""
-        return raft_id_of(self.name)
+        return derive_raft_id(self.name)
 
 
-def raft_id_of(name: str) -> str:
+def derive_raft_id(name: str) -> str:
     """Return the peer id that NATS derives from a server's name (``server/events.go``)."""
     digest = hashlib.sha256(name.encode()).digest()
     return "".join(_DIGITS[byte % len(_DIGITS)] for byte in digest[:8])
@@ -176,7 +176,7 @@ def read_server(
         name=str(server["name"]),
         process=str(server["id"]),
         routes=frozenset(str(route["remote_id"]) for route in routez["data"].get("routes") or ()),
-        version=version_of(server["ver"]),
+        version=parse_version(server["ver"]),
         cluster=str(server.get("cluster", "")),
         enabled=not data.get("disabled"),
         leader=str(meta.get("leader", "")),
@@ -188,7 +188,9 @@ def read_server(
         tags=frozenset(server.get("tags") or ()),
         unique_tag=str(config.get("unique_tag", "")),
         room={
-            name == "memory": Room(int(limit), int(data[name]), int(data[f"reserved_{name}"]))
+            name == "memory": StorageUsage(
+                int(limit), int(data[name]), int(data[f"reserved_{name}"])
+            )
             for name in ("memory", "storage")
             if (limit := config.get(f"max_{name}")) is not None
         },
@@ -223,7 +225,7 @@ def _parse_stream(account: Json, detail: Json, messages: Messages) -> Replica:
         tags=tuple(tag.lower() for tag in (config.get("placement") or {}).get("tags") or ()),
         max_bytes=max(0, int(config["max_bytes"])),
         sealed=bool(config.get("sealed")),
-        quota=Room(limit, int(account[storage])) if 0 < limit < _UNLIMITED else None,
+        quota=StorageUsage(limit, int(account[storage])) if 0 < limit < _UNLIMITED else None,
     )
 
 
@@ -263,14 +265,14 @@ def _parse_consumer(stream: Replica, detail: Json, retention: str) -> Replica:
         peers=_parse_peers(group),
         in_memory=stream.in_memory or bool(config.get("mem_storage")),
         messages=stream.messages,
-        progress=Progress(delivered, acknowledged) if durable else None,
+        progress=ConsumerProgress(delivered, acknowledged) if durable else None,
     )
 
 
 def _parse_peers(group: Json) -> tuple[Peer, ...]:
     return tuple(
         Peer(
-            raft_id=str(peer.get("peer") or raft_id_of(peer["name"])),
+            raft_id=str(peer.get("peer") or derive_raft_id(peer["name"])),
             name=str(peer["name"]),
             current=bool(peer["current"]),
             offline=bool(peer.get("offline")),

@@ -30,27 +30,27 @@ _UNRELEASED = (2, 13)
 _OFFICIAL = re.compile(r"(?:.*/)?nats:([^@]+)")
 
 
-def version_of(text: str) -> Version:
+def parse_version(text: str) -> Version:
     """Return the numbers at the start of a version or image tag, or an empty tuple."""
     match = re.match(r"v?(\d+\.\d+(?:\.\d+)?)", text)
     return tuple(map(int, match[1].split("."))) if match else ()
 
 
-def dotted(version: Version) -> str:
+def format_version(version: Version) -> str:
     return ".".join(map(str, version))
 
 
-def bridge(older: Version, newer: Version) -> str:
+def find_intermediate_version(older: Version, newer: Version) -> str:
     """Return the version that an upgrade must pass through, or an empty string if it needs none."""
     needed = (
         minimum
         for release, minimum in _BRIDGES.items()
         if _is_older(older, minimum) and release <= newer
     )
-    return dotted(next(needed, ()))
+    return format_version(next(needed, ()))
 
 
-def too_old(version: Version) -> bool:
+def is_too_old(version: Version) -> bool:
     return _is_older(version, OLDEST)
 
 
@@ -60,28 +60,35 @@ def _is_older(version: Version, other: Version) -> bool:
     return version < other[: len(version) or None]
 
 
-def judge_images(container: Mapping[str, Any], serving: Mapping[str, Any]) -> Iterator[Finding]:
+def check_image_change(
+    container: Mapping[str, Any], serving: Mapping[str, Any]
+) -> Iterator[Finding]:
     """Check the version change from the ``serving`` container definition to the new one. Only the
     official image is checked, because other images' tags needn't be NATS versions."""
     tags = (_OFFICIAL.match(definition.get("image", "")) for definition in (container, serving))
-    new, old = (version_of(tag[1]) if tag else () for tag in tags)
-    if new and too_old(new):
-        yield Finding("version", dotted(new), f"deploy {dotted(OLDEST)} or later")
+    new, old = (parse_version(tag[1]) if tag else () for tag in tags)
+    if new and is_too_old(new):
+        yield Finding("version", format_version(new), f"deploy {format_version(OLDEST)} or later")
     elif new and old:
-        yield _change(old, new, on_volume=bool(container.get("mountPoints")))
+        yield _check_version_change(old, new, on_volume=bool(container.get("mountPoints")))
 
 
-def _change(old: Version, new: Version, *, on_volume: bool) -> Finding:
+def _check_version_change(old: Version, new: Version, *, on_volume: bool) -> Finding:
     """Check for incompatible data formats, a downgrade or a skipped minor release. A finding
     without a fix means that the change is safe."""
-    summary = dotted(new) if old == new else f"from {dotted(old)} to {dotted(new)}"
-    if intermediate := bridge(new, old):
+    summary = (
+        format_version(new)
+        if old == new
+        else f"from {format_version(old)} to {format_version(new)}"
+    )
+    if intermediate := find_intermediate_version(new, old):
         fix = (
-            f"this version cannot read data written by {dotted(old)}. Do not downgrade below "
+            f"this version cannot read data written by {format_version(old)}. "
+            "Do not downgrade below "
             f"{intermediate}"
         )
         return Finding("version", summary, fix)
-    if intermediate := bridge(old, new):
+    if intermediate := find_intermediate_version(old, new):
         why = (
             "this upgrade cannot be rolled back safely"
             if on_volume

@@ -28,10 +28,25 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.cluster.storage import NodeData
 from quorumshift.domain.text import and_list, comma_list
 from quorumshift.servers.nats.config import MANUAL
-from quorumshift.servers.nats.placement import cannot_leave, foreseen, over_limit, sole_copies
-from quorumshift.servers.nats.replies import Peer, Replica, Server, raft_id_of
-from quorumshift.servers.nats.versions import OLDEST, bridge, dotted, too_old
-from quorumshift.servers.statuses import UnreachableReason, ip_address, own_list, tls_troubles
+from quorumshift.servers.nats.placement import (
+    describe_exceeded_limit,
+    find_sole_copies,
+    has_pinned_streams,
+    predict_obstacles,
+)
+from quorumshift.servers.nats.replies import Peer, Replica, Server, derive_raft_id
+from quorumshift.servers.nats.versions import (
+    OLDEST,
+    find_intermediate_version,
+    format_version,
+    is_too_old,
+)
+from quorumshift.servers.statuses import (
+    UnreachableReason,
+    describe_tls_problems,
+    describe_unconfirmed_list,
+    normalize_ip,
+)
 
 HEARD_SECONDS = 3.0
 """A peer that was heard more recently than three heartbeats is alive."""
@@ -40,7 +55,7 @@ _MAX_LISTED_GROUPS = 5
 _ADDRESS_IN_NAME = re.compile(r"(?<!\d)\d{1,3}([.-])\d{1,3}\1\d{1,3}\1\d{1,3}(?!\d)")
 
 
-def view_of(
+def build_view(
     answers: Mapping[str, Server | UnreachableReason], trailing: int, *, managed: bool
 ) -> RaftView:
     """Combine the servers' answers, which are keyed by address, into a view of the cluster.
@@ -55,7 +70,7 @@ def view_of(
     }
     answering = [answer for answer in answers.values() if isinstance(answer, Server)]
     servers = [server for server in answering if server.size]  # those in a meta group
-    leader = meta_leader(servers)
+    leader = find_meta_leader(servers)
     unsupported = tuple(_list_unsupported_reasons(answering, list(unreachable.values()), leader))
     reports = {
         server.address: _build_member_status(server, servers, leader, trailing, managed)
@@ -83,7 +98,7 @@ def view_of(
         server for server in servers if server.raft_id in {member.raft_id for member in members}
     ]
     if doubt := _explain_unconfirmed(leader, listed):
-        warning = own_list(leader.address, doubt)
+        warning = describe_unconfirmed_list(leader.address, doubt)
         return RaftView(members, MemberListSource.LOCAL, reports, (warning,), unsupported)
     absent = {
         peer: address
@@ -102,14 +117,14 @@ def view_of(
 def _describe_data(server: Server) -> NodeData:
     """Return a server's data directory, and an example of a group that is stored only there. Ignore
     the groups that the guard moves to another server before every restart."""
-    unreplicated = {replica.title for replica in sole_copies(server, managed=True)}
-    moved = {replica.title for replica in sole_copies(server, managed=False)}
+    unreplicated = {replica.title for replica in find_sole_copies(server, managed=True)}
+    moved = {replica.title for replica in find_sole_copies(server, managed=False)}
     return NodeData(
         (server.store_dir,) if server.store_dir else (), min(unreplicated - moved, default="")
     )
 
 
-def meta_leader(servers: Sequence[Server]) -> Server | None:
+def find_meta_leader(servers: Sequence[Server]) -> Server | None:
     """Return the server that claims to lead the meta group. If several do, choose the one with the
     most followers."""
     claimants = (server for server in servers if server.size and server.leader == server.name)
@@ -136,7 +151,7 @@ def _explain_unconfirmed(leader: Server, listed: Sequence[Server]) -> str:
 def _guess_address(peer: Peer) -> str:
     """Return the IP address in a peer's name, or else the name. NATS lists members only by name."""
     match = _ADDRESS_IN_NAME.search(peer.name)
-    return (match and ip_address(match[0].replace("-", "."))) or peer.name
+    return (match and normalize_ip(match[0].replace("-", "."))) or peer.name
 
 
 def _explain_unlocated(absent: Mapping[Peer, str], unmatched: set[str]) -> Iterator[str]:
@@ -147,7 +162,7 @@ def _explain_unlocated(absent: Mapping[Peer, str], unmatched: set[str]) -> Itera
     unreachable addresses at which no member is listed.
     """
     for peer, address in absent.items():
-        if ip_address(address):
+        if normalize_ip(address):
             continue
         if unmatched:
             yield RaftMember(peer.raft_id, address, RaftRole.VOTER).why_not_located()
@@ -167,18 +182,18 @@ def _build_member_status(
     term, last, applied = server.position if comparable and server.position else (0, 0, 0)
     peers = leader.peers if leader else ()
     lag_reasons = (_explain_lag(peer, max_lag) for peer in peers if peer.raft_id == server.raft_id)
-    unreplicated = sole_copies(server, managed=managed)
+    unreplicated = find_sole_copies(server, managed=managed)
     return MemberStatus(
         raft_id=server.raft_id,
         term=term,
-        leader=raft_id_of(server.leader) if server.leader else None,
+        leader=derive_raft_id(server.leader) if server.leader else None,
         last_index=last,
         applied_index=applied,
         unhealthy_reason=_explain_too_old(server)
         or (_explain_too_new(server, servers) if managed else "")
         or next(lag_reasons, ""),
         sole_copies=_truncate_list([replica.title for replica in unreplicated], "{} more"),
-        cannot_leave=managed and cannot_leave(server, servers),
+        cannot_leave=managed and has_pinned_streams(server, servers),
         no_space_reason=_explain_no_space(server, servers),
     )
 
@@ -240,7 +255,7 @@ def _find_warnings(members: Sequence[Server], managed: bool) -> dict[str, str]:
     """Warn about unreplicated groups and streams that can't move. Map each problem to its fix."""
     warnings = {}
     unreplicated = {
-        replica.title for server in members for replica in sole_copies(server, managed=True)
+        replica.title for server in members for replica in find_sole_copies(server, managed=True)
     }
     if unreplicated:
         titles = and_list(_truncate_list(sorted(unreplicated), "{} more"))
@@ -250,20 +265,22 @@ def _find_warnings(members: Sequence[Server], managed: bool) -> dict[str, str]:
             "it crashes"
         )
     obstacles = (
-        obstacle for server in members for obstacle in foreseen(server, members, managed=managed)
+        obstacle
+        for server in members
+        for obstacle in predict_obstacles(server, members, managed=managed)
     )
     for obstacle in list(dict.fromkeys(obstacles))[:_MAX_LISTED_GROUPS]:
         note = " (without volumes, a deployment has to move the stream)" if managed else ""
-        warnings[obstacle.seen + note] = obstacle.fix
+        warnings[obstacle.problem + note] = obstacle.fix
     return warnings
 
 
 def _explain_no_space(server: Server, servers: Sequence[Server]) -> str:
     """Describe the storage limit that this server exceeds, if any. Report nothing if at least half
     of the servers are full, because a deployment may be what adds space."""
-    if sum(bool(over_limit(other)) for other in servers) * 2 >= len(servers):
+    if sum(bool(describe_exceeded_limit(other)) for other in servers) * 2 >= len(servers):
         return ""
-    return over_limit(server)
+    return describe_exceeded_limit(server)
 
 
 def _truncate_list(texts: Sequence[str], overflow_template: str) -> tuple[str, ...]:
@@ -275,19 +292,22 @@ def _truncate_list(texts: Sequence[str], overflow_template: str) -> tuple[str, .
 
 
 def _explain_too_old(server: Server) -> str:
-    if not too_old(server.version):
+    if not is_too_old(server.version):
         return ""
-    return f"runs nats-server {dotted(server.version)}, but {dotted(OLDEST)} or later is required"
+    return (
+        f"runs nats-server {format_version(server.version)}, "
+        f"but {format_version(OLDEST)} or later is required"
+    )
 
 
 def _explain_too_new(server: Server, servers: Sequence[Server]) -> str:
     """Return why this server can't receive streams from the oldest server, or an empty string."""
     oldest = min(other.version for other in servers)
-    if not (intermediate := bridge(oldest, server.version)):
+    if not (intermediate := find_intermediate_version(oldest, server.version)):
         return ""
     return (
-        f"runs nats-server {dotted(server.version)}, which cannot receive streams from "
-        f"{dotted(oldest)}. Deploy {intermediate} or a later patch release first"
+        f"runs nats-server {format_version(server.version)}, which cannot receive streams from "
+        f"{format_version(oldest)}. Deploy {intermediate} or a later patch release first"
     )
 
 
@@ -314,7 +334,7 @@ def _list_unsupported_reasons(
         )
     if leader:
         return
-    yield from tls_troubles(unreachable)
+    yield from describe_tls_problems(unreachable)
     if denied := [failure.denied for failure in unreachable if any(failure.denied)]:
         addresses = comma_list(address for address, _ in denied)
         _, first_error = denied[0]

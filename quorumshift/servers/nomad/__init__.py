@@ -41,7 +41,7 @@ class Nomad(AutopilotKind):
     )
     whole_snapshots_from = (1, 9)  # hashicorp/nomad issue 23665
 
-    def one_way(self, settings: Settings) -> IrreversibleUpgrades:
+    def find_irreversible_upgrades(self, settings: Settings) -> IrreversibleUpgrades:
         """Declare minor upgrades irreversible as soon as a new server starts. According to "Upgrade
         Nomad", a downgrade requires provisioning the cluster again."""
         return IrreversibleUpgrades(self.images, MINOR, at_first_start=True)

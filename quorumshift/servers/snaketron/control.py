@@ -21,17 +21,22 @@ from quorumshift.domain.cluster.observation import NodeCapabilities, RaftView
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, QuorumshiftError, Transient
 from quorumshift.servers.changes import (
-    LOOK_AGAIN,
-    READ_THE_LOG,
-    no_leader,
+    CHECK_LOG_ADVICE,
+    RETRY_ADVICE,
+    build_membership_test,
+    explain_missing_leader,
+    explain_unreachable_transferee,
     refuse_if_leader,
-    shows,
-    stalls,
 )
 from quorumshift.servers.snaketron import KIND, relay
 from quorumshift.servers.snaketron.relay import Call, ChangeReply
-from quorumshift.servers.snaketron.view import NodeRegistry, NodeStatus, SnaketronNodes, declined
-from quorumshift.servers.statuses import find, leader_of, voters_of
+from quorumshift.servers.snaketron.view import (
+    NodeRegistry,
+    NodeStatus,
+    SnaketronNodes,
+    describe_grpc_error,
+)
+from quorumshift.servers.statuses import leader_of, locate_member, voters_of
 
 _LEADER_POLL_SECONDS = 0.05
 
@@ -53,7 +58,7 @@ _PERMANENT_ERROR_ADVICE = {
     TOO_MANY_LEARNERS: "Promote or remove the existing learner first",
     ONLY_A_VOTER: "Promote the node first",
 }
-_WAIT_ADVICE = f"{LOOK_AGAIN}. If this persists, check that node's log"
+_WAIT_ADVICE = f"{RETRY_ADVICE}. If this persists, check that node's log"
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,14 +89,14 @@ class _Attempts:
     ``unimplemented_at``: the addresses of the nodes that don't implement the call.
     """
 
-    seen: list[str] = field(default_factory=list)
-    unclear: bool = False
-    elsewhere: bool = False
-    lacking: set[str] = field(default_factory=set)
+    failures: list[str] = field(default_factory=list)
+    may_have_applied: bool = False
+    reached_follower: bool = False
+    unimplemented_at: set[str] = field(default_factory=set)
 
 
 class SnaketronRaft:
-    """A cluster of SnakeTron nodes (implements :class:`~quorumshift.ports.RaftControl`).
+    """A cluster of SnakeTron nodes (implements :class:`~quorumshift.ports.raft.RaftControl`).
 
     ``port``: the gRPC port, which is the same on every node.
     ``timeout``: seconds for one call to one node. :meth:`observe` takes at most that long, however
@@ -124,34 +129,38 @@ class SnaketronRaft:
         node_id = _fetch_raft_id(nodes, address, action)
         change = _Change(
             what=action,
-            call=relay.join(node_id, f"{url_host(address)}:{nodes.port}"),
-            done=shows(lambda members: node_id in {member.raft_id for member in members}),
+            call=relay.build_join_call(node_id, f"{url_host(address)}:{nodes.port}"),
+            done=build_membership_test(
+                lambda members: node_id in {member.raft_id for member in members}
+            ),
             repeat=True,
         )
-        _make(nodes, change, nodes.via)
+        _apply_change(nodes, change, nodes.via)
 
     def promote(self, raft_id: str, via: Sequence[str]) -> None:
         """Make a learner a voter. Raises ``Transient`` while it is catching up."""
         nodes = self._nodes(via)
         change = _Change(
             what=f"promote node {raft_id}",
-            call=relay.promotion(raft_id),
-            done=shows(lambda members: raft_id in voters_of(members)),
+            call=relay.build_promotion_call(raft_id),
+            done=build_membership_test(lambda members: raft_id in voters_of(members)),
             repeat=True,
         )
-        _make(nodes, change, nodes.via)
+        _apply_change(nodes, change, nodes.via)
 
     def remove(self, raft_id: str, via: Sequence[str]) -> None:
         """Remove a member, unless it leads."""
         nodes = self._nodes(via)
         change = _Change(
             what=f"remove node {raft_id}",
-            call=relay.removal(raft_id),
-            done=shows(lambda members: raft_id not in {member.raft_id for member in members}),
+            call=relay.build_removal_call(raft_id),
+            done=build_membership_test(
+                lambda members: raft_id not in {member.raft_id for member in members}
+            ),
             already=NO_SUCH_MEMBER,
         )
         refuse_if_leader(change.what, raft_id, nodes.observe())
-        _make(nodes, change, nodes.via)
+        _apply_change(nodes, change, nodes.via)
 
     def transfer(self, raft_id: str, via: Sequence[str]) -> None:
         """Move leadership to this voter, and check that it leads.
@@ -164,17 +173,19 @@ class SnaketronRaft:
         if leader_of(view) == raft_id:
             return
         action = f"transfer leadership to node {raft_id}"
-        leader, recipient = find(leader_of(view), view)
+        leader, recipient = locate_member(leader_of(view), view)
         if leader is None:
-            raise Transient(f"Cannot {action}: {no_leader(view)} {LOOK_AGAIN}")
-        report, target_address = find(raft_id, view)
+            raise Transient(f"Cannot {action}: {explain_missing_leader(view)} {RETRY_ADVICE}")
+        report, target_address = locate_member(raft_id, view)
         if raft_id in voters_of(view.members):
             if report is None:
                 _require_reachable(nodes, target_address, action)
             if leader.capabilities is NodeCapabilities.LIMITED:
                 recipient = target_address
-        change = _Change(action, relay.transfer(raft_id), lambda view: leader_of(view) == raft_id)
-        _make(nodes, change, [recipient], decides=recipient)
+        change = _Change(
+            action, relay.build_transfer_call(raft_id), lambda view: leader_of(view) == raft_id
+        )
+        _apply_change(nodes, change, [recipient], decides=recipient)
         _wait_for_transfer(nodes, change, recipient)
 
     def _nodes(self, via: Sequence[str]) -> SnaketronNodes:
@@ -191,33 +202,34 @@ def _wait_for_transfer(nodes: SnaketronNodes, change: _Change, recipient: str) -
             leader_text = f"node {leader} is the leader" if leader else "there is no leader"
             raise Transient(
                 f"Cannot {change.what}: {recipient} reported success, but {leader_text}. "
-                f"{LOOK_AGAIN}"
+                f"{RETRY_ADVICE}"
             )
         time.sleep(_LEADER_POLL_SECONDS)
 
 
 def _require_reachable(nodes: SnaketronNodes, address: str, action: str) -> None:
     """Raise ``Transient`` if the intended leader doesn't return a status."""
-    if isinstance(status := nodes.ask(address), str):
-        raise Transient(stalls(action, status))
+    if isinstance(status := nodes.fetch_status(address), str):
+        raise Transient(explain_unreachable_transferee(action, status))
 
 
 def _fetch_raft_id(nodes: SnaketronNodes, address: str, action: str) -> str:
     """Return the ID that the node reports, or else its ID in the ``servers`` table. Raises
     ``Transient`` if neither is available."""
-    status = nodes.ask(address)
+    status = nodes.fetch_status(address)
     if isinstance(status, NodeStatus) and status.raft_id:
         return status.raft_id
     if raft_id := nodes.table.raft_id(address):
         return raft_id
     reason = status if isinstance(status, str) else f"{address} did not report one"
     raise Transient(
-        f"Cannot {action}: the node's Raft ID is unknown ({reason}; {nodes.rows(address)}). Wait "
+        f"Cannot {action}: the node's Raft ID is unknown ({reason}; "
+        f"{nodes.describe_rows(address)}). Wait "
         "for the node to register, then retry"
     )
 
 
-def _make(
+def _apply_change(
     nodes: SnaketronNodes, change: _Change, addresses: Sequence[str], decides: str | None = None
 ) -> None:
     """Send the change to ``addresses``, and then to the leader if it wasn't among them.
@@ -228,25 +240,27 @@ def _make(
     """
     attempts = _Attempts()
     try:
-        if _ask(nodes, change, addresses, attempts):
+        if _send_until_confirmed(nodes, change, addresses, attempts):
             return
-        if attempts.elsewhere and decides is None:
+        if attempts.reached_follower and decides is None:
             view = nodes.observe()
-            _, leader = find(leader_of(view), view)
-            if leader not in ("", *addresses) and _ask(nodes, change, [leader], attempts):
+            _, leader = locate_member(leader_of(view), view)
+            if leader not in ("", *addresses) and _send_until_confirmed(
+                nodes, change, [leader], attempts
+            ):
                 return
-        details = "; ".join(attempts.seen) or "no node addresses are known"
-        raise Transient(f"Cannot {change.what}: {details}. {LOOK_AGAIN}")
+        details = "; ".join(attempts.failures) or "no node addresses are known"
+        raise Transient(f"Cannot {change.what}: {details}. {RETRY_ADVICE}")
     except QuorumshiftError:
-        if not (attempts.unclear or attempts.lacking):
+        if not (attempts.may_have_applied or attempts.unimplemented_at):
             raise
         view = nodes.observe()
-        if attempts.unclear and change.done(view):
+        if attempts.may_have_applied and change.done(view):
             return
         deciding_address = decides
         if not deciding_address:
-            _, deciding_address = find(leader_of(view), view)
-        if deciding_address in attempts.lacking:
+            _, deciding_address = locate_member(leader_of(view), view)
+        if deciding_address in attempts.unimplemented_at:
             raise ChangeRefused(
                 f"Cannot {change.what}: {deciding_address} does not implement "
                 f"{change.call.method}. Deploy a SnakeTron version that does "
@@ -255,7 +269,7 @@ def _make(
         raise
 
 
-def _ask(
+def _send_until_confirmed(
     nodes: SnaketronNodes, change: _Change, addresses: Sequence[str], attempts: _Attempts
 ) -> bool:
     """Send the change to each address, and return ``True`` as soon as a node confirms it.
@@ -266,28 +280,28 @@ def _ask(
         try:
             reply = nodes.change(address, change.call)
         except (NotSent, NoReply) as error:
-            attempts.seen.append(f"{address}: {error}")
-            attempts.unclear = attempts.unclear or isinstance(error, NoReply)
+            attempts.failures.append(f"{address}: {error}")
+            attempts.may_have_applied = attempts.may_have_applied or isinstance(error, NoReply)
             continue
         except Declined as error:
-            attempts.seen.append(declined(address, error))
+            attempts.failures.append(describe_grpc_error(address, error))
             if error.code == UNIMPLEMENTED:
-                attempts.lacking.add(address)
+                attempts.unimplemented_at.add(address)
             else:
-                attempts.unclear = True
+                attempts.may_have_applied = True
             continue
-        outcome = meaning_of(change.what, address, reply, already=change.already)
-        if outcome is Meaning.DONE:
+        outcome = classify_reply(change.what, address, reply, already=change.already)
+        if outcome is ReplyOutcome.DONE:
             return True
-        if outcome is Meaning.UNKNOWN:
-            attempts.unclear = True
-            raise unclear(change.what, address, reply, repeat=change.repeat)
-        attempts.seen.append(f"{address} returned {reply}")
-        attempts.elsewhere = True
+        if outcome is ReplyOutcome.UNKNOWN:
+            attempts.may_have_applied = True
+            raise build_unknown_rejection_error(change.what, address, reply, repeat=change.repeat)
+        attempts.failures.append(f"{address} returned {reply}")
+        attempts.reached_follower = True
     return False
 
 
-class Meaning(Enum):
+class ReplyOutcome(Enum):
     """What an answer means.
 
     ``DONE``: the change is made.
@@ -300,34 +314,36 @@ class Meaning(Enum):
     UNKNOWN = auto()
 
 
-def meaning_of(action: str, address: str, reply: ChangeReply, *, already: str = "") -> Meaning:
+def classify_reply(
+    action: str, address: str, reply: ChangeReply, *, already: str = ""
+) -> ReplyOutcome:
     """Classify a node's reply to a change. A rejection that contains ``already`` counts as done.
 
     Raises ``ChangeRefused`` for a permanent rejection, and ``Transient`` for a temporary one.
     """
     if reply.made:
-        return Meaning.DONE
+        return ReplyOutcome.DONE
     reason = reply.reason.strip().casefold()
     if reason.startswith(NOT_THE_LEADER.casefold()):
-        return Meaning.ELSEWHERE
+        return ReplyOutcome.ELSEWHERE
     if reason.startswith(NOT_YET.strip().casefold()):
         raise Transient(f"{_describe_rejection(action, address, reply)}. {_WAIT_ADVICE}")
     if already and already.casefold() in reason:
-        return Meaning.DONE
+        return ReplyOutcome.DONE
     for text, advice in _PERMANENT_ERROR_ADVICE.items():
         if text.casefold() in reason:
             raise ChangeRefused(f"{_describe_rejection(action, address, reply)}. {advice}")
-    return Meaning.UNKNOWN
+    return ReplyOutcome.UNKNOWN
 
 
-def unclear(
+def build_unknown_rejection_error(
     action: str, address: str, reply: ChangeReply, *, repeat: bool
 ) -> ChangeRefused | Transient:
     """Build the error for an unrecognized rejection. It's temporary if ``repeat`` is set, which
     means that SnakeTron's own nodes would retry this change."""
     if repeat:
         return Transient(f"{_describe_rejection(action, address, reply)}. {_WAIT_ADVICE}")
-    return ChangeRefused(f"{_describe_rejection(action, address, reply)}. {READ_THE_LOG}")
+    return ChangeRefused(f"{_describe_rejection(action, address, reply)}. {CHECK_LOG_ADVICE}")
 
 
 def _describe_rejection(action: str, address: str, reply: ChangeReply) -> str:

@@ -81,7 +81,7 @@ _SSL_REQUEST = struct.pack("!ii", 8, 80877103)
 """SSLRequest (PostgreSQL's documentation, "Message Formats")."""
 _MAX_MESSAGE_BYTES = 1 << 20
 """More than any message to us needs: a row takes about 400 bytes."""
-_SERVERS_PART = 0.8
+_STATEMENT_TIMEOUT_FRACTION = 0.8
 """The server's share of the remaining time, so that it times out first and can report why."""
 
 
@@ -136,7 +136,7 @@ class Session:
     def read(self, query: str, **values: str) -> list[list[Any]]:
         """Run a query and return its rows, in a read-only transaction that ends with the session.
         The time zone is UTC, regardless of the role's setting."""
-        milliseconds = max(1, int(self._deadline.timeout() * 1000 * _SERVERS_PART))
+        milliseconds = max(1, int(self._deadline.timeout() * 1000 * _STATEMENT_TIMEOUT_FRACTION))
         self._connection.run(
             "START TRANSACTION READ ONLY; SET LOCAL TIME ZONE 'UTC'; "
             f"SET LOCAL statement_timeout = {milliseconds}"
@@ -248,7 +248,7 @@ class SignInRefused(Exception):
     """User and password were not accepted. The text is for the operator."""
 
 
-def translated(
+def translate_database_error(
     error: Exception, credentials: Credentials, timeout: float
 ) -> QuorumshiftError | SignInRefused:
     """Convert a session's error to ``Transient`` if a retry may help, :class:`SignInRefused` for a

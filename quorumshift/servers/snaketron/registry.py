@@ -12,8 +12,13 @@ from typing import Any
 from quorumshift.adapters.connection import Deadline
 from quorumshift.config.keys import TLS
 from quorumshift.domain.errors import InvalidConfiguration, MissingResource
-from quorumshift.servers.snaketron.postgres import Credentials, Session, SignInRefused, translated
-from quorumshift.servers.snaketron.view import Registered, Server
+from quorumshift.servers.snaketron.postgres import (
+    Credentials,
+    Session,
+    SignInRefused,
+    translate_database_error,
+)
+from quorumshift.servers.snaketron.view import RegisteredServers, Server
 
 VERIFY_FULL, OFF = TLS
 
@@ -66,30 +71,30 @@ class PostgresRegistry:
         self._timeout = timeout
         self._tls_context: ssl.SSLContext | None = None
 
-    def servers(self) -> Registered:
+    def servers(self) -> RegisteredServers:
         """List the live servers.
 
         Raises ``Transient`` if the database cannot answer now, ``MissingResource`` if it refuses,
         and ``InvalidConfiguration`` if the CA file cannot be used.
         """
-        return registered(self._fetch_rows(), self._port)
+        return collect_live_servers(self._fetch_rows(), self._port)
 
     def _fetch_rows(self) -> list[Row]:
         """Query the live servers. If signing in fails and the secret has since changed, retry
         once."""
         credentials = self._secret()
         try:
-            return self._ask(credentials)
+            return self._run_query(credentials)
         except SignInRefused as error:
             reloaded = self._secret()  # the password may have changed since
             if reloaded == credentials:
                 raise MissingResource(str(error)) from None
         try:
-            return self._ask(reloaded)
+            return self._run_query(reloaded)
         except SignInRefused as error:
             raise MissingResource(str(error)) from None
 
-    def _ask(self, credentials: Credentials) -> list[Row]:
+    def _run_query(self, credentials: Credentials) -> list[Row]:
         """Query the live servers on a new connection, and translate any error into one of ours."""
         context = self._load_tls_context()
         deadline = Deadline(self._timeout)
@@ -100,7 +105,7 @@ class PostgresRegistry:
         except MissingResource:
             raise
         except Exception as error:  # pg8000 may raise anything if the server is not PostgreSQL
-            raise translated(error, credentials, self._timeout) from error
+            raise translate_database_error(error, credentials, self._timeout) from error
 
     def _load_tls_context(self) -> ssl.SSLContext | None:
         """Return the TLS context, which is created on first use, or ``None`` if TLS is off."""
@@ -142,7 +147,7 @@ class Row:
     status: str | None
 
 
-def registered(rows: Iterable[Row], port: int) -> Registered:
+def collect_live_servers(rows: Iterable[Row], port: int) -> RegisteredServers:
     """Return one server per address, and a warning for each invalid or duplicate row. ``port`` is
     the gRPC port that every node must use.
 
@@ -165,7 +170,7 @@ def registered(rows: Iterable[Row], port: int) -> Registered:
             )
         newest[address] = row
     servers = (Server(str(row.id), address, row.status or "") for address, row in newest.items())
-    return Registered(tuple(servers), tuple(warnings))
+    return RegisteredServers(tuple(servers), tuple(warnings))
 
 
 def _explain_invalid_row(row: Row, address: str | None, port: int) -> str | None:

@@ -31,7 +31,7 @@ class Call:
     method: str
     request: Message
     reply: type[Message]
-    made: str
+    success_field: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,39 +45,39 @@ class ChangeReply:
         return repr(self.reason[:LONGEST_TEXT]) if self.reason else "a rejection with no reason"
 
 
-def join(node_id: str, grpc_addr: str) -> Call:
+def build_join_call(node_id: str, grpc_addr: str) -> Call:
     """Build the request that adds a node as a learner."""
     request = pb.JoinAsLearnerRequest(node_id=node_id, grpc_addr=grpc_addr)
     return Call("RequestJoinAsLearner", request, pb.JoinAsLearnerResponse, "accepted")
 
 
-def promotion(node_id: str) -> Call:
+def build_promotion_call(node_id: str) -> Call:
     """Build the request that makes a learner a voter."""
     request = pb.PromotionRequest(node_id=node_id)
     return Call("RequestPromotion", request, pb.PromotionResponse, "promoted")
 
 
-def removal(node_id: str) -> Call:
+def build_removal_call(node_id: str) -> Call:
     """Build the request that removes a member. Only nodes with the extended contract support it."""
     request = pb.RemovalRequest(node_id=node_id)
     return Call("RequestRemoval", request, pb.RemovalResponse, "removed")
 
 
-def transfer(node_id: str) -> Call:
+def build_transfer_call(node_id: str) -> Call:
     """Build the request that makes this voter the leader. It needs the extended contract."""
     request = pb.LeadershipTransferRequest(node_id=node_id)
     return Call("RequestLeadershipTransfer", request, pb.LeadershipTransferResponse, "transferred")
 
 
-def status(address: str, port: int, seconds: float) -> pb.RaftStatusResponse:
+def fetch_status(address: str, port: int, seconds: float) -> pb.RaftStatusResponse:
     """Fetch a node's Raft status. Raises ``NotSent``, ``NoReply`` or ``Declined``."""
     return _call(address, port, "GetRaftStatus", pb.Empty(), pb.RaftStatusResponse, seconds)
 
 
-def change(address: str, port: int, call: Call, seconds: float) -> ChangeReply:
+def send_change(address: str, port: int, call: Call, seconds: float) -> ChangeReply:
     """Request one change, within ``seconds``. Raises ``NotSent``, ``NoReply`` or ``Declined``."""
     reply: Any = _call(address, port, call.method, call.request, call.reply, seconds)
-    return ChangeReply(bool(getattr(reply, call.made)), str(reply.reason))
+    return ChangeReply(bool(getattr(reply, call.success_field)), str(reply.reason))
 
 
 def _call(

@@ -33,9 +33,9 @@ from quorumshift.domain.errors import Transient
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift.servers.snaketron import relay
 from quorumshift.servers.snaketron.relay import Call, ChangeReply
-from quorumshift.servers.statuses import own_list, voters_of
+from quorumshift.servers.statuses import describe_unconfirmed_list, voters_of
 
-LEARNS = 10
+MIN_LEARNER_LAG_ENTRIES = 10
 """A starting node requests its promotion when it is fewer entries behind than this."""
 _HINTS = {
     "UNAVAILABLE": "Raft has not started on the node",
@@ -73,11 +73,11 @@ class NodeStatus:
     connections: int | None
 
     @property
-    def fresh(self) -> tuple[int, int]:
+    def freshness(self) -> tuple[int, int]:
         """A sort key: the greater, the more up to date."""
         return self.term, self.applied_index
 
-    def report(self, raft_id: str) -> MemberStatus:
+    def to_member_status(self, raft_id: str) -> MemberStatus:
         """Convert to a ``MemberStatus``. The caller supplies the ID, which the node may not
         report."""
         # A non-leader that reports itself as the leader is about to lead, or has just stepped down.
@@ -94,12 +94,12 @@ class NodeStatus:
         )
 
 
-def read_status(address: str, status: pb.RaftStatusResponse) -> NodeStatus:
+def parse_status(address: str, status: pb.RaftStatusResponse) -> NodeStatus:
     """Parse a status response, or raise ``ValueError`` if it's invalid or contradicts itself.
 
     Fields that belong to the extension are used only if the node reports a ``node_id``.
     """
-    node_id, leader = _id(status.node_id), _id(status.leader_id)
+    node_id, leader = _validate_raft_id(status.node_id), _validate_raft_id(status.leader_id)
     if status.is_leader and not leader:
         raise ValueError("the node claims to be the leader, but reports no Raft ID")
     if status.is_leader and node_id not in ("", leader):
@@ -124,7 +124,7 @@ def read_status(address: str, status: pb.RaftStatusResponse) -> NodeStatus:
 def _parse_members(entries: Iterable[pb.RaftMember]) -> tuple[RaftMember, ...]:
     members = []
     for entry in entries:
-        raft_id = _id(entry.node_id)
+        raft_id = _validate_raft_id(entry.node_id)
         if not raft_id:
             raise ValueError(f"the member at {entry.grpc_addr!r} has no ID")
         role = RaftRole.LEARNER if entry.is_learner else RaftRole.VOTER
@@ -134,7 +134,7 @@ def _parse_members(entries: Iterable[pb.RaftMember]) -> tuple[RaftMember, ...]:
     return tuple(members)
 
 
-def _id(text: str) -> str:
+def _validate_raft_id(text: str) -> str:
     if text and not (text.isascii() and text.isdigit()):
         raise ValueError(f"{text[:40]!r} is not a valid Raft ID: expected a decimal number")
     return text
@@ -152,7 +152,7 @@ def _parse_member_ip(raft_id: str, grpc_addr: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Table:
+class ServersTable:
     """The table of servers, which has the Raft ids of nodes that do not report theirs.
 
     The row of a dead server counts as alive for half a minute after its last heartbeat, and a new
@@ -164,17 +164,17 @@ class Table:
     servers: tuple[Server, ...] = ()
     warnings: tuple[str, ...] = ()
 
-    def ids(self, address: str) -> tuple[str, ...]:
+    def list_ids_at(self, address: str) -> tuple[str, ...]:
         """Return the Raft IDs of all rows with this address."""
         return tuple(row.raft_id for row in self.servers if row.address == address)
 
     def raft_id(self, address: str) -> str:
         """Return the ID registered at this address, or an empty string unless there's exactly
         one."""
-        ids = self.ids(address)
+        ids = self.list_ids_at(address)
         return ids[0] if len(ids) == 1 else ""
 
-    def contradicted(self, statuses: Iterable[NodeStatus]) -> tuple[str, ...]:
+    def describe_id_conflicts(self, statuses: Iterable[NodeStatus]) -> tuple[str, ...]:
         """Return a warning for each row whose ID differs from what the node at its address
         reports."""
         return tuple(
@@ -183,25 +183,27 @@ class Table:
             "it keeps being updated, check whether two servers share the address."
             for status in statuses
             if status.raft_id
-            for row_id in self.ids(status.address)
+            for row_id in self.list_ids_at(status.address)
             if row_id != status.raft_id
         )
 
 
-def read_table(registry: NodeRegistry | None) -> Table:
+def read_table(registry: NodeRegistry | None) -> ServersTable:
     """Read the ``servers`` table. It's empty without a registry, and a temporary failure becomes a
     warning. Raises ``MissingResource`` for a permanent failure."""
     if registry is None:
-        return Table()
+        return ServersTable()
     try:
         registered = registry.servers()
     except Transient as error:
-        return Table(warnings=(f"Could not read the servers table: {str(error).rstrip('.')}.",))
-    return Table(registered.servers, registered.unknown)
+        return ServersTable(
+            warnings=(f"Could not read the servers table: {str(error).rstrip('.')}.",)
+        )
+    return ServersTable(registered.servers, registered.unknown)
 
 
 @dataclass(frozen=True, slots=True)
-class Round:
+class StatusPoll:
     """What all nodes answered at one time.
 
     ``statuses``: of the nodes that answered.
@@ -211,7 +213,7 @@ class Round:
 
     statuses: Sequence[NodeStatus]
     unreachable: dict[str, str]
-    table: Table
+    table: ServersTable
 
     def raft_id(self, status: NodeStatus) -> str:
         """Return the ID that the node reported, or else its ID in the table, or an empty string."""
@@ -225,7 +227,7 @@ class Round:
         return [status for status in self.statuses if status.leads and status.term == term]
 
     @property
-    def because(self) -> str:
+    def why_unconfirmed(self) -> str:
         """Why a member list is not confirmed."""
         reasons = [
             f"the leader {status.address} could not confirm the list" for status in self.leaders
@@ -233,14 +235,14 @@ class Round:
         return "; ".join([*reasons, *self.unreachable.values()]) or "there is no leader"
 
 
-def view_of(poll: Round) -> RaftView:
+def build_view(poll: StatusPoll) -> RaftView:
     """Build the cluster's view. Its ``unknown`` is empty when the first contract is the only reason
     why the member list is not confirmed."""
     members, membership, warnings = _choose_member_list(poll)
     warnings = (
         *poll.table.warnings,
         *warnings,
-        *poll.table.contradicted(poll.statuses),
+        *poll.table.describe_id_conflicts(poll.statuses),
         *_describe_duplicate_ids(poll),
         *_describe_unlisted_leaders(poll, members),
     )
@@ -248,7 +250,7 @@ def view_of(poll: Round) -> RaftView:
 
 
 def _choose_member_list(
-    poll: Round,
+    poll: StatusPoll,
 ) -> tuple[tuple[RaftMember, ...], MemberListSource, tuple[str, ...]]:
     """Return the best available member list, its source, and any warnings.
 
@@ -258,13 +260,13 @@ def _choose_member_list(
     confirmed = [status for status in poll.statuses if status.confirmed and status.members]
     if confirmed:
         return (
-            max(confirmed, key=lambda status: status.fresh).members,
+            max(confirmed, key=lambda status: status.freshness).members,
             MemberListSource.CONFIRMED,
             (),
         )
     freshest = max(
         (status for status in poll.statuses if status.members),
-        key=lambda status: status.fresh,
+        key=lambda status: status.freshness,
         default=None,
     )
     if any(not status.extended for status in poll.leaders):
@@ -272,13 +274,17 @@ def _choose_member_list(
             return freshest.members, MemberListSource.INFERRED, ()
         return _infer_members(poll)
     if freshest is not None:
-        return freshest.members, MemberListSource.LOCAL, (own_list(freshest.address, poll.because),)
-    text = f"No node returned the member list ({poll.because})."
+        return (
+            freshest.members,
+            MemberListSource.LOCAL,
+            (describe_unconfirmed_list(freshest.address, poll.why_unconfirmed),),
+        )
+    text = f"No node returned the member list ({poll.why_unconfirmed})."
     return (), MemberListSource.UNKNOWN, (text,)
 
 
 def _infer_members(
-    poll: Round,
+    poll: StatusPoll,
 ) -> tuple[tuple[RaftMember, ...], MemberListSource, tuple[str, ...]]:
     """Infer the members of a first-contract cluster from the nodes that responded.
 
@@ -296,27 +302,27 @@ def _infer_members(
                 )
             continue
         if not (raft_id := poll.raft_id(status)):
-            table_ids = ", ".join(poll.table.ids(status.address)) or "none"
+            table_ids = ", ".join(poll.table.list_ids_at(status.address)) or "none"
             warnings.append(
                 f"The Raft ID of {status.address} is unknown, because its SnakeTron version does "
                 "not report one. Wait until the servers table has exactly one ID for that address "
                 f"(currently: {table_ids})."
             )
             continue
-        is_learner = status.last_index - status.applied_index >= LEARNS
+        is_learner = status.last_index - status.applied_index >= MIN_LEARNER_LAG_ENTRIES
         role = RaftRole.LEARNER if is_learner else RaftRole.VOTER
         members.append(RaftMember(raft_id, status.address, role))
     warnings += [
         f"The servers table lists {address} as alive, but its voting status is unknown: {reason}. "
         "Wait until the node responds or its last heartbeat is 30 s old."
         for address, reason in poll.unreachable.items()
-        if poll.table.ids(address)
+        if poll.table.list_ids_at(address)
     ]
     return tuple(members), MemberListSource.INFERRED, tuple(warnings)
 
 
 def _index_reports_by_address(
-    poll: Round, members: Sequence[RaftMember]
+    poll: StatusPoll, members: Sequence[RaftMember]
 ) -> dict[str, MemberStatus]:
     """Map each node's address to its status. A node with an unknown ID takes the ID of the only
     member listed at its address, and is otherwise left out."""
@@ -329,11 +335,11 @@ def _index_reports_by_address(
     reports = {}
     for status in poll.statuses:
         if raft_id := poll.raft_id(status) or id_by_address.get(status.address, ""):
-            reports[status.address] = status.report(raft_id)
+            reports[status.address] = status.to_member_status(raft_id)
     return reports
 
 
-def _describe_unlisted_leaders(poll: Round, members: Sequence[RaftMember]) -> list[str]:
+def _describe_unlisted_leaders(poll: StatusPoll, members: Sequence[RaftMember]) -> list[str]:
     """Return a warning for each node that leads and is not in the member list."""
     member_ids = {member.raft_id for member in members}
     return [
@@ -345,7 +351,7 @@ def _describe_unlisted_leaders(poll: Round, members: Sequence[RaftMember]) -> li
     ]
 
 
-def _describe_duplicate_ids(poll: Round) -> list[str]:
+def _describe_duplicate_ids(poll: StatusPoll) -> list[str]:
     """Return a warning for each id that several nodes claim."""
     id_counts = Counter(status.raft_id for status in poll.statuses if status.raft_id)
     warnings = []
@@ -376,7 +382,7 @@ class SnaketronNodes:
         self._registry = registry
 
     @functools.cached_property
-    def table(self) -> Table:
+    def table(self) -> ServersTable:
         """The table of servers."""
         return read_table(self._registry)
 
@@ -391,40 +397,40 @@ class SnaketronNodes:
                 {},
                 (*self.table.warnings, "There are no node addresses to query."),
             )
-        results = in_parallel(self.ask, addresses)
+        results = in_parallel(self.fetch_status, addresses)
         statuses = [result for result in results if isinstance(result, NodeStatus)]
         unreachable = {
             address: result
             for address, result in zip(addresses, results, strict=True)
             if isinstance(result, str)
         }
-        return view_of(Round(statuses, unreachable, self.table))
+        return build_view(StatusPoll(statuses, unreachable, self.table))
 
-    def ask(self, address: str) -> NodeStatus | str:
+    def fetch_status(self, address: str) -> NodeStatus | str:
         """Fetch a node's status, or return an error message."""
         try:
-            status = relay.status(address, self.port, self.timeout)
-            return read_status(address, status)
+            status = relay.fetch_status(address, self.port, self.timeout)
+            return parse_status(address, status)
         except Declined as error:
-            return declined(address, error)
+            return describe_grpc_error(address, error)
         except (NotSent, NoReply) as error:
             return f"{address}: {error}"
         except ValueError as error:
             return f"{address} returned an invalid status ({error})"
 
-    def rows(self, address: str) -> str:
+    def describe_rows(self, address: str) -> str:
         """Describe what the ``servers`` table has for this address, for an error message."""
         if self._registry is None:
             return "no servers table is configured"
-        ids = ", ".join(self.table.ids(address)) or "none"
+        ids = ", ".join(self.table.list_ids_at(address)) or "none"
         return " ".join(self.table.warnings) or f"IDs in the servers table: {ids}"
 
     def change(self, address: str, call: Call) -> ChangeReply:
         """Ask one node for a change. Raises ``NotSent``, ``NoReply`` or ``Declined``."""
-        return relay.change(address, self.port, call, self.timeout)
+        return relay.send_change(address, self.port, call, self.timeout)
 
 
-def declined(address: str, error: Declined) -> str:
+def describe_grpc_error(address: str, error: Declined) -> str:
     """Describe a gRPC status other than OK."""
     hint = f" ({_HINTS[error.code]})" if error.code in _HINTS else ""
     return f"{address} returned {error.code} {str(error)[:LONGEST_TEXT]!r}{hint}"
@@ -445,7 +451,7 @@ class Server:
 
 
 @dataclass(frozen=True, slots=True)
-class Registered:
+class RegisteredServers:
     """What the registry holds now.
 
     ``servers``: the entries of nodes that are alive.
@@ -459,5 +465,5 @@ class Registered:
 class NodeRegistry(Protocol):
     """Where the service's nodes register themselves."""
 
-    def servers(self) -> Registered:
+    def servers(self) -> RegisteredServers:
         """List the live servers. Raises ``MissingResource`` when another try cannot help."""

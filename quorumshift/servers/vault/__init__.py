@@ -42,7 +42,7 @@ class Vault(ServerKind):
         newer_may_lead=False,  # a newer active node may change what is stored
     )
 
-    def one_way(self, settings: Settings) -> IrreversibleUpgrades:
+    def find_irreversible_upgrades(self, settings: Settings) -> IrreversibleUpgrades:
         """Declare even patch upgrades irreversible, because Vault must not fail over to an older
         release. Starting a newer standby is still reversible, since a standby converts no data."""
         from quorumshift.guard.model.versions import PATCH, IrreversibleUpgrades
@@ -84,12 +84,12 @@ class Vault(ServerKind):
         raft = VaultRaft(client, self.full_capabilities, managed=options.change, known=addresses)
         return raft, NodeApi(self.manual, self.manual, blue_green=False, aimed_transfer=False)
 
-    def judge_container(
+    def check_container(
         self, container: Mapping[str, Any], serving: Mapping[str, Any]
     ) -> Iterable[Finding]:
-        from quorumshift.servers.vault.unsafe_settings import judge
+        from quorumshift.servers.vault.unsafe_settings import check_container
 
-        return judge(container, serving)
+        return check_container(container, serving)
 
 
 KIND = Vault()

@@ -24,13 +24,13 @@ from quorumshift.adapters.connection import (
 )
 from quorumshift.adapters.http import SUCCESS, request
 from quorumshift.domain.errors import SnapshotFailed
-from quorumshift.servers.snapshots import PIECE, failures
+from quorumshift.servers.snapshots import CHUNK_BYTES, translate_download_errors
 from quorumshift.servers.vault.config import Login
 
 RAFT = "sys/storage/raft"
-SECONDS = 2.0
+REQUEST_SECONDS = 2.0
 """The limit for a call that one node answers by itself, or with one entry in the log."""
-LONG_SECONDS = 10.0
+SLOW_REQUEST_SECONDS = 10.0
 """The limit for a change of the members, and for a call for which Vault asks KMS or STS."""
 _LAST_FILE, _TAIL = b"SHA256SUMS.sealed", 16_384
 """The last file in a snapshot's archive, and within how many bytes of the end its name is."""
@@ -84,16 +84,16 @@ class VaultClient:
         self._login = login or Login()
         self._token = ""
 
-    def public(
-        self, address: str, path: str, body: Json | None = None, seconds: float = SECONDS
+    def call_without_token(
+        self, address: str, path: str, body: Json | None = None, seconds: float = REQUEST_SECONDS
     ) -> Reply:
         """Send a GET, or a POST if there's a body. No token is sent, so this is safe for a node
         that hasn't been identified yet. Raises ``CallFailed``."""
         with self._open_request(address, path, body, seconds, "") as response:
             return _parse_reply(response)
 
-    def data(
-        self, address: str, path: str, body: Json | None = None, seconds: float = SECONDS
+    def call_with_token(
+        self, address: str, path: str, body: Json | None = None, seconds: float = REQUEST_SECONDS
     ) -> Json:
         """Send an authenticated GET, or a POST if there's a body. Return the response's
         ``data``."""
@@ -109,11 +109,11 @@ class VaultClient:
         """
         unpacker = zlib.decompressobj(wbits=zlib.MAX_WBITS | 16)  # 16 selects gzip
         tail = b""
-        with failures(address, seconds):
+        with translate_download_errors(address, seconds):
             self.access.refresh(seconds)
             try:
                 with self._open_with_token(address, f"{RAFT}/snapshot", None, seconds) as response:
-                    while piece := response.read(PIECE):
+                    while piece := response.read(CHUNK_BYTES):
                         tail = (tail + unpacker.decompress(piece))[-_TAIL:]
                         yield piece
             except Denied as error:
@@ -147,8 +147,8 @@ class VaultClient:
                 return token
             raise Denied('Vault requires a token. Store one under the "token" key of raft.secret.')
         try:
-            reply = self.public(
-                address, f"auth/{login.mount}/login", _build_iam_login(login), LONG_SECONDS
+            reply = self.call_without_token(
+                address, f"auth/{login.mount}/login", _build_iam_login(login), SLOW_REQUEST_SECONDS
             )
         except Failed as error:
             refused = error.status in (HTTPStatus.BAD_REQUEST, HTTPStatus.FORBIDDEN)

@@ -30,12 +30,12 @@ from quorumshift.adapters.connection import (
 from quorumshift.domain.cluster.observation import RaftView, quorum
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.servers.changes import LOOK_AGAIN
-from quorumshift.servers.statuses import UnreachableReason, ip_address, view_if_unqueryable
+from quorumshift.servers.changes import RETRY_ADVICE
+from quorumshift.servers.statuses import UnreachableReason, normalize_ip, view_if_unqueryable
 from quorumshift.servers.vault.client import (
-    LONG_SECONDS,
     RAFT,
-    SECONDS,
+    REQUEST_SECONDS,
+    SLOW_REQUEST_SECONDS,
     Denied,
     Failed,
     Json,
@@ -46,8 +46,8 @@ from quorumshift.servers.vault.view import (
     Peer,
     Status,
     Survey,
-    own_cluster,
-    view_of,
+    build_view,
+    find_main_cluster_id,
     why_older,
     why_unusable,
 )
@@ -99,22 +99,22 @@ class VaultRaft:
         """Query the nodes, and return the member list and each node's health."""
         if view := view_if_unqueryable(addresses, self._client.access.refresh):
             return view
-        return view_of(self._survey_nodes(addresses), managed=self._managed)
+        return build_view(self._survey_nodes(addresses), managed=self._managed)
 
     def why_unreachable(self, address: str) -> str:
         """Return why a node's status can't be read, or an empty string."""
-        status = self._ask(address)
+        status = self._query_node(address)
         return status.why if isinstance(status, UnreachableReason) else ""
 
     def _survey_nodes(self, addresses: Sequence[str]) -> Survey:
         """Read each node's status, then the active node's member list, and fill in missing node
         IDs. If several nodes claim to be active, use the one with the longest log."""
-        answers = in_parallel(self._ask, list(dict.fromkeys(addresses)))
+        answers = in_parallel(self._query_node, list(dict.fromkeys(addresses)))
         statuses = tuple(node for node in answers if isinstance(node, Status))
         survey = Survey(
             statuses, tuple(node for node in answers if isinstance(node, UnreachableReason))
         )
-        cluster = own_cluster(statuses)
+        cluster = find_main_cluster_id(statuses)
         claimants = (node for node in statuses if node.active_since and node.cluster == cluster)
         if active := max(claimants, key=lambda node: node.last_index, default=None):
             survey = replace(survey, active=active)
@@ -124,7 +124,7 @@ class VaultRaft:
             survey, statuses=tuple(with_ids.values()), active=active and with_ids[active]
         )
 
-    def _ask(self, address: str) -> Status | UnreachableReason:
+    def _query_node(self, address: str) -> Status | UnreachableReason:
         """Return a node's status, or why it couldn't be read."""
         try:
             return self._read_status(address)
@@ -134,7 +134,9 @@ class VaultRaft:
             return UnreachableReason(f"{address}: {error}", denied=(address, str(error)))
         except CallFailed as error:
             sent_plaintext = not (isinstance(error, NotSent) or self._client.access.speaks_tls)
-            needs_tls = sent_plaintext and speaks_tls(address, self._client.port, SECONDS / 4)
+            needs_tls = sent_plaintext and speaks_tls(
+                address, self._client.port, REQUEST_SECONDS / 4
+            )
             hint = _PROXY_PROTOCOL if isinstance(error, Closed) and not needs_tls else ""
             return UnreachableReason(
                 f"{address}: {error}{hint}",
@@ -147,7 +149,7 @@ class VaultRaft:
             )
 
     def _read_status(self, address: str) -> Status:
-        reply = self._client.public(address, "sys/seal-status")
+        reply = self._client.call_without_token(address, "sys/seal-status")
         seal = reply.body
         status = Status(
             address=address,
@@ -161,7 +163,7 @@ class VaultRaft:
         )
         if status.sealed:
             return status
-        leader = self._client.public(address, "sys/leader").body
+        leader = self._client.call_without_token(address, "sys/leader").body
         is_active = leader["is_self"] is True
         return replace(
             status,
@@ -179,7 +181,9 @@ class VaultRaft:
         try:
             self._check_capabilities(address)
             survey = replace(survey, peers=self._read_peers(address), term=self._read_term(address))
-            self._client.data(address, _CUBBYHOLE, {"purpose": "confirms the member list"})
+            self._client.call_with_token(
+                address, _CUBBYHOLE, {"purpose": "confirms the member list"}
+            )
             if self._read_peers(address) == survey.peers and self._is_still_active(active):
                 nodes = {node.address: node for node in survey.statuses}
                 statuses = in_parallel(
@@ -217,19 +221,21 @@ class VaultRaft:
             if time.monotonic() >= deadline:
                 return replace(node, follows="")
             time.sleep(_POLL_SECONDS)
-            latest = self._ask(node.address)
+            latest = self._query_node(node.address)
             node = latest if isinstance(latest, Status) else node
         return replace(node, follows=active.follows)
 
     def _is_still_active(self, active: Status) -> bool:
-        latest = self._ask(active.address)
+        latest = self._query_node(active.address)
         return isinstance(latest, Status) and latest.active_since == active.active_since
 
     def _check_capabilities(self, address: str) -> None:
         """Raise ``Denied`` now if the token lacks a capability that a deployment would need
         later."""
         needed = _REQUIRED_CAPABILITIES | (_MANAGED_CAPABILITIES if self._managed else {})
-        granted = self._client.data(address, "sys/capabilities-self", {"paths": list(needed)})
+        granted = self._client.call_with_token(
+            address, "sys/capabilities-self", {"paths": list(needed)}
+        )
         missing = [
             f"{capability} on {path}"
             for path, capabilities in needed.items()
@@ -245,14 +251,14 @@ class VaultRaft:
     def _read_peers(self, address: str) -> tuple[Peer, ...]:
         return tuple(
             Peer(str(server["node_id"]), endpoint(server["address"])[0], server["voter"] is True)
-            for server in self._client.data(address, _MEMBERS_PATH)["config"]["servers"]
+            for server in self._client.call_with_token(address, _MEMBERS_PATH)["config"]["servers"]
         )
 
     def _read_term(self, address: str) -> int:
         """Return the Raft term, or 0. Only autopilot reports it, and may be off or still
         starting."""
         try:
-            state = self._client.data(address, _AUTOPILOT_PATH)
+            state = self._client.call_with_token(address, _AUTOPILOT_PATH)
             return int(state["servers"][state["leader"]]["last_term"])
         except (Failed, KeyError):
             return 0
@@ -265,7 +271,7 @@ class VaultRaft:
         survey, active = self._require_confirmed_survey(action, [*via, address])
         node = next((status for status in survey.statuses if status.address == address), None)
         if node is None:
-            raise Transient(f"Cannot {action}: {self.why_unreachable(address)}. {LOOK_AGAIN}")
+            raise Transient(f"Cannot {action}: {self.why_unreachable(address)}. {RETRY_ADVICE}")
         is_listed = any(peer.node_id == node.node_id for peer in survey.peers)
         if is_listed and node.initialized:
             return
@@ -283,10 +289,12 @@ class VaultRaft:
             }
         try:
             if access.speaks_tls:
-                body["leader_tls_servername"] = name_at(host, port, LONG_SECONDS, access.security)
-            self._client.public(address, f"{RAFT}/join", body, LONG_SECONDS)
+                body["leader_tls_servername"] = name_at(
+                    host, port, SLOW_REQUEST_SECONDS, access.security
+                )
+            self._client.call_without_token(address, f"{RAFT}/join", body, SLOW_REQUEST_SECONDS)
         except CallFailed as error:
-            raise Transient(f"Cannot {action}: {error}. {LOOK_AGAIN}") from None
+            raise Transient(f"Cannot {action}: {error}. {RETRY_ADVICE}") from None
 
     def promote(self, raft_id: str, via: Sequence[str]) -> None:
         """Refuse: Vault has no such call."""
@@ -303,27 +311,28 @@ class VaultRaft:
             return
         if all(peer.node_id != raft_id for peer in survey.peers):
             raise ChangeRefused(f"Cannot {action}: member not found")
-        if older := survey.older_voters():
+        if older := survey.list_older_voters():
             raise ChangeRefused(
                 f"Cannot {action}: Vault could elect any voter, and {older[0].address} "
                 f"{why_older(older[0], active)}"
             )
         # Raft picks the voter with the longest log. That may be a sealed one that has just joined,
         # or one whose version we do not know because it was not asked.
-        if len(survey.working()) < len(survey.peers):
+        if len(survey.list_working_voters()) < len(survey.peers):
             raise Transient(
-                f"Cannot {action}: Vault could elect any voter, and only {len(survey.working())} "
-                f"of {len(survey.peers)} members are ready to take over. {LOOK_AGAIN}"
+                f"Cannot {action}: Vault could elect any voter, "
+                f"and only {len(survey.list_working_voters())} "
+                f"of {len(survey.peers)} members are ready to take over. {RETRY_ADVICE}"
             )
         if self._read_seconds_active(action, active) <= _PAUSE_AFTER_STEP_DOWN:
             raise Transient(
                 f"Cannot {action} yet: {active.address} has just become active, and the previous "
                 f"active node cannot take over again for {_PAUSE_AFTER_STEP_DOWN:g} s. "
-                f"{LOOK_AGAIN}"
+                f"{RETRY_ADVICE}"
             )
-        self._change(action, active, _STEP_DOWN, {})
+        self._send_change(action, active, _STEP_DOWN, {})
         # Vault answers before it steps down, and the caller would ask again.
-        deadline = time.monotonic() + SECONDS
+        deadline = time.monotonic() + REQUEST_SECONDS
         while time.monotonic() < deadline and self._is_still_active(active):
             time.sleep(_POLL_SECONDS)
 
@@ -339,15 +348,15 @@ class VaultRaft:
                 f"Cannot {action}: that member is now the leader. Check the cluster's status first"
             )
         voters = sum(peer.votes and peer.node_id != raft_id for peer in survey.peers)
-        working = sum(node.node_id != raft_id for node in survey.working())
+        working = sum(node.node_id != raft_id for node in survey.list_working_voters())
         if working < quorum(voters):
             raise Transient(
                 f"Cannot {action}: only {working} of the other {voters} voters are healthy. "
-                f"{LOOK_AGAIN}"
+                f"{RETRY_ADVICE}"
             )
-        self._change(action, active, _REMOVE_PATH, {"server_id": raft_id})
+        self._send_change(action, active, _REMOVE_PATH, {"server_id": raft_id})
 
-    def _require_confirmed_survey(self, what: str, via: Sequence[str]) -> tuple[Survey, Status]:
+    def _require_confirmed_survey(self, action: str, via: Sequence[str]) -> tuple[Survey, Status]:
         """Survey all members before a change, and return the survey and the active node.
 
         Raises ``ChangeRefused`` for an unsupported cluster, and ``Transient`` for an unconfirmed
@@ -356,31 +365,33 @@ class VaultRaft:
         self._client.access.refresh()
         via = [*via, *self._known]
         survey = self._survey_nodes(via)
-        silent_hosts = {peer.host for peer in survey.peers if not survey.status(peer.node_id)}
+        silent_hosts = {peer.host for peer in survey.peers if not survey.find_status(peer.node_id)}
         if unqueried_hosts := silent_hosts - set(via):
             survey = self._survey_nodes([*via, *sorted(unqueried_hosts)])
-        view = view_of(survey, managed=self._managed)
+        view = build_view(survey, managed=self._managed)
         if view.unsupported:
-            raise ChangeRefused(f"Cannot {what}. {' '.join(view.unsupported)}")
+            raise ChangeRefused(f"Cannot {action}. {' '.join(view.unsupported)}")
         if not (survey.active and survey.confirmed):
-            raise Transient(f"Cannot {what}. {view.unknown[0]} {LOOK_AGAIN}")
+            raise Transient(f"Cannot {action}. {view.unknown[0]} {RETRY_ADVICE}")
         return survey, survey.active
 
     def _read_seconds_active(self, action: str, active: Status) -> float:
         """Return a lower bound on how long the node has been active, by its own clock."""
         try:
-            now = self._client.public(active.address, "sys/health").body["server_time_utc"]
+            now = self._client.call_without_token(active.address, "sys/health").body[
+                "server_time_utc"
+            ]
             return int(now) - datetime.fromisoformat(active.active_since).timestamp()
         except (CallFailed, *_PARSE_ERRORS) as error:
-            raise Transient(f"Cannot {action}: {active.address}: {error}. {LOOK_AGAIN}") from None
+            raise Transient(f"Cannot {action}: {active.address}: {error}. {RETRY_ADVICE}") from None
 
-    def _change(self, what: str, active: Status, path: str, body: Json) -> None:
+    def _send_change(self, action: str, active: Status, path: str, body: Json) -> None:
         try:
-            self._client.data(active.address, path, body, LONG_SECONDS)
+            self._client.call_with_token(active.address, path, body, SLOW_REQUEST_SECONDS)
         except Denied as error:
-            raise ChangeRefused(f"Cannot {what}. {error}") from None
+            raise ChangeRefused(f"Cannot {action}. {error}") from None
         except CallFailed as error:
-            raise Transient(f"Cannot {what}: {active.address}: {error}. {LOOK_AGAIN}") from None
+            raise Transient(f"Cannot {action}: {active.address}: {error}. {RETRY_ADVICE}") from None
 
 
 def _why_not_admitted(node: Status, active: Status, is_listed: bool) -> str:
@@ -414,7 +425,7 @@ def _fill_in_node_id(node: Status, peers: Sequence[Peer]) -> Status:
 def _resolve_host(host: str) -> set[str]:
     """Return the host itself, and any IP addresses that it resolves to."""
     try:
-        records = () if ip_address(host) else socket.getaddrinfo(host, None)
+        records = () if normalize_ip(host) else socket.getaddrinfo(host, None)
     except (OSError, UnicodeError):
         records = ()
     return {host, *(str(socket_address[0]) for *_, socket_address in records)}

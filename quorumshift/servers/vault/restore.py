@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from quorumshift.domain.recovery.quorum_recovery import ManualStep
-from quorumshift.servers.restore import FILE, Target
+from quorumshift.servers.restore import SNAPSHOT_FILE, RestoreTarget
 
 
-def steps(target: Target) -> list[ManualStep]:
+def steps(target: RestoreTarget) -> list[ManualStep]:
     """List the manual steps that send the snapshot to the active node. Without ``-force``, Vault
     rejects a snapshot that it can't unseal."""
     return [
@@ -17,6 +17,6 @@ def steps(target: Target) -> list[ManualStep]:
         ManualStep(
             "Set VAULT_ADDR to the active node's address and VAULT_TOKEN to its root token. Then "
             "run this command, and use the old cluster's tokens and recovery keys afterwards.",
-            (f"vault operator raft snapshot restore {FILE}",),
+            (f"vault operator raft snapshot restore {SNAPSHOT_FILE}",),
         ),
     ]

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from quorumshift.domain.cluster.policy import Finding
-from quorumshift.servers.vault.versions import SUPPORTED, is_older, is_supported, parse
+from quorumshift.servers.vault.versions import SUPPORTED, is_older, is_supported, parse_version
 
 Json = Mapping[str, Any]
 _OFFICIAL = re.compile(r"(?:^|/)hashicorp/vault:([^@]+)")
@@ -25,7 +25,7 @@ _FAILS_WITHOUT_PARAMETER = {
 """Maps a parameter of ``sys/health`` to when the health check fails without it."""
 
 
-def judge(container: Json, serving: Json) -> Iterator[Finding]:
+def check_container(container: Json, serving: Json) -> Iterator[Finding]:
     """Yield the problems with a container's version, command, configuration and health check.
     ``serving`` is the container definition that it replaces."""
     version, old_version = _parse_official_version(container), _parse_official_version(serving)
@@ -64,7 +64,7 @@ def judge(container: Json, serving: Json) -> Iterator[Finding]:
 
 def _parse_official_version(container: Json) -> str:
     match = _OFFICIAL.search(container.get("image", ""))
-    return match[1] if match and parse(match[1]) else ""
+    return match[1] if match and parse_version(match[1]) else ""
 
 
 def _check_health_command(command: str) -> Iterator[Finding]:

@@ -13,17 +13,17 @@ OLDEST, TOO_NEW = (1, 14), (3,)
 SUPPORTED = "1.14 to 2.x"
 
 
-def parse(text: str) -> Version:
+def parse_version(text: str) -> Version:
     """Return the numbers of a version such as ``1.21.4+ent``, or an empty tuple for other text."""
     match = re.match(r"\d+(\.\d+){1,2}(?![\d.])", text)
     return tuple(map(int, match[0].split("."))) if match else ()
 
 
 def is_supported(text: str) -> bool:
-    return OLDEST <= parse(text) < TOO_NEW
+    return OLDEST <= parse_version(text) < TOO_NEW
 
 
 def is_older(text: str, than: str) -> bool:
     """Whether the first version is known to be older. The tag ``1.21`` may be any ``1.21.x``."""
-    version, other = parse(text), parse(than)
+    version, other = parse_version(text), parse_version(than)
     return version[: len(other)] < other[: len(version)]

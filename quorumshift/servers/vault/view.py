@@ -25,7 +25,12 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.text import comma_list
-from quorumshift.servers.statuses import NodeStatus, UnreachableReason, tls_troubles, with_addresses
+from quorumshift.servers.statuses import (
+    NodeStatus,
+    UnreachableReason,
+    describe_tls_problems,
+    resolve_member_addresses,
+)
 from quorumshift.servers.vault.versions import SUPPORTED, is_older, is_supported
 
 
@@ -80,26 +85,26 @@ class Survey:
         """Whether a quorum has committed :attr:`peers`."""
         return bool(self.peers) and not self.unconfirmed
 
-    def status(self, node_id: str) -> Status | None:
+    def find_status(self, node_id: str) -> Status | None:
         """The status of this node, if it answered."""
         return next((node for node in self.statuses if node.node_id == node_id), None)
 
-    def working(self) -> list[Status]:
+    def list_working_voters(self) -> list[Status]:
         """The nodes that have a vote, and are or follow the active node."""
-        voters = (self.status(peer.node_id) for peer in self.peers if peer.votes)
+        voters = (self.find_status(peer.node_id) for peer in self.peers if peer.votes)
         return [
             node for node in voters if node and self.active and node.follows == self.active.follows
         ]
 
-    def older_voters(self) -> list[Status]:
+    def list_older_voters(self) -> list[Status]:
         """Return the voters that run an older version than the active node, and so must not be
         elected."""
-        voters = (self.status(peer.node_id) for peer in self.peers if peer.votes)
+        voters = (self.find_status(peer.node_id) for peer in self.peers if peer.votes)
         newest = self.active.version if self.active else ""
         return [node for node in voters if node and is_older(node.version, newest)]
 
 
-def own_cluster(statuses: Sequence[Status]) -> str:
+def find_main_cluster_id(statuses: Sequence[Status]) -> str:
     """Return the most common cluster ID, or an empty string if there's a tie or no node has one."""
     ranked = Counter(node.cluster for node in statuses if node.cluster).most_common()
     if not ranked:
@@ -108,10 +113,10 @@ def own_cluster(statuses: Sequence[Status]) -> str:
     return cluster_id if all(size > other_size for _, other_size in others) else ""
 
 
-def view_of(survey: Survey, *, managed: bool) -> RaftView:
+def build_view(survey: Survey, *, managed: bool) -> RaftView:
     """Build the member list and each node's health from a survey, setting aside nodes of other
     clusters. ``managed`` means managed membership."""
-    cluster = own_cluster(survey.statuses)
+    cluster = find_main_cluster_id(survey.statuses)
     foreign = {
         node.address: (
             "was initialized as a separate cluster (stop the node, and run `vault operator init` "
@@ -128,7 +133,7 @@ def view_of(survey: Survey, *, managed: bool) -> RaftView:
     # Autopilot may give a non-voter its vote at any moment, even a dead one.
     listed = [RaftMember(peer.node_id, peer.host, RaftRole.VOTER) for peer in survey.peers]
     located = [NodeStatus(address, cluster, report, None) for address, report in reports.items()]
-    members, warnings = with_addresses(listed, located)
+    members, warnings = resolve_member_addresses(listed, located)
     if survey.confirmed:
         membership, unknown = MemberListSource.CONFIRMED, warnings
     else:
@@ -148,7 +153,7 @@ def _find_warnings(survey: Survey, cluster: str) -> dict[str, str]:
         if node.refused == HTTPStatus.TOO_MANY_REQUESTS or any(node.denied)
     }
     # A node may not learn of its removal. One that hides its id could be any silent member.
-    all_answer = survey.confirmed and all(survey.status(peer.node_id) for peer in survey.peers)
+    all_answer = survey.confirmed and all(survey.find_status(peer.node_id) for peer in survey.peers)
     listed = {peer.node_id for peer in survey.peers}
     for node in survey.statuses:
         if node.removed or (all_answer and node.cluster == cluster and node.node_id not in listed):
@@ -215,8 +220,8 @@ def _explain_unhealthy(node: Status, survey: Survey, managed: bool) -> str:
     # A static member has no admission check, so only reporting it as unhealthy stops a downgrade.
     # But an election during an upgrade also leaves older voters, and that upgrade must continue.
     # So older voters count as unhealthy only if the others form a quorum.
-    older = [] if managed else survey.older_voters()
-    others = [voter for voter in survey.working() if voter not in older]
+    older = [] if managed else survey.list_older_voters()
+    others = [voter for voter in survey.list_working_voters() if voter not in older]
     if survey.active and node in older and len(others) >= quorum(len(survey.peers)):
         return why_older(node, survey.active)
     return ""
@@ -226,7 +231,9 @@ def _explain_missing_member_list(survey: Survey) -> str:
     nodes = survey.statuses
     if survey.denied:
         return "Vault did not return the member list."
-    if len({node.cluster for node in nodes if node.cluster}) > 1 and not own_cluster(nodes):
+    if len({node.cluster for node in nodes if node.cluster}) > 1 and not find_main_cluster_id(
+        nodes
+    ):
         sides = comma_list(f"{node.address} ({node.cluster})" for node in nodes if node.cluster)
         return (
             f"The nodes are in different Vault clusters: {sides}. Stop the nodes that are not in "
@@ -266,4 +273,4 @@ def _list_unsupported_reasons(survey: Survey, managed: bool) -> tuple[str, ...]:
         )
     if not survey.statuses:
         reasons += [node.denied[1] for node in survey.unreachable if any(node.denied)][:1]
-    return (*reasons, *tls_troubles(survey.unreachable))
+    return (*reasons, *describe_tls_problems(survey.unreachable))

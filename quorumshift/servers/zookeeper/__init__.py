@@ -43,7 +43,7 @@ class ZooKeeper(ServerKind):
     )
 
     def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
-        return _client(settings.raft_port, access, managed=settings.membership != STATIC)
+        return _build_client(settings.raft_port, access, managed=settings.membership != STATIC)
 
     def snapshots(self, settings: Settings, access: Access) -> SnapshotSource:
         from quorumshift.servers.zookeeper.snapshots import AdminServer
@@ -74,12 +74,12 @@ class ZooKeeper(ServerKind):
     variables = ("ZOO_MY_ID", "ZOO_SERVERS", "ZOOKEEPER_SERVER")
     has_raft_check = True
 
-    def judge_container(
+    def check_container(
         self, container: Mapping[str, Any], serving: Mapping[str, Any]
     ) -> Iterable[Finding]:
-        from quorumshift.servers.zookeeper.revisions import judge
+        from quorumshift.servers.zookeeper.revisions import check_container
 
-        return judge(container, serving)
+        return check_container(container, serving)
 
     def raft_check(
         self, options: Namespace, nodes: Nodes, access: Access
@@ -91,11 +91,11 @@ class ZooKeeper(ServerKind):
                 "the spare ZooKeeper node needs its own IP address, because it uses the same "
                 "ports as the other nodes"
             )
-        raft = _client(nodes.port, access, managed=options.change)
+        raft = _build_client(nodes.port, access, managed=options.change)
         return raft, NodeApi(self.manual, self.manual, blue_green=False)
 
 
-def _client(port: int, access: Access, *, managed: bool) -> CheckedRaft:
+def _build_client(port: int, access: Access, *, managed: bool) -> CheckedRaft:
     try:
         from quorumshift.servers.zookeeper.client import ZooKeeperClient
     except ImportError:

@@ -100,7 +100,7 @@ class ZooKeeperClient:
         self.port = port
         self.access = access or Access()
 
-    def word(self, address: str, word: str, deadline: Deadline) -> str:
+    def run_command(self, address: str, word: str, deadline: Deadline) -> str:
         """Send a four-letter command, such as ``srvr``, and return the response."""
         with self._connect(address, deadline) as connection:
             connection.sendall(word.encode())

@@ -20,8 +20,8 @@ from quorumshift.adapters.connection import CallFailed, Deadline, url_host
 from quorumshift.domain.cluster.observation import RaftView, quorum
 from quorumshift.domain.cluster.replica_consistency import Comparison
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.servers.changes import LOOK_AGAIN, READ_THE_LOG, refuse_if_leader
-from quorumshift.servers.statuses import UnreachableReason, find
+from quorumshift.servers.changes import CHECK_LOG_ADVICE, RETRY_ADVICE, refuse_if_leader
+from quorumshift.servers.statuses import UnreachableReason, locate_member
 from quorumshift.servers.zookeeper import KIND
 from quorumshift.servers.zookeeper.client import ZooKeeperClient
 from quorumshift.servers.zookeeper.copies import ZooKeeperCopies
@@ -32,7 +32,7 @@ _IDS = range(1, 255)
 
 
 class ZooKeeperRaft:
-    """An ensemble (implements :class:`~quorumshift.ports.RaftControl`). ``timeout`` and
+    """An ensemble (implements :class:`~quorumshift.ports.raft.RaftControl`). ``timeout`` and
     ``managed``: see :class:`Nodes`."""
 
     dialect = KIND.full_capabilities
@@ -64,7 +64,7 @@ class ZooKeeperRaft:
         ensemble = leader.ensemble
         for raft_id, server in ensemble.servers.items():
             if server.host == address:
-                if not server.votes or find(raft_id, view)[0]:
+                if not server.votes or locate_member(raft_id, view)[0]:
                     return
                 raise ChangeRefused(
                     f"Cannot {action}: member {raft_id} already has that address. Remove that "
@@ -77,7 +77,7 @@ class ZooKeeperRaft:
         raft_id = str(free_ids[ensemble.version % len(free_ids)])
         template = ensemble.servers[min(ensemble.voters)]
         client = f";{url_host(address)}:{template.client.rpartition(':')[2]}"
-        line = _line(raft_id, Server(address, template.ports, client, votes=False))
+        line = _format_server_line(raft_id, Server(address, template.ports, client, votes=False))
         self._reconfigure(action, leader, line, "", lambda updated: raft_id in updated.servers)
 
     def promote(self, raft_id: str, via: Sequence[str]) -> None:
@@ -89,12 +89,12 @@ class ZooKeeperRaft:
             raise ChangeRefused(f"Cannot {action}: member not found. Check the current member list")
         if server.votes:
             return
-        if find(raft_id, view)[0] is None:
+        if locate_member(raft_id, view)[0] is None:
             raise Transient(
-                f"Cannot {action}: the member has not started, or is not in sync. {LOOK_AGAIN}"
+                f"Cannot {action}: the member has not started, or is not in sync. {RETRY_ADVICE}"
             )
         _require_quorum(action, leader.ensemble.voters | {raft_id}, view)
-        line = _line(raft_id, replace(server, votes=True))
+        line = _format_server_line(raft_id, replace(server, votes=True))
         self._reconfigure(action, leader, line, "", lambda updated: raft_id in updated.voters)
 
     def transfer(self, raft_id: str, via: Sequence[str]) -> None:
@@ -117,16 +117,16 @@ class ZooKeeperRaft:
                 action, leader, "", raft_id, lambda updated: raft_id not in updated.servers
             )
 
-    def _require_leader(self, what: str, via: Sequence[str]) -> tuple[RaftView, Status]:
+    def _require_leader(self, action: str, via: Sequence[str]) -> tuple[RaftView, Status]:
         """Observe the ensemble before a change, and return the view and the leader's status. Raise
         unless the leader confirms the member list. ``action`` describes the change for errors."""
         view, source = self._nodes.observe(via)
         if view.unsupported:
-            raise ChangeRefused(f"Cannot {what}: {' '.join(view.unsupported)}")
+            raise ChangeRefused(f"Cannot {action}: {' '.join(view.unsupported)}")
         if source is None or view.unknown:
-            raise Transient(f"Cannot {what}: {' '.join(view.unknown)} {LOOK_AGAIN}")
+            raise Transient(f"Cannot {action}: {' '.join(view.unknown)} {RETRY_ADVICE}")
         if source.mode != "leader":
-            raise Transient(f"Cannot {what}: the leader did not respond. {LOOK_AGAIN}")
+            raise Transient(f"Cannot {action}: the leader did not respond. {RETRY_ADVICE}")
         return view, source
 
     def _reconfigure(
@@ -150,19 +150,19 @@ class ZooKeeperRaft:
             ) from None
         except BadArgumentsError:
             raise ChangeRefused(
-                f"Cannot {action}: {address} rejected the change as invalid. {READ_THE_LOG}"
+                f"Cannot {action}: {address} rejected the change as invalid. {CHECK_LOG_ADVICE}"
             ) from None
         except ZookeeperError as error:  # another change came first, or a server is not in sync
             raise Transient(
-                f"Cannot {action}: {address} returned {error!r}. {LOOK_AGAIN}"
+                f"Cannot {action}: {address} returned {error!r}. {RETRY_ADVICE}"
             ) from None
         except CallFailed as error:  # the change may have been applied anyway
-            status = self._nodes.ask(address)
+            status = self._nodes.query_server(address)
             if isinstance(status, UnreachableReason) or not is_applied(status.ensemble):
-                raise Transient(f"Cannot {action}: {address}: {error}. {LOOK_AGAIN}") from None
+                raise Transient(f"Cannot {action}: {address}: {error}. {RETRY_ADVICE}") from None
 
 
-def _line(raft_id: str, server: Server) -> str:
+def _format_server_line(raft_id: str, server: Server) -> str:
     role = "participant" if server.votes else "observer"
     return f"server.{raft_id}={url_host(server.host)}{server.ports}:{role}{server.client}"
 
@@ -173,5 +173,5 @@ def _require_quorum(action: str, voters: frozenset[str], view: RaftView) -> None
     if len(answering) < quorum(len(voters)):
         raise Transient(
             f"Cannot {action}: only {len(answering)} of the {len(voters)} voters in the new "
-            f"configuration responded, which is not a quorum. {LOOK_AGAIN}"
+            f"configuration responded, which is not a quorum. {RETRY_ADVICE}"
         )

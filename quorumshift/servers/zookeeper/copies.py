@@ -24,9 +24,9 @@ from quorumshift.adapters.connection import CallFailed, Deadline
 from quorumshift.domain.cluster.replica_consistency import (
     Comparison,
     Reading,
-    can_never_tell,
-    cannot_tell_now,
-    compare,
+    build_unknown_comparison,
+    build_unsupported_comparison,
+    compare_readings,
 )
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.servers.zookeeper.client import Session, ZooKeeperClient
@@ -64,25 +64,25 @@ class ZooKeeperCopies:
     def compare(self, addresses: Sequence[str]) -> Comparison:
         """Compare the digests, or else the numbers of znodes."""
         if not addresses:
-            return cannot_tell_now("There are no members to query")
+            return build_unknown_comparison("There are no members to query")
         try:
             self._client.access.refresh(self._seconds)
             return self._compare_servers(addresses, Deadline(self._seconds))
         except NoAuthError:
-            return can_never_tell(
+            return build_unsupported_comparison(
                 "the ZooKeeper user cannot read the root znode (/). Grant read access, or "
                 f"{_ALLOW_HASH}"
             )
         except (CallFailed, QuorumshiftError) as error:
-            return cannot_tell_now(f"A server did not respond: {error}")
+            return build_unknown_comparison(f"A server did not respond: {error}")
         except ZookeeperError as error:
-            return cannot_tell_now(f"A server returned {error!r}")
+            return build_unknown_comparison(f"A server returned {error!r}")
 
     def _compare_servers(self, addresses: Sequence[str], deadline: Deadline) -> Comparison:
         """Compare the digests, and also the znode counts unless every server has a digest."""
         for address in addresses:
-            if "version: 3.5." in self._client.word(address, "srvr", deadline):
-                return can_never_tell(
+            if "version: 3.5." in self._client.run_command(address, "srvr", deadline):
+                return build_unsupported_comparison(
                     f"{address} runs ZooKeeper 3.5, which does not support data digests"
                 )
         with contextlib.ExitStack() as stack:
@@ -92,21 +92,21 @@ class ZooKeeperCopies:
             }
             digests = self._read_digests(sessions, deadline)
             if digests and len(digests.values) == len(sessions):
-                return compare(digests.subject, [digests], _REMEDY)
+                return compare_readings(digests.subject, [digests], _REMEDY)
             counts = _read_znode_counts(sessions, deadline.remaining() / 2)
         if counts is None:
-            return cannot_tell_now(
+            return build_unknown_comparison(
                 "The write rate is too high to read all servers at the same zxid. To compare them "
                 f"under load, {_ALLOW_HASH}"
             )
-        return compare(counts.subject, filter(None, (counts, digests)), _REMEDY)
+        return compare_readings(counts.subject, filter(None, (counts, digests)), _REMEDY)
 
     def _read_digests(self, sessions: Mapping[str, Session], deadline: Deadline) -> Reading | None:
         """Commit no-op transactions up to the next zxid that gets a digest, and read each server's
         digest for it. Return ``None`` if no server provides one."""
 
         def read_hashes(address: str) -> str:
-            return self._client.word(address, "hash", deadline)
+            return self._client.run_command(address, "hash", deadline)
 
         if not (
             hash_enabled := [

@@ -37,8 +37,8 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.servers.statuses import (
     UnreachableReason,
-    ip_address,
-    tls_troubles,
+    describe_tls_problems,
+    normalize_ip,
     view_if_unqueryable,
 )
 from quorumshift.servers.zookeeper.client import Session, ZooKeeperClient
@@ -121,14 +121,14 @@ class Standalone(UnreachableReason):
     """A server that was started without a member list."""
 
 
-def read_ensemble(text: str) -> Ensemble:
+def parse_ensemble(text: str) -> Ensemble:
     """Parse ``/zookeeper/config``. Raises ``ValueError``."""
     servers, version = {}, None
     for line in text.split():
         if match := _SERVER.fullmatch(line):
             server_id, host, ports, observer, client = match.groups()
             host = host.strip("[]")
-            host = ip_address(host) or host
+            host = normalize_ip(host) or host
             servers[server_id] = Server(host, ports, client or "", votes=not observer)
         elif re.fullmatch(r"version=[0-9a-f]+", line):
             version = int(line.removeprefix("version="), 16)
@@ -156,20 +156,22 @@ class Nodes:
         if empty_view := view_if_unqueryable(addresses, self._client.access.refresh):
             return empty_view, None
         targets = list(dict.fromkeys(addresses))
-        answers = dict(zip(targets, in_parallel(self.ask, targets), strict=True))
-        view, source = combine(answers, static=not self._managed)
+        answers = dict(zip(targets, in_parallel(self.query_server, targets), strict=True))
+        view, source = combine_answers(answers, static=not self._managed)
         # A member outside the given addresses may be alive. Query it, so it isn't removed as dead.
         responding_ids = {report.raft_id for report in view.reports.values()}
         unqueried = {
             member.address for member in view.members if member.raft_id not in responding_ids
         } - answers.keys()
         if extra_targets := [
-            address for address in unqueried if ip_address(address) and not has_port(targets[0])
+            address for address in unqueried if normalize_ip(address) and not has_port(targets[0])
         ]:
-            answers |= dict(zip(extra_targets, in_parallel(self.ask, extra_targets), strict=True))
-            view, source = combine(answers, static=not self._managed)
+            answers |= dict(
+                zip(extra_targets, in_parallel(self.query_server, extra_targets), strict=True)
+            )
+            view, source = combine_answers(answers, static=not self._managed)
         listed = {member.address for member in view.members}
-        if source and ip_address(source.address) and not listed & view.reports.keys():
+        if source and normalize_ip(source.address) and not listed & view.reports.keys():
             why = (
                 f"{source.address} is committing writes, but none of the servers in its member "
                 f"list are. After a restore, {CONFIG} still lists the original ensemble's members "
@@ -180,11 +182,11 @@ class Nodes:
             ), None
         return view, source
 
-    def ask(self, address: str) -> Status | UnreachableReason:
+    def query_server(self, address: str) -> Status | UnreachableReason:
         """Return the server's status, or why it has none."""
         deadline = Deadline(self._timeout)
         try:
-            srvr_output = self._client.word(address, "srvr", deadline)
+            srvr_output = self._client.run_command(address, "srvr", deadline)
             if not srvr_output:
                 raise NoReply("the server closed the connection")
         except Untrusted as error:
@@ -195,7 +197,7 @@ class Nodes:
             needs_tls = sent_plaintext and speaks_tls(address, self._client.port, self._timeout / 2)
             return UnreachableReason(f"{address}: {error}", tls_at=address if needs_tls else "")
         try:
-            return _find_srvr_problem(address, srvr_output) or self._status(
+            return _find_srvr_problem(address, srvr_output) or self._read_status(
                 address, srvr_output, deadline
             )
         except CallFailed as error:
@@ -209,7 +211,7 @@ class Nodes:
         except ValueError as error:
             return Unsupported(f"Cannot use the member list from {address}: {error}")
 
-    def _status(
+    def _read_status(
         self, address: str, srvr_output: str, deadline: Deadline
     ) -> Status | UnreachableReason:
         """Commit a no-op transaction through a server, then read its member list and identify it.
@@ -230,7 +232,7 @@ class Nodes:
                 f"{address} reported itself as the leader, but an election finished during the "
                 "check"
             )
-        ensemble = read_ensemble((config_data or b"").decode())
+        ensemble = parse_ensemble((config_data or b"").decode())
         matching_ids = (
             server_id
             for server_id in ensemble.servers
@@ -289,7 +291,7 @@ def _explain_reconfig_refusal(session: Session) -> str:
     return ""
 
 
-def combine(
+def combine_answers(
     answers: Mapping[str, Status | UnreachableReason], *, static: bool = False
 ) -> tuple[RaftView, Status | None]:
     """Build a view from the servers' answers, without I/O. Also return the status that supplied the
@@ -308,7 +310,7 @@ def combine(
     unsupported = (
         *(f"{node.why}." for node in failed if isinstance(node, Unsupported)),
         *(f"{node.obstacle}." for node in statuses if node.obstacle),
-        *tls_troubles(failed),
+        *describe_tls_problems(failed),
     )
     if not statuses:
         why = f"No server confirmed the member list ({'; '.join(node.why for node in failed)})."
@@ -340,7 +342,7 @@ def combine(
     unknown += [
         node.why_not_located()
         for node in members
-        if node.address not in reports and not ip_address(node.address)
+        if node.address not in reports and not normalize_ip(node.address)
     ]
     view = RaftView(
         members, MemberListSource.CONFIRMED, reports, tuple(unknown), unsupported, outsiders
@@ -361,7 +363,7 @@ def _locate_members(
     for raft_id, server in ensemble.servers.items():
         address = f"server.{raft_id}" if server.host in _ANY_ADDRESS else server.host
         if raft_id in address_by_id and (
-            static or not ip_address(address) or has_port(address_by_id[raft_id])
+            static or not normalize_ip(address) or has_port(address_by_id[raft_id])
         ):
             address = address_by_id[raft_id]
         yield RaftMember(raft_id, address, RaftRole.VOTER if server.votes else RaftRole.LEARNER)

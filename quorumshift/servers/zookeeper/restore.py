@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from quorumshift.domain.recovery.quorum_recovery import ManualStep
-from quorumshift.servers.restore import FILE, Target
+from quorumshift.servers.restore import SNAPSHOT_FILE, RestoreTarget
 
 
-def steps(target: Target) -> list[ManualStep]:
+def steps(target: RestoreTarget) -> list[ManualStep]:
     """List the manual steps that restore a snapshot.
 
     The snapshot includes the old member list, so only a static ensemble (``target.containers``) can
@@ -15,7 +15,7 @@ def steps(target: Target) -> list[ManualStep]:
     command = (
         'curl --fail -H "Authorization: digest ${LOGIN:?}" \\',
         "  -H 'Content-Type: application/octet-stream' \\",
-        f'  --data-binary @{FILE} "${{ADMIN_URL:?}}/commands/restore"',
+        f'  --data-binary @{SNAPSHOT_FILE} "${{ADMIN_URL:?}}/commands/restore"',
     )
     instructions = (
         "set ADMIN_URL to its AdminServer URL, set LOGIN to the USER:PASSWORD of a user with all "

@@ -12,7 +12,7 @@ from quorumshift.servers.zookeeper.config import OLDEST, SUPPORTED
 Container = Mapping[str, Any]
 
 
-def judge(container: Container, serving: Container) -> Iterator[Finding]:
+def check_container(container: Container, serving: Container) -> Iterator[Finding]:
     """Yield the problems with a container's version, server ID, member list and health check.
     ``serving`` is the container definition that it replaces."""
     yield from _check_minor_version(_parse_minor_version(container), _parse_minor_version(serving))

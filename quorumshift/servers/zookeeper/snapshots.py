@@ -10,7 +10,7 @@ from quorumshift.adapters import http
 from quorumshift.adapters.access import Access
 from quorumshift.adapters.connection import CONNECT_SECONDS, NoReply
 from quorumshift.domain.errors import SnapshotFailed
-from quorumshift.servers.snapshots import PIECE, failures
+from quorumshift.servers.snapshots import CHUNK_BYTES, translate_download_errors
 from quorumshift.servers.zookeeper.config import PAGE
 
 _PATH = "/commands/snapshot?streaming=true"
@@ -41,7 +41,7 @@ class AdminServer:
         security = replace(self._access.security, token=f"digest {user}", old_token="")
         request = (address, self._port, _PATH, {}, seconds, security, "GET")
         with (
-            failures(address, seconds),
+            translate_download_errors(address, seconds),
             http.request(*request, connect_seconds=CONNECT_SECONDS) as reply,
         ):
             size = reply.getheader("snapshot_size", "")
@@ -56,7 +56,7 @@ class AdminServer:
             if reply.status != HTTPStatus.OK:
                 raise NoReply(seen)
             left = int(size)
-            while piece := reply.read(PIECE):
+            while piece := reply.read(CHUNK_BYTES):
                 left -= len(piece)
                 yield piece
             if left:

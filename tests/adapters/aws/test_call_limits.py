@@ -15,8 +15,8 @@ from botocore.awsrequest import AWSResponse
 from botocore.exceptions import ReadTimeoutError
 from botocore.retries.standard import ExponentialBackoff, RetryContext
 
-from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS, CallLimits, pause
-from quorumshift.adapters.aws.client import ONCE, Client
+from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS, CallLimits, max_backoff_seconds
+from quorumshift.adapters.aws.client import NON_RETRYABLE_OPERATIONS, Client
 from quorumshift.domain.errors import Transient
 from tests.adapters.aws.loopback import DROPPED, Reply, client, serving
 from tests.adapters.aws.operations import SERVICES, called
@@ -59,7 +59,7 @@ def test_no_pause_of_botocores_is_longer_than_we_think(attempts: int) -> None:
     hours = AWSResponse("http://x", 503, {"x-amz-retry-after": "9999999"}, None)
     backoff = ExponentialBackoff(random=lambda: 1.0, throttling_detector=Always())
     context = RetryContext(attempts, http_response=hours, parsed_response={})
-    assert backoff.delay_amount(context) == pause(attempts)
+    assert backoff.delay_amount(context) == max_backoff_seconds(attempts)
 
 
 class Slow:
@@ -183,6 +183,6 @@ def test_whatever_changes_something_may_arrive_twice_or_is_sent_once() -> None:
         for name in session.get_service_model(service).operation_names
     }
     changes = {name for name in called() if name in known and not name.startswith(READS)}
-    once = {name for name in changes if known[name] in ONCE}
+    once = {name for name in changes if known[name] in NON_RETRYABLE_OPERATIONS}
     assert changes - once == TWICE.keys()
-    assert {known[name] for name in once} == ONCE
+    assert {known[name] for name in once} == NON_RETRYABLE_OPERATIONS

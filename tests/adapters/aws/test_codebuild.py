@@ -9,7 +9,7 @@ import pytest
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.codebuild import CodeBuilds
 from quorumshift.domain.errors import BuildFailed, InvalidRequest, Transient
-from quorumshift.domain.request.builds import judge
+from quorumshift.domain.request.builds import check_image_ready
 from quorumshift.domain.request.request import Source
 from tests.adapters.aws.api import Api, build_environment, refusal
 
@@ -67,7 +67,7 @@ def test_a_failed_build_names_its_phase_and_its_log() -> None:
     ours, _ = builds(batch_get_builds={"builds": [build]})
     seen = ours.describe("sample-build:1")
     assert (seen.running, seen.succeeded) == (False, False)
-    assert (seen.phase, seen.said, seen.log) == ("BUILD", "exit 2", "https://log")
+    assert (seen.phase, seen.failure_reason, seen.log) == ("BUILD", "exit 2", "https://log")
     assert seen.image == ""
 
 
@@ -83,7 +83,7 @@ def test_a_build_that_ended_otherwise_says_how(status: str, says: str) -> None:
     build = ended(status, ("BUILD", status, "60 min" if status == "TIMED_OUT" else ""))
     seen = builds(batch_get_builds={"builds": [build]})[0].describe("b")
     assert (seen.running, seen.succeeded, seen.phase) == (False, False, "BUILD")
-    assert seen.said.startswith(says)
+    assert seen.failure_reason.startswith(says)
 
 
 def test_before_there_is_a_log_the_link_leads_to_the_build() -> None:
@@ -154,7 +154,9 @@ def describe_failure(log_response):
     codebuild = Api("codebuild", batch_get_builds={"builds": [build]})
     logs = Api("logs", get_log_events=log_response)
     with pytest.raises(BuildFailed) as failure:
-        judge(CodeBuilds(codebuild, "p", "r", logs).describe("p:1"), SOURCE.commit, 0, 3600)
+        check_image_ready(
+            CodeBuilds(codebuild, "p", "r", logs).describe("p:1"), SOURCE.commit, 0, 3600
+        )
     return str(failure.value)
 
 

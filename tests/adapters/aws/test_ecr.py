@@ -51,7 +51,7 @@ def test_what_serves_is_taken_or_refused_before_anything_starts(image: str, refu
     ours, api = images()
     if not refused:
         ours.check(image)
-        assert ours.runs(image, INDEX)
+        assert ours.matches_digest(image, INDEX)
         return
     with pytest.raises(InvalidRequest, match=refused):
         ours.check(image)
@@ -67,8 +67,10 @@ def test_what_is_allowed_needs_its_digest(image: str) -> None:
         ours.check(image)
     pinned = f"{image}@{OTHER}"
     ours.check(pinned)
-    assert ours.runs(pinned, "")
-    assert ours.runs(pinned, PLATFORM), "a runtime checks what it pulls against the digest"
+    assert ours.matches_digest(pinned, "")
+    assert ours.matches_digest(pinned, PLATFORM), (
+        "a runtime checks what it pulls against the digest"
+    )
     assert not api.calls
 
 
@@ -90,16 +92,16 @@ def test_the_host_that_was_named_stays_and_the_account_is_asked() -> None:
 @pytest.mark.parametrize("image", [f"{OWN}:7", f"{OWN}@{INDEX}"])
 def test_the_digest_of_one_platform_is_of_the_index(image: str) -> None:
     ours, api = images()
-    assert ours.runs(image, INDEX)
+    assert ours.matches_digest(image, INDEX)
     assert not api.asked("batch_get_image")
-    assert ours.runs(image, PLATFORM)
-    assert not ours.runs(image, OTHER)
+    assert ours.matches_digest(image, PLATFORM)
+    assert not ours.matches_digest(image, OTHER)
 
 
 def test_a_digest_that_ecs_does_not_tell_is_known_where_it_is_pinned() -> None:
     ours, _ = images()
-    assert ours.runs(f"{OWN}@{INDEX}", "")
-    assert not ours.runs(f"{OWN}:7", "")
+    assert ours.matches_digest(f"{OWN}@{INDEX}", "")
+    assert not ours.matches_digest(f"{OWN}:7", "")
 
 
 @pytest.mark.parametrize(
@@ -125,8 +127,8 @@ def test_a_policy_that_cannot_list_platforms_takes_the_image_for_another() -> No
     """That of 0.1.0 lacks BatchGetImage, and `rollback` must go on working with it."""
     ours, api = images()
     api.answers["batch_get_image"] = refusal("AccessDeniedException")
-    assert ours.runs(f"{OWN}:7", INDEX)
-    assert not ours.runs(f"{OWN}:7", PLATFORM)
+    assert ours.matches_digest(f"{OWN}:7", INDEX)
+    assert not ours.matches_digest(f"{OWN}:7", PLATFORM)
 
 
 # Tags become digests, in moto.

@@ -76,16 +76,16 @@ def test_what_a_stopped_task_wrote_can_be_read(service: Stage) -> None:
     service.create(behaviour="exit", logConfiguration=configured)
     stopped = until(lambda: service.tasks(desiredStatus="STOPPED"))[0]["taskArn"]
     written = TaskLogs(logs, contents(service), "app")
-    assert until(lambda: written.last(stopped.rpartition("/")[2]) == "told to exit")
-    assert written.last("another").startswith("(could not read the logs: ")
+    assert until(lambda: written.read_tail(stopped.rpartition("/")[2]) == "told to exit")
+    assert written.read_tail("another").startswith("(could not read the logs: ")
     logs.create_log_stream(logGroupName=service.name, logStreamName="tiny/app/silent")
-    assert written.last("silent") == "(no log output)"
+    assert written.read_tail("silent") == "(no log output)"
 
 
 def test_a_log_that_is_elsewhere_is_named(service: Stage) -> None:
     service.create(desired=0)
     written = TaskLogs(service.world.client("logs"), contents(service), "app")
-    assert written.last("any") == "(logs are not in CloudWatch Logs; the log driver is None)"
+    assert written.read_tail("any") == "(logs are not in CloudWatch Logs; the log driver is None)"
 
 
 def contents(service: Stage) -> dict[str, Any]:

@@ -56,14 +56,14 @@ def test_where_users_are_led_is_read_with_weights_and_healthy_targets() -> None:
         },
     )
     ours = ListenerReader(Client(lambda: api), lambda: "arn:production")
-    assert ours.leads_to() == (
+    assert ours.read_target_groups() == (
         ForwardedGroup("app-blue", 0, ("10.0.0.0",)),
         ForwardedGroup("app-green", 100, ()),
     )
     assert api.asked("describe_listeners") == [{"ListenerArns": ["arn:production"]}]
     api.answers["describe_listeners"] = {"Listeners": []}
     with pytest.raises(MissingResource, match="arn:production was not found"):
-        ours.leads_to()
+        ours.read_target_groups()
 
 
 @pytest.mark.parametrize(

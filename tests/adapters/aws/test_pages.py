@@ -10,7 +10,7 @@ import botocore.session
 import pytest
 from botocore import xform_name
 
-from quorumshift.adapters.aws.alarms import described
+from quorumshift.adapters.aws.alarms import fetch_alarms
 from quorumshift.adapters.aws.client import Client, paginate
 from quorumshift.adapters.aws.codebuild import CodeBuilds
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
@@ -106,7 +106,7 @@ def alarms() -> Any:
     api = Api(
         "cloudwatch", describe_alarms=in_pages("CompositeAlarms", [{"AlarmName": "a"}], "NextToken")
     )
-    return next(described(api, ["a"]))["AlarmName"]
+    return next(fetch_alarms(api, ["a"]))["AlarmName"]
 
 
 def many_alarms() -> Any:
@@ -116,7 +116,7 @@ def many_alarms() -> Any:
             "MetricAlarms": [{"AlarmName": name} for name in AlarmNames]
         },
     )
-    found = list(described(api, [f"a{number}" for number in range(150)]))
+    found = list(fetch_alarms(api, [f"a{number}" for number in range(150)]))
     assert [len(asked["AlarmNames"]) for asked in api.asked("describe_alarms")] == [100, 50]
     return found[149]["AlarmName"]
 
@@ -252,7 +252,7 @@ def test_what_a_task_wrote_behind_an_empty_page_is_read() -> None:
     options = {"awslogs-group": "/g", "awslogs-stream-prefix": "a"}
     container = {"name": "app", "logConfiguration": {"logDriver": "awslogs", "options": options}}
     logs = TaskLogs(Client(lambda: api), {"containerDefinitions": [container]}, "app")
-    assert logs.last("1") == "no port"
+    assert logs.read_tail("1") == "no port"
 
 
 def test_a_log_without_an_end_ends() -> None:

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from quorumshift.probe.sandbox.infrastructure import LONGEST_SECONDS, Removals
+from quorumshift.probe.sandbox.infrastructure import CLEANUP_TIMEOUT_SECONDS, Removals
 from tests.usecases.test_retries import Clock
 
 
@@ -19,7 +19,7 @@ def test_what_cannot_be_removed_is_tried_for_long_and_then_named(
     iam, clock = client("iam"), Clock(0)
     removals = Removals(clock, print)
     for name in ("held", "free"):
-        removals.made(
+        removals.create_and_track(
             f"the role {name}",
             f"aws iam delete-role --role-name {name}",
             lambda name=name: iam.delete_role(RoleName=name),
@@ -28,10 +28,10 @@ def test_what_cannot_be_removed_is_tried_for_long_and_then_named(
     statement = {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "*"}
     policy = json.dumps({"Version": "2012-10-17", "Statement": [statement]})
     iam.put_role_policy(RoleName="held", PolicyName="theirs", PolicyDocument=policy)
-    (left,) = removals.carry_out()
+    (left,) = removals.delete_all()
     assert (left.what, left.command) == ("the role held", "aws iam delete-role --role-name held")
     assert "DeleteConflict" in left.why
-    assert clock.time > LONGEST_SECONDS
+    assert clock.time > CLEANUP_TIMEOUT_SECONDS
     assert [role["RoleName"] for role in iam.list_roles()["Roles"]] == ["held"]
 
 
@@ -46,8 +46,10 @@ def test_what_the_sdk_has_asked_for_twice_is_removed(client: Callable[[str], Any
 
     removals = Removals(Clock(), print)
     with pytest.raises(ClientError):
-        removals.made("the role ours", "", lambda: iam.delete_role(RoleName="ours"), make)
-    assert removals.carry_out() == ()
+        removals.create_and_track(
+            "the role ours", "", lambda: iam.delete_role(RoleName="ours"), make
+        )
+    assert removals.delete_all() == ()
     assert iam.list_roles()["Roles"] == []
 
 
@@ -57,11 +59,11 @@ def test_what_aws_has_refused_to_make_is_not_removed(client: Callable[[str], Any
     iam.create_role(RoleName="theirs", AssumeRolePolicyDocument="{}")
     removals = Removals(Clock(), print)
     with pytest.raises(ClientError, match="EntityAlreadyExists"):
-        removals.made(
+        removals.create_and_track(
             "the role theirs",
             "aws iam delete-role --role-name theirs",
             lambda: iam.delete_role(RoleName="theirs"),
             lambda: iam.create_role(RoleName="theirs", AssumeRolePolicyDocument="{}"),
         )
-    assert removals.carry_out() == ()
+    assert removals.delete_all() == ()
     assert len(iam.list_roles()["Roles"]) == 1

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.domain.cluster.observation import quorum
-from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.domain.rules import Rule
 from tests.crash.faults import Fault, Schedule
 from tests.crash.functions import LONGEST_PAUSE
@@ -241,7 +241,7 @@ class AttendedWorld(_Day):
     def _judge(self) -> Iterator[Wrong]:
         """Each harm needs an excuse of its own."""
         self.watcher.look()
-        until = max(self.hub.now, self.last_fault + EVERY_SECONDS)
+        until = max(self.hub.now, self.last_fault + RECONCILER_INTERVAL_SECONDS)
         self.twin = Unguarded(self.schedule, self.size, engine=self._engine, until=until)
         self.twin.run()
         for kind, said, excuse in self._harms():
@@ -333,7 +333,11 @@ class AttendedWorld(_Day):
         """Whether a message about the wait came in time. A guard that cannot tell must say so."""
         late = (BEGAN + one.at for one in self.schedule if one.kind in (LATE, CUT, SECRET))
         outages = sum(one.seconds + LONGEST_PAUSE for one in self.schedule if one.api)
-        waits = self.settings.node_minutes * 60 + self.settings.node_bake_seconds + EVERY_SECONDS
+        waits = (
+            self.settings.node_minutes * 60
+            + self.settings.node_bake_seconds
+            + RECONCILER_INTERVAL_SECONDS
+        )
         by = max(late, default=BEGAN) + outages + waits
         told = (subject.partition(": ")[2] for at, subject, _ in self.aws.messages if at <= by)
         return not all(title.startswith(GOOD_NEWS) for title in told)
@@ -341,10 +345,13 @@ class AttendedWorld(_Day):
     def _why_longer(self, seconds: float) -> str:
         """The exception of docs/reference/guarantees.md that explains so many seconds more."""
         outages = sum(one.seconds + LONGEST_PAUSE for one in self.schedule if one.api)
-        late = outages + EVERY_SECONDS * self.is_deaf
+        late = outages + RECONCILER_INTERVAL_SECONDS * self.is_deaf
         if seconds <= late:
             return NO_AWS if outages else NO_EVENTS
-        if self._has_failed_after_rollback() and seconds <= late + EVERY_SECONDS + LONGER_SECONDS:
+        if (
+            self._has_failed_after_rollback()
+            and seconds <= late + RECONCILER_INTERVAL_SECONDS + LONGER_SECONDS
+        ):
             return OLD_VERSION_FAILED
         is_spared = sum(map(bool, self.twin.service.flaws.values())) <= (self.size - 1) // 2
         # A secret that has turned bad behind the baking node keeps the others down while it lasts.

@@ -13,7 +13,7 @@ from quorumshift.adapters.access import Access
 from quorumshift.domain.cluster.observation import quorum
 from quorumshift.servers.declared import KIND
 from quorumshift.servers.declared.config import Declaration
-from quorumshift.servers.declared.control import Answer, DeclaredNodes
+from quorumshift.servers.declared.control import CallResult, DeclaredNodes
 
 DECLARATION = Declaration(
     ready="/state#/ready = true",
@@ -73,18 +73,18 @@ class Nodes(DeclaredNodes):
         super().__init__(server.world.settings.raft_options, 0, Access(), KIND.full_capabilities)
         self._server, self._raft, self._reports = server, raft, {}
 
-    def _view(self, tasks):
+    def _build_view(self, tasks):
         self._reports = self._raft.observe([*tasks]).reports
         return super()._view(tasks)
 
-    def _call(self, method, address, path, body=None):
+    def _send_http(self, method, address, path, body=None):
         if method == "POST":
             self._raft._change(urlsplit(path).path[1:], address, [address])
-            return Answer(False, "sent"), 200, b""
+            return CallResult(False, "sent"), 200, b""
         state = self._server.state(address, self._reports)
         if state is None:
-            return Answer(False, "no connection", came=False, usable=False), 0, b""
-        return Answer(False, f"GET {path} answered 200"), 200, json.dumps(state).encode()
+            return CallResult(False, "no connection", responded=False, usable=False), 0, b""
+        return CallResult(False, f"GET {path} answered 200"), 200, json.dumps(state).encode()
 
 
 IN_TURN = {"quorumshift.servers.declared.control.in_parallel": lambda f, some: [*map(f, some)]}

@@ -6,7 +6,7 @@ import json
 import re
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.report.status_summary import command_in
+from quorumshift.report.status_summary import find_first_command
 from tests.crash.rolling.everyday import ASLEEP
 
 if TYPE_CHECKING:
@@ -140,7 +140,7 @@ class Operator:
 def _advised(message: str) -> str | None:
     """The command of a message, as ``status`` would give it."""
     advice = re.search(r"Next: (.*?)\.(\s|$)", " ".join(message.split()))
-    command = advice and "deploy a fix" not in advice[1] and command_in(advice[1])
+    command = advice and "deploy a fix" not in advice[1] and find_first_command(advice[1])
     if not command:
         return None
     assert " --guard " in command, command

@@ -5,8 +5,12 @@ from collections import defaultdict
 from pathlib import Path
 
 from quorumshift.config import load
-from quorumshift.engines.rolling.functions import extra_actions
-from quorumshift.function_specs import action_of, permitted, specs_of
+from quorumshift.engines.rolling.functions import list_extra_actions
+from quorumshift.function_specs import (
+    build_configured_specs,
+    filter_permitted_actions,
+    strip_grant_suffix,
+)
 
 _FILE = Path(__file__).parents[2] / "testdata" / "rolling.toml"
 _PREFIXES = {"stepfunctions": "states"}
@@ -41,8 +45,12 @@ def _granted(per_node, managed, observes):
     if managed and not per_node:
         keys["cluster.services"] = []
     configuration = load(_FILE, keys)
-    specs, extra, roles = specs_of(configuration), extra_actions(configuration), defaultdict(set)
+    specs, extra, roles = (
+        build_configured_specs(configuration),
+        list_extra_actions(configuration),
+        defaultdict(set),
+    )
     for name, spec in specs.items():
-        actions = permitted(configuration, (*spec.actions, *extra.get(name, ())))
-        roles[spec.role or name] |= {*map(action_of, actions)}
+        actions = filter_permitted_actions(configuration, (*spec.actions, *extra.get(name, ())))
+        roles[spec.role or name] |= {*map(strip_grant_suffix, actions)}
     return {name: roles[spec.role or name] for name, spec in specs.items()}

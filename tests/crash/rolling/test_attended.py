@@ -257,11 +257,11 @@ PLANTED = {
     ),
     "a missed reply condemns the version": (
         ("static,outside", "flaky@0#1", "undeployed"),
-        [(verdict, "MOST_SETBACKS", 0)],
+        [(verdict, "SETBACK_LIMIT", 0)],
     ),
     "a rollback gives a converted volume to the old version": (
         ("static,outside,one-way", "bad:alarm@0", "data"),
-        [("quorumshift.guard.decisions.change.stop.why_no_way_back", lambda *_: "")],
+        [("quorumshift.guard.decisions.change.stop.why_rollback_impossible", lambda *_: "")],
     ),
     "a retirement does not bake": (
         ("double,outside", "idle@0 secret@0+300#2 notice@0", "data"),

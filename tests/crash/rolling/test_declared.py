@@ -68,7 +68,7 @@ def test_without_spare_such_a_node_costs_the_quorum_as_the_manual_says(monkeypat
 @pytest.mark.parametrize("faults", ["bad:joins@0", "stop:deploy@20"])
 def test_what_a_drain_switches_off_is_switched_on_after_a_hold(faults, monkeypatch):
     assert kinds(f"{OUTSIDE},older", faults) == ()
-    monkeypatch.setattr(reconciler, "done_step", lambda *_: None)
+    monkeypatch.setattr(reconciler, "build_done_step", lambda *_: None)
     assert "astray" in kinds(f"{OUTSIDE},older", faults)
 
 

@@ -34,7 +34,7 @@ def test_a_hotfix_keeps_the_quorum_while_two_old_nodes_hang_four_minutes_apart(e
 
 @pytest.mark.parametrize("engine", LAYOUTS)
 def test_the_quorum_is_lost_if_a_hung_node_waits_for_the_bake(engine, monkeypatch):
-    monkeypatch.setattr(baking, "broken", lambda *_: set())
+    monkeypatch.setattr(baking, "find_broken_tasks", lambda *_: set())
     assert simulate(engine, TWO_HANGS)[1].kinds == ("quorum",)
 
 

@@ -13,7 +13,7 @@ from quorumshift.guard.decisions import baking, completion, decision, gates, ver
 from quorumshift.guard.decisions import nodes as node_moves
 from quorumshift.guard.decisions.due_nodes import ReplacementPlanner
 from quorumshift.guard.decisions.duties import unfollowed
-from quorumshift.usecases.custom_checks import OwnChecks
+from quorumshift.usecases.custom_checks import CustomCheckRunner
 from quorumshift.usecases.maintenance import Maintainer
 from tests.crash import machines
 from tests.crash.campaign import again, run, tally_of_seeds
@@ -429,7 +429,7 @@ PLANTED = {
     ),
     "no node is checked": (
         ("static", "checks@0", "unchecked"),
-        (OwnChecks, "ask", lambda self, deployment, so_far: so_far),
+        (CustomCheckRunner, "run_checks", lambda self, deployment, so_far: so_far),
     ),
     "only events start an execution": (
         ("static,outside,deaf", "", "astray"),
@@ -437,7 +437,7 @@ PLANTED = {
     ),
     "a notice of a retirement is forgotten": (
         ("static", "retire@900+3600", "quorum"),
-        (Maintainer, "remember", lambda self, event: None),
+        (Maintainer, "store_retirement_notice", lambda self, event: None),
     ),
 }
 

@@ -28,11 +28,11 @@ from quorumshift.config.keys import MANAGED, STATIC
 from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.observation import RaftView
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.handover.lock_record import MOST_MINUTES, TAG, LockRecord
-from quorumshift.domain.serialization import key_at, to_json
-from quorumshift.guard.model.record import id_for
+from quorumshift.domain.handover.lock_record import MAX_PROTECTION_MINUTES, TAG, LockRecord
+from quorumshift.domain.serialization import build_timestamped_key, to_json
+from quorumshift.guard.model.record import derive_record_id
 from quorumshift.guard.model.services import ServiceState
-from quorumshift.guard.model.state import Earlier, GuardState
+from quorumshift.guard.model.state import EarlierVersion, GuardState
 from quorumshift.guard.model.versions import Image, Version, fingerprint
 from tests.adapters.aws.api import refusal
 from tests.crash.aws import ALARM
@@ -257,7 +257,7 @@ class RollingDeeds(Deeds):
 
     def _deployment(self) -> str:
         first = self._world.first
-        return id_for(first.arn) if first.status == "RUNNING" else ""
+        return derive_record_id(first.arn) if first.status == "RUNNING" else ""
 
 
 class RollingWorld(World):
@@ -327,7 +327,7 @@ class RollingWorld(World):
             return
         until = BEGAN + self.settings.policy.lock_minutes * 60
         for task in self.service.tasks:
-            task.tags[key_at(TAG, BEGAN)] = LockRecord(until).text()
+            task.tags[build_timestamped_key(TAG, BEGAN)] = LockRecord(until).text()
             self.service.lock(task, until)
         item = {"id": {"S": "state"}, "serial": {"N": "1"}}
         installed = json.dumps(to_json(self._installed()))
@@ -338,7 +338,7 @@ class RollingWorld(World):
         names = [*self.service.counts]
         state = GuardState(good=dict.fromkeys(names, Version(OLD)))
         if everyday.EARLIER in self.setup and not self.is_tagged:
-            earlier = Earlier(dict.fromkeys(names, Version(self.register(FIRST))))
+            earlier = EarlierVersion(dict.fromkeys(names, Version(self.register(FIRST))))
             state = replace(state, earlier=(earlier,))
         if self.setup:  # such a day may lose a task before the guard's first look
             setup = ServiceState(self.aws._described(names[0])).setup
@@ -356,7 +356,9 @@ class RollingWorld(World):
         checked = any(one.kind in (CHECKS, FAILS_CHECK) for one in self.schedule)
         table = replace(DECLARATION, empty_disk=self._shape.pooled)
         declared = {"dialect": "declared", "raft_options": table}
-        policy = Policy(lock_minutes=60 if everyday.EXPIRE in self.setup else MOST_MINUTES)
+        policy = Policy(
+            lock_minutes=60 if everyday.EXPIRE in self.setup else MAX_PROTECTION_MINUTES
+        )
         if everyday.STEADY in self.setup:
             policy = replace(policy, stabilisation_seconds=60)
         return replace(

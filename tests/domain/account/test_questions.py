@@ -16,11 +16,11 @@ def test_a_probe_knows_each_value_of_its_setting_and_what_it_means() -> None:
     for name, question in QUESTIONS.items():
         values = get_args(kinds[name]) or ("true", "false")
         meanings = {answer.value: answer.means for answer in question.answers}
-        assert {value: question.means(value) for value in values} == meanings
+        assert {value: question.explain_answer(value) for value in values} == meanings
 
 
 def test_no_answer_means_nothing() -> None:
-    assert PROTECTED.means("") == ""
+    assert PROTECTED.explain_answer("") == ""
 
 
 @pytest.mark.parametrize(
@@ -35,4 +35,4 @@ def test_each_half_of_the_unsafe_case_names_the_other_and_what_to_do(
 ) -> None:
     for name, other in permutations(halves):
         advice = f"`quorumshift probe {other}` next. If the result is {halves[other]}, don't use"
-        assert advice in QUESTIONS[name].means(halves[name])
+        assert advice in QUESTIONS[name].explain_answer(halves[name])

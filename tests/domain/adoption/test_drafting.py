@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from quorumshift import starter
-from quorumshift.adopt.drafting import draft, draft_of
-from quorumshift.adopt.obstacles import to_do
+from quorumshift.adopt.drafting import draft_new_service, draft_running_service
+from quorumshift.adopt.obstacles import list_to_dos
 from quorumshift.adopt.running_service import (
     RunningContainer,
     RunningListener,
@@ -70,11 +70,11 @@ def read(text: str, folder: Path) -> Configuration:
 
 @pytest.mark.parametrize("name", ["orders", "a-very-long-name-of-25-cha"[:25], "x1"])
 def test_a_draft_from_nothing_can_be_read(name: str, tmp_path: Path) -> None:
-    assert read(draft(name), tmp_path).service.name == name
+    assert read(draft_new_service(name), tmp_path).service.name == name
 
 
 def test_a_service_under_codedeploy_is_adopted_as_it_is(tmp_path: Path) -> None:
-    found = read(draft_of(RUNS), tmp_path)
+    found = read(draft_running_service(RUNS), tmp_path)
     service, adopt, names = found.service, found.adopt, found.given_names
     assert (service.name, service.container, service.port) == ("orders", "server", 8000)
     assert (service.health, service.desired_count) == ((8000, "/ready"), 5)
@@ -91,7 +91,7 @@ def test_a_service_under_codedeploy_is_adopted_as_it_is(tmp_path: Path) -> None:
     assert found.load_balancer.plain_http
     assert not service.environment  # its live revision has them
     warning = ": this plain-text environment variable looks like a secret"
-    assert [each.split(warning)[0] for each in to_do(RUNS)] == ["DB_PASSWORD", "DB"]
+    assert [each.split(warning)[0] for each in list_to_dos(RUNS)] == ["DB_PASSWORD", "DB"]
 
 
 def test_beside_a_service_of_another_controller_one_is_made(tmp_path: Path) -> None:
@@ -103,12 +103,12 @@ def test_beside_a_service_of_another_controller_one_is_made(tmp_path: Path) -> N
         application="",
         deployment_group="",
     )
-    found = read(draft_of(seen), tmp_path)
+    found = read(draft_running_service(seen), tmp_path)
     assert not found.adopt.service
     assert not found.adopt.execution_role
     assert found.service.environment == {"MODE": "fast"}
     assert found.adopt.secrets == {"TOKEN": f"{SECRET}#token"}
-    assert any("alongside it" in each for each in to_do(seen))
+    assert any("alongside it" in each for each in list_to_dos(seen))
 
 
 OF_ECS = replace(RUNS, controller="ECS", application="", deployment_group="")
@@ -118,45 +118,47 @@ def test_a_service_whose_traffic_ecs_moves_is_adopted_with_hooks_and_alarms(tmp_
     role = "arn:aws:iam::123456789012:role/hooks"
     hooks = frozenset({("smoke", role), ("our-before-install", role)})
     seen = replace(OF_ECS, safeguards=Safeguards(hook_roles=hooks, alarms=("errors",)))
-    found = read(draft_of(seen), tmp_path)
+    found = read(draft_running_service(seen), tmp_path)
     assert found.adopted_from_ecs
     assert found.adopt == replace(
-        read(draft_of(RUNS), tmp_path).adopt, hook_roles=(role,), deployment_group=False
+        read(draft_running_service(RUNS), tmp_path).adopt,
+        hook_roles=(role,),
+        deployment_group=False,
     )
     assert found.alarms.own == ("errors",)
-    assert to_do(seen) == to_do(RUNS)
+    assert list_to_dos(seen) == list_to_dos(RUNS)
 
 
 def test_what_stands_in_the_way_of_an_adoption_is_said(tmp_path: Path) -> None:
-    assert to_do(replace(OF_ECS, test=None))[0].startswith("adopt.test_listener: create")
+    assert list_to_dos(replace(OF_ECS, test=None))[0].startswith("adopt.test_listener: create")
     ours = frozenset((Names("any").function(hook), "arn:role") for hook in HOOKS)
     guarded = replace(OF_ECS, safeguards=Safeguards(hook_roles=ours))
-    assert "do not deploy stacks from this one" in to_do(guarded)[0]
+    assert "do not deploy stacks from this one" in list_to_dos(guarded)[0]
     shared = replace(OF_ECS, test=RUNS.production)
-    assert "alongside it" in to_do(shared)[0]
-    assert not read(draft_of(shared), tmp_path).adopt.blue_target_group
+    assert "alongside it" in list_to_dos(shared)[0]
+    assert not read(draft_running_service(shared), tmp_path).adopt.blue_target_group
 
 
 def test_a_draft_takes_as_much_as_was_seen(tmp_path: Path) -> None:
     assert replace(OF_ECS, test=None, production=None).is_ours_to_deploy
-    assert "\nblue_target_group" not in draft_of(replace(RUNS, groups=RUNS.groups[:1]))
+    assert "\nblue_target_group" not in draft_running_service(replace(RUNS, groups=RUNS.groups[:1]))
     roles = tuple(f"arn:aws:iam::123456789012:role/{name}" for name in "abcdefgh")
     seen = replace(
         OF_ECS, safeguards=Safeguards(hook_roles=frozenset(("smoke", role) for role in roles))
     )
-    found = read(draft_of(seen), tmp_path)
+    found = read(draft_running_service(seen), tmp_path)
     assert (found.adopt.hook_roles, found.raft.admin_api) == (roles, None)
 
 
 def test_a_health_check_on_another_port_leaves_the_trial_to_say() -> None:
     seen = replace(RUNS, health_port=8001)
-    assert "health_port = 8001" in draft_of(seen)
-    assert any("the health check uses a different port" in each for each in to_do(seen))
+    assert "health_port = 8001" in draft_running_service(seen)
+    assert any("the health check uses a different port" in each for each in list_to_dos(seen))
 
 
 def test_no_secret_gets_into_a_draft() -> None:
     for controller in ("ECS", "CODE_DEPLOY", "EXTERNAL"):
-        text = draft_of(replace(RUNS, controller=controller))
+        text = draft_running_service(replace(RUNS, controller=controller))
         assert "hunter2" not in text
         assert "a:b@c" not in text
 
@@ -167,12 +169,12 @@ def test_what_was_not_seen_is_said_and_not_guessed() -> None:
     )
     unseen = ("its roles could not be seen",)
     seen = replace(RUNS, container=None, production=secured, test=None, unseen=unseen, desired=4)
-    said = " ".join(to_do(seen))
+    said = " ".join(list_to_dos(seen))
     assert "its roles could not be seen" in said
     assert "must be 3, 5, 7 or 9, but is currently 4" in said
     assert "Configure how to query the nodes" in said
     assert "the hostname that clients connect to" in said
-    text = draft_of(seen)
+    text = draft_running_service(seen)
     assert "# TO DO: its roles could not be seen" in text
     assert '\ndialect = "http"' in text, "the default is etcd"
     assert "\nhost" not in text
@@ -201,7 +203,7 @@ def test_a_secret_that_cannot_be_copied_is_left_to_do() -> None:
     assert (
         "KEY: this secret was not copied because it is in Parameter Store. Store it in Secrets "
         "Manager, and add it to [adopt.secrets]"
-    ) in (left := to_do(replace(RUNS, controller="EXTERNAL")))
+    ) in (left := list_to_dos(replace(RUNS, controller="EXTERNAL")))
     assert not any("TOKEN" in each for each in left)
 
 
@@ -220,7 +222,7 @@ def test_a_draft_has_no_key_for_what_was_not_read(
     container: RunningContainer | None, known: dict[str, Any]
 ) -> None:
     seen = RunningService("shop", "orders", "ECS", 3, container=container)
-    assert tomllib.loads(draft_of(seen)) == {
+    assert tomllib.loads(draft_running_service(seen)) == {
         "format": 3,
         "environment": {"name": "prod"},
         "notifications": {},
@@ -244,14 +246,16 @@ def test_a_draft_has_no_key_for_what_was_not_read(
 )
 def test_the_environment_is_that_of_the_service(cluster, tags, name):
     described = {"tags": [{"key": key, "value": value} for key, value in tags.items()]}
-    drafted = draft_of(replace(RUNS, cluster=cluster, described=described))
+    drafted = draft_running_service(replace(RUNS, cluster=cluster, described=described))
     assert tomllib.loads(drafted)["environment"] == {"name": name}
 
 
-@pytest.mark.parametrize("server", ["", *starter.servers()])
+@pytest.mark.parametrize("server", ["", *starter.list_servers()])
 def test_every_draft_has_the_teams_tables_to_fill_in(server, tmp_path):
     text = (
-        starter.files(server, "shop")[starter.CONFIGURATION].decode() if server else draft("shop")
+        starter.build_files(server, "shop")[starter.CONFIGURATION].decode()
+        if server
+        else draft_new_service("shop")
     )
     for key in ("email", "slack_secret"):
         text = text.replace(f"# {key} =", f"{key} =")
@@ -298,17 +302,17 @@ def test_a_key_is_written_only_where_it_counts(
     changed: dict[str, Any], key: str, value: Any
 ) -> None:
     table, name = key.split(".")
-    assert tomllib.loads(draft_of(replace(RUNS, **changed)))[table].get(name) == value
+    assert tomllib.loads(draft_running_service(replace(RUNS, **changed)))[table].get(name) == value
 
 
 def test_providers_are_written_in_the_order_of_their_names() -> None:
-    text = draft_of(replace(RUNS, capacity={"FARGATE_SPOT": 3, "FARGATE": 1}))
+    text = draft_running_service(replace(RUNS, capacity={"FARGATE_SPOT": 3, "FARGATE": 1}))
     assert "capacity_providers = { FARGATE = 1, FARGATE_SPOT = 3 }" in text.splitlines()
 
 
 def test_a_second_security_group_is_left_to_do() -> None:
-    assert to_do(replace(RUNS, security_groups=("sg-1", "sg-2"))) == (
-        *to_do(RUNS),
+    assert list_to_dos(replace(RUNS, security_groups=("sg-1", "sg-2"))) == (
+        *list_to_dos(RUNS),
         "adopt.tasks_security_group: the tasks have several security groups, and the first was "
         "selected. Check that it is the right one",
     )
@@ -324,9 +328,9 @@ def test_a_stock_etcd_behind_grpc_target_groups_is_adopted(tmp_path):
         production=replace(RUNS.production, port=443, secured=True),
         test=replace(RUNS.test, secured=True),
     )
-    found = read(draft_of(seen).replace("# host =", "host ="), tmp_path)
+    found = read(draft_running_service(seen).replace("# host =", "host ="), tmp_path)
     assert (found.service.port, found.raft.port, found.load_balancer.grpc) == (2379, 2379, True)
     assert found.service.health == (2379, "/health")
-    assert to_do(seen)[1].startswith(
+    assert list_to_dos(seen)[1].startswith(
         "service.health_path and service.health_port: set these to an HTTP endpoint"
     )

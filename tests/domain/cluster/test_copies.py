@@ -3,13 +3,13 @@
 import pytest
 
 from quorumshift.domain.cluster.replica_consistency import (
-    MOST_SHOWN,
+    MAX_STORED_READINGS,
     Agreement,
     Comparison,
     Reading,
-    can_never_tell,
-    cannot_tell_now,
-    compare,
+    build_unknown_comparison,
+    build_unsupported_comparison,
+    compare_readings,
 )
 from quorumshift.domain.serialization import from_json, to_json
 
@@ -35,38 +35,38 @@ def reading(values, subject="the keys"):
     ],
 )
 def test_one_reading(values, agreement, odd, majority):
-    found = compare("hashes", [reading(values)])
+    found = compare_readings("hashes", [reading(values)])
     assert (found.agreement, found.odd, found.majority) == (agreement, tuple(odd), majority)
-    assert found.allows is (agreement is Agreement.AGREE)
+    assert found.allows_any_removal is (agreement is Agreement.AGREE)
     assert from_json(Comparison, to_json(found)) == found
 
 
 def test_readings_that_are_not_kept_still_count():
     readings = [reading("xxy")] * 10 + [reading("yxx"), reading("xx?")]
-    found = compare("hashes", readings)
-    assert (found.odd, found.subjects, len(found.readings)) == (("a", "c"), 12, MOST_SHOWN)
-    split = compare("hashes", [*readings, reading("xyz", "the last")])
+    found = compare_readings("hashes", readings)
+    assert (found.odd, found.subjects, len(found.readings)) == (("a", "c"), 12, MAX_STORED_READINGS)
+    split = compare_readings("hashes", [*readings, reading("xyz", "the last")])
     assert not split.majority
     assert "The last: x on a; y on b; z on c" in split.sentence
 
 
 def test_an_odd_member_may_go_first_unless_another_reading_needs_it():
-    found = compare("hashes", [reading("xxy"), reading("xxx")])
-    assert [found.spares(one) for one in "abc"] == [False, False, True]
+    found = compare_readings("hashes", [reading("xxy"), reading("xxx")])
+    assert [found.can_spare(one) for one in "abc"] == [False, False, True]
     assert [found.outvotes(one) for one in "abc"] == [False, False, True]
-    assert compare("hashes", [reading("xxy"), reading("yxx")]).spare == ()
-    split = compare("hashes", [reading("xyz")])
-    assert not any(split.spares(one) or split.outvotes(one) for one in "abc")
+    assert compare_readings("hashes", [reading("xxy"), reading("yxx")]).spare == ()
+    split = compare_readings("hashes", [reading("xyz")])
+    assert not any(split.can_spare(one) or split.outvotes(one) for one in "abc")
 
 
 def test_the_message_names_the_odd_one_and_the_way_out():
-    assert compare("hashes", [reading("xyx")], "Do this.").sentence == (
+    assert compare_readings("hashes", [reading("xyx")], "Do this.").sentence == (
         "The data on b differs from the majority. The keys: x on a and c; y on b. Do this."
     )
-    assert "Do this." not in compare("hashes", [reading("xyz")], "Do this.").sentence
-    assert "c is behind" in compare("hashes", [reading("xx?")]).sentence
+    assert "Do this." not in compare_readings("hashes", [reading("xyz")], "Do this.").sentence
+    assert "c is behind" in compare_readings("hashes", [reading("xx?")]).sentence
 
 
 def test_only_a_server_that_can_never_tell_holds_nothing():
-    assert can_never_tell().allows
-    assert not cannot_tell_now("No node answers").allows
+    assert build_unsupported_comparison().allows_any_removal
+    assert not build_unknown_comparison("No node answers").allows_any_removal

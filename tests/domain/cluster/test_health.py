@@ -13,16 +13,16 @@ from quorumshift.domain.cluster.health import (
     ClusterHealth,
     Decision,
     Verdict,
-    assess,
-    claimants,
-    complaint,
-    foreign_nodes_text,
-    health_of,
-    lag_of,
-    membership_problems,
-    never_confirmable,
-    steady,
-    termination_guard,
+    assess_health,
+    assess_stability,
+    assess_termination,
+    describe_foreign_nodes,
+    evaluate_health,
+    is_member_list_unconfirmable,
+    list_claimed_leaders,
+    list_membership_problems,
+    measure_lag,
+    why_member_unhealthy,
 )
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
@@ -43,7 +43,7 @@ def test_case(name: str) -> None:
     asked = cases.question("health", name)
     policy = from_json(Policy, asked["policy"])
     first = from_json(LimitedContract, asked.get("limitedContract", {}))
-    verdict = assess(cases.observation("health", name), policy, first)
+    verdict = assess_health(cases.observation("health", name), policy, first)
     cases.compare("health", name, "verdict", to_json(verdict))
 
 
@@ -104,7 +104,7 @@ def test_proceed_agrees_with_trying_every_failure(
         observation.membership is MemberListSource.CONFIRMED or inferred
     ) and not observation.unknown
     enough = len(voters) >= max(1, policy.minimum_voters)
-    verdict = assess(observation, policy)
+    verdict = assess_health(observation, policy)
     assert (verdict.decision is Decision.PROCEED) is (survives and known and enough)
     assert verdict.reasons
     assert from_json(Verdict, json.loads(json.dumps(to_json(verdict)))) == verdict
@@ -117,7 +117,7 @@ def test_the_guard_agrees_with_ending_every_task(
     observation: ClusterObservation, policy: Policy
 ) -> None:
     for ending in (Colour.BLUE, Colour.GREEN):
-        verdict = termination_guard(observation, ending, policy)
+        verdict = assess_termination(observation, ending, policy)
         if verdict.decision is not Decision.PROCEED:
             assert verdict.reasons
             continue
@@ -134,7 +134,7 @@ def test_the_guard_agrees_with_ending_every_task(
 
 
 def test_the_message_names_the_voter_and_what_to_do() -> None:
-    verdict = assess(fleet(3, 0, silent="b2"), Policy())
+    verdict = assess_health(fleet(3, 0, silent="b2"), Policy())
     assert verdict.decision is Decision.ABORT
     assert verdict.sentence == (
         "1 of 3 voters did not respond (b2), so the cluster can tolerate 0 failures "
@@ -148,13 +148,13 @@ def test_the_message_names_the_voter_and_what_to_do() -> None:
 )
 def test_unconfirmed_membership_is_never_proceed(membership: MemberListSource) -> None:
     observation = replace(fleet(3, 0), membership=membership)
-    assert assess(observation, Policy()).decision is Decision.WAIT
-    assert termination_guard(observation, Colour.GREEN, Policy()).decision is Decision.WAIT
+    assert assess_health(observation, Policy()).decision is Decision.WAIT
+    assert assess_termination(observation, Colour.GREEN, Policy()).decision is Decision.WAIT
 
 
 def test_an_unknown_is_never_proceed() -> None:
     observation = replace(fleet(3, 0), unknown=("The locks could not be read.",))
-    verdict = assess(observation, Policy())
+    verdict = assess_health(observation, Policy())
     assert (verdict.decision, verdict.sentence) == (Decision.WAIT, "The locks could not be read.")
 
 
@@ -169,7 +169,10 @@ def with_reports(observation: ClusterObservation, **told: object) -> ClusterObse
 
 def test_an_alarm_is_named_even_if_something_else_is_in_doubt() -> None:
     seen = replace(with_reports(fleet(3, 3), alarms=("alarm NOSPACE",)), unknown=("What else.",))
-    for verdict in (assess(seen, Policy()), termination_guard(seen, Colour.GREEN, Policy())):
+    for verdict in (
+        assess_health(seen, Policy()),
+        assess_termination(seen, Colour.GREEN, Policy()),
+    ):
         assert verdict.decision is Decision.ABORT
         assert verdict.sentence == (
             "The cluster is rejecting some writes: alarm NOSPACE (reported by b1, b2, b3)."
@@ -179,7 +182,10 @@ def test_an_alarm_is_named_even_if_something_else_is_in_doubt() -> None:
 def test_an_unworkable_cluster_is_not_waited_for() -> None:
     unworkable = ("Authentication is on.",)
     seen = replace(fleet(3, 0), membership=MemberListSource.LOCAL, unsupported=unworkable)
-    for verdict in (assess(seen, Policy()), termination_guard(seen, Colour.GREEN, Policy())):
+    for verdict in (
+        assess_health(seen, Policy()),
+        assess_termination(seen, Colour.GREEN, Policy()),
+    ):
         assert (verdict.decision, verdict.reasons) == (Decision.ABORT, unworkable)
 
 
@@ -194,12 +200,12 @@ def test_an_older_observation_can_be_read() -> None:
 def test_the_evidence_is_the_same_in_any_order_of_the_nodes() -> None:
     seen = fleet(5, 2, learners="g1 g2", silent="b4 b5")
     turned = replace(seen, nodes=seen.nodes[::-1])
-    assert assess(turned, Policy()).evidence == assess(seen, Policy()).evidence
+    assert assess_health(turned, Policy()).evidence == assess_health(seen, Policy()).evidence
 
 
 def test_an_inferred_member_list_does_not_prove_a_quorum() -> None:
     seen = replace(fleet(3, 0, silent="b2 b3"), membership=MemberListSource.INFERRED)
-    verdict = assess(seen, Policy(allow_inferred=True))
+    verdict = assess_health(seen, Policy(allow_inferred=True))
     assert verdict.decision is Decision.ABORT
     assert "there is no quorum (2 required)" in verdict.sentence
 
@@ -207,7 +213,7 @@ def test_an_inferred_member_list_does_not_prove_a_quorum() -> None:
 def test_there_is_no_lag_if_aws_stops_every_voter() -> None:
     seen = fleet(3, 0)
     nodes = tuple(replace(node, stopping=True) for node in seen.nodes)
-    evidence = assess(replace(seen, nodes=nodes), Policy()).evidence
+    evidence = assess_health(replace(seen, nodes=nodes), Policy()).evidence
     assert (evidence.leader, evidence.healthy, evidence.lag) == ("b1", (), None)
 
 
@@ -230,7 +236,7 @@ def test_there_is_no_lag_if_aws_stops_every_voter() -> None:
 def test_only_what_may_pass_by_itself_is_waited_for(
     seen: ClusterObservation, minimum: int, decision: Decision, says: str
 ) -> None:
-    verdict = assess(seen, Policy(minimum_voters=minimum))
+    verdict = assess_health(seen, Policy(minimum_voters=minimum))
     assert verdict.decision is decision
     assert says in verdict.sentence
 
@@ -241,7 +247,7 @@ class TestSteady:
     def look(self, seconds: float, leader: str = "b1", voters: str = "b1 b2 b3") -> Verdict:
         first = fleet(3, 0, voters="b1 b2 b3")
         second = replace(fleet(4, 0, voters=voters, leader=leader), at=NOW + seconds)
-        return steady(first, second, self.policy)
+        return assess_stability(first, second, self.policy)
 
     def test_the_same_cluster_later_is_proceed(self) -> None:
         assert self.look(10).decision is Decision.PROCEED
@@ -270,11 +276,11 @@ class TestSteady:
 
     def test_an_unhealthy_second_look_decides(self) -> None:
         sick = replace(fleet(3, 0, silent="b3"), at=NOW + 10)
-        assert steady(fleet(3, 0), sick, self.policy) == assess(sick, self.policy)
+        assert assess_stability(fleet(3, 0), sick, self.policy) == assess_health(sick, self.policy)
 
     def test_an_unhealthy_first_look_means_wait(self) -> None:
         well = replace(fleet(3, 0), at=NOW + 10)
-        verdict = steady(fleet(3, 0, silent="b3"), well, self.policy)
+        verdict = assess_stability(fleet(3, 0, silent="b3"), well, self.policy)
         assert verdict.decision is Decision.WAIT
         assert "b3" in verdict.sentence
 
@@ -282,7 +288,7 @@ class TestSteady:
 class TestGuard:
     def test_blue_may_end_when_green_has_everything(self) -> None:
         observation = fleet(3, 3, voters="g1 g2 g3", leader="g1")
-        verdict = termination_guard(observation, Colour.BLUE, Policy())
+        verdict = assess_termination(observation, Colour.BLUE, Policy())
         assert verdict.decision is Decision.PROCEED
         assert verdict.evidence.tolerance == 1
 
@@ -297,33 +303,33 @@ class TestGuard:
     )
     def test_blue_may_not_end(self, voters: str, leader: str, reason: str) -> None:
         observation = fleet(3, 3, voters=voters, leader=leader)
-        verdict = termination_guard(observation, Colour.BLUE, Policy())
+        verdict = assess_termination(observation, Colour.BLUE, Policy())
         assert verdict.decision is Decision.ABORT
         assert reason in verdict.sentence
 
     def test_an_election_means_wait(self) -> None:
         observation = fleet(3, 3, voters="g1 g2 g3", leader="")
-        assert termination_guard(observation, Colour.BLUE, Policy()).decision is Decision.WAIT
+        assert assess_termination(observation, Colour.BLUE, Policy()).decision is Decision.WAIT
 
     def test_without_nodes_it_is_not_safe(self) -> None:
         observation = replace(fleet(0, 0), membership=MemberListSource.CONFIRMED)
-        assert termination_guard(observation, Colour.BLUE, Policy()).decision is Decision.ABORT
+        assert assess_termination(observation, Colour.BLUE, Policy()).decision is Decision.ABORT
 
 
 def test_one_voter_is_refused() -> None:
-    verdict = assess(cluster(blue=["b1"]), Policy())
+    verdict = assess_health(cluster(blue=["b1"]), Policy())
     assert verdict.decision is Decision.ABORT
     assert verdict.sentence.startswith("The cluster has 1 voter (b1), but raft.minimum_voters is")
 
 
 @pytest.mark.parametrize(("down", "reasons"), [((), 1), (("b3",), 2)])
 def test_too_few_voters_are_told_once(down: tuple[str, ...], reasons: int) -> None:
-    found = assess(cluster(down=down), Policy(minimum_voters=5, tolerance=2))
+    found = assess_health(cluster(down=down), Policy(minimum_voters=5, tolerance=2))
     assert (found.sentence.count("Add voters"), len(found.reasons)) == (1, reasons)
 
 
 def test_a_silent_voter_that_the_tolerance_bears_is_no_second_reason() -> None:
-    found = assess(cluster(down=("b3",)), Policy(minimum_voters=5, tolerance=0))
+    found = assess_health(cluster(down=("b3",)), Policy(minimum_voters=5, tolerance=0))
     assert len(found.reasons) == 1
 
 
@@ -337,16 +343,16 @@ SILENT = replace(FOLLOWER, report=None)
 
 
 def test_a_healthy_cluster_leaves_no_doubt() -> None:
-    assert health_of(WELL, POLICY) == ClusterHealth(TERM, LEADER, "", WELL.nodes, {})
+    assert evaluate_health(WELL, POLICY) == ClusterHealth(TERM, LEADER, "", WELL.nodes, {})
 
 
 def test_a_learner_is_no_leader_even_if_all_voters_follow_it() -> None:
-    assert health_of(fleet(3, 1, learners="g1", leader="g1"), POLICY).leader is None
+    assert evaluate_health(fleet(3, 1, learners="g1", leader="g1"), POLICY).leader is None
 
 
 def test_a_claim_from_an_earlier_term_does_not_count() -> None:
     stale = node("b3", RaftRole.VOTER, leader="b3", term=TERM - 1)
-    assert claimants(replace(WELL, nodes=(LEADER, FOLLOWER, stale))) == (LEADER,)
+    assert list_claimed_leaders(replace(WELL, nodes=(LEADER, FOLLOWER, stale))) == (LEADER,)
 
 
 @pytest.mark.parametrize(
@@ -355,7 +361,7 @@ def test_a_claim_from_an_earlier_term_does_not_count() -> None:
 )
 def test_only_a_learner_may_believe_that_it_learns(role: RaftRole, said: str) -> None:
     member = node("b2", role, leader="b1", learns=True)
-    assert complaint(member, LEADER, WELL.voters, POLICY) == said
+    assert why_member_unhealthy(member, LEADER, WELL.voters, POLICY) == said
 
 
 @pytest.mark.parametrize(
@@ -368,27 +374,27 @@ def test_only_a_learner_may_believe_that_it_learns(role: RaftRole, said: str) ->
 def test_a_member_must_know_the_voters_of_the_list(known: str, said: str) -> None:
     assert FOLLOWER.report
     member = replace(FOLLOWER, report=replace(FOLLOWER.report, voters=frozenset(known.split())))
-    assert complaint(member, LEADER, WELL.voters, POLICY) == said
+    assert why_member_unhealthy(member, LEADER, WELL.voters, POLICY) == said
 
 
 def test_a_node_of_another_cluster_is_not_called_silent() -> None:
     foreign = replace(SILENT, other_cluster="founded a cluster")
-    assert complaint(foreign, LEADER, WELL.voters, POLICY) == "founded a cluster"
-    assert foreign_nodes_text([LEADER, foreign]) == "b2 founded a cluster"
+    assert why_member_unhealthy(foreign, LEADER, WELL.voters, POLICY) == "founded a cluster"
+    assert describe_foreign_nodes([LEADER, foreign]) == "b2 founded a cluster"
 
 
 def test_nobody_is_measured_against_a_silent_node() -> None:
     with pytest.raises(ValueError, match="the leader b2 did not report its status"):
-        complaint(LEADER, SILENT, WELL.voters, POLICY)
+        why_member_unhealthy(LEADER, SILENT, WELL.voters, POLICY)
     for pair in ((SILENT, LEADER), (LEADER, SILENT)):
         with pytest.raises(ValueError, match="did not respond"):
-            lag_of(*pair)
+            measure_lag(*pair)
 
 
 def test_limited_nodes_are_not_blamed_for_a_list_that_a_member_told() -> None:
     seen = replace(fleet(3, 0, limited="b1"), membership=MemberListSource.LOCAL)
-    assert not never_confirmable(seen, health_of(seen, POLICY), POLICY)
-    assert membership_problems(seen, POLICY) == (
+    assert not is_member_list_unconfirmable(seen, evaluate_health(seen, POLICY), POLICY)
+    assert list_membership_problems(seen, POLICY) == (
         "The member list was not confirmed by a quorum: it comes from a single member and may be "
         "out of date.",
     )
@@ -434,7 +440,7 @@ MIXED = "b1 b2 g1 g2 g3"
     ],
 )
 def test_each_reason_alone_keeps_blue(seen: ClusterObservation, policy: Policy, says: str) -> None:
-    verdict = termination_guard(seen, Colour.BLUE, policy)
+    verdict = assess_termination(seen, Colour.BLUE, policy)
     assert (verdict.decision, verdict.reasons) == (Decision.ABORT, (says,))
 
 
@@ -450,7 +456,7 @@ def test_each_reason_alone_keeps_blue(seen: ClusterObservation, policy: Policy, 
     ],
 )
 def test_what_the_policy_requires_is_enough(seen: ClusterObservation, policy: Policy) -> None:
-    verdict = termination_guard(seen, Colour.BLUE, policy)
+    verdict = assess_termination(seen, Colour.BLUE, policy)
     assert verdict.decision is Decision.PROCEED
     assert verdict.sentence.endswith("it is safe to stop blue.")
     assert verdict.evidence is not None
@@ -460,7 +466,7 @@ def test_what_the_policy_requires_is_enough(seen: ClusterObservation, policy: Po
 
 def test_the_evidence_counts_only_the_voters_that_stay() -> None:
     seen = fleet(3, 3, voters=MIXED, leader="g1")
-    verdict = termination_guard(seen, Colour.GREEN, Policy())
+    verdict = assess_termination(seen, Colour.GREEN, Policy())
     assert verdict.evidence is not None
     assert (verdict.evidence.healthy, verdict.evidence.tolerance) == (("b1", "b2"), -1)
 
@@ -470,7 +476,7 @@ def test_a_member_without_a_task_does_not_count() -> None:
     first, *others = [node for node in HANDED_OVER.nodes if node.colour is Colour.GREEN]
     blue = [node for node in HANDED_OVER.nodes if node.colour is Colour.BLUE]
     seen = replace(HANDED_OVER, nodes=(*blue, first, replace(others[0], task=None), others[1]))
-    verdict = termination_guard(seen, Colour.BLUE, Policy())
+    verdict = assess_termination(seen, Colour.BLUE, Policy())
     assert verdict.decision is Decision.ABORT
     assert verdict.evidence is not None
     assert verdict.evidence.healthy == ("g1", "g3")
@@ -478,18 +484,18 @@ def test_a_member_without_a_task_does_not_count() -> None:
 
 def test_a_doubt_about_the_members_comes_before_a_missing_leader() -> None:
     unsure = replace(HANDED_OVER, membership=MemberListSource.LOCAL)
-    verdict = termination_guard(unsure, Colour.BLUE, Policy())
+    verdict = assess_termination(unsure, Colour.BLUE, Policy())
     assert verdict.decision is Decision.WAIT
     assert "was not confirmed by a quorum" in verdict.sentence
     leaderless = fleet(3, 3, voters="g1 g2 g3", leader="")
-    verdict = termination_guard(leaderless, Colour.BLUE, Policy())
+    verdict = assess_termination(leaderless, Colour.BLUE, Policy())
     assert verdict.decision is Decision.WAIT
     assert verdict.sentence
     assert "was not confirmed by a quorum" not in verdict.sentence
 
 
 def test_without_nodes_blue_may_not_end() -> None:
-    verdict = termination_guard(replace(HANDED_OVER, nodes=()), Colour.BLUE, Policy())
+    verdict = assess_termination(replace(HANDED_OVER, nodes=()), Colour.BLUE, Policy())
     assert (verdict.decision, verdict.reasons) == (
         Decision.ABORT,
         ("No nodes were found for this service.",),
@@ -498,5 +504,5 @@ def test_without_nodes_blue_may_not_end() -> None:
 
 def test_an_unworkable_cluster_stops() -> None:
     seen = replace(HANDED_OVER, unsupported=("Its names are numbers.",))
-    verdict = termination_guard(seen, Colour.BLUE, Policy())
+    verdict = assess_termination(seen, Colour.BLUE, Policy())
     assert (verdict.decision, verdict.reasons) == (Decision.ABORT, seen.unsupported)

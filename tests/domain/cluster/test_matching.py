@@ -9,8 +9,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorumshift.domain.cluster.health import Decision, assess
-from quorumshift.domain.cluster.matching import CALM_SECONDS, combine, wait_after_scale_in
+from quorumshift.domain.cluster.health import Decision, assess_health
+from quorumshift.domain.cluster.matching import (
+    SCALE_IN_COOLDOWN_SECONDS,
+    build_cluster_observation,
+    delay_votes_after_scale_in,
+)
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -39,20 +43,26 @@ class TestCombine:
     report = MemberStatus("id-a", 3, "id-a", 10, 10)
 
     def test_a_task_and_its_member_are_one_node(self) -> None:
-        seen = combine(at=1.0, tasks=[self.blue], desired=1, view=view(self.member, a=self.report))
+        seen = build_cluster_observation(
+            at=1.0, tasks=[self.blue], desired=1, view=view(self.member, a=self.report)
+        )
         (node,) = seen.nodes
         assert (node.address, node.colour, node.role) == ("a", Colour.BLUE, RaftRole.VOTER)
         assert (node.task, node.ready, node.locked_until) == ("task/1", True, 5.0)
         assert (node.raft_id, node.report) == ("id-a", self.report)
 
     def test_a_member_without_a_task_has_no_colour(self) -> None:
-        seen = combine(at=1.0, tasks=[], desired=1, view=view(self.member, a=self.report))
+        seen = build_cluster_observation(
+            at=1.0, tasks=[], desired=1, view=view(self.member, a=self.report)
+        )
         (node,) = seen.nodes
         assert node == Node("a", Colour.NONE, RaftRole.VOTER, raft_id="id-a", report=self.report)
         assert seen.voters == (node,)
 
     def test_a_task_without_a_member_is_outside_and_its_report_does_not_count(self) -> None:
-        seen = combine(at=1.0, tasks=[self.blue], desired=1, view=view(a=self.report))
+        seen = build_cluster_observation(
+            at=1.0, tasks=[self.blue], desired=1, view=view(a=self.report)
+        )
         (node,) = seen.nodes
         assert (node.role, node.raft_id, node.report) == (RaftRole.NON_MEMBER, None, None)
         assert seen.voters == ()
@@ -61,51 +71,63 @@ class TestCombine:
         report = replace(self.report, connections=7)
         others = [Task("task/2", "b", Colour.BLUE, ready=True)]
         told = view(self.member, a=report, b=replace(report, raft_id="id-b", connections=5))
-        seen = combine(at=1.0, tasks=[self.blue, *others], desired=1, view=told)
+        seen = build_cluster_observation(at=1.0, tasks=[self.blue, *others], desired=1, view=told)
         assert [(n.address, n.role, n.connections) for n in seen.nodes] == [
             ("a", RaftRole.VOTER, 7),
             ("b", RaftRole.NON_MEMBER, 5),
         ]
         assert [n.report for n in seen.nodes] == [report, None]
-        silent = combine(at=1.0, tasks=others, desired=1, view=view(self.member, a=self.report))
+        silent = build_cluster_observation(
+            at=1.0, tasks=others, desired=1, view=view(self.member, a=self.report)
+        )
         assert [n.connections for n in silent.nodes] == [None, None]
 
     def test_a_silent_voter_is_not_the_task_that_came_after_it(self) -> None:
         after = replace(self.blue, locked_until=None, successor=True)
-        seen = combine(at=1.0, tasks=[after], desired=1, view=view(self.member))
+        seen = build_cluster_observation(at=1.0, tasks=[after], desired=1, view=view(self.member))
         assert [(n.address, n.task, n.role) for n in seen.nodes] == [
             ("a", "task/1", RaftRole.NON_MEMBER),
             ("a (member id-a)", None, RaftRole.VOTER),
         ]
-        answers = combine(at=1.0, tasks=[after], desired=1, view=view(self.member, a=self.report))
+        answers = build_cluster_observation(
+            at=1.0, tasks=[after], desired=1, view=view(self.member, a=self.report)
+        )
         assert [n.task for n in answers.nodes] == ["task/1"]
         learner = replace(self.member, role=RaftRole.LEARNER)  # it may only be starting
-        seen = combine(at=1.0, tasks=[after], desired=1, view=view(learner))
+        seen = build_cluster_observation(at=1.0, tasks=[after], desired=1, view=view(learner))
         assert [n.task for n in seen.nodes] == ["task/1"]
 
     def test_everything_else_is_passed_on(self) -> None:
-        seen = combine(at=1.0, tasks=[], desired=3, view=view(self.member), unknown=["x"])
+        seen = build_cluster_observation(
+            at=1.0, tasks=[], desired=3, view=view(self.member), unknown=["x"]
+        )
         assert (seen.at, seen.desired, seen.unknown) == (1.0, 3, ("x",))
         assert seen.membership is MemberListSource.CONFIRMED
 
     def test_what_is_wanted_and_what_cannot_work_are_passed_on(self) -> None:
         told, leaves = replace(view(), unsupported=("x",)), Replacement("1", 3, 0.0)
-        seen = combine(at=1.0, tasks=[], desired=4, view=told, wanted_voters=3, replacement=leaves)
+        seen = build_cluster_observation(
+            at=1.0, tasks=[], desired=4, view=told, wanted_voters=3, replacement=leaves
+        )
         assert (seen.unsupported, seen.wanted_voters, seen.replacement) == (("x",), 3, leaves)
 
     def test_a_node_has_all_that_ecs_told_of_its_task(self) -> None:
         told = replace(self.blue, foreign_until=4.0, zone="west", spot=True, leaving=True)
-        (node,) = combine(at=1.0, tasks=[told], desired=1, view=view()).nodes
+        (node,) = build_cluster_observation(at=1.0, tasks=[told], desired=1, view=view()).nodes
         assert (node.foreign_until, node.zone, node.spot, node.leaving) == (4.0, "west", True, True)
 
     def test_a_task_that_stops_is_a_node_as_long_as_it_may_vote(self) -> None:
         for told, nodes in ((view(self.member, a=self.report), ["a"]), (view(), ["a", "b"])):
-            seen = combine(at=1.0, tasks=[], desired=1, view=told, stopping=["a", "b"])
+            seen = build_cluster_observation(
+                at=1.0, tasks=[], desired=1, view=told, stopping=["a", "b"]
+            )
             assert [(n.address, n.stopping) for n in seen.nodes] == [(at, True) for at in nodes]
             assert seen.unknown == ()
 
     def test_nodes_are_found_by_address(self) -> None:
-        seen = combine(at=1.0, tasks=[self.blue], desired=1, view=view(self.member))
+        seen = build_cluster_observation(
+            at=1.0, tasks=[self.blue], desired=1, view=view(self.member)
+        )
         assert seen.node("a") == seen.nodes[0]
         assert seen.node("b") is None
 
@@ -130,7 +152,9 @@ class TestContradictions:
     def test_six_members_on_three_addresses_are_six_voters(self) -> None:
         twins = [voter("11", "a"), voter("12", "b"), voter("13", "c")]
         told = view(*MEMBERS, *twins, a=says("1"), b=says("2"), c=says("3"))
-        verdict = assess(combine(at=1.0, tasks=THREE, desired=3, view=told), Policy())
+        verdict = assess_health(
+            build_cluster_observation(at=1.0, tasks=THREE, desired=3, view=told), Policy()
+        )
         assert (len(verdict.evidence.voters), verdict.evidence.quorum) == (6, 4)
         assert verdict.decision is Decision.ABORT
         assert verdict.sentence.startswith(
@@ -141,24 +165,24 @@ class TestContradictions:
 
     def test_a_new_task_at_a_dead_voters_address_is_a_node_of_its_own(self) -> None:
         told = view(*MEMBERS, a=says("1"), b=says("2"), c=says("9"))
-        seen = combine(at=1.0, tasks=THREE, desired=3, view=told)
+        seen = build_cluster_observation(at=1.0, tasks=THREE, desired=3, view=told)
         assert [(n.address, n.task, n.role, n.raft_id) for n in seen.nodes[2:]] == [
             ("c", "task/c/1", RaftRole.NON_MEMBER, None),
             ("c (member 3)", None, RaftRole.VOTER, "3"),
         ]
         assert seen.unknown == ()
-        assert assess(seen, Policy()).evidence.unhealthy == ("c (member 3)",)
+        assert assess_health(seen, Policy()).evidence.unhealthy == ("c (member 3)",)
 
     def test_a_silent_task_is_taken_for_the_member_at_its_address(self) -> None:
         told = view(*MEMBERS, a=says("1"), b=says("2"))
-        seen = combine(at=1.0, tasks=THREE, desired=3, view=told)
+        seen = build_cluster_observation(at=1.0, tasks=THREE, desired=3, view=told)
         assert [n.raft_id for n in seen.nodes] == ["1", "2", "3"]
-        assert assess(seen, Policy()).decision is Decision.ABORT
+        assert assess_health(seen, Policy()).decision is Decision.ABORT
 
     def test_a_member_that_answers_at_another_address_is_still_there(self) -> None:
         listed = [voter("1", "a"), voter("2", "b"), voter("3", "x")]
         told = view(*listed, a=says("1"), b=says("2"), c=says("3"))
-        seen = combine(at=1.0, tasks=THREE, desired=3, view=told)
+        seen = build_cluster_observation(at=1.0, tasks=THREE, desired=3, view=told)
         assert [(n.address, n.task is None, n.raft_id) for n in seen.nodes] == [
             ("a", False, "1"),
             ("b", False, "2"),
@@ -169,7 +193,7 @@ class TestContradictions:
 
     def test_two_nodes_with_one_id_are_a_doubt(self) -> None:
         told = view(*MEMBERS, a=says("1"), b=says("2"), c=says("2"))
-        seen = combine(at=1.0, tasks=THREE, desired=3, view=told)
+        seen = build_cluster_observation(at=1.0, tasks=THREE, desired=3, view=told)
         assert [(n.address, n.raft_id) for n in seen.nodes] == [
             ("a", "1"),
             ("b", "2"),
@@ -182,7 +206,7 @@ class TestContradictions:
     def test_two_tasks_with_one_address_are_a_doubt(self) -> None:
         tasks = [*THREE, task("c", 2)]
         told = view(*MEMBERS, a=says("1"), b=says("2"), c=says("3"))
-        (doubt,) = combine(at=1.0, tasks=tasks, desired=3, view=told).unknown
+        (doubt,) = build_cluster_observation(at=1.0, tasks=tasks, desired=3, view=told).unknown
         assert doubt.startswith("Tasks task/c/1 and task/c/2 share the address c")
 
     def test_duplicate_addresses_are_reported_the_same_way_in_any_order(self) -> None:
@@ -190,14 +214,14 @@ class TestContradictions:
             tasks = [task(at, number) for at in addresses for number in (1, 2)]
             twins = [voter(f"{at}{number}", at) for at in addresses for number in (1, 2)]
             told = view(voter("9", "x"), *twins, **dict.fromkeys(addresses, says("9")))
-            return combine(at=1.0, tasks=tasks, desired=3, view=told)
+            return build_cluster_observation(at=1.0, tasks=tasks, desired=3, view=told)
 
         assert seen("ba") == seen("ab")
 
     def test_only_green_may_answer_for_another_cluster_without_a_doubt(self) -> None:
         tasks = [task("a"), replace(task("b"), colour=Colour.GREEN)]
         told = replace(view(), other_cluster=dict.fromkeys("ab", "founded a cluster"))
-        assert combine(at=1.0, tasks=tasks, desired=1, view=told).unknown == (
+        assert build_cluster_observation(at=1.0, tasks=tasks, desired=1, view=told).unknown == (
             "a founded a cluster. Cannot determine which cluster belongs to this service.",
         )
 
@@ -206,17 +230,21 @@ class TestMembersOutsideTheService:
     def seen(self, addresses: str, role: RaftRole, room: int | None) -> ClusterObservation:
         others = [RaftMember(at, at, role) for at in addresses]
         told = view(*MEMBERS, *others, **{at: says(at) for at in addresses})
-        return combine(at=1.0, tasks=THREE, desired=3, view=told, learners_in_all=room)
+        return build_cluster_observation(
+            at=1.0, tasks=THREE, desired=3, view=told, learners_in_all=room
+        )
 
     def test_a_labelled_replica_need_not_answer(self) -> None:
         silent = [RaftMember(at, at, RaftRole.LEARNER, replica=at == "x") for at in "xy"]
-        seen = combine(at=1.0, tasks=THREE, desired=3, view=view(*MEMBERS, *silent))
+        seen = build_cluster_observation(
+            at=1.0, tasks=THREE, desired=3, view=view(*MEMBERS, *silent)
+        )
         assert [node.address for node in seen.nodes] == list("abcy")
         assert (seen.read_replicas, seen.unknown) == (("x",), ())
 
     def test_a_labelled_replica_among_the_tasks_is_a_doubt(self) -> None:
         told = view(*MEMBERS, RaftMember("x", "x", RaftRole.LEARNER, replica=True))
-        seen = combine(at=1.0, tasks=[*THREE, task("x")], desired=4, view=told)
+        seen = build_cluster_observation(at=1.0, tasks=[*THREE, task("x")], desired=4, view=told)
         (doubt,) = seen.unknown
         assert doubt.startswith(
             "x is labelled as a read replica, but the address belongs to one of this service's "
@@ -275,7 +303,7 @@ def stories(draw: st.DrawFn) -> tuple[list[Task], RaftView]:
 @given(stories())
 def test_every_member_and_every_task_counts_once(story: tuple[list[Task], RaftView]) -> None:
     tasks, told = story
-    seen = combine(at=1.0, tasks=tasks, desired=3, view=told)
+    seen = build_cluster_observation(at=1.0, tasks=tasks, desired=3, view=told)
     addresses = [node.address for node in seen.nodes]
     assert len(set(addresses)) == len(addresses)
     found = sorted(node.raft_id for node in seen.nodes if node.raft_id)
@@ -283,7 +311,7 @@ def test_every_member_and_every_task_counts_once(story: tuple[list[Task], RaftVi
     assert sorted(n.task for n in seen.nodes if n.task) == sorted(one.arn for one in tasks)
     voters = [member for member in told.members if member.role is RaftRole.VOTER]
     assert len(seen.voters) == len(voters)
-    assert assess(seen, Policy()).evidence.quorum == quorum(len(voters))
+    assert assess_health(seen, Policy()).evidence.quorum == quorum(len(voters))
     for node in seen.nodes:
         assert node.report is None or node.report is None or node.report.raft_id == node.raft_id
         assert node.task or node.address not in told.reports  # whoever has no task is not asked
@@ -296,7 +324,7 @@ def test_without_a_doubt_only_one_match_fits_all_reports(
     story: tuple[list[Task], RaftView],
 ) -> None:
     tasks, told = story
-    seen = combine(at=1.0, tasks=tasks, desired=3, view=told)
+    seen = build_cluster_observation(at=1.0, tasks=tasks, desired=3, view=told)
     possible = places(told.members, [one.address for one in tasks], told.reports)
     most = max((sum(at is not None for at in one.values()) for one in possible), default=0)
     best = [one for one in possible if sum(at is not None for at in one.values()) == most]
@@ -334,19 +362,23 @@ def test_how_many_should_vote_after_a_scale_in(voters: int, wanted: int, seats: 
     names = " ".join(f"b{number}" for number in range(1, voters + 1))
     seen = fleet(max(voters, wanted), 0, voters=names, desired=wanted)
     assert seen.desired_voters == wanted
-    found = wait_after_scale_in(seen, seen.at - 60, POLICY)
+    found = delay_votes_after_scale_in(seen, seen.at - 60, POLICY)
     assert found.desired_voters == seats
-    assert found.more_votes_at == (seen.at - 60 + CALM_SECONDS if seats < wanted else None)
+    assert found.more_votes_at == (
+        seen.at - 60 + SCALE_IN_COOLDOWN_SECONDS if seats < wanted else None
+    )
 
 
 def test_a_calm_service_and_a_replacement_do_not_wait() -> None:
     seen = fleet(7, 0, voters="b1 b2 b3")
-    assert wait_after_scale_in(seen, None, POLICY) == seen
-    assert wait_after_scale_in(seen, seen.at - CALM_SECONDS, POLICY) == seen
+    assert delay_votes_after_scale_in(seen, None, POLICY) == seen
+    assert delay_votes_after_scale_in(seen, seen.at - SCALE_IN_COOLDOWN_SECONDS, POLICY) == seen
     replaced = replace(seen, replacement=Replacement("t", 6, seen.at))
-    assert wait_after_scale_in(replaced, seen.at, POLICY) == replaced
+    assert delay_votes_after_scale_in(replaced, seen.at, POLICY) == replaced
 
 
 def test_a_policy_that_tolerates_more_gets_its_voters_at_once() -> None:
     seen = fleet(7, 0, voters="b1 b2 b3")
-    assert wait_after_scale_in(seen, seen.at, replace(POLICY, tolerance=2)).desired_voters == 5
+    assert (
+        delay_votes_after_scale_in(seen, seen.at, replace(POLICY, tolerance=2)).desired_voters == 5
+    )

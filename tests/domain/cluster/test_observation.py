@@ -8,12 +8,12 @@ import pytest
 
 from quorumshift.domain.cluster.health import (
     Decision,
-    assess,
+    assess_health,
+    assess_termination,
     explain_missing_list,
-    fully_capable,
-    limited_nodes,
-    membership_problems,
-    termination_guard,
+    find_fully_capable_nodes,
+    list_limited_nodes,
+    list_membership_problems,
 )
 from quorumshift.domain.cluster.observation import (
     Colour,
@@ -58,15 +58,21 @@ FIRST = KIND.capabilities().limited_contract
 
 
 def test_a_silent_node_counts_as_capable_as_the_others_of_its_colour() -> None:
-    assert limited_nodes(OLD) == ("b1", "b2", "b3")
-    assert fully_capable(OLD) == {"g1", "g2", "g3"}
-    assert fully_capable(fleet(3, 3, limited="b1 b2 b3", silent="b3")) == {"g1", "g2", "g3"}
-    assert fully_capable(fleet(3, 3, limited="b1 b2 b3 g1", learners="g1")) == frozenset()
-    assert fully_capable(fleet(3, 3, limited="b1")) == {"b2", "b3", "g1", "g2", "g3"}
+    assert list_limited_nodes(OLD) == ("b1", "b2", "b3")
+    assert find_fully_capable_nodes(OLD) == {"g1", "g2", "g3"}
+    assert find_fully_capable_nodes(fleet(3, 3, limited="b1 b2 b3", silent="b3")) == {
+        "g1",
+        "g2",
+        "g3",
+    }
+    assert (
+        find_fully_capable_nodes(fleet(3, 3, limited="b1 b2 b3 g1", learners="g1")) == frozenset()
+    )
+    assert find_fully_capable_nodes(fleet(3, 3, limited="b1")) == {"b2", "b3", "g1", "g2", "g3"}
 
 
 def test_nodes_that_never_answered_count_as_fully_capable() -> None:
-    assert fully_capable(fleet(0, 2, voters="")) == {"g1", "g2"}
+    assert find_fully_capable_nodes(fleet(0, 2, voters="")) == {"g1", "g2"}
 
 
 def test_the_reason_names_the_nodes_the_missing_calls_and_what_to_do() -> None:
@@ -89,32 +95,32 @@ class TestLimitedNodesInTheVerdict:
     allowed = Policy(allow_inferred=True)
 
     def test_a_cluster_of_limited_nodes_is_refused_at_once_by_default(self) -> None:
-        assert assess(OLD, Policy(), FIRST).decision is Decision.ABORT
+        assert assess_health(OLD, Policy(), FIRST).decision is Decision.ABORT
 
     def test_without_a_leader_it_waits(self) -> None:
         electing = replace(
             fleet(3, 0, limited="b1 b2 b3", leader=""), membership=MemberListSource.INFERRED
         )
-        assert assess(electing, Policy()).decision is Decision.WAIT
-        assert assess(electing, self.allowed).decision is Decision.WAIT
+        assert assess_health(electing, Policy()).decision is Decision.WAIT
+        assert assess_health(electing, self.allowed).decision is Decision.WAIT
 
     def test_under_a_fully_capable_leader_it_waits(self) -> None:
         led = fleet(3, 3, voters="b1 b2 b3 g1", leader="g1", limited="b1 b2 b3")
         assert (
-            assess(replace(led, membership=MemberListSource.LOCAL), Policy()).decision
+            assess_health(replace(led, membership=MemberListSource.LOCAL), Policy()).decision
             is Decision.WAIT
         )
 
     def test_allow_inferred_allows_the_inferred_list_and_nothing_else(self) -> None:
-        assert membership_problems(OLD, self.allowed) == ()
+        assert list_membership_problems(OLD, self.allowed) == ()
         doubtful = replace(OLD, unknown=("The table cannot be read.",))
-        assert membership_problems(doubtful, self.allowed) == ("The table cannot be read.",)
-        assert assess(doubtful, self.allowed).decision is Decision.WAIT
+        assert list_membership_problems(doubtful, self.allowed) == ("The table cannot be read.",)
+        assert assess_health(doubtful, self.allowed).decision is Decision.WAIT
         for membership in (MemberListSource.LOCAL, MemberListSource.UNKNOWN):
-            verdict = assess(replace(OLD, membership=membership), self.allowed)
+            verdict = assess_health(replace(OLD, membership=membership), self.allowed)
             assert verdict.decision is Decision.WAIT
 
     def test_blue_may_stop_on_an_inferred_member_list_only_with_allow_inferred(self) -> None:
         green = fleet(3, 3, voters="g1 g2 g3", leader="g1", limited="g1 g2 g3")
-        assert termination_guard(green, Colour.BLUE, Policy()).decision is Decision.WAIT
-        assert termination_guard(green, Colour.BLUE, self.allowed).decision is Decision.PROCEED
+        assert assess_termination(green, Colour.BLUE, Policy()).decision is Decision.WAIT
+        assert assess_termination(green, Colour.BLUE, self.allowed).decision is Decision.PROCEED

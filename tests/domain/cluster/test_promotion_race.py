@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.health import Decision, assess
+from quorumshift.domain.cluster.health import Decision, assess_health
 from quorumshift.domain.cluster.policy import Policy
 from tests.domain.cluster_builder import cluster
 
@@ -24,7 +24,7 @@ def verdict(listed, reported, down=(), behind=()):
         return replace(node, report=report)
 
     seen = cluster(green=("g1",), voters=listed, down=down)
-    return assess(replace(seen, nodes=tuple(map(polled, seen.nodes))), Policy())
+    return assess_health(replace(seen, nodes=tuple(map(polled, seen.nodes))), Policy())
 
 
 @pytest.mark.parametrize(("listed", "reported"), [(AFTER, BEFORE), (BEFORE, AFTER)])

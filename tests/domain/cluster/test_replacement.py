@@ -18,14 +18,14 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replacement import (
-    LONGEST_SECONDS,
+    REPLACEMENT_TIMEOUT_SECONDS,
     TAG,
     ReplacementProgress,
-    leaving_node,
+    assess_replacement,
+    find_leaving_node,
+    format_replacement_tag,
     mark_leaving,
-    progress_of,
-    read_record,
-    record_text,
+    parse_replacement_tag,
 )
 from tests.domain.strategies import fleet
 
@@ -35,14 +35,16 @@ CLUSTER = "arn:aws:ecs:us-east-1:123456789012:task/orders"
 
 def test_the_record_survives_in_the_tag() -> None:
     found = Replacement("0123abcd", 3, 1790000000.9)
-    assert record_text(found) == "task:0123abcd tasks:3 since:1790000000"
-    assert read_record(record_text(found)) == replace(found, since=1790000000.0)
+    assert format_replacement_tag(found) == "task:0123abcd tasks:3 since:1790000000"
+    assert parse_replacement_tag(format_replacement_tag(found)) == replace(
+        found, since=1790000000.0
+    )
     assert TAG == "quorumshift:replace"  # what running services have on them
 
 
 @pytest.mark.parametrize("text", [None, "", "yes", "task: tasks:3 since:1", "task:a tasks:3"])
 def test_a_tag_of_somebody_else_is_no_record(text: str | None) -> None:
-    assert read_record(text) is None
+    assert parse_replacement_tag(text) is None
 
 
 def test_a_task_has_one_id_and_a_member_without_a_task_has_none() -> None:
@@ -80,7 +82,7 @@ def seen(seconds: float = 60.0, **changed: Any) -> ClusterObservation:
 
 def progress(observation: ClusterObservation) -> ReplacementProgress:
     assert observation.replacement is not None
-    return progress_of(observation.replacement, observation, POLICY)
+    return assess_replacement(observation.replacement, observation, POLICY)
 
 
 def test_it_is_over_when_the_node_has_neither_a_vote_nor_a_lock() -> None:
@@ -99,8 +101,8 @@ def test_it_is_over_when_the_node_has_neither_a_vote_nor_a_lock() -> None:
 )
 def test_a_node_stays_as_long_as_it_is_needed(changed: dict[str, Any]) -> None:
     assert progress(seen(**changed)) is ReplacementProgress.MOVING
-    assert progress(seen(LONGEST_SECONDS, **changed)) is ReplacementProgress.MOVING
-    assert progress(seen(LONGEST_SECONDS + 1, **changed)) is ReplacementProgress.LATE
+    assert progress(seen(REPLACEMENT_TIMEOUT_SECONDS, **changed)) is ReplacementProgress.MOVING
+    assert progress(seen(REPLACEMENT_TIMEOUT_SECONDS + 1, **changed)) is ReplacementProgress.LATE
 
 
 def test_a_lock_of_somebody_else_does_not_hold_it() -> None:
@@ -113,7 +115,7 @@ def test_nobody_is_without_a_vote_while_the_member_list_is_in_doubt() -> None:
 
 
 def test_which_node_is_replaced() -> None:
-    node = leaving_node(seen())
+    node = find_leaving_node(seen())
     assert node is not None
     assert node.address == "b4"
-    assert leaving_node(replace(seen(), replacement=None)) is None
+    assert find_leaving_node(replace(seen(), replacement=None)) is None

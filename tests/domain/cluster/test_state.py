@@ -16,13 +16,13 @@ from quorumshift.domain.cluster.observation import (
     RaftRole,
 )
 from quorumshift.domain.cluster.state import (
-    MOST_NODES,
+    MAX_OBSERVED_NODES,
     SAME_PROBLEM_SECONDS,
     ClusterState,
     LostQuorum,
     find_lost_quorum,
     fingerprint,
-    log_end,
+    format_log_position,
     parse_cluster_state,
 )
 from quorumshift.domain.serialization import to_json
@@ -111,7 +111,7 @@ def test_a_task_that_was_told_to_stop_may_still_answer() -> None:
 
 def test_the_end_of_a_log_is_known_only_of_a_node_that_answers() -> None:
     nodes = without_quorum(2, silent="b2").nodes
-    assert [log_end(node) for node in nodes] == ["term 7, index 1,000", "?"]
+    assert [format_log_position(node) for node in nodes] == ["term 7, index 1,000", "?"]
 
 
 # The same loss has the same name
@@ -159,8 +159,8 @@ def test_a_look_can_be_read_and_so_can_a_cluster_alone() -> None:
     ("seen", "says"),
     [
         (replace(many(2), nodes=many(1).nodes * 2), "two nodes have the same address, 'n0'"),
-        (many(MOST_NODES + 1), "at most 36 tasks"),
-        (replace(many(1), desired=MOST_NODES + 1), "at most 36 tasks"),
+        (many(MAX_OBSERVED_NODES + 1), "at most 36 tasks"),
+        (replace(many(1), desired=MAX_OBSERVED_NODES + 1), "at most 36 tasks"),
         (replace(many(1), desired=-1), "at most 36 tasks"),
     ],
 )
@@ -177,9 +177,9 @@ def test_a_raft_id_appears_once_but_many_nodes_may_have_none() -> None:
         parse_cluster_state(to_json(replace(seen, nodes=twins)))
 
 
-@pytest.mark.parametrize("desired", [0, MOST_NODES])
+@pytest.mark.parametrize("desired", [0, MAX_OBSERVED_NODES])
 def test_the_largest_service_and_an_empty_one_can_be_read(desired: int) -> None:
-    seen = replace(many(MOST_NODES), desired=desired)
+    seen = replace(many(MAX_OBSERVED_NODES), desired=desired)
     assert parse_cluster_state(to_json(seen)).cluster == seen
 
 

@@ -8,13 +8,13 @@ from quorumshift.domain.deployment.analysis import (
     Analysis,
     Comparison,
     Condition,
-    LastGood,
     Metric,
-    Share,
+    ObservedStep,
+    PassingRun,
+    evaluate_metric_check,
     has_passed,
-    judge,
-    moved,
     parse_metric,
+    record_traffic_share,
 )
 from quorumshift.domain.deployment.checks import Answer
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, HookResult, Traffic
@@ -33,15 +33,19 @@ def test_only_its_own_yes_with_all_users_lets_the_votes_move() -> None:
 
 def test_it_is_over_after_any_no_and_after_the_last_yes() -> None:
     found = (None, said(50), said(50, passed=False), said(100))
-    assert [Analysis(0, found=one).is_over for one in found] == [False, False, True, True]
+    assert [Analysis(0, result=one).is_over for one in found] == [False, False, True, True]
 
 
 def test_each_step_is_kept_with_the_first_and_the_last_look_at_it() -> None:
     analysis = Analysis(0)
     for look, green in enumerate((0, 1, 1, 20, 50, 50, 50), start=1):
         rollout = Deployment("d-1", DeploymentStatus.RUNNING, traffic=Traffic(100 - green, green))
-        analysis = moved(analysis, rollout, 1000 + look, look)
-    shares = (Share(1, 1002, 1003, 2), Share(20, 1004, 1004, 4), Share(50, 1005, 1007, 5))
+        analysis = record_traffic_share(analysis, rollout, 1000 + look, look)
+    shares = (
+        ObservedStep(1, 1002, 1003, 2),
+        ObservedStep(20, 1004, 1004, 4),
+        ObservedStep(50, 1005, 1007, 5),
+    )
     assert analysis == Analysis(1001, shares)
 
 
@@ -49,29 +53,29 @@ HOLDS = "green.n < percent"
 
 
 def at_ten(
-    *values: float, waited: int = 0, good: LastGood | None = None
-) -> tuple[Answer, LastGood]:
+    *values: float, waited: int = 0, good: PassingRun | None = None
+) -> tuple[Answer, PassingRun]:
     """A value a minute since green has 10 %; three in a row decide, and the last is not whole."""
     series = {"green.n": {60.0 * at: value for at, value in enumerate(values, start=1)}}
-    analysis = Analysis(0, (Share(10, 60, 6000, 0),), {"n": good} if good else {})
-    return judge(Comparison("n", HOLDS, 3), series, analysis, waited)
+    analysis = Analysis(0, (ObservedStep(10, 60, 6000, 0),), {"n": good} if good else {})
+    return evaluate_metric_check(Comparison("n", HOLDS, 3), series, analysis, waited)
 
 
 def test_an_answer_shows_the_last_minute_of_its_row() -> None:
     shown = f"{HOLDS}, where green.n = {{}}, percent = 10".format
-    assert at_ten(1, 2, 3, 99, waited=7) == (Answer(True, shown(3)), LastGood(180, 7))
+    assert at_ten(1, 2, 3, 99, waited=7) == (Answer(True, shown(3)), PassingRun(180, 7))
     assert at_ten(11, 12, 13, 0)[0] == Answer(
         False, f"the condition was false for 3 min: {shown(13)}"
     )
-    late, _ = at_ten(1, 12, 3, 0, waited=660, good=LastGood(0, 0))
+    late, _ = at_ten(1, 12, 3, 0, waited=660, good=PassingRun(0, 0))
     assert late == Answer(
         False, f"the condition was not met within 11 min (last evaluated: {shown(3)})"
     )
 
 
 def test_only_a_newer_good_row_gives_a_check_more_time() -> None:
-    assert at_ten(1, 1, 1, 1, waited=9, good=LastGood(180, 7))[1] == LastGood(180, 7)
-    assert at_ten(1, 1, 1, 1, 1, waited=9, good=LastGood(180, 7))[1] == LastGood(240, 9)
+    assert at_ten(1, 1, 1, 1, waited=9, good=PassingRun(180, 7))[1] == PassingRun(180, 7)
+    assert at_ten(1, 1, 1, 1, 1, waited=9, good=PassingRun(180, 7))[1] == PassingRun(240, 9)
 
 
 @pytest.mark.parametrize(
@@ -80,15 +84,15 @@ def test_only_a_newer_good_row_gives_a_check_more_time() -> None:
 def test_only_the_last_step_needs_a_whole_row_of_its_own_in_time(
     percent: int, began: int, ok: bool | None
 ) -> None:
-    analysis = Analysis(0, (Share(10, 0, 0, 0), Share(percent, began, 600, 0)))
+    analysis = Analysis(0, (ObservedStep(10, 0, 0, 0), ObservedStep(percent, began, 600, 0)))
     series = {"green.n": dict.fromkeys((60.0, 120.0, 180.0), 1)}
-    assert judge(Comparison("n", HOLDS, 2), series, analysis, 600)[0].ok is ok
+    assert evaluate_metric_check(Comparison("n", HOLDS, 2), series, analysis, 600)[0].ok is ok
 
 
 def test_a_minute_at_which_a_step_was_still_seen_is_not_judged_by_the_next() -> None:
-    analysis = Analysis(0, (Share(10, 60, 120, 0), Share(50, 180, 180, 0)))
+    analysis = Analysis(0, (ObservedStep(10, 60, 120, 0), ObservedStep(50, 180, 180, 0)))
     series = {"green.n": dict.fromkeys((60.0, 120.0, 180.0), 20)}
-    assert judge(Comparison("n", HOLDS, 2), series, analysis, 0)[0].ok is False
+    assert evaluate_metric_check(Comparison("n", HOLDS, 2), series, analysis, 0)[0].ok is False
 
 
 # How a team names a metric, and says what must hold of it.
@@ -98,13 +102,15 @@ GREEN = ("targetgroup/two/2", "app/lb/1", "12")
 
 
 def test_a_metric_of_the_load_balancer_is_that_of_the_colours_group() -> None:
-    found = parse_metric("AWS/ApplicationELB RequestCount Sum").of(GREEN)
+    found = parse_metric("AWS/ApplicationELB RequestCount Sum").fill_placeholders(GREEN)
     group = {"TargetGroup": "targetgroup/two/2", "LoadBalancer": "app/lb/1"}
     assert found == Metric("AWS/ApplicationELB", "RequestCount", "Sum", group)
 
 
 def test_any_other_has_the_dimensions_that_it_names() -> None:
-    found = parse_metric("Orders 'Time to pay' p99.9 Task=orders:{revision}").of(GREEN)
+    found = parse_metric("Orders 'Time to pay' p99.9 Task=orders:{revision}").fill_placeholders(
+        GREEN
+    )
     assert found == Metric("Orders", "Time to pay", "p99.9", {"Task": "orders:12"})
     assert parse_metric("Orders Paid Sum").dimensions == {}
 
@@ -143,7 +149,7 @@ def test_what_is_no_metric(text: str, why: str) -> None:
     ],
 )
 def test_what_holds(text: str, holds: bool | None) -> None:
-    assert Condition(text).holds({"green.t": 3, "blue.t": 2, "percent": 10}) is holds
+    assert Condition(text).evaluate({"green.t": 3, "blue.t": 2, "percent": 10}) is holds
 
 
 @pytest.mark.parametrize(
@@ -179,4 +185,4 @@ def test_the_metrics_of_a_condition_are_named_once_and_in_order() -> None:
 
 def test_no_placeholder_is_left_without_a_value() -> None:
     with pytest.raises(ValueError, match="shorter"):
-        parse_metric("Orders Paid Sum Task={revision}").of(GREEN[:2])
+        parse_metric("Orders Paid Sum Task={revision}").fill_placeholders(GREEN[:2])

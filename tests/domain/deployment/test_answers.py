@@ -8,40 +8,40 @@ from quorumshift.domain.deployment.progress import (
     Deployment,
     DeploymentStatus,
     HookResult,
-    answers_that_count,
-    at_step,
-    given_at,
-    overtaken,
+    build_step_evidence,
+    explain_lost_control,
+    is_from_step,
+    select_effective_results,
 )
 
 
 def answer(green: float, reason: str, *, passed: bool = True) -> HookResult:
-    return HookResult("BeforeAllowTraffic", passed, reason, at_step(green))
+    return HookResult("BeforeAllowTraffic", passed, reason, build_step_evidence(green))
 
 
 def test_the_first_answer_counts_until_the_traffic_takes_a_step() -> None:
     first, again = answer(0, "first"), answer(0, "again", passed=False)
     other = HookResult("AfterInstall", True, "green is healthy")
-    assert answers_that_count((first, other, again)) == (first, other)
+    assert select_effective_results((first, other, again)) == (first, other)
     later = answer(10, "at 10 %")
-    assert answers_that_count((first, other, again, later)) == (later, other)
+    assert select_effective_results((first, other, again, later)) == (later, other)
 
 
 def test_a_no_stays() -> None:
     no = answer(10, "at 10 %", passed=False)
-    assert answers_that_count((answer(0, "first"), no, answer(20, "at 20 %"))) == (no,)
+    assert select_effective_results((answer(0, "first"), no, answer(20, "at 20 %"))) == (no,)
 
 
 def test_only_a_no_replaces_a_yes_that_was_logged_as_unsent() -> None:
     unsent = HookResult("BeforeAllowTraffic", True, "first", {"unsent": True})
     no = answer(0, "no", passed=False)
-    assert answers_that_count((unsent, answer(0, "again"))) == (unsent,)
-    assert answers_that_count((unsent, no)) == (no,)
+    assert select_effective_results((unsent, answer(0, "again"))) == (unsent,)
+    assert select_effective_results((unsent, no)) == (no,)
 
 
 def test_a_logged_answer_tells_its_step() -> None:
     logged = HookResult("AllowTraffic", True, "", {"greenPercent": 10})
-    assert (given_at(logged, 10), given_at(logged, 20)) == (True, False)
+    assert (is_from_step(logged, 10), is_from_step(logged, 20)) == (True, False)
 
 
 # To which rollout votes and locks belong.
@@ -82,4 +82,4 @@ def test_a_logged_answer_tells_its_step() -> None:
 def test_votes_belong_to_a_rollout_until_it_succeeds_or_another_starts(
     progress: DeploymentStatus, another: str, says: str
 ) -> None:
-    assert overtaken(Deployment("d-1", progress), another) == says
+    assert explain_lost_control(Deployment("d-1", progress), another) == says

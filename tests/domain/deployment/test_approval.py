@@ -11,13 +11,13 @@ from quorumshift.domain.deployment.approval import (
     HANDOVER,
     TRAFFIC,
     Approval,
-    answered,
-    approval_of,
-    asking,
-    asking_for_handover,
-    is_final,
+    add_approval_request,
+    build_approval_decision,
+    build_handover_approval_request,
+    find_approval,
+    is_past_rollback,
     is_unsafe_to_stop,
-    may_be_final,
+    may_be_past_rollback,
 )
 from quorumshift.domain.deployment.progress import (
     Deployment,
@@ -31,24 +31,29 @@ from tests.domain.cluster_builder import cluster
 
 
 def test_the_question_and_the_answer_are_logged_as_every_release_reads_them() -> None:
-    asked = asking(HookResult(TRAFFIC.stage, True, "Fine.", {"requests": 9}), "hook-1")
+    asked = add_approval_request(
+        HookResult(TRAFFIC.stage, True, "Fine.", {"requests": 9}), "hook-1"
+    )
     assert asked == HookResult(
         "AfterAllowTestTraffic",
         True,
         "Fine. Approval is required to continue: run `quorumshift approve`.",
         {"requests": 9, "asksForApproval": "hook-1"},
     )
-    yes = answered(TRAFFIC, approved=True, who="ada")
+    yes = build_approval_decision(TRAFFIC, approved=True, who="ada")
     assert yes == HookResult("Approval", True, "approved by ada", {"by": "ada"})
-    assert approval_of((asked, yes)) == Approval(TRAFFIC, "hook-1", yes)
+    assert find_approval((asked, yes)) == Approval(TRAFFIC, "hook-1", yes)
 
 
 def test_a_handover_approval_is_logged_in_the_format_that_every_release_reads() -> None:
-    asked, yes = asking_for_handover("hook-2", 100), answered(HANDOVER, approved=True, who="ada")
+    asked, yes = (
+        build_handover_approval_request("hook-2", 100),
+        build_approval_decision(HANDOVER, approved=True, who="ada"),
+    )
     assert (asked.name, asked.passed, yes.name) == ("BeforeHandover", True, "HandoverApproval")
     assert asked.evidence == {"asksForHandover": "hook-2", "until": 1000}
-    assert approval_of((asked, yes)) == Approval(HANDOVER, "hook-2", yes, 1000)
-    assert approval_of((asked, yes), TRAFFIC) == approval_of(()) == Approval(TRAFFIC)
+    assert find_approval((asked, yes)) == Approval(HANDOVER, "hook-2", yes, 1000)
+    assert find_approval((asked, yes), TRAFFIC) == find_approval(()) == Approval(TRAFFIC)
 
 
 # From which moment an irreversible deployment cannot be undone.
@@ -78,18 +83,18 @@ def test_it_is_final_once_the_last_old_voter_has_left(
     stage: StageStatus, voters: tuple[str, ...], final: bool
 ) -> None:
     seen = cluster(green=GREEN, voters=voters)
-    assert is_final(rollout(stage), seen) is final
-    assert not is_final(replace(rollout(stage), irreversible=False), seen)
-    assert not is_final(replace(rollout(stage), progress=DeploymentStatus.STOPPED), seen)
+    assert is_past_rollback(rollout(stage), seen) is final
+    assert not is_past_rollback(replace(rollout(stage), irreversible=False), seen)
+    assert not is_past_rollback(replace(rollout(stage), progress=DeploymentStatus.STOPPED), seen)
 
 
 def test_while_the_votes_move_an_unknown_voter_may_be_an_old_one() -> None:
     moving = rollout(StageStatus.RUNNING)
-    assert not is_final(moving, None)
+    assert not is_past_rollback(moving, None)
     for membership in (MemberListSource.LOCAL, MemberListSource.UNKNOWN):
         seen = cluster(green=GREEN, voters=GREEN, membership=membership)
-        assert not is_final(moving, seen)
-        assert is_final(rollout(StageStatus.DONE), seen)
+        assert not is_past_rollback(moving, seen)
+        assert is_past_rollback(rollout(StageStatus.DONE), seen)
 
 
 def test_the_same_revision_again_can_always_be_undone() -> None:
@@ -110,8 +115,8 @@ def test_what_the_engine_does_not_stop_any_more_is_final(irreversible: bool) -> 
     ending = Deployment(
         "d-1", DeploymentStatus.RUNNING, irreversible=irreversible, unstoppable=True
     )
-    assert may_be_final(ending)
-    assert is_final(ending, None)
+    assert may_be_past_rollback(ending)
+    assert is_past_rollback(ending, None)
 
 
 def test_it_must_go_on_if_too_few_blue_tasks_are_seen_after_the_handover() -> None:

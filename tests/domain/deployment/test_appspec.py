@@ -9,7 +9,7 @@ from quorumshift.domain.deployment.appspec import (
     Blueprint,
     Capacity,
     TaskNetwork,
-    app_spec,
+    build_app_spec,
 )
 from quorumshift.names import HOOKS as ASKED
 
@@ -25,7 +25,7 @@ def test_the_new_task_set_runs_like_the_live_one() -> None:
         network=TaskNetwork(("subnet-1", "subnet-2"), ("sg-1",), public_ip=True),
         capacity=(Capacity("FARGATE_SPOT", weight=100, base=1),),
     )
-    assert app_spec(ARN, blueprint, HOOKS) == {
+    assert build_app_spec(ARN, blueprint, HOOKS) == {
         "version": 0.0,
         "Resources": [
             {
@@ -57,13 +57,15 @@ def test_the_new_task_set_runs_like_the_live_one() -> None:
 
 
 def test_tasks_without_a_public_address_get_none() -> None:
-    spec = app_spec(ARN, Blueprint("app", 80, None, TaskNetwork(("subnet-1",), ()), ()), HOOKS)
+    spec = build_app_spec(
+        ARN, Blueprint("app", 80, None, TaskNetwork(("subnet-1",), ()), ()), HOOKS
+    )
     network = spec["Resources"][0]["TargetService"]["Properties"]["NetworkConfiguration"]
     assert network["AwsvpcConfiguration"]["AssignPublicIp"] == "DISABLED"
 
 
 def test_defaults_of_aws_stay_defaults() -> None:
-    spec = app_spec(ARN, Blueprint("app", 80, None, None, ()), HOOKS)
+    spec = build_app_spec(ARN, Blueprint("app", 80, None, None, ()), HOOKS)
     properties = spec["Resources"][0]["TargetService"]["Properties"]
     assert set(properties) == {"TaskDefinition", "LoadBalancerInfo"}
 
@@ -75,7 +77,9 @@ def test_the_votes_are_handed_over_at_the_last_stage_that_is_asked_for() -> None
 def test_fargates_providers_have_no_base_and_no_weight_unless_they_are_given() -> None:
     """As in the Amazon ECS API Reference, CapacityProviderStrategyItem."""
     blueprint = Blueprint("app", 80, None, None, (Capacity(ON_DEMAND, base=3), Capacity(SPOT, 1)))
-    properties = app_spec(ARN, blueprint, HOOKS)["Resources"][0]["TargetService"]["Properties"]
+    properties = build_app_spec(ARN, blueprint, HOOKS)["Resources"][0]["TargetService"][
+        "Properties"
+    ]
     assert properties["CapacityProviderStrategy"] == [
         {"CapacityProvider": "FARGATE", "Base": 3, "Weight": 0},
         {"CapacityProvider": "FARGATE_SPOT", "Base": 0, "Weight": 1},

@@ -9,27 +9,27 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.cluster.health import assess
+from quorumshift.domain.cluster.health import assess_health
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.approval import (
     HANDOVER,
     TRAFFIC,
-    answered,
-    asking,
-    asking_for_handover,
+    add_approval_request,
+    build_approval_decision,
+    build_handover_approval_request,
 )
 from quorumshift.domain.deployment.budgets import (
     MAX_FAILED_POLLS,
-    no_failed_polls,
+    build_failed_poll_counters,
 )
 from quorumshift.domain.deployment.poll import (
     DeploymentDecision,
     DeploymentObservation,
+    add_assessment,
     assess_deployment,
+    build_poll_metrics,
     failure_limit,
-    interpret,
-    poll_metrics,
 )
 from quorumshift.domain.deployment.progress import (
     Alarm,
@@ -69,20 +69,20 @@ def seen(**changes: Any) -> DeploymentObservation:
         deadline=3600,
         deployment=RUNNING,
         cluster=healthy,
-        verdict=assess(healthy, POLICY),
+        verdict=assess_health(healthy, POLICY),
     )
     return replace(base, **changes)
 
 
 def sick(at: float = 1000.0, **changes: Any) -> DeploymentObservation:
     broken = cluster(down=("b2", "b3"), at=at)
-    return seen(at=at, cluster=broken, verdict=assess(broken, POLICY), **changes)
+    return seen(at=at, cluster=broken, verdict=assess_health(broken, POLICY), **changes)
 
 
 def follow(*looks: DeploymentObservation) -> DeploymentObservation:
     previous = None
     for look in looks:
-        previous = interpret(look, previous, POLICY)
+        previous = add_assessment(look, previous, POLICY)
     assert previous is not None
     return previous
 
@@ -136,7 +136,7 @@ def blue_goes(left: int) -> DeploymentObservation:
     found = cluster(("b1", "b2", "b3")[:left], green, voters=green, down=("g1",))
     found = replace(found, desired=3)
     done = replace(RUNNING, stages=(DeploymentStage("AfterAllowTraffic", StageStatus.DONE),))
-    return seen(deployment=done, cluster=found, verdict=assess(found, POLICY))
+    return seen(deployment=done, cluster=found, verdict=assess_health(found, POLICY))
 
 
 def test_while_blue_ends_only_the_deadline_counts() -> None:
@@ -168,7 +168,7 @@ def test_a_healthy_look_ends_the_problem() -> None:
 def test_an_election_is_only_waited_for_until_the_settle_deadline() -> None:
     def election(at: float) -> DeploymentObservation:
         voting = cluster(at=at, leader="nobody")
-        return seen(at=at, cluster=voting, verdict=assess(voting, POLICY))
+        return seen(at=at, cluster=voting, verdict=assess_health(voting, POLICY))
 
     assert decision(follow(election(1000), election(1009))) == ("wait", "")
     assert decision(follow(election(1000), election(1010))) == ("danger", "ClusterInDanger")
@@ -200,9 +200,13 @@ def test_the_engine_has_a_minute_to_act_by_itself(changes: dict[str, Any], error
 
 def test_the_votes_wait_for_a_person_for_a_quarter_of_an_hour() -> None:
     """By the clock or by the waits, whichever is up first."""
-    asked = seen(checks=(asking_for_handover("hook-2", 1000),), at=1000, waited=60, deadline=9000)
+    asked = seen(
+        checks=(build_handover_approval_request("hook-2", 1000),), at=1000, waited=60, deadline=9000
+    )
     assert decision(follow(asked, replace(asked, at=1899, waited=959))) == ("wait", "")
-    yes, no = (answered(HANDOVER, approved=each, who="ada") for each in (True, False))
+    yes, no = (
+        build_approval_decision(HANDOVER, approved=each, who="ada") for each in (True, False)
+    )
     for late in (replace(asked, at=1900), replace(asked, waited=960)):
         assert decision(follow(asked, late)) == ("danger", "NotApproved")
         assert decision(follow(asked, replace(late, checks=(*late.checks, yes)))) == ("wait", "")
@@ -228,8 +232,8 @@ def test_a_rollout_that_another_one_replaced_names_it() -> None:
 
 def test_an_ended_rollout_is_explained_by_what_ended_it() -> None:
     said_no = HookResult("AfterInstall", False, "RuntimeError: boom")
-    asked = asking(HookResult("AfterAllowTestTraffic", True, "Fine."), "hook-1")
-    rejected = answered(TRAFFIC, approved=False, who="ada", comment="too red")
+    asked = add_approval_request(HookResult("AfterAllowTestTraffic", True, "Fine."), "hook-1")
+    rejected = build_approval_decision(TRAFFIC, approved=False, who="ada", comment="too red")
     ringing = Alarm("slow", True, "2 datapoints over 1.0")
     room = build_preemption_record("two", "ada", "image v2")
     for look, error, says in (
@@ -368,7 +372,7 @@ def look(seen: ClusterObservation | None, green: float | None = None) -> Deploym
         deadline=3600,
         deployment=Deployment("d-1", DeploymentStatus.RUNNING, traffic=traffic),
         cluster=seen,
-        verdict=None if seen is None else assess(seen, Policy()),
+        verdict=None if seen is None else assess_health(seen, Policy()),
     )
 
 
@@ -382,7 +386,7 @@ def with_term(seen: ClusterObservation, term: int) -> ClusterObservation:
 
 def test_every_metric_that_is_declared_has_a_number_and_its_dimension() -> None:
     before = look(with_term(cluster(), 7))
-    document = poll_metrics("orders", look(with_term(cluster(), 9), 30.0), before)
+    document = build_poll_metrics("orders", look(with_term(cluster(), 9), 30.0), before)
     assert json.loads(json.dumps(document)) == document
     (described,) = document["_aws"]["CloudWatchMetrics"]
     assert document["_aws"]["Timestamp"] == 1700000000250
@@ -399,15 +403,17 @@ def test_every_metric_that_is_declared_has_a_number_and_its_dimension() -> None:
 
 
 def test_what_was_not_seen_is_no_metric() -> None:
-    document = poll_metrics("orders", look(None), None)
+    document = build_poll_metrics("orders", look(None), None)
     (described,) = document["_aws"]["CloudWatchMetrics"]
     assert described["Metrics"] == []
-    first = poll_metrics("orders", look(cluster()), None)
+    first = build_poll_metrics("orders", look(cluster()), None)
     assert "LeaderChanges" not in first, "there is nothing to compare the first look with"
 
 
 def test_leader_changes_are_never_negative() -> None:
-    document = poll_metrics("orders", look(with_term(cluster(), 7)), look(with_term(cluster(), 8)))
+    document = build_poll_metrics(
+        "orders", look(with_term(cluster(), 7)), look(with_term(cluster(), 8))
+    )
     assert document["LeaderChanges"] == 0
 
 
@@ -421,16 +427,16 @@ def test_an_unknown_term_makes_no_metric() -> None:
         (cluster(), look(silent(cluster()))),
         (silent(cluster()), look(cluster())),
     ):
-        document = poll_metrics("orders", look(now), before)
+        document = build_poll_metrics("orders", look(now), before)
         assert "LeaderChanges" not in document
-    assert "Lag" not in poll_metrics("orders", look(silent(cluster())), None)
+    assert "Lag" not in build_poll_metrics("orders", look(silent(cluster())), None)
 
 
 def test_the_newest_term_counts_and_each_metric_has_its_unit() -> None:
     seen = with_term(cluster(), 7)
     first, *_ = with_term(cluster(), 9).nodes
     ahead = replace(seen, nodes=(first, *seen.nodes[1:]))
-    document = poll_metrics("orders", look(ahead, 30.0), look(seen))
+    document = build_poll_metrics("orders", look(ahead, 30.0), look(seen))
     assert document["LeaderChanges"] == 2
     (described,) = document["_aws"]["CloudWatchMetrics"]
     units = {metric["Name"]: metric["Unit"] for metric in described["Metrics"]}
@@ -443,7 +449,7 @@ def test_the_newest_term_counts_and_each_metric_has_its_unit() -> None:
 
 def test_the_counts_are_where_the_rendered_state_machine_looks_for_them() -> None:
     counts = re.findall(r"\$\.(\w+)\.looks", json.dumps(machine("deploy")))
-    assert set(counts) == set(no_failed_polls())
+    assert set(counts) == set(build_failed_poll_counters())
 
 
 def test_too_many_end_the_rollout_also_if_the_last_error_is_not_known() -> None:

@@ -13,11 +13,11 @@ from quorumshift.domain.deployment.strategy import (
     LINEAR,
     VOTE_RETURN_STAGES,
     Strategy,
-    minutes_in_all,
+    describe_bake_risk,
+    get_shift_minutes,
+    infer_stage_statuses,
     parse_strategy,
-    risk_of_baking,
     stage_of_hook,
-    stages_at,
 )
 from quorumshift.names import HOOKS
 
@@ -81,25 +81,27 @@ def test_what_ecs_does_not_have_is_refused_in_words(text: str, says: str) -> Non
 def test_ecs_moves_the_traffic_as_the_strategy_says(text: str) -> None:
     strategy = parse_strategy(text)
     moved, minute = [], 0.0
-    for green, pause in configuration.read(strategy.settings()).steps:
+    for green, pause in configuration.read(strategy.build_configuration()).steps:
         moved.append((green, minute))
         minute += pause
     assert [(float(step.green), float(step.minute)) for step in strategy.steps] == moved
 
 
 def test_blue_does_not_stay_unless_that_is_asked_for() -> None:
-    assert parse_strategy("blue-green").settings() == {
+    assert parse_strategy("blue-green").build_configuration() == {
         "strategy": "BLUE_GREEN",
         "bakeTimeInMinutes": 0,
     }
 
 
 def test_a_configuration_that_only_codedeploy_knows_is_never_too_long() -> None:
-    assert (minutes_in_all("linear:30%/2m"), minutes_in_all("Our.OwnConfiguration")) == (6, 0)
+    assert (get_shift_minutes("linear:30%/2m"), get_shift_minutes("Our.OwnConfiguration")) == (6, 0)
 
 
 def test_the_risk_of_baking_names_its_time() -> None:
-    assert risk_of_baking(7).startswith("The blue tasks keep running for 7 min after the handover")
+    assert describe_bake_risk(7).startswith(
+        "The blue tasks keep running for 7 min after the handover"
+    )
 
 
 # ECS's stages, in the names that people know.
@@ -132,7 +134,7 @@ def test_every_hook_has_a_stage_at_which_ecs_asks() -> None:
     ],
 )
 def test_how_far_the_stages_are(stage: str, done: int, running: str | None) -> None:
-    found = stages_at(stage)
+    found = infer_stage_statuses(stage)
     assert tuple(each.name for each in found) == ALL
     assert [each.status for each in found].count(StageStatus.DONE) == done
     assert (
@@ -141,5 +143,5 @@ def test_how_far_the_stages_are(stage: str, done: int, running: str | None) -> N
 
 
 def test_a_stage_of_tomorrow_is_told_as_it_is() -> None:
-    (found,) = stages_at("PRE_BAKE")
+    (found,) = infer_stage_statuses("PRE_BAKE")
     assert (found.name, found.status) == ("PRE_BAKE", StageStatus.RUNNING)

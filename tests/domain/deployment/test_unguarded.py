@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorumshift.domain.deployment.percentages import Percentages, unguarded_text
+from quorumshift.domain.deployment.percentages import Percentages, describe_unguarded_deployment
 
 
 def services(count, desired, low, high, static=False):
@@ -40,6 +40,6 @@ def services(count, desired, low, high, static=False):
     ],
 )
 def test_it_follows_the_percentages(given, does, ends):
-    text = unguarded_text(services(*given))
+    text = describe_unguarded_deployment(services(*given))
     assert does in text
     assert text.endswith(ends)

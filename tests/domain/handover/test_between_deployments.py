@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.matching import combine
+from quorumshift.domain.cluster.matching import build_cluster_observation
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -18,10 +18,10 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.handover.between_deployments import decide_without_deployment, trouble_text
-from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.goal import goal_for
 from quorumshift.domain.handover.iteration import next_iteration
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.steps import PlanDecision, StepKind
 from tests.domain.strategies import ETCD, fleet
 
@@ -30,8 +30,8 @@ POLICY = Policy(settle_deadline_seconds=60)
 
 def rest(seen: ClusterObservation, seconds: float = 0) -> tuple[PlanDecision, str] | None:
     """The decision after ``seconds`` in which the same was seen."""
-    found = plan(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
-    return decide_without_deployment(derive_facts(seen, ETCD, POLICY), found, seen.at - seconds)
+    found = plan_handover(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
+    return decide_without_deployment(analyse_cluster(seen, ETCD, POLICY), found, seen.at - seconds)
 
 
 def view(ids: dict[str, str], *members: tuple[str, str]) -> ClusterObservation:
@@ -40,7 +40,7 @@ def view(ids: dict[str, str], *members: tuple[str, str]) -> ClusterObservation:
     tasks = [Task(f"task/{at}", at, Colour.BLUE, ready=True) for at in "abc"]
     listed = tuple(RaftMember(one, at, RaftRole.VOTER) for one, at in members)
     told = {at: MemberStatus(one, 5, "1", 100, 100) for at, one in ids.items()}
-    return combine(
+    return build_cluster_observation(
         at=1e6, tasks=tasks, desired=3, view=RaftView(listed, MemberListSource.CONFIRMED, told)
     )
 
@@ -78,7 +78,7 @@ def test_an_unresponsive_voter_is_reported_even_if_the_policy_does_not_need_it()
 def test_votes_move_once_the_task_reports_another_id() -> None:
     seen = view({"a": "1", "b": "2", "c": "9"}, *THREE)
     assert rest(seen, 600) is None
-    found = plan(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
+    found = plan_handover(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
     changes = [row.step for row in found.path if row.step and row.step.kind is not StepKind.LOCK]
     steps = [(step.kind, step.address, step.raft_id) for step in changes[:3]]
     assert steps == [
@@ -126,8 +126,8 @@ def test_a_task_that_ecs_will_start_is_no_problem() -> None:
 
 
 def troubled(seen: ClusterObservation) -> str:
-    found = plan(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
-    return trouble_text(derive_facts(seen, ETCD, POLICY), found)
+    found = plan_handover(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
+    return trouble_text(analyse_cluster(seen, ETCD, POLICY), found)
 
 
 UNREADABLE = ("The table cannot be read.",)
@@ -136,8 +136,8 @@ REFUSED = ("It wants a password.",)
 
 def test_a_new_problem_is_waited_for() -> None:
     seen = fleet(3, 0, silent="b3")
-    found = plan(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
-    rests = decide_without_deployment(derive_facts(seen, ETCD, POLICY), found, None)
+    found = plan_handover(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
+    rests = decide_without_deployment(analyse_cluster(seen, ETCD, POLICY), found, None)
     assert rests is not None
     assert rests[0] is PlanDecision.WAIT
 
@@ -160,7 +160,7 @@ def test_waiting_for_something_unknown_is_a_problem() -> None:
 
 def test_waiting_for_a_node_that_catches_up_is_none() -> None:
     learning = fleet(4, 0, voters="b1 b2 b3", learners="b4", behind="b4", locked="b1 b2 b3 b4")
-    found = plan(learning, goal_for(learning, Colour.BLUE), ETCD, POLICY)
+    found = plan_handover(learning, goal_for(learning, Colour.BLUE), ETCD, POLICY)
     assert found.decision is PlanDecision.WAIT
     assert troubled(learning) == ""
     assert rest(learning, 600) is None
@@ -170,7 +170,9 @@ def test_a_lock_is_renewed_first_even_if_something_is_unknown() -> None:
     seen = replace(fleet(4, 0, voters="b1 b2 b3", locked="b1"), unknown=UNREADABLE)
     nodes = (replace(n, locked_until=seen.at + 60 if n.locked_until else None) for n in seen.nodes)
     seen = replace(seen, nodes=tuple(nodes))
-    assert plan(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY).decision is PlanDecision.STEP
+    assert (
+        plan_handover(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY).decision is PlanDecision.STEP
+    )
     assert troubled(seen) == ""
 
 

@@ -18,7 +18,7 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.goal import goal_for
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.steps import Plan, PlanDecision, StepKind
 from tests.domain.strategies import ETCD
 
@@ -47,7 +47,7 @@ def cluster(leader: str, **states: str) -> ClusterObservation:
 
 
 def planned(seen: ClusterObservation) -> Plan:
-    return plan(seen, goal_for(seen, Colour.BLUE), ETCD, Policy())
+    return plan_handover(seen, goal_for(seen, Colour.BLUE), ETCD, Policy())
 
 
 def done(seen: ClusterObservation, found: Plan) -> ClusterObservation:

@@ -12,9 +12,9 @@ from quorumshift.domain.cluster.observation import (
     MemberListSource,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.goal import goal_for, last_resort_policy
-from quorumshift.domain.handover.planner import fallback_goal, plan
+from quorumshift.domain.handover.planner import choose_fallback_goal, plan_handover
 from quorumshift.domain.handover.steps import (
     Goal,
     PlanDecision,
@@ -41,11 +41,16 @@ def test_a_fallback_goal_is_the_goal_of_one_colour(
     green = goal_for(observation, Colour.GREEN)
     blue = goal_for(observation, Colour.BLUE)
     for stuck in (True, False):
-        assert fallback_goal(derive_facts(observation, dialect, policy), green, stuck=stuck) in (
+        assert choose_fallback_goal(
+            analyse_cluster(observation, dialect, policy), green, stuck=stuck
+        ) in (
             green,
             blue,
         )
-        assert fallback_goal(derive_facts(observation, dialect, policy), blue, stuck=stuck) == blue
+        assert (
+            choose_fallback_goal(analyse_cluster(observation, dialect, policy), blue, stuck=stuck)
+            == blue
+        )
 
 
 def test_a_goal_is_every_task_of_one_colour() -> None:
@@ -88,7 +93,9 @@ class TestFallbackGoal:
     policy = Policy()
 
     def turned(self, observation: ClusterObservation, *, stuck: bool = True) -> Goal:
-        return fallback_goal(derive_facts(observation, ETCD, self.policy), GREENS, stuck=stuck)
+        return choose_fallback_goal(
+            analyse_cluster(observation, ETCD, self.policy), GREENS, stuck=stuck
+        )
 
     def test_before_the_point_of_no_return_it_is_blue(self) -> None:
         assert self.turned(fleet(3, 3, voters="b1 b2 b3 g1")) == BLUES
@@ -120,30 +127,31 @@ class TestFallbackGoal:
             3, 3, voters="b1 b2 b3 g1", learners="g2", behind="g2", limited="b1 b2 b3"
         )
         allowed = Policy(allow_inferred=True)
-        assert fallback_goal(derive_facts(observation, ETCD, allowed), GREENS) == GREENS
+        assert choose_fallback_goal(analyse_cluster(observation, ETCD, allowed), GREENS) == GREENS
         lagging = fleet(3, 3, learners="g2", behind="g2", limited="b1 b2 b3")
-        assert fallback_goal(derive_facts(lagging, ETCD, allowed), GREENS) == BLUES
+        assert choose_fallback_goal(analyse_cluster(lagging, ETCD, allowed), GREENS) == BLUES
 
     def test_the_fallback_goal_is_blue_if_the_handover_to_green_is_blocked(self) -> None:
         observation = fleet(3, 3, voters="b1 b2 b3 g1 g2", limited="b1 b2 b3 g1 g2")
         allowed = Policy(allow_inferred=True)
-        assert plan(observation, GREENS, ETCD, allowed).decision is PlanDecision.BLOCKED
-        assert fallback_goal(derive_facts(observation, ETCD, allowed), GREENS) == BLUES
+        assert plan_handover(observation, GREENS, ETCD, allowed).decision is PlanDecision.BLOCKED
+        assert choose_fallback_goal(analyse_cluster(observation, ETCD, allowed), GREENS) == BLUES
 
     def test_once_it_is_blue_it_stays_blue(self) -> None:
         observation = fleet(3, 3, voters="b1 g1 g2 g3", leader="g1")
-        assert fallback_goal(derive_facts(observation, ETCD, self.policy), BLUES) == BLUES
+        assert choose_fallback_goal(analyse_cluster(observation, ETCD, self.policy), BLUES) == BLUES
 
 
 def test_the_last_resort_leaves_silent_voters_out_and_keeps_the_minimum() -> None:
     """With a blue voter that stays silent the policy's tolerance cannot be reached."""
     observation = fleet(3, 3, voters="b1 b2 b3 g1 g2", silent="b3", locked="b1 b2 g1", leader="g1")
-    assert plan(observation, BLUES, ETCD, Policy()).decision is PlanDecision.WAIT
+    assert plan_handover(observation, BLUES, ETCD, Policy()).decision is PlanDecision.WAIT
     assert (
-        plan(observation, BLUES, ETCD, last_resort_policy(Policy())).decision is PlanDecision.WAIT
+        plan_handover(observation, BLUES, ETCD, last_resort_policy(Policy())).decision
+        is PlanDecision.WAIT
     )
     others = goal_for(observation, Colour.BLUE, without=frozenset({"b3"}))
-    found = plan(observation, others, ETCD, last_resort_policy(Policy()))
+    found = plan_handover(observation, others, ETCD, last_resort_policy(Policy()))
     assert (found.step and found.step.kind, found.step and found.step.address) == (
         StepKind.REMOVE,
         "b3",
@@ -166,9 +174,13 @@ def test_after_the_point_of_no_return_a_blocked_plan_turns_back_at_once() -> Non
         for n in seen.nodes
     )
     ringing = replace(seen, nodes=tuple(nodes))
-    assert plan(ringing, GREENS, ETCD, Policy()).decision is PlanDecision.BLOCKED
-    assert fallback_goal(derive_facts(ringing, ETCD, Policy()), GREENS, stuck=False) == BLUES
-    assert fallback_goal(derive_facts(seen, ETCD, Policy()), GREENS, stuck=False) == GREENS
+    assert plan_handover(ringing, GREENS, ETCD, Policy()).decision is PlanDecision.BLOCKED
+    assert (
+        choose_fallback_goal(analyse_cluster(ringing, ETCD, Policy()), GREENS, stuck=False) == BLUES
+    )
+    assert (
+        choose_fallback_goal(analyse_cluster(seen, ETCD, Policy()), GREENS, stuck=False) == GREENS
+    )
 
 
 def test_the_last_resort_gives_up_tolerance_only_for_silent_voters() -> None:

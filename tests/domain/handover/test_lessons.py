@@ -17,14 +17,19 @@ from collections.abc import Iterator
 import pytest
 
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.goal import goal_for, last_resort_goal
 from quorumshift.domain.handover.iteration import next_iteration
-from quorumshift.domain.handover.locks import lock_all_step, quorum_lock_step
+from quorumshift.domain.handover.locks import plan_locking_all_voters, plan_quorum_lock
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
-from quorumshift.domain.handover.planner import fallback_goal, plan
+from quorumshift.domain.handover.planner import choose_fallback_goal, plan_handover
 from quorumshift.domain.handover.steps import Goal, LockCover, Plan, Step
-from quorumshift.report.forecast import Objective, forecast, outlook, preview_handover
+from quorumshift.report.forecast import (
+    Objective,
+    predict_outcome,
+    predict_task_losses,
+    preview_handover,
+)
 from tests.domain.cases import TESTDATA
 from tests.domain.handover.sketch import Sketch
 from tests.domain.strategies import NOW
@@ -94,7 +99,7 @@ def _names(goal: Goal) -> list[str]:
 
 
 def _planned(given: Sketch) -> Plan:
-    return plan(given.seen, _goal(given), given.dialect, given.policy, given.refused)
+    return plan_handover(given.seen, _goal(given), given.dialect, given.policy, given.refused)
 
 
 def _plan(given: Sketch) -> list[str]:
@@ -126,7 +131,7 @@ def _objective(given: Sketch) -> Objective:
 
 
 def _losses(given: Sketch) -> list[str]:
-    rows = forecast(given.seen, _planned(given).path[:1], _objective(given))
+    rows = predict_task_losses(given.seen, _planned(given).path[:1], _objective(given))
     return [", ".join(f"{loss.address} {loss.outlook}" for loss in row) for row in rows]
 
 
@@ -176,15 +181,15 @@ def _turn(turn: Iteration) -> list[str]:
 QUESTIONS = {
     "goal": lambda given: _names(_goal(given)),
     "fallback": lambda given: _names(
-        fallback_goal(derive_facts(given.seen, given.dialect, given.policy), _goal(given))
+        choose_fallback_goal(analyse_cluster(given.seen, given.dialect, given.policy), _goal(given))
     ),
     "last resort": _last_resort,
     "plan": _plan,
     "path": lambda given: _steps(_planned(given)),
     "path after locks": lambda given: _steps(_objective(given).plan(given.seen)),
-    "lock a quorum": lambda given: [words(quorum_lock_step(given.seen, given.policy))],
-    "lock all": lambda given: [words(lock_all_step(given.seen, given.policy))],
-    "outlook": lambda given: [outlook(given.seen, _objective(given))],
+    "lock a quorum": lambda given: [words(plan_quorum_lock(given.seen, given.policy))],
+    "lock all": lambda given: [words(plan_locking_all_voters(given.seen, given.policy))],
+    "outlook": lambda given: [predict_outcome(given.seen, _objective(given))],
     "losses": _losses,
     "prospect": _prospect,
 }

@@ -7,14 +7,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorumshift.domain.handover.lock_record import (
-    MOST_MINUTES,
+    MAX_PROTECTION_MINUTES,
     SLACK_SECONDS,
     TAG,
     LockRecord,
-    foreign_until,
+    build_lock_record,
+    find_external_expiry,
     minutes_to_restore,
-    read_lock_record,
-    record_for_lock,
+    parse_lock_record,
 )
 
 NOW = 1_790_000_000.0
@@ -24,7 +24,7 @@ MINUTES = 120
 
 @pytest.mark.parametrize("before", [None, NOW, NOW + 12.25])
 def test_a_record_can_be_read_back_from_its_tag(before: float | None) -> None:
-    read = read_lock_record(LockRecord(NOW + HOURS, before).text())
+    read = parse_lock_record(LockRecord(NOW + HOURS, before).text())
     assert read is not None
     assert read.until == NOW + HOURS
     assert (read.before is None) is (before is None)
@@ -36,14 +36,14 @@ def test_a_record_can_be_read_back_from_its_tag(before: float | None) -> None:
     [None, "", "by hand", "until:x before:-", "until:1", "until:1 before:-x", "until:-1 before:-"],
 )
 def test_any_other_tag_is_no_record(text: str | None) -> None:
-    assert read_lock_record(text) is None
-    assert minutes_to_restore(read_lock_record(text), NOW + 60, NOW) is None
+    assert parse_lock_record(text) is None
+    assert minutes_to_restore(parse_lock_record(text), NOW + 60, NOW) is None
 
 
 def test_a_lock_on_an_unprotected_task_is_removed() -> None:
-    record = record_for_lock(None, None, NOW, MINUTES)
+    record = build_lock_record(None, None, NOW, MINUTES)
     assert record == LockRecord(NOW + HOURS)
-    assert foreign_until(record, NOW + HOURS + 3) is None
+    assert find_external_expiry(record, NOW + HOURS + 3) is None
     assert minutes_to_restore(record, NOW + HOURS + 3, NOW + 600) == 0
 
 
@@ -57,9 +57,9 @@ def test_a_lock_that_ecs_does_not_show_yet_is_removed_too() -> None:
 
 def test_a_short_protection_is_extended_and_restored() -> None:
     theirs = NOW + 1800
-    record = record_for_lock(None, theirs, NOW, MINUTES)
+    record = build_lock_record(None, theirs, NOW, MINUTES)
     assert record == LockRecord(NOW + HOURS, theirs)
-    assert foreign_until(record, NOW + HOURS) == theirs
+    assert find_external_expiry(record, NOW + HOURS) == theirs
     assert minutes_to_restore(record, NOW + HOURS, NOW + 600) == 20
     assert minutes_to_restore(record, NOW + HOURS, NOW + 601) == 20, "never for less than it was"
     assert minutes_to_restore(record, NOW + HOURS, NOW + 1800) == 0
@@ -67,24 +67,24 @@ def test_a_short_protection_is_extended_and_restored() -> None:
 
 def test_a_longer_protection_is_left_alone() -> None:
     theirs = NOW + HOURS + 1
-    assert record_for_lock(None, theirs, NOW, MINUTES) is None
-    assert record_for_lock(LockRecord(NOW + 60), theirs, NOW, MINUTES) is None
+    assert build_lock_record(None, theirs, NOW, MINUTES) is None
+    assert build_lock_record(LockRecord(NOW + 60), theirs, NOW, MINUTES) is None
     assert minutes_to_restore(None, theirs, NOW) is None
 
 
 def test_a_renewal_keeps_the_record_of_what_was_before() -> None:
     first = LockRecord(NOW + HOURS, NOW + 4000)
-    again = record_for_lock(first, NOW + HOURS, NOW + 3600, MINUTES)
+    again = build_lock_record(first, NOW + HOURS, NOW + 3600, MINUTES)
     assert again == LockRecord(NOW + 3600 + HOURS, NOW + 4000)
-    late = record_for_lock(first, NOW + HOURS, NOW + 4000, MINUTES)
+    late = build_lock_record(first, NOW + HOURS, NOW + 4000, MINUTES)
     assert late == LockRecord(NOW + 4000 + HOURS), "which has ended by then"
 
 
 def test_a_task_that_protects_itself_during_a_lock_stays_protected() -> None:
     record, theirs = LockRecord(NOW + HOURS), NOW + HOURS + 600
-    assert foreign_until(record, theirs) == theirs
+    assert find_external_expiry(record, theirs) == theirs
     assert minutes_to_restore(record, theirs, NOW + 600) is None
-    assert record_for_lock(record, theirs, NOW + 3600, MINUTES) == LockRecord(
+    assert build_lock_record(record, theirs, NOW + 3600, MINUTES) == LockRecord(
         NOW + 3600 + HOURS, theirs
     )
 
@@ -92,16 +92,16 @@ def test_a_task_that_protects_itself_during_a_lock_stays_protected() -> None:
 def test_a_task_that_ends_its_protection_during_a_lock_is_locked_again() -> None:
     record = LockRecord(NOW + HOURS, NOW + 3600)
     assert minutes_to_restore(record, None, NOW) is None
-    assert record_for_lock(record, None, NOW + 60, MINUTES) == LockRecord(NOW + 60 + HOURS)
+    assert build_lock_record(record, None, NOW + 60, MINUTES) == LockRecord(NOW + 60 + HOURS)
 
 
 def test_a_lock_may_differ_from_its_record_by_two_minutes() -> None:
     record, until = LockRecord(NOW + HOURS), NOW + HOURS + SLACK_SECONDS
-    assert foreign_until(record, until) is None
-    assert foreign_until(record, until + 1) == until + 1
+    assert find_external_expiry(record, until) is None
+    assert find_external_expiry(record, until + 1) == until + 1
     theirs = LockRecord(NOW + HOURS, NOW + 3600)
-    assert foreign_until(theirs, NOW + 3600 + SLACK_SECONDS) == NOW + 3600 + SLACK_SECONDS
-    assert foreign_until(theirs, NOW + 3600 + SLACK_SECONDS + 1) == NOW + 3600
+    assert find_external_expiry(theirs, NOW + 3600 + SLACK_SECONDS) == NOW + 3600 + SLACK_SECONDS
+    assert find_external_expiry(theirs, NOW + 3600 + SLACK_SECONDS + 1) == NOW + 3600
 
 
 def test_a_protection_that_ends_now_has_ended() -> None:
@@ -110,34 +110,36 @@ def test_a_protection_that_ends_now_has_ended() -> None:
     assert minutes_to_restore(LockRecord(NOW + HOURS), NOW, NOW) is None
     assert minutes_to_restore(LockRecord(NOW), NOW - 1, NOW) is None
     assert minutes_to_restore(record, NOW + HOURS, NOW) == 0
-    assert record_for_lock(None, NOW, NOW, MINUTES) == LockRecord(NOW + HOURS)
-    assert record_for_lock(None, NOW + HOURS, NOW, MINUTES) == LockRecord(NOW + HOURS, NOW + HOURS)
+    assert build_lock_record(None, NOW, NOW, MINUTES) == LockRecord(NOW + HOURS)
+    assert build_lock_record(None, NOW + HOURS, NOW, MINUTES) == LockRecord(
+        NOW + HOURS, NOW + HOURS
+    )
 
 
 def test_a_protection_is_restored_for_no_longer_than_ecs_takes() -> None:
-    most = MOST_MINUTES * 60
+    most = MAX_PROTECTION_MINUTES * 60
     record = LockRecord(NOW + most + HOURS, NOW + most + 600)
-    assert minutes_to_restore(record, NOW + most + HOURS, NOW) == MOST_MINUTES
-    assert minutes_to_restore(record, NOW + most + HOURS, NOW + 1200) == MOST_MINUTES - 10
+    assert minutes_to_restore(record, NOW + most + HOURS, NOW) == MAX_PROTECTION_MINUTES
+    assert minutes_to_restore(record, NOW + most + HOURS, NOW + 1200) == MAX_PROTECTION_MINUTES - 10
 
 
 @given(
-    theirs=st.none() | st.floats(NOW + 1, NOW + MOST_MINUTES * 60),
-    minutes=st.integers(60, MOST_MINUTES),
+    theirs=st.none() | st.floats(NOW + 1, NOW + MAX_PROTECTION_MINUTES * 60),
+    minutes=st.integers(60, MAX_PROTECTION_MINUTES),
     later=st.floats(0, HOURS),
     delay=st.floats(0, SLACK_SECONDS),
 )
 def test_a_crash_between_the_calls_loses_no_protection(
     theirs: float | None, minutes: int, later: float, delay: float
 ) -> None:
-    record = record_for_lock(None, theirs, NOW, minutes)
+    record = build_lock_record(None, theirs, NOW, minutes)
     if record is None:
         return
-    read = read_lock_record(record.text())
+    read = parse_lock_record(record.text())
     # It died before the lock: nothing is to be done, and the next one remembers the same.
     if theirs is not None:
         assert minutes_to_restore(read, theirs, NOW) is None
-        again = record_for_lock(read, theirs, NOW, minutes)
+        again = build_lock_record(read, theirs, NOW, minutes)
         assert again is not None
         assert again.before == theirs
     # It was locked: there is something to give back, unless that would change next to nothing.
@@ -155,11 +157,11 @@ def test_a_crash_between_the_calls_loses_no_protection(
     else:
         assert until <= theirs + SLACK_SECONDS + 1
     # It died in a renewal, whose record stands, and whose lock does not: it is still ours.
-    renewed = record_for_lock(read, until, then, minutes)
+    renewed = build_lock_record(read, until, then, minutes)
     if renewed is not None and back == 0:
-        assert minutes_to_restore(read_lock_record(renewed.text()), until, then) == 0
+        assert minutes_to_restore(parse_lock_record(renewed.text()), until, then) == 0
 
 
 def test_the_tag_that_an_earlier_release_left_on_a_task_is_read() -> None:
     tags = {"quorumshift:lock": "until:2000 before:1000"}
-    assert read_lock_record(tags.get(TAG)) == LockRecord(2000, 1000)
+    assert parse_lock_record(tags.get(TAG)) == LockRecord(2000, 1000)

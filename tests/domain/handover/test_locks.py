@@ -8,19 +8,19 @@ import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation, MemberListSource, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.budgets import EVENTS_PER_POLL, pace
+from quorumshift.domain.deployment.budgets import EVENTS_PER_POLL, choose_poll_seconds
 from quorumshift.domain.handover.locks import (
+    MIN_LOCK_MINUTES,
     RENEWALS_PER_LOCK,
-    SHORTEST_MINUTES,
+    explain_unlocked_voters,
     has_external_protection,
     is_locked,
-    lock_all_step,
-    quorum_lock_step,
-    renewal_step,
-    unlocked_votes,
-    unneeded_locks,
+    list_unneeded_locks,
+    plan_lock_renewal,
+    plan_locking_all_voters,
+    plan_quorum_lock,
 )
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.steps import LONGEST_SECONDS, Goal, PlanDecision, StepKind
 from quorumshift.domain.request.request import BUILD_DEADLINE_SECONDS
 from tests.domain.strategies import ETCD, NOW, fleet
@@ -47,26 +47,26 @@ def test_a_lock_counts_until_it_ends_and_only_with_a_task() -> None:
 
 
 def test_a_quorum_is_locked_the_leader_first() -> None:
-    step = quorum_lock_step(fleet(5, 0, leader="b4"), POLICY)
+    step = plan_quorum_lock(fleet(5, 0, leader="b4"), POLICY)
     assert step is not None
     assert (step.kind, step.tasks) == (StepKind.LOCK, ("task/b1", "task/b2", "task/b4"))
 
 
 def test_missing_locks_are_added_and_then_there_is_no_step() -> None:
-    step = quorum_lock_step(fleet(3, 0, locked="b3"), POLICY)
+    step = plan_quorum_lock(fleet(3, 0, locked="b3"), POLICY)
     assert step is not None
     assert step.tasks == ("task/b1",)
-    assert quorum_lock_step(fleet(3, 0, locked="b1 b3"), POLICY) is None
+    assert plan_quorum_lock(fleet(3, 0, locked="b1 b3"), POLICY) is None
 
 
 def test_a_lock_on_a_silent_voter_does_not_count() -> None:
-    step = quorum_lock_step(fleet(3, 0, locked="b1 b2", silent="b2"), POLICY)
+    step = plan_quorum_lock(fleet(3, 0, locked="b1 b2", silent="b2"), POLICY)
     assert step is not None
     assert (step.kind, step.tasks) == (StepKind.LOCK, ("task/b3",))
 
 
 def test_locks_in_the_way_are_given_back_first() -> None:
-    step = quorum_lock_step(fleet(3, 3, locked="g1 g2 g3"), POLICY)
+    step = plan_quorum_lock(fleet(3, 3, locked="g1 g2 g3"), POLICY)
     assert step is not None
     assert (step.kind, step.tasks) == (StepKind.RELEASE, ("task/g1", "task/g2", "task/g3"))
 
@@ -77,7 +77,7 @@ def test_no_lock_is_given_back_while_it_is_unknown_who_votes() -> None:
     known = fleet(3, 3, voters="g1 g2 g3", locked="g1 g2 g3")
     silent = [replace(n, role=RaftRole.NON_MEMBER, report=None) for n in known.nodes]
     assert (
-        quorum_lock_step(
+        plan_quorum_lock(
             replace(known, nodes=tuple(silent), membership=MemberListSource.UNKNOWN), POLICY
         )
         is None
@@ -87,47 +87,47 @@ def test_no_lock_is_given_back_while_it_is_unknown_who_votes() -> None:
 def test_only_as_many_locks_are_given_back_as_needed() -> None:
     """Two silent voters may answer again in a minute, and need their locks then."""
     seen = fleet(5, 0, locked="b1 b2 b3 b4", silent="b3 b4", desired=4)
-    step = quorum_lock_step(seen, POLICY)
+    step = plan_quorum_lock(seen, POLICY)
     assert step is not None
     assert (step.kind, step.tasks) == (StepKind.RELEASE, ("task/b3",))
-    assert quorum_lock_step(fleet(3, 0, locked="b1 b2 b3", silent="b1 b2 b3"), POLICY) is None
+    assert plan_quorum_lock(fleet(3, 0, locked="b1 b2 b3", silent="b1 b2 b3"), POLICY) is None
 
 
 def test_never_more_tasks_are_locked_than_the_service_wants() -> None:
-    step = quorum_lock_step(fleet(5, 0, desired=2), POLICY)
+    step = plan_quorum_lock(fleet(5, 0, desired=2), POLICY)
     assert step is not None
     assert len(step.tasks) == 2
-    assert quorum_lock_step(fleet(5, 0, desired=2, locked="b1 b2"), POLICY) is None
+    assert plan_quorum_lock(fleet(5, 0, desired=2, locked="b1 b2"), POLICY) is None
 
 
 def test_without_a_leader_voters_that_answer_are_locked() -> None:
-    step = quorum_lock_step(fleet(3, 0, leader="", silent="b1"), POLICY)
+    step = plan_quorum_lock(fleet(3, 0, leader="", silent="b1"), POLICY)
     assert step is not None
     assert step.tasks == ("task/b2", "task/b3")
 
 
 def test_a_lock_with_little_time_left_is_renewed() -> None:
     observation = fleet(3, 3, locked="b1 b2")
-    assert renewal_step(ending(observation, 1801), NOBODY, POLICY) is None
-    step = renewal_step(ending(observation, 1800), NOBODY, POLICY)
+    assert plan_lock_renewal(ending(observation, 1801), NOBODY, POLICY) is None
+    step = plan_lock_renewal(ending(observation, 1800), NOBODY, POLICY)
     assert step is not None
     assert (step.kind, step.tasks) == (StepKind.LOCK, ("task/b1", "task/b2"))
-    assert quorum_lock_step(ending(observation, 60), POLICY) == renewal_step(
+    assert plan_quorum_lock(ending(observation, 60), POLICY) == plan_lock_renewal(
         ending(observation, 60), NOBODY, POLICY
     )
 
 
 def test_a_lock_without_a_vote_is_not_renewed() -> None:
     silent = fleet(3, 3, locked="b3 g1", silent="b3")
-    assert renewal_step(ending(silent, 60), NOBODY, POLICY) is None
-    step = renewal_step(ending(silent, 60), frozenset({"g1"}), POLICY)
+    assert plan_lock_renewal(ending(silent, 60), NOBODY, POLICY) is None
+    step = plan_lock_renewal(ending(silent, 60), frozenset({"g1"}), POLICY)
     assert step is not None
     assert step.tasks == ("task/g1",)
 
 
 def test_a_plan_renews_before_anything_else_even_during_an_election() -> None:
     observation = ending(fleet(3, 3, locked="b1 b2", leader=""), 60)
-    found = plan(observation, Goal(frozenset({"g1", "g2", "g3"})), ETCD, POLICY)
+    found = plan_handover(observation, Goal(frozenset({"g1", "g2", "g3"})), ETCD, POLICY)
     assert found.decision is PlanDecision.STEP
     assert found.step is not None
     assert found.step.kind is StepKind.LOCK
@@ -136,19 +136,19 @@ def test_a_plan_renews_before_anything_else_even_during_an_election() -> None:
 @pytest.mark.parametrize(("desired", "expected"), [(3, {"b3"}), (2, set()), (5, {"b3"})])
 def test_all_voters_are_locked_as_far_as_there_is_room(desired: int, expected: set[str]) -> None:
     seen = fleet(3, 0, desired=desired, locked="b1 b2")
-    step = lock_all_step(seen, POLICY)
+    step = plan_locking_all_voters(seen, POLICY)
     assert (set(step.tasks) if step else set()) == {f"task/{at}" for at in expected}
 
 
 def test_a_silent_voter_is_not_locked_with_the_others() -> None:
-    assert lock_all_step(fleet(3, 0, locked="b1 b2", silent="b3"), POLICY) is None
+    assert plan_locking_all_voters(fleet(3, 0, locked="b1 b2", silent="b3"), POLICY) is None
 
 
 UNLOCKING = replace(POLICY, reconcile=False)
 
 
 def given_back(observation: ClusterObservation, policy: Policy = UNLOCKING) -> set[str]:
-    return {node.address for node in unneeded_locks(observation, policy)}
+    return {node.address for node in list_unneeded_locks(observation, policy)}
 
 
 def test_after_a_deployment_votes_stay_locked_if_they_follow_the_tasks() -> None:
@@ -162,7 +162,7 @@ def test_after_a_deployment_votes_stay_locked_if_they_follow_the_tasks() -> None
 def test_too_few_locks_are_spread_over_both_colours() -> None:
     """The quorum is four of six votes, and ECS locks three tasks. One of them must be green's: else
     a rollback, which ends green, would leave three votes."""
-    step = quorum_lock_step(fleet(3, 3, voters="b1 b2 b3 g1 g2 g3", locked="b1 b2"), POLICY)
+    step = plan_quorum_lock(fleet(3, 3, voters="b1 b2 b3 g1 g2 g3", locked="b1 b2"), POLICY)
     assert step is not None
     assert (step.kind, step.tasks) == (StepKind.LOCK, ("task/g1",))
 
@@ -173,12 +173,12 @@ def test_the_shortest_lock_lasts_for_three_of_the_slowest_looks() -> None:
     longest = 7200 * 60
     for asked, deadline in ((300, 180 * 60), (300, longest), (5, longest)):
         loops = [(each, EVENTS_PER_POLL) for each in (BUILD_DEADLINE_SECONDS, deadline, deadline)]
-        apart = pace(asked, loops) + 360
-        assert RENEWALS_PER_LOCK * apart <= SHORTEST_MINUTES * 60
+        apart = choose_poll_seconds(asked, loops) + 360
+        assert RENEWALS_PER_LOCK * apart <= MIN_LOCK_MINUTES * 60
 
 
 def test_the_shortest_lock_outlasts_a_handover() -> None:
-    assert SHORTEST_MINUTES * 60 > LONGEST_SECONDS
+    assert MIN_LOCK_MINUTES * 60 > LONGEST_SECONDS
 
 
 def protected(observation: ClusterObservation, *others: str) -> ClusterObservation:
@@ -200,11 +200,11 @@ def test_giving_back_our_lock_on_a_task_that_others_protect_makes_no_room() -> N
     seen = fleet(3, 3, locked="g1 g2 g3")
     over = tuple(replace(n, foreign_until=NOW + 60 if n.locked_until else None) for n in seen.nodes)
     assert given_back(replace(seen, nodes=over)) == {"g1", "g2", "g3"}
-    assert quorum_lock_step(replace(seen, nodes=over), POLICY) is None
+    assert plan_quorum_lock(replace(seen, nodes=over), POLICY) is None
 
 
 def test_a_task_that_others_protect_takes_a_place() -> None:
-    step = quorum_lock_step(protected(fleet(3, 3, locked="g1 g2 g3"), "g1", "g3"), POLICY)
+    step = plan_quorum_lock(protected(fleet(3, 3, locked="g1 g2 g3"), "g1", "g3"), POLICY)
     assert step is not None
     assert (step.kind, step.tasks) == (StepKind.RELEASE, ("task/g2",))
 
@@ -228,14 +228,14 @@ def test_a_task_that_others_protect_takes_a_place() -> None:
 def test_why_a_vote_has_no_lock(
     seen: ClusterObservation, policy: Policy, deploying: bool, why: str
 ) -> None:
-    (reason,) = unlocked_votes(seen, policy, deploying=deploying).values()
+    (reason,) = explain_unlocked_voters(seen, policy, deploying=deploying).values()
     assert why in reason
 
 
 def test_a_task_that_was_told_to_stop_needs_no_lock() -> None:
     seen = fleet(3, 0, locked="b1 b3", gone="b2")
     nodes = tuple(replace(node, stopping=node.address == "b2") for node in seen.nodes)
-    reasons = unlocked_votes(replace(seen, nodes=nodes), POLICY)
+    reasons = explain_unlocked_voters(replace(seen, nodes=nodes), POLICY)
     assert reasons == {"b2": "AWS is stopping the task, and a lock cannot prevent that"}
 
 
@@ -247,4 +247,6 @@ def test_the_protection_of_somebody_else_counts_until_it_ends_and_only_while_ecs
 
 
 def test_without_a_deployment_an_open_vote_is_left_to_the_periodic_reconciler() -> None:
-    assert "periodic reconciler" in unlocked_votes(fleet(3, 0, locked="b1 b2"), POLICY)["b3"]
+    assert (
+        "periodic reconciler" in explain_unlocked_voters(fleet(3, 0, locked="b1 b2"), POLICY)["b3"]
+    )

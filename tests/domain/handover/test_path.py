@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorumshift.domain.cluster.health import health_of
+from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -22,19 +22,19 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.goal import goal_for, last_removal_impossible
 from quorumshift.domain.handover.path import (
     PlannerInput,
+    build_current_row,
     find_path,
-    healthy_others,
-    is_forward,
-    present_row,
+    is_towards_green,
+    rank_voters_outside_goal,
 )
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.search.space import Space
 from quorumshift.domain.handover.steps import Goal, PathRow, Plan, PlanDecision
-from quorumshift.report.forecast import Objective, reached
+from quorumshift.report.forecast import Objective, simulate_observation
 from tests.domain.handover.oracle import Puzzle, State, cost_of, solve
 from tests.domain.handover.sketch import Sketch
 from tests.domain.strategies import ETCD, LACKING, fleet, under_way
@@ -53,7 +53,7 @@ def route(path: tuple[PathRow, ...]) -> str:
 
 
 def planned(observation: ClusterObservation, policy: Policy | None = None) -> Plan:
-    return plan(observation, goal_for(observation, Colour.GREEN), ETCD, policy or Policy())
+    return plan_handover(observation, goal_for(observation, Colour.GREEN), ETCD, policy or Policy())
 
 
 @pytest.mark.parametrize(
@@ -70,7 +70,7 @@ def test_the_published_paths(size: int, stations: str) -> None:
 def test_with_a_fourth_lock_three_grow_to_six() -> None:
     observation = fleet(3, 3, desired=4)
     goal = Goal(frozenset({"g1", "g2", "g3"}))
-    found = plan(observation, goal, ETCD, Policy())
+    found = plan_handover(observation, goal, ETCD, Policy())
     assert route(found.path) == "3/0 3/1 3/2 3/3 2/3 2/3G 1/3G 0/3G"
 
 
@@ -88,7 +88,7 @@ def test_a_rollback_ends_no_voter_anywhere_on_the_path(size: int, back: bool) ->
     voters = " ".join(f"{'g' if back else 'b'}{at}" for at in range(1, size + 1))
     seen = fleet(size, size, voters=voters, leader=voters[:2], locked=voters)
     goal = goal_for(seen, Colour.BLUE if back else Colour.GREEN)
-    path = plan(seen, goal, ETCD, Policy()).path
+    path = plan_handover(seen, goal, ETCD, Policy()).path
     assert set(path[-1].voters) == goal.voters
     for row in path:
         assert {at for at in row.voters if at[0] == "g"} <= set(row.locked)
@@ -149,7 +149,7 @@ def test_no_way_back_is_better_than_ours_and_no_released_voter_ends(voters: str)
     seen = fleet(3, 3, voters=voters, leader=leader, locked=locks)
     compare(seen, Policy(), back=True)
     goal = Goal(frozenset({"b1", "b2", "b3"}))
-    rows = plan(seen, goal, ETCD, Policy()).path
+    rows = plan_handover(seen, goal, ETCD, Policy()).path
     for before, after in pairwise(rows):
         unlocked = {at for at in before.locked if at.startswith("g")} - set(after.locked)
         assert unlocked.isdisjoint(after.voters), route(rows)
@@ -172,7 +172,7 @@ def test_no_place_for_a_lock_is_freed_by_ending_one_of_too_few_voters(pinned: st
         line = f"to blue; voters {voters}; leader {voters[:2]}; locked {locks}; pinned {pinned}"
         for allowed in ("false", "true"):
             it = Sketch(f"{line}; allow_unlocked {allowed}")
-            rows = plan(it.seen, goal_for(it.seen, it.to), it.dialect, it.policy).path
+            rows = plan_handover(it.seen, goal_for(it.seen, it.to), it.dialect, it.policy).path
             for before, after in pairwise(rows):
                 if any(at[0] == "g" for at in {*before.locked} - {*after.locked} & {*after.voters}):
                     stay = [at for at in after.voters if at[0] == "b" or at in after.locked]
@@ -230,18 +230,18 @@ def compare(
     """
     colour = "b" if back else "g"
     goal = Goal(frozenset(n.address for n in observation.nodes if n.address.startswith(colour)))
-    reading = health_of(observation, policy)
+    reading = evaluate_health(observation, policy)
     if reading.leader is None:
         return
     situation = PlannerInput(
-        derive_facts(observation, dialect, policy),
+        analyse_cluster(observation, dialect, policy),
         goal,
         dialect,
         policy,
         unlocked_green=unlocked_green,
     )
     if keep:
-        others = [at for at in healthy_others(situation) if at in situation.fully_capable]
+        others = [at for at in rank_voters_outside_goal(situation) if at in situation.fully_capable]
         situation = replace(situation, extra_voters=frozenset(others[:1]))
     path = find_path(situation)
     puzzle = replace(
@@ -265,14 +265,14 @@ def compare(
 def test_nine_voters_need_little_searching(monkeypatch: pytest.MonkeyPatch) -> None:
     """This counts states instead of time. Some hundred states take some milliseconds."""
     expanded = 0
-    rule = Space.edges
+    rule = Space.list_edges
 
     def counted(self: Space, state: int, weakest: int) -> Iterator[Any]:
         nonlocal expanded
         expanded += 1
         return rule(self, state, weakest)
 
-    monkeypatch.setattr(Space, "edges", counted)
+    monkeypatch.setattr(Space, "list_edges", counted)
     for blue, green in ((9, 9), (9, 3), (3, 9), (7, 9)):
         expanded = 0
         planned(fleet(blue, green))
@@ -311,7 +311,9 @@ def test_a_whole_handover_takes_the_best_path_on_a_server_with_limited_capabilit
 def test_as_many_tasks_as_a_refusal_asks_for_are_enough(lacks: str, tolerance: int) -> None:
     def of(size: int) -> Plan:
         seen = fleet(size, size)
-        return plan(seen, goal_for(seen, Colour.GREEN), LACKING[lacks], Policy(tolerance=tolerance))
+        return plan_handover(
+            seen, goal_for(seen, Colour.GREEN), LACKING[lacks], Policy(tolerance=tolerance)
+        )
 
     enough = 2 * tolerance + 2
     assert of(enough - 1).decision is PlanDecision.BLOCKED
@@ -333,7 +335,7 @@ def test_the_nodes_of_a_row_are_sorted() -> None:
 def situation(goal: str, leader: str = "b1") -> PlannerInput:
     seen = fleet(3, 3, leader=leader)
     return PlannerInput(
-        derive_facts(seen, ETCD, Policy()), Goal(frozenset(goal.split())), ETCD, Policy()
+        analyse_cluster(seen, ETCD, Policy()), Goal(frozenset(goal.split())), ETCD, Policy()
     )
 
 
@@ -341,12 +343,12 @@ def test_a_path_needs_a_leader() -> None:
     with pytest.raises(
         ValueError, match="cannot plan a handover without a leader: There is no leader"
     ):
-        present_row(situation("g1 g2 g3", leader=""))
+        build_current_row(situation("g1 g2 g3", leader=""))
 
 
 def test_one_green_node_in_the_goal_makes_it_the_way_forward() -> None:
-    assert is_forward(situation("b1 b2 g1"))
-    assert not is_forward(situation(""))
+    assert is_towards_green(situation("b1 b2 g1"))
+    assert not is_towards_green(situation(""))
 
 
 def test_tasks_that_do_not_exist_yet_are_not_taken_for_limited() -> None:
@@ -377,7 +379,7 @@ def test_no_zone_holds_the_quorum_on_the_way(size: int, shift: int) -> None:
     objective = Objective(Colour.GREEN, ETCD, Policy())
     while len(path := planned(seen).path) > 1:
         row = path[1]
-        seen = reached(seen, row, objective)
+        seen = simulate_observation(seen, row, objective)
         votes = Counter(zone[address] for address in row.voters)
         left = len(row.voters) - max(votes.values())
         assert left >= quorum(len(row.voters)) or len(row.voters) % 2 == 0, (row.step, votes)

@@ -18,10 +18,10 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.goal import goal_for, last_removal_impossible, last_resort_policy
 from quorumshift.domain.handover.iteration import next_iteration
-from quorumshift.domain.handover.planner import fallback_goal, plan
+from quorumshift.domain.handover.planner import choose_fallback_goal, plan_handover
 from quorumshift.domain.handover.steps import (
     Goal,
     LockCover,
@@ -31,7 +31,7 @@ from quorumshift.domain.handover.steps import (
     StepKind,
 )
 from quorumshift.domain.serialization import from_json, to_json
-from quorumshift.report.forecast import caught_up
+from quorumshift.report.forecast import assume_caught_up
 from tests.domain import cases
 from tests.domain.handover import test_lessons as lessons
 from tests.domain.handover.sketch import Sketch
@@ -74,7 +74,7 @@ def test_case(name: str) -> None:
     seen = cases.observation("handover", name)
     dialect = from_json(Capabilities, asked["dialect"])
     policy = from_json(Policy, asked["policy"])
-    found = plan(seen, goal_for(seen, Colour(asked["goal"])), dialect, policy)
+    found = plan_handover(seen, goal_for(seen, Colour(asked["goal"])), dialect, policy)
     cases.compare("handover", name, "plan", readable(found))
 
 
@@ -93,7 +93,7 @@ def test_every_plan_is_sound(
 ) -> None:
     for colour in (Colour.GREEN, Colour.BLUE):
         goal = goal_for(observation, colour)
-        found = plan(observation, goal, dialect, policy)
+        found = plan_handover(observation, goal, dialect, policy)
         assert from_json(Plan, json.loads(json.dumps(to_json(found)))) == found
         assert found.reason
         assert (found.step is not None) is (found.decision is PlanDecision.STEP)
@@ -131,7 +131,7 @@ def check_path(found: Plan, policy: Policy, desired: int, *, back: bool = False)
         fit = set(after.voters) - set(after.unhealthy)
         floor = min(policy.tolerance, before.tolerance)
         assert after.step is not None
-        well = not caught_up(before).unhealthy
+        well = not assume_caught_up(before).unhealthy
         if back and well and after.unhealthy == (after.step.address,):
             floor = 0  # while a voter joins without the log, or the leader has been ended
         for dead in combinations(sorted(fit), max(0, floor)):
@@ -140,7 +140,7 @@ def check_path(found: Plan, policy: Policy, desired: int, *, back: bool = False)
         changed = set(before.voters) ^ set(after.voters)
         assert len(changed) <= 1
         if changed and found.cover is LockCover.QUORUM:
-            check_locks(caught_up(before), after, desired)
+            check_locks(assume_caught_up(before), after, desired)
 
 
 def check_locks(before: PathRow, after: PathRow, desired: int) -> None:
@@ -161,12 +161,12 @@ def test_a_refused_step_is_avoided_if_there_is_another_path() -> None:
     """Two green nodes vote instead of one blue one, and the leader admits nobody."""
     observation = fleet(3, 3, voters="b2 b3 g1 g2", locked="b2 b3 g1", leader="b2")
     refused = frozenset({(StepKind.ADMIT, "b1")})
-    found = plan(observation, BLUES, ETCD, Policy(), refused)
+    found = plan_handover(observation, BLUES, ETCD, Policy(), refused)
     assert found.path[1].step is not None
     assert found.path[1].step.kind is StepKind.REMOVE
     assert found.path[-1].voters == ("b1", "b2", "b3"), "with other voters it may be admitted"
     three = fleet(3, 3, voters="b2 b3 g1", locked="b2 b3 g1", leader="b2")
-    again = plan(three, BLUES, ETCD, Policy(), refused)
+    again = plan_handover(three, BLUES, ETCD, Policy(), refused)
     assert again.step is not None
     assert (again.step.kind, again.step.address) == (StepKind.ADMIT, "b1"), "there is no other way"
 
@@ -175,7 +175,7 @@ def test_after_two_refused_admissions_no_third_is_tried() -> None:
     observation = fleet(3, 3, voters="b3 g1 g2 g3", locked="b3 g1 g2", leader="b3")
     refused = frozenset({(StepKind.ADMIT, "b1"), (StepKind.ADMIT, "g9")})
     for tried in (refused, refused - {(StepKind.ADMIT, "g9")}):
-        found = plan(observation, BLUES, ETCD, Policy(), tried)
+        found = plan_handover(observation, BLUES, ETCD, Policy(), tried)
         first = found.path[1].step
         assert first is not None
         expected = (StepKind.REMOVE, None) if len(tried) > 1 else (StepKind.ADMIT, "b2")
@@ -186,15 +186,15 @@ def test_after_two_refused_admissions_no_third_is_tried() -> None:
 def test_locks_that_ecs_refuses_for_long_are_no_longer_needed() -> None:
     observation = fleet(3, 3, voters="b1 b2 b3 g1", locked="b1", leader="b1")
     refused = frozenset({(StepKind.LOCK, "b2")})
-    assert plan(observation, BLUES, ETCD, last_resort_policy(Policy())).step is not None
-    found = plan(observation, BLUES, ETCD, last_resort_policy(Policy()), refused)
+    assert plan_handover(observation, BLUES, ETCD, last_resort_policy(Policy())).step is not None
+    found = plan_handover(observation, BLUES, ETCD, last_resort_policy(Policy()), refused)
     assert found.step is not None
     assert (found.step.kind, found.step.address) == (StepKind.REMOVE, "g1")
 
 
 def test_a_learner_whose_removal_is_refused_stays_and_is_named() -> None:
     observation = fleet(3, 3, voters="b1 b2 b3", learners="g1", locked="b1 b2", leader="b1")
-    found = plan(observation, BLUES, ETCD, Policy(), frozenset({(StepKind.REMOVE, "g1")}))
+    found = plan_handover(observation, BLUES, ETCD, Policy(), frozenset({(StepKind.REMOVE, "g1")}))
     assert found.decision is PlanDecision.DONE
     assert found.reason.endswith(
         "Some learners remain (g1) because the server rejected the removal."
@@ -204,11 +204,11 @@ def test_a_learner_whose_removal_is_refused_stays_and_is_named() -> None:
 def test_on_the_way_back_a_node_is_admitted_though_a_voter_is_silent_to_us() -> None:
     """To etcd a frozen node is connected. On the way forward it is better to turn back."""
     back = fleet(3, 3, voters="b1 b2 g1 g2", silent="g1", locked="b1 b2 g2", leader="b1")
-    deaf = plan(back, BLUES, ETCD, Policy(), frozenset({(StepKind.REMOVE, "g1")}))
+    deaf = plan_handover(back, BLUES, ETCD, Policy(), frozenset({(StepKind.REMOVE, "g1")}))
     assert deaf.path[1].step is not None
     assert deaf.path[1].step.kind in (StepKind.ADMIT, StepKind.REMOVE)
     ahead = fleet(3, 3, voters="b1 b2 b3 g1", silent="g1", locked="b1 b2 b3", leader="b1")
-    assert plan(ahead, GREENS, ETCD, Policy()).step is None
+    assert plan_handover(ahead, GREENS, ETCD, Policy()).step is None
 
 
 # Baking
@@ -218,7 +218,7 @@ class TestRest:
     policy = Policy(bake_before_majority=True)
 
     def planned(self, observation: ClusterObservation, policy: Policy | None = None) -> Plan:
-        return plan(observation, GREENS, ETCD, policy or self.policy)
+        return plan_handover(observation, GREENS, ETCD, policy or self.policy)
 
     def test_it_rests_before_the_step_from_which_green_may_not_vanish(self) -> None:
         observation = fleet(3, 3, voters="b1 b2 g1", locked="b1 g1 g2", learners="g2")
@@ -245,7 +245,7 @@ class TestRest:
 
 def test_a_goal_that_has_vanished_is_refused() -> None:
     gone = Goal(frozenset({"g1", "g2", "g9"}))
-    found = plan(fleet(3, 3), gone, ETCD, Policy())
+    found = plan_handover(fleet(3, 3), gone, ETCD, Policy())
     assert found.decision is PlanDecision.BLOCKED
     assert (
         found.sentence
@@ -254,7 +254,7 @@ def test_a_goal_that_has_vanished_is_refused() -> None:
 
 
 def test_a_row_tells_the_tolerance_after_losses() -> None:
-    row = plan(fleet(3, 3, silent="b3"), GREENS, ETCD, Policy()).path[0]
+    row = plan_handover(fleet(3, 3, silent="b3"), GREENS, ETCD, Policy()).path[0]
     assert (row.tolerance, row.unhealthy) == (0, ("b3",))
     assert row.without(frozenset({"b3", "g1"})) == 0
     assert row.without(frozenset({"b1"})) == -1
@@ -262,7 +262,7 @@ def test_a_row_tells_the_tolerance_after_losses() -> None:
 
 def test_following_the_plan_ends_with_green_alone() -> None:
     """The steps in order, as in the log of a rehearsal."""
-    path = plan(fleet(3, 3), GREENS, ETCD, Policy()).path
+    path = plan_handover(fleet(3, 3), GREENS, ETCD, Policy()).path
     steps = [row.step for row in path if row.step]
     assert [lessons.words(step) for step in steps] == [
         "lock b1 b2 g1",
@@ -291,22 +291,22 @@ def test_without_writes_votes_go_back_to_blue_and_not_to_green() -> None:
         for n in seen.nodes
     )
     ringing = replace(seen, nodes=tuple(nodes))
-    onward = plan(ringing, GREENS, ETCD, Policy())
+    onward = plan_handover(ringing, GREENS, ETCD, Policy())
     assert onward.decision == PlanDecision.BLOCKED
     assert "alarm NOSPACE" in onward.reason
-    assert plan(ringing, BLUES, ETCD, Policy()).decision is PlanDecision.STEP
-    assert fallback_goal(derive_facts(ringing, ETCD, Policy()), GREENS) == BLUES
+    assert plan_handover(ringing, BLUES, ETCD, Policy()).decision is PlanDecision.STEP
+    assert choose_fallback_goal(analyse_cluster(ringing, ETCD, Policy()), GREENS) == BLUES
 
 
 @pytest.mark.parametrize("goal", [GREENS, BLUES])
 def test_an_unworkable_cluster_is_not_changed(goal: Goal) -> None:
     seen = replace(fleet(3, 3, locked="b1 b2"), unsupported=("Authentication is on.",))
-    found = plan(seen, goal, ETCD, Policy())
+    found = plan_handover(seen, goal, ETCD, Policy())
     assert (found.decision, found.reason) == (PlanDecision.BLOCKED, "Authentication is on.")
 
 
 def test_voters_that_are_behind_are_waited_for_and_named() -> None:
-    found = plan(fleet(3, 3, behind="b2 b3"), GREENS, ETCD, Policy())
+    found = plan_handover(fleet(3, 3, behind="b2 b3"), GREENS, ETCD, Policy())
     assert (found.decision, found.step, found.advice) == (PlanDecision.WAIT, None, "")
     assert found.reason.startswith("The quorum is lost (b2 is 1,000 log entries behind")
     assert found.reason.endswith("Healthy voters required: 2.")
@@ -316,23 +316,25 @@ def test_voters_that_are_behind_are_waited_for_and_named() -> None:
 def test_without_tasks_it_waits_for_ecs_unless_the_service_wants_none() -> None:
     for desired, decision in ((0, PlanDecision.BLOCKED), (3, PlanDecision.WAIT)):
         seen = fleet(0, 0, desired=desired, voters="")
-        assert plan(seen, goal_for(seen, Colour.GREEN), ETCD, Policy()).decision is decision
+        assert (
+            plan_handover(seen, goal_for(seen, Colour.GREEN), ETCD, Policy()).decision is decision
+        )
 
 
 def test_an_unknown_comes_before_a_missing_leader() -> None:
     seen = replace(fleet(3, 3, leader=""), unknown=("The table cannot be read.",))
-    assert plan(seen, GREENS, ETCD, Policy()).reason == "The table cannot be read."
+    assert plan_handover(seen, GREENS, ETCD, Policy()).reason == "The table cannot be read."
 
 
 def test_a_renewal_comes_first_unless_locks_are_refused() -> None:
     seen = fleet(3, 3, locked="b1 b2")
     soon = (replace(n, locked_until=seen.at + 60 if n.locked_until else None) for n in seen.nodes)
     seen = replace(seen, nodes=tuple(soon))
-    due = plan(seen, GREENS, ETCD, Policy())
+    due = plan_handover(seen, GREENS, ETCD, Policy())
     assert "is about to expire" in due.reason
     admission = frozenset({(StepKind.ADMIT, "g1"), (StepKind.RELEASE, "")})
-    assert plan(seen, GREENS, ETCD, Policy(), admission) == due
-    locks = plan(seen, GREENS, ETCD, Policy(), frozenset({(StepKind.LOCK, "")}))
+    assert plan_handover(seen, GREENS, ETCD, Policy(), admission) == due
+    locks = plan_handover(seen, GREENS, ETCD, Policy(), frozenset({(StepKind.LOCK, "")}))
     assert "is about to expire" not in locks.reason
 
 
@@ -341,19 +343,21 @@ def test_a_renewal_comes_first_unless_locks_are_refused() -> None:
 
 def test_all_ended_tasks_of_the_goal_are_named_in_order() -> None:
     goal = Goal(frozenset(f"g{at}" for at in range(1, 10)))
-    found = plan(fleet(3, 2, learners="g2", gone="g2"), goal, ETCD, Policy())
+    found = plan_handover(fleet(3, 2, learners="g2", gone="g2"), goal, ETCD, Policy())
     assert found.reason == "No task is running at g2, g3, g4, g5, g6, g7, g8, g9 any more."
 
 
 def test_an_alarm_blocks_a_goal_with_a_single_green_voter() -> None:
-    found = plan(Sketch("ringing b1").seen, Goal(frozenset({"b1", "b2", "g1"})), ETCD, Policy())
+    found = plan_handover(
+        Sketch("ringing b1").seen, Goal(frozenset({"b1", "b2", "g1"})), ETCD, Policy()
+    )
     assert found.advice == "Clear the alarm, then try again."
 
 
 def test_nobody_is_told_to_stop_a_task_that_has_ended() -> None:
     seen = fleet(3, 3, locked="b1 b2")
     seen = replace(seen, nodes=(*seen.nodes[:-1], replace(seen.nodes[-1], task=None)))
-    found = plan(seen, Goal(frozenset({"g1", "g2"})), ETCD, Policy())
+    found = plan_handover(seen, Goal(frozenset({"g1", "g2"})), ETCD, Policy())
     assert found.reason == "Waiting for ECS to start the green tasks (2 of 3 so far)."
 
 

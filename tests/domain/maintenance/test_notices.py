@@ -4,9 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.maintenance.notices import Home, Retirement, read_retirement, retirements_of
+from quorumshift.domain.maintenance.notices import (
+    ClusterLocation,
+    Retirement,
+    find_task_retirements,
+    parse_retirement,
+)
 
-HOME = Home("eu-west-1", "123456789012", "main", ("db-1", "db-2"))
+HOME = ClusterLocation("eu-west-1", "123456789012", "main", ("db-1", "db-2"))
 ECS, TASK = "arn:aws:ecs:eu-west-1:123456789012", "0a" * 16
 DATE = 1_692_227_931.0
 
@@ -18,7 +23,7 @@ def read(resources=(), entities=(), **detail):
         "affectedEntities": [{"entityValue": one} for one in entities],
     }
     event = {"source": "aws.health", "resources": list(resources), "detail": usual | detail}
-    return read_retirement(event, HOME, 5.0)
+    return parse_retirement(event, HOME, 5.0)
 
 
 @pytest.mark.parametrize(
@@ -69,7 +74,7 @@ def test_a_notice_counts_even_if_its_date_cannot_be_read(text, deadline):
 def test_a_reminder_does_not_concern_the_successor_but_the_next_retirement_does():
     first, reminder = Retirement(10, DATE, ("db-1",)), Retirement(30, DATE, ("db-1",))
     later, by_id = Retirement(40, DATE + 9, ("db-1",)), Retirement(50, DATE, (), (TASK,))
-    assert retirements_of([reminder, first], "old", "db-1", 5) == [first]
-    assert retirements_of([reminder, first], "old", "db-2", 5) == []
-    assert retirements_of([later, reminder, first, by_id], "new", "db-1", 20) == [later]
-    assert retirements_of([reminder, first, by_id], TASK, "db-1", 20) == [by_id]
+    assert find_task_retirements([reminder, first], "old", "db-1", 5) == [first]
+    assert find_task_retirements([reminder, first], "old", "db-2", 5) == []
+    assert find_task_retirements([later, reminder, first, by_id], "new", "db-1", 20) == [later]
+    assert find_task_retirements([reminder, first, by_id], TASK, "db-1", 20) == [by_id]

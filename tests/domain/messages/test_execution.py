@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.messages.console import alarm_page, build_page, execution_page
+from quorumshift.domain.messages.console import link_to_alarm, link_to_build, link_to_execution
 from quorumshift.domain.messages.execution import (
     Execution,
     ExecutionResult,
     Position,
-    ending,
+    classify_execution,
 )
 
 TOUCHED = {"deployment": {"id": "d-1"}}
@@ -40,7 +40,7 @@ TOUCHED = {"deployment": {"id": "d-1"}}
 def test_the_ending(
     status: str, last: str, document: dict[str, Any], expected: ExecutionResult
 ) -> None:
-    assert ending(status, Position(last, document)) is expected
+    assert classify_execution(status, Position(last, document)) is expected
 
 
 @pytest.mark.parametrize(
@@ -76,21 +76,21 @@ REST = "123456789012"
 )
 def test_each_partition_has_a_console_of_its_own(partition: str, region: str, host: str) -> None:
     arn = f"arn:{partition}:states:{region}:{REST}:execution:sample-deploy:one"
-    assert execution_page(arn) == (
+    assert link_to_execution(arn) == (
         f"https://{host}/states/home?region={region}#/v2/executions/details/{arn}"
     )
     build = f"arn:{partition}:codebuild:{region}:{REST}:build/sample-build:0f-1"
-    assert build_page(build) == (
+    assert link_to_build(build) == (
         f"https://{host}/codesuite/codebuild/{REST}/projects/sample-build/"
         f"build/sample-build%3A0f-1/?region={region}"
     )
     alarm = f"arn:{partition}:cloudwatch:{region}:{REST}:alarm:blue: a/b"
-    assert alarm_page(alarm) == (
+    assert link_to_alarm(alarm) == (
         f"https://{host}/cloudwatch/home?region={region}#alarmsV2:alarm/blue%3A%20a%2Fb"
     )
 
 
-@pytest.mark.parametrize("page", [execution_page, build_page, alarm_page])
+@pytest.mark.parametrize("page", [link_to_execution, link_to_build, link_to_alarm])
 @pytest.mark.parametrize(
     "arn", ["", "one", "arn:aws", "ARN:aws:x:r:1:z", f"arn:aws-iso:x:us-iso-east-1:{REST}:y:z"]
 )

@@ -8,10 +8,14 @@ from typing import Any
 import pytest
 
 from quorumshift.domain import arns
-from quorumshift.domain.deployment.approval import HANDOVER, answered, asking_for_handover
+from quorumshift.domain.deployment.approval import (
+    HANDOVER,
+    build_approval_decision,
+    build_handover_approval_request,
+)
 from quorumshift.domain.serialization import to_json
 from quorumshift.report import execution_data as read
-from quorumshift.report.findings import Finding, findings
+from quorumshift.report.findings import Finding, list_findings
 from quorumshift.report.view import View
 
 Made = dict[str, Any]
@@ -19,7 +23,7 @@ Made = dict[str, Any]
 
 def only(document: Made) -> Finding:
     """The only finding in a document."""
-    (found,) = findings(document)
+    (found,) = list_findings(document)
     return found
 
 
@@ -201,7 +205,7 @@ LINE = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
 )
 def test_each_thing_is_told_once(document: Made, kind: str, about: str, text: str) -> None:
     found = only(document)
-    assert (found.kind, found.about, found.text) == (kind, about, text)
+    assert (found.kind, found.subject, found.text) == (kind, about, text)
 
 
 NODES = [
@@ -255,7 +259,7 @@ def test_a_finding_has_its_data(document: Made, data: Made) -> None:
 
 def test_the_votes_are_counted_by_colour() -> None:
     found = only(seen(cluster={"nodes": NODES}))
-    assert (found.kind, found.about, found.text) == ("votes", "votes", "1 blue, 2 green")
+    assert (found.kind, found.subject, found.text) == ("votes", "votes", "1 blue, 2 green")
 
 
 def test_the_votes_are_told_in_order_whatever_colours_another_version_has() -> None:
@@ -265,8 +269,8 @@ def test_the_votes_are_told_in_order_whatever_colours_another_version_has() -> N
 
 
 def test_a_builds_log_is_a_finding_of_its_own() -> None:
-    told = findings({"build": {"id": "b:1", "log": "https://l"}})
-    assert [(one.kind, one.about, one.text) for one in told] == [
+    told = list_findings({"build": {"id": "b:1", "log": "https://l"}})
+    assert [(one.kind, one.subject, one.text) for one in told] == [
         ("build", "build", "b:1 running"),
         ("build", "build's log", "log: https://l"),
     ]
@@ -286,7 +290,7 @@ def test_a_quiet_alarm_is_no_news_at_first(alarm: Made, quiet: bool) -> None:
 
 @pytest.mark.parametrize("status", ["pending", "skipped", "unknown"])
 def test_a_stage_that_has_not_begun_is_no_finding(status: str) -> None:
-    assert findings(rolled(stages=[{"name": "Install", "status": status}])) == ()
+    assert list_findings(rolled(stages=[{"name": "Install", "status": status}])) == ()
 
 
 @pytest.mark.parametrize(
@@ -303,7 +307,7 @@ def test_a_stage_that_has_not_begun_is_no_finding(status: str) -> None:
     ],
 )
 def test_missing_data_makes_no_finding(document: Made) -> None:
-    assert findings(document) == ()
+    assert list_findings(document) == ()
 
 
 def test_the_later_step_counts() -> None:
@@ -313,7 +317,7 @@ def test_the_later_step_counts() -> None:
         "outcome": {"checks": [check]},
     }
     assert only(document).text == "AfterInstall: pass. later"
-    assert read.checks(document) == [check]
+    assert read.list_check_results(document) == [check]
 
 
 # Each reader goes past what another version left in the place of what it needs.
@@ -322,18 +326,26 @@ def test_the_later_step_counts() -> None:
 @pytest.mark.parametrize(
     ("reader", "path", "row"),
     [
-        (read.stages, ("observation", "rollout", "stages"), {"name": "a", "status": "done"}),
-        (read.checks, ("outcome", "checks"), {"name": "a", "passed": False, "reason": ""}),
-        (read.checks, ("observation", "checks"), {"name": "a", "passed": True, "reason": ""}),
-        (read.alarms, ("observation", "alarms"), {"name": "a", "ringing": False}),
-        (read.failures, ("observation", "failures"), {"task": "a", "reason": ""}),
+        (read.list_stages, ("observation", "rollout", "stages"), {"name": "a", "status": "done"}),
         (
-            read.nodes,
+            read.list_check_results,
+            ("outcome", "checks"),
+            {"name": "a", "passed": False, "reason": ""},
+        ),
+        (
+            read.list_check_results,
+            ("observation", "checks"),
+            {"name": "a", "passed": True, "reason": ""},
+        ),
+        (read.list_alarms, ("observation", "alarms"), {"name": "a", "ringing": False}),
+        (read.list_failed_tasks, ("observation", "failures"), {"task": "a", "reason": ""}),
+        (
+            read.list_observed_nodes,
             ("observation", "cluster", "nodes"),
             {"address": "a", "colour": "blue", "standing": "voter"},
         ),
         (
-            read.nodes,
+            read.list_observed_nodes,
             ("rollback", "cluster", "nodes"),
             {"address": "a", "colour": "blue", "standing": "voter"},
         ),
@@ -358,41 +370,44 @@ def test_a_rollback_is_what_was_seen_last() -> None:
     before = {"rollout": {"traffic": {"blue": 10, "green": 90}}, "cluster": {"nodes": NODES}}
     back = {"rollout": {"traffic": {"blue": 60, "green": 40}}, "cluster": {"nodes": NODES[:1]}}
     both = {"observation": before, "rollback": back}
-    assert read.traffic(both) == {"blue": 60, "green": 40}
-    assert read.nodes(both) == NODES[:1]
-    assert read.traffic({"observation": before, "rollback": {}}) == {"blue": 10, "green": 90}
-    assert View({**both, "rollback": {**back, "decision": "done"}}).traffic()["blue"] == 100.0
+    assert read.get_traffic_split(both) == {"blue": 60, "green": 40}
+    assert read.list_observed_nodes(both) == NODES[:1]
+    assert read.get_traffic_split({"observation": before, "rollback": {}}) == {
+        "blue": 10,
+        "green": 90,
+    }
+    assert View({**both, "rollback": {**back, "decision": "done"}}).get_traffic()["blue"] == 100.0
 
 
 @pytest.mark.parametrize("weights", [{"blue": 10}, {"green": 10}, {"blue": "10", "green": 90}])
 def test_incomplete_traffic_is_ignored(weights: Made) -> None:
-    assert read.traffic(rolled(traffic=weights)) == {}
+    assert read.get_traffic_split(rolled(traffic=weights)) == {}
 
 
 def test_the_verdict_is_the_latest_and_none_while_it_is_rolled_back() -> None:
     now, after = {"decision": "wait"}, {"decision": "proceed"}
-    assert read.verdict(seen(verdict=now)) == now
-    assert read.verdict({**seen(verdict=now), "rollback": {}}) == {}
-    assert read.verdict({**seen(verdict=now), "rollback": {}, "outcome": {"cluster": after}}) == (
-        after
-    )
+    assert read.get_health_verdict(seen(verdict=now)) == now
+    assert read.get_health_verdict({**seen(verdict=now), "rollback": {}}) == {}
+    assert read.get_health_verdict(
+        {**seen(verdict=now), "rollback": {}, "outcome": {"cluster": after}}
+    ) == (after)
 
 
 @pytest.mark.parametrize("said", [None, False, "true", 1])
 def test_alarms_count_unless_it_was_said_that_they_do_not(said: Any) -> None:
-    assert not read.alarms_ignored(rolled(ignoresAlarms=said))
-    assert read.alarms_ignored(rolled(ignoresAlarms=True))
+    assert not read.ignores_all_alarms(rolled(ignoresAlarms=said))
+    assert read.ignores_all_alarms(rolled(ignoresAlarms=True))
 
 
 def test_small_readers() -> None:
-    assert read.texts({"reasons": ["a", 7]}, "reasons") == ["a", "7"]
-    assert read.texts({"reasons": "a"}, "reasons") == []
+    assert read.get_strings({"reasons": ["a", 7]}, "reasons") == ["a", "7"]
+    assert read.get_strings({"reasons": "a"}, "reasons") == []
     assert (arns.arn_suffix("arn:x/c/7"), arns.arn_suffix(None), arns.arn_suffix("7")) == (
         "7",
         "",
         "7",
     )
-    assert read.build_line({"build": {"status": "failed"}}) == ""
+    assert read.describe_build({"build": {"status": "failed"}}) == ""
 
 
 @pytest.mark.parametrize("status", ["pending", "running", "done"])
@@ -401,21 +416,24 @@ def test_an_approval_is_waited_for_in_its_stage_from_the_question_to_the_answer(
     status: str, said: int
 ) -> None:
     stages = [{"name": "AfterAllowTraffic", "status": status}]
-    checks = (asking_for_handover("", 0), answered(HANDOVER, approved=True, who="ada"))[:said]
+    checks = (
+        build_handover_approval_request("", 0),
+        build_approval_decision(HANDOVER, approved=True, who="ada"),
+    )[:said]
     document = {"observation": {"rollout": {"stages": stages}, "checks": to_json(checks)}}
-    assert View(document).waits_for_approval() is (
+    assert View(document).find_pending_approval() is (
         HANDOVER if (said, status) == (1, "running") else None
     )
-    assert View({**document, "stop": {}}).waits_for_approval() is None
+    assert View({**document, "stop": {}}).find_pending_approval() is None
 
 
 def test_making_room_is_told_if_a_deployment_was_in_the_way() -> None:
     room = {"deployment": "d-0", "reason": "d-0 is rolled back", "stopped": True}
     assert only({"room": room}) == Finding("deployment", "room", "d-0 is rolled back", room)
     for little in ({"deployment": "d-0"}, {"reason": "nothing is under way", "stopped": True}):
-        assert findings({"room": little}) == ()
+        assert list_findings({"room": little}) == ()
 
 
 def test_the_pauses_of_a_request_are_told_as_words() -> None:
-    told = findings({"request": {"approval": ["before-traffic", "before-handover"]}})
+    told = list_findings({"request": {"approval": ["before-traffic", "before-handover"]}})
     assert "approval before-traffic, before-handover" in [one.text for one in told]

@@ -10,21 +10,21 @@ from typing import Any
 
 import pytest
 
-from quorumshift.cli.main import parser
+from quorumshift.cli.main import build_parser
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.failure import Command
 from quorumshift.domain.messages.headlines import Event, Headline
 from quorumshift.domain.messages.notice import (
     Notification,
-    approval_wanted,
-    cleaned_up,
-    compose,
-    quorum_lost,
-    resumed,
-    still_waiting,
-    subject_line,
-    voter_lines,
+    build_approval_notice,
+    build_handover_resumed_notice,
+    build_quorum_lost_notice,
+    build_stuck_rollback_notice,
+    build_watchdog_cleanup_notice,
+    compose_notification,
+    describe_voters,
+    format_subject,
 )
 from quorumshift.domain.messages.outcome import (
     Outcome,
@@ -49,7 +49,7 @@ MESSAGES: dict[str, Callable[[], Notification | Outcome]] = {
     "deployed": lambda: SAYS.deployed(told()),
     "failed": lambda: SAYS.failed(told(failure=CAUGHT), "It stands so", touched=True),
     "refused": lambda: SAYS.failed(told(failure=CAUGHT), "Nothing was touched", touched=False),
-    "resumed": lambda: resumed("sample", "d-1", EXECUTION),
+    "resumed": lambda: build_handover_resumed_notice("sample", "d-1", EXECUTION),
 }
 
 
@@ -57,7 +57,7 @@ MESSAGES: dict[str, Callable[[], Notification | Outcome]] = {
 def test_a_message_can_be_read_by_a_person_and_followed_to_the_console(which: str) -> None:
     said = MESSAGES[which]()
     first, *rest = said.message.splitlines()
-    assert first == said.subject == subject_line(said.subject)
+    assert first == said.subject == format_subject(said.subject)
     link = f"https://eu-west-1.console.aws.amazon.com/states/home?region=eu-west-1#/v2/executions/details/{EXECUTION}"
     assert rest[-1] == f"Console: {link}"
     assert "deployment:  d-1" in rest
@@ -84,7 +84,7 @@ LONG = "orders: failed (" + "Word" * 30 + ")"
     ],
 )
 def test_a_subject_is_valid_for_sns(text: str, subject: str) -> None:
-    assert subject_line(text) == subject
+    assert format_subject(text) == subject
     assert len(subject.encode("utf-16-le")) // 2 < 100
 
 
@@ -95,7 +95,7 @@ def test_its_commands_can_be_typed(which: str) -> None:
     assert commands
     for command in commands:
         words = shlex.split(command)[1:]
-        options = parser().parse_args(words)
+        options = build_parser().parse_args(words)
         assert options.verb == words[0]
         assert getattr(options, "execution", "one") in ("one", "latest")
 
@@ -172,7 +172,7 @@ def test_a_message_has_every_fact_and_the_latest_evidence() -> None:
             "checks": [{"name": "BeforeInstall", "passed": True, "reason": "read at the end"}]
         },
     )
-    said = compose(
+    said = compose_notification(
         "sample",
         Headline(Event.DEPLOYED, "done"),
         known,
@@ -185,7 +185,7 @@ def test_a_message_has_every_fact_and_the_latest_evidence() -> None:
 def test_no_traffic_is_named_before_there_is_a_deployment() -> None:
     assert (
         "traffic:"
-        not in compose(
+        not in compose_notification(
             "sample", Headline(Event.FAILED, "failed"), state(deployment=None), "", ()
         ).message
     )
@@ -201,9 +201,15 @@ def test_revisions_that_are_not_known_are_called_old_and_new() -> None:
 
 def test_a_message_without_an_executions_data_still_names_what_it_is_about() -> None:
     for said, fact in (
-        (approval_wanted("sample", "d-1", "All is well.", "https://test", ""), "deployment:  d-1"),
-        (still_waiting("sample", "d-1", "b1 is silent"), "deployment:  d-1"),
-        (cleaned_up("sample", EXECUTION, "blue serves"), f"execution:   {EXECUTION}"),
+        (
+            build_approval_notice("sample", "d-1", "All is well.", "https://test", ""),
+            "deployment:  d-1",
+        ),
+        (build_stuck_rollback_notice("sample", "d-1", "b1 is silent"), "deployment:  d-1"),
+        (
+            build_watchdog_cleanup_notice("sample", EXECUTION, "blue serves"),
+            f"execution:   {EXECUTION}",
+        ),
     ):
         assert said.message.split("\n\n")[1] == fact
 
@@ -215,7 +221,9 @@ LOGS = {"b1": (7, 1203), "b5": (7, 1204)}
 
 
 def test_it_says_what_is_left_who_has_the_longest_log_and_what_not_to_do() -> None:
-    message = quorum_lost("sample", lost(without_quorum(5, silent="b2", gone="b3 b4", logs=LOGS)))
+    message = build_quorum_lost_notice(
+        "sample", lost(without_quorum(5, silent="b2", gone="b3 b4", logs=LOGS))
+    )
     assert message.subject == "sample: the Raft cluster has lost its quorum"
     for line in (
         "  b5 responded, and its log ends at term 7, index 1,204 (the longest known log)",
@@ -230,16 +238,23 @@ def test_it_says_what_is_left_who_has_the_longest_log_and_what_not_to_do() -> No
 
 def test_only_a_quorum_that_can_come_back_is_said_to_come_back() -> None:
     hope = "the quorum is restored automatically"
-    assert hope in quorum_lost("sample", lost(without_quorum(3, silent="b2 b3"))).message
-    assert hope not in quorum_lost("sample", lost(without_quorum(3, gone="b2 b3"))).message
+    assert (
+        hope in build_quorum_lost_notice("sample", lost(without_quorum(3, silent="b2 b3"))).message
+    )
+    assert (
+        hope
+        not in build_quorum_lost_notice("sample", lost(without_quorum(3, gone="b2 b3"))).message
+    )
 
 
 def test_the_commands_for_a_lost_quorum_can_be_typed() -> None:
-    lines = quorum_lost("sample", lost(without_quorum(3, gone="b2 b3"))).message.splitlines()
+    lines = build_quorum_lost_notice(
+        "sample", lost(without_quorum(3, gone="b2 b3"))
+    ).message.splitlines()
     commands = [line.split("  ")[1] for line in lines if line.startswith("  quorumshift ")]
     assert commands
     for command in commands:
-        parser().parse_args(shlex.split(command)[1:])
+        build_parser().parse_args(shlex.split(command)[1:])
 
 
 def test_it_counts_the_voters_that_answer() -> None:
@@ -247,14 +262,16 @@ def test_it_counts_the_voters_that_answer() -> None:
         ("b2 b3 b4 b5", "1 of 5 voters responded"),
         ("b3 b4 b5", "2 of 5 voters responded"),
     ):
-        said = quorum_lost("sample", lost(without_quorum(5, gone=gone)))
+        said = build_quorum_lost_notice("sample", lost(without_quorum(5, gone=gone)))
         assert f": {says} (3 required)." in said.message
 
 
 def test_a_task_that_was_told_to_stop_still_runs() -> None:
     found = lost(without_quorum(3, silent="b2 b3"))
     b2, b3 = (replace(node, ready=False) for node in found.unreachable)
-    assert list(voter_lines(replace(found, unreachable=(b2, replace(b3, stopping=True)))))[1:] == [
+    assert list(describe_voters(replace(found, unreachable=(b2, replace(b3, stopping=True)))))[
+        1:
+    ] == [
         "b2 did not respond, and its task is not ready",
         "b3 did not respond, and its task is running",
     ]

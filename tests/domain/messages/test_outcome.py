@@ -13,7 +13,7 @@ from quorumshift.domain.deployment.poll import (
     DeploymentAssessment,
     DeploymentDecision,
     DeploymentObservation,
-    interpret,
+    add_assessment,
 )
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, EndedBy, HookResult
 from quorumshift.domain.execution_state import DeployState
@@ -56,7 +56,7 @@ def observed(checks: tuple[HookResult, ...]) -> dict[str, Any]:
         "d-1", DeploymentStatus.FAILED, ended_by=EndedBy.CHECK, message="hook failed"
     )
     fresh = DeploymentObservation(1.0, 15, 3600, rollout, checks=checks)
-    return dict(to_json(interpret(fresh, None, Policy())))
+    return dict(to_json(add_assessment(fresh, None, Policy())))
 
 
 def test_a_success_has_neither_error_nor_cause() -> None:
@@ -71,7 +71,7 @@ def test_a_success_has_neither_error_nor_cause() -> None:
 def test_a_replaced_deployment_is_not_called_rolled_back() -> None:
     rollout = Deployment("d-1", DeploymentStatus.STOPPED, replaced_by="d-9")
     fresh = DeploymentObservation(1.0, 15, 3600, rollout)
-    seen = state(observation=dict(to_json(interpret(fresh, None, Policy()))))
+    seen = state(observation=dict(to_json(add_assessment(fresh, None, Policy()))))
     outcome = SAYS.rolled_back(seen, Policy(), "d-9")
     assert (outcome.error, outcome.subject) == (
         "ReplacedByAnother",

@@ -12,14 +12,14 @@ from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.domain.deployment.approval import (
     HANDOVER,
     TRAFFIC,
-    answered,
-    asking,
-    asking_for_handover,
+    add_approval_request,
+    build_approval_decision,
+    build_handover_approval_request,
 )
 from quorumshift.domain.deployment.progress import HookResult
-from quorumshift.domain.deployment.strategy import stages_at
+from quorumshift.domain.deployment.strategy import infer_stage_statuses
 from quorumshift.domain.serialization import to_json
-from quorumshift.report.timeline import POINTS, Timeline, has_reached
+from quorumshift.report.timeline import WAIT_POINTS, Timeline, has_reached
 from tests.report.recorded import NAMES, recording
 
 
@@ -28,7 +28,7 @@ def documents(name: str) -> Iterator[Any]:
     timeline = Timeline()
     for event in recording(name)["events"]:
         if read := read_event(event):
-            timeline.take(read)
+            timeline.add_event(read)
             yield timeline.document
 
 
@@ -36,14 +36,14 @@ def reached(name: str) -> list[tuple[str, ...]]:
     """What had been reached, each time that it changed."""
     found: list[tuple[str, ...]] = [()]
     for document in documents(name):
-        now = tuple(point for point in POINTS if has_reached(document, point))
+        now = tuple(point for point in WAIT_POINTS if has_reached(document, point))
         found += [now] * (now != found[-1])
     return found
 
 
 def test_a_deployment_reaches_one_stage_after_the_other() -> None:
     grows = reached("deployed")
-    assert grows[-1] == POINTS  # who comes late, for an approval too, does not wait for ever
+    assert grows[-1] == WAIT_POINTS  # who comes late, for an approval too, does not wait for ever
     assert all(set(before) < set(after) for before, after in itertools.pairwise(grows))
 
 
@@ -58,18 +58,22 @@ def waiting(
     *checks: HookResult, at: str = "POST_TEST_TRAFFIC_SHIFT", decision: str = "wait"
 ) -> dict[str, Any]:
     """A deployment, by default in the stage in which a person is asked."""
-    stages = stages_at(at)
+    stages = infer_stage_statuses(at)
     seen = {"rollout": {"stages": to_json(stages)}, "checks": to_json(checks)}
     return {"observation": {**seen, "meaning": {"decision": decision}}}
 
 
 def test_an_approval_is_waited_for_once_green_was_tried() -> None:
     """Earlier, `quorumshift approve` would be refused."""
-    found = asking(HookResult(TRAFFIC.stage, True, "9 requests were answered."), "d-1/hook")
+    found = add_approval_request(
+        HookResult(TRAFFIC.stage, True, "9 requests were answered."), "d-1/hook"
+    )
     assert has_reached(waiting(), TRAFFIC.stage)
     assert not has_reached(waiting(), "approval")
     assert has_reached(waiting(found), "approval")
-    assert not has_reached(waiting(found, answered(TRAFFIC, approved=False, who="bob")), "approval")
+    assert not has_reached(
+        waiting(found, build_approval_decision(TRAFFIC, approved=False, who="bob")), "approval"
+    )
 
 
 def test_an_approval_is_not_waited_for_once_the_next_stage_has_begun() -> None:
@@ -84,10 +88,12 @@ def test_what_is_about_to_be_stopped_or_was_stopped_has_reached_nothing() -> Non
 def test_the_approval_of_the_handover_is_a_point_of_its_own() -> None:
     last, point = "POST_PRODUCTION_TRAFFIC_SHIFT", "handover-approval"
     first = (
-        asking(HookResult(TRAFFIC.stage, True, ""), ""),
-        answered(TRAFFIC, approved=True, who="ada"),
+        add_approval_request(HookResult(TRAFFIC.stage, True, ""), ""),
+        build_approval_decision(TRAFFIC, approved=True, who="ada"),
     )
-    asked = (*first, asking_for_handover("", 0))
+    asked = (*first, build_handover_approval_request("", 0))
     assert not has_reached(waiting(*first, at=last), point)
     assert has_reached(waiting(*asked, at=last), point)
-    assert has_reached(waiting(*asked, answered(HANDOVER, approved=True, who="a"), at=last), point)
+    assert has_reached(
+        waiting(*asked, build_approval_decision(HANDOVER, approved=True, who="a"), at=last), point
+    )

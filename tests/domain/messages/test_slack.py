@@ -10,13 +10,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorumshift.domain.messages.notice import Event
-from quorumshift.domain.messages.slack import LONGEST_TEXT, MOST_BLOCKS, as_slack
+from quorumshift.domain.messages.slack import MAX_BLOCKS, MAX_SECTION_LENGTH, build_slack_payload
 from tests.domain.messages.test_notice import EXECUTION, MESSAGES
 
 
 def texts(subject: str, message: str) -> list[str]:
-    blocks = as_slack(subject, message)["blocks"]
-    assert 1 <= len(blocks) <= MOST_BLOCKS
+    blocks = build_slack_payload(subject, message)["blocks"]
+    assert 1 <= len(blocks) <= MAX_BLOCKS
     assert {block["type"] for block in blocks} == {"section"}
     assert {block["text"]["type"] for block in blocks} == {"mrkdwn"}
     assert {block["text"]["verbatim"] for block in blocks} == {True}
@@ -28,7 +28,7 @@ def test_every_message_has_its_title_its_columns_and_its_link(which: str) -> Non
     said = MESSAGES[which]()
     title, *rest = texts(said.subject, said.message)
     assert title == f"*{said.subject}*"
-    assert as_slack(said.subject, said.message)["text"] == said.subject
+    assert build_slack_payload(said.subject, said.message)["text"] == said.subject
     assert said.subject not in rest
     if said.event in (Event.ROLLING_BACK, Event.ROLLED_BACK):
         assert re.match(r"Roll(ing|ed) back to revision sample:11: ", rest.pop(0))
@@ -83,11 +83,11 @@ def test_an_alarm_without_an_arn_has_no_link() -> None:
 
 
 def test_a_long_title_is_cut_and_fills_its_block() -> None:
-    assert texts("x" * 5000, "m") == [f"*{'x' * (LONGEST_TEXT - 2)}*", "m"]
+    assert texts("x" * 5000, "m") == [f"*{'x' * (MAX_SECTION_LENGTH - 2)}*", "m"]
 
 
 def test_too_many_blocks_are_cut_off_with_a_note() -> None:
-    paragraphs = [f"p{at}" for at in range(MOST_BLOCKS)]
+    paragraphs = [f"p{at}" for at in range(MAX_BLOCKS)]
     assert texts("s", "\n\n".join(paragraphs[1:])) == ["*s*", *paragraphs[1:]]
     cut = texts("s", "\n\n".join(paragraphs))
     assert cut[:-1] == ["*s*", *paragraphs[:-2]]
@@ -98,13 +98,13 @@ def test_too_many_blocks_are_cut_off_with_a_note() -> None:
 def test_a_long_line_is_cut_where_a_block_is_full_and_nothing_is_lost(before: str) -> None:
     line = before + "".join(chr(ord("a") + at % 26) for at in range(7000))
     first, *rest = texts("s", line)[1:]
-    assert len(first) == LONGEST_TEXT
+    assert len(first) == MAX_SECTION_LENGTH
     whole = "".join(one.removeprefix("```\n").removesuffix("\n```") for one in (first, *rest))
     assert whole.replace("<https://x>", "https://x") == line
 
 
 def test_lines_share_a_block_as_long_as_it_has_room() -> None:
-    one, other = "a" * (LONGEST_TEXT - 1001), "b" * 1000
+    one, other = "a" * (MAX_SECTION_LENGTH - 1001), "b" * 1000
     assert texts("s", f"{one}\n{other}")[1:] == [f"{one}\n{other}"]
     assert texts("s", f"{one}a\n{other}")[1:] == [f"{one}a", other]
 
@@ -115,9 +115,9 @@ def test_lines_share_a_block_as_long_as_it_has_room() -> None:
 )
 def test_every_text_stays_within_slacks_limits(text: str, before: str) -> None:
     for said in texts("s", before + text):
-        assert 0 < len(said) <= LONGEST_TEXT
+        assert 0 < len(said) <= MAX_SECTION_LENGTH
         assert not re.search(r"&(?!amp;|lt;|gt;)", said), "cut within a character"
-    assert len(texts(text, "m")[0]) <= LONGEST_TEXT
+    assert len(texts(text, "m")[0]) <= MAX_SECTION_LENGTH
 
 
 def test_an_empty_message_has_a_title_all_the_same() -> None:

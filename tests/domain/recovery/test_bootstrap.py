@@ -15,9 +15,9 @@ from quorumshift.domain.recovery.bootstrap import (
     BootstrapRecord,
     BootstrapState,
     TaskStatus,
-    decide,
-    emptied,
-    name_nodes,
+    build_scaled_to_zero_record,
+    decide_bootstrap_step,
+    name_bootstrap_nodes,
     plan_bootstrap,
 )
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision, plan_recovery
@@ -26,7 +26,7 @@ NODES = tuple(Node(name, Colour.BLUE, RaftRole.NON_MEMBER, task=name) for name i
 SEEN = ClusterObservation(0, NODES, 3, MemberListSource.UNKNOWN)
 FRESH = {name: TaskStatus(f"id-{name}", data=False, fresh=True) for name in "abc"}
 WAITING = BootstrapRecord(1, BootstrapState.WAITING, 0)
-NAMED = name_nodes(2, SEEN, FRESH)
+NAMED = name_bootstrap_nodes(2, SEEN, FRESH)
 RUNNING = replace(NAMED, version=3, state=BootstrapState.RUNNING)
 
 
@@ -44,7 +44,9 @@ def with_c(**changes):
     ],
 )
 def test_a_cluster_from_before_the_record_is_recorded(seen, tasks):
-    assert decide(None, seen, tasks).write == BootstrapRecord(1, BootstrapState.RUNNING, 0)
+    assert decide_bootstrap_step(None, seen, tasks).write == BootstrapRecord(
+        1, BootstrapState.RUNNING, 0
+    )
 
 
 @pytest.mark.parametrize(
@@ -61,14 +63,14 @@ def test_a_cluster_from_before_the_record_is_recorded(seen, tasks):
     ],
 )
 def test_no_nodes_are_named_from_a_partial_view(seen, tasks, says):
-    step = decide(WAITING, seen, tasks)
+    step = decide_bootstrap_step(WAITING, seen, tasks)
     assert (step.write, step.send_to) == (None, ())
     assert says in step.reason
 
 
 def test_the_last_named_node_is_not_started_without_the_others():
     tasks = FRESH | {name: TaskStatus("another", data=False, fresh=True) for name in "ab"}
-    assert decide(NAMED, SEEN, tasks).send_to == ("a", "b")
+    assert decide_bootstrap_step(NAMED, SEEN, tasks).send_to == ("a", "b")
 
 
 @pytest.mark.parametrize(
@@ -87,15 +89,17 @@ def test_an_empty_cluster_is_the_last_resort(record, tasks, has_snapshot, decisi
     found = plan_recovery(SEEN, None)
     plan = plan_bootstrap(found, record, SEEN, tasks, has_snapshot=has_snapshot)
     assert plan.decision is decision
-    assert plan.way == ("bootstrap-4" if decision is RecoveryDecision.BOOTSTRAP else "")
+    assert plan.confirmation_key == (
+        "bootstrap-4" if decision is RecoveryDecision.BOOTSTRAP else ""
+    )
 
 
 def test_a_cluster_that_was_scaled_to_zero_is_bootstrapped_anew_and_not_at_once_overdue():
-    record, later = emptied(RUNNING, 5), replace(SEEN, at=9000)
+    record, later = build_scaled_to_zero_record(RUNNING, 5), replace(SEEN, at=9000)
     assert (record.version, record.state, record.since) == (4, BootstrapState.WAITING, 5)
-    assert emptied(record, 6) is emptied(None, 6) is None
-    asleep = decide(record, replace(later, nodes=(), desired=0), {})
+    assert build_scaled_to_zero_record(record, 6) is build_scaled_to_zero_record(None, 6) is None
+    asleep = decide_bootstrap_step(record, replace(later, nodes=(), desired=0), {})
     assert (asleep.write, asleep.alert) == (None, "")
-    starting = decide(record, later, dict.fromkeys("abc"))
+    starting = decide_bootstrap_step(record, later, dict.fromkeys("abc"))
     assert starting.write == BootstrapRecord(5, BootstrapState.WAITING, 9000)
-    assert decide(record, later, FRESH).write.state is BootstrapState.NAMED
+    assert decide_bootstrap_step(record, later, FRESH).write.state is BootstrapState.NAMED

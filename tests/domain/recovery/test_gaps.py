@@ -10,14 +10,14 @@ import pytest
 from quorumshift.domain.cluster.observation import ClusterObservation, MemberListSource
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
-from quorumshift.domain.recovery.gaps import ProtectionGap, find_gaps, needs_hooks
+from quorumshift.domain.recovery.gaps import ProtectionGap, find_gaps, should_have_run_hooks
 from quorumshift.domain.recovery.periodic import (
     PeriodicAction,
     PeriodicObservation,
-    decide,
-    gaps_of,
+    choose_periodic_actions,
+    find_periodic_gaps,
 )
-from quorumshift.domain.recovery.rollback import ATTEMPTS
+from quorumshift.domain.recovery.rollback import MAX_REVERSE_HANDOVERS
 from tests.domain.cluster.test_state import without_quorum
 from tests.domain.strategies import NOW, fleet
 
@@ -102,36 +102,40 @@ def test_a_gap_says_what_to_do_and_by_when() -> None:
 def test_hooks_are_expected_of_a_foreign_deployment_that_has_tasks(
     deployment: Deployment, green: int, needed: bool
 ) -> None:
-    assert needs_hooks(deployment, fleet(3, green)) is needed
+    assert should_have_run_hooks(deployment, fleet(3, green)) is needed
 
 
 def test_a_deployment_without_hooks_is_stopped_only_if_that_is_safe_and_possible() -> None:
     facts = PeriodicObservation(fleet(3, 3), other="d-9", foreign=FOREIGN, unguarded="d-9")
-    assert decide(facts, POLICY) == (PeriodicAction.STOP_UNGUARDED,)
-    assert decide(replace(facts, unguarded=""), POLICY) == ()
+    assert choose_periodic_actions(facts, POLICY) == (PeriodicAction.STOP_UNGUARDED,)
+    assert choose_periodic_actions(replace(facts, unguarded=""), POLICY) == ()
     for left in (
         replace(facts, cluster=fleet(3, 3, voters="b1 b2 b3 g1")),
         replace(facts, cluster=replace(facts.cluster, membership=MemberListSource.LOCAL)),
         replace(facts, foreign=replace(FOREIGN, unstoppable=True)),
         replace(facts, handover_running=True),
     ):
-        assert decide(left, POLICY) == ()
-        assert "no-hooks-d-9" in [gap.code for gap in gaps_of(left, POLICY)]
+        assert choose_periodic_actions(left, POLICY) == ()
+        assert "no-hooks-d-9" in [gap.code for gap in find_periodic_gaps(left, POLICY)]
 
 
 def test_votes_go_back_when_a_foreign_deployment_is_rolled_back() -> None:
     seen = fleet(3, 3, voters="g1 g2 g3", leader="g1")
-    facts = PeriodicObservation(seen, other="d-10", foreign=STOPPED, reverse_handovers=ATTEMPTS - 1)
-    assert (decide(facts, POLICY), gaps_of(facts, POLICY)) == (
+    facts = PeriodicObservation(
+        seen, other="d-10", foreign=STOPPED, reverse_handovers=MAX_REVERSE_HANDOVERS - 1
+    )
+    assert (choose_periodic_actions(facts, POLICY), find_periodic_gaps(facts, POLICY)) == (
         (PeriodicAction.REVERSE_HANDOVER,),
         (),
     )
-    assert decide(replace(facts, cluster=fleet(3, 3)), POLICY) == ()
-    given_up = replace(facts, reverse_handovers=ATTEMPTS)
-    assert decide(given_up, POLICY) == ()
+    assert choose_periodic_actions(replace(facts, cluster=fleet(3, 3)), POLICY) == ()
+    given_up = replace(facts, reverse_handovers=MAX_REVERSE_HANDOVERS)
+    assert choose_periodic_actions(given_up, POLICY) == ()
     for stuck in (
         given_up,
-        PeriodicObservation(seen, STOPPED, rollback_running=True, reverse_handovers=ATTEMPTS),
+        PeriodicObservation(
+            seen, STOPPED, rollback_running=True, reverse_handovers=MAX_REVERSE_HANDOVERS
+        ),
     ):
-        assert [gap.code for gap in gaps_of(stuck, POLICY)] == ["stranded-d-9"]
-        assert gaps_of(replace(stuck, handover_running=True), POLICY) == ()
+        assert [gap.code for gap in find_periodic_gaps(stuck, POLICY)] == ["stranded-d-9"]
+        assert find_periodic_gaps(replace(stuck, handover_running=True), POLICY) == ()

@@ -17,9 +17,9 @@ from quorumshift.domain.recovery.quorum_recovery import (
     RecoveryDecision,
     RecoveryPlan,
     SavedSnapshot,
+    build_recovery_snapshot_name,
     plan_recovery,
     plan_restore,
-    snapshot_name,
 )
 from tests.domain.cluster.test_state import without_quorum
 from tests.domain.strategies import fleet
@@ -165,7 +165,7 @@ def restore(
 def test_if_no_voter_is_left_a_task_starts_from_the_last_snapshot() -> None:
     found = restore()
     assert found.decision is RecoveryDecision.RESTORE
-    assert (found.address, found.way) == ("b4", SNAPSHOT.location)
+    assert (found.address, found.confirmation_key) == ("b4", SNAPSHOT.location)
     assert (
         "is s3://kept/2026-12-21/one.db (20,000 bytes), saved at 2026-12-21 04:00 UTC"
         in found.reason
@@ -180,7 +180,9 @@ def test_whoever_agrees_to_a_snapshot_reads_who_saved_it() -> None:
     reason = restore().reason
     assert "It was saved before execution one deployed anything." in reason
     assert "was a rollback, the snapshot includes the bad version's changes" in reason
-    assert snapshot_name("040000", "b1") == "recover-040000-b1", "as earlier versions saved it"
+    assert build_recovery_snapshot_name("040000", "b1") == "recover-040000-b1", (
+        "as earlier versions saved it"
+    )
     own = replace(SNAPSHOT, location="s3://kept/2026-12-21/recover-040000-b1.db")
     reason = restore(newest=own).reason
     assert "It was saved by an earlier `quorumshift recover`." in reason
@@ -189,12 +191,16 @@ def test_whoever_agrees_to_a_snapshot_reads_who_saved_it() -> None:
 
 def test_without_a_snapshot_or_a_task_only_a_person_can_help() -> None:
     for found in (restore(newest=None), restore(without_quorum(3, gone="b1 b2 b3"))):
-        assert (found.decision, found.way) == (RecoveryDecision.BY_HAND, "")
+        assert (found.decision, found.confirmation_key) == (RecoveryDecision.BY_HAND, "")
 
 
 def test_a_snapshot_is_not_used_before_every_task_has_answered() -> None:
     found = restore(b5=None)
-    assert (found.decision, found.starting, found.way) == (RecoveryDecision.WAIT, True, "")
+    assert (found.decision, found.starting, found.confirmation_key) == (
+        RecoveryDecision.WAIT,
+        True,
+        "",
+    )
     assert "b5 does not report whether any Raft data is left" in found.reason
 
 
@@ -205,7 +211,7 @@ def test_data_that_are_left_are_better_than_a_snapshot() -> None:
     )
     seen = with_new_tasks(unread, "b4", "b5")
     for found in (restore(b5=True), restore(seen, b4=True, b5=True), restore(b5=True, newest=None)):
-        assert (found.decision, found.way) == (RecoveryDecision.BY_HAND, "")
+        assert (found.decision, found.confirmation_key) == (RecoveryDecision.BY_HAND, "")
         assert "still ha" in found.reason
         assert "Do not stop" in found.reason
     assert "No secret." in restore(seen, b4=True).reason

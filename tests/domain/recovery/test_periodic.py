@@ -15,7 +15,7 @@ from quorumshift.domain.cluster.observation import (
     Replacement,
 )
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.replacement import LONGEST_SECONDS
+from quorumshift.domain.cluster.replacement import REPLACEMENT_TIMEOUT_SECONDS
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import (
     Deployment,
@@ -24,15 +24,15 @@ from quorumshift.domain.deployment.progress import (
     StageStatus,
 )
 from quorumshift.domain.recovery.periodic import (
-    EVERY_SECONDS,
+    RECONCILER_INTERVAL_SECONDS,
     RENEW_BELOW,
     PeriodicAction,
     PeriodicObservation,
-    decide,
-    locks_to_release,
+    choose_periodic_actions,
+    list_releasable_locks,
     needs_renewal,
 )
-from quorumshift.domain.recovery.rollback import ATTEMPTS
+from quorumshift.domain.recovery.rollback import MAX_REVERSE_HANDOVERS
 from tests.domain.cluster.test_state import without_quorum
 from tests.domain.strategies import LATER, fleet
 
@@ -68,7 +68,7 @@ ALONE = replace(POLICY, reconcile=False)
 
 
 def actions(facts: PeriodicObservation, policy: Policy = POLICY) -> set[PeriodicAction]:
-    return set(decide(facts, policy))
+    return set(choose_periodic_actions(facts, policy))
 
 
 @pytest.mark.parametrize("ours", [RUNNING, STOPPED, SUCCEEDED, None])
@@ -84,7 +84,7 @@ def test_while_an_execution_runs_the_keeper_only_renews_locks(
     ):
         assert actions(live) == set()
         short = replace(live, cluster=cluster(*green, left=POLICY.lock_minutes * 60 * RENEW_BELOW))
-        at_stake = green or live.running or live.other
+        at_stake = green or live.own_deployment_running or live.other
         assert actions(short) == {PeriodicAction.RENEW}
         assert actions(short, ALONE) == ({PeriodicAction.RENEW} if at_stake else set())
 
@@ -99,7 +99,9 @@ def test_a_deployment_that_nobody_follows_is_stopped_and_its_votes_return_to_blu
     undone = replace(seen, own_deployment=STOPPED, rollback_running=True)
     assert actions(undone) == {PeriodicAction.LOCK_QUORUM, PeriodicAction.REVERSE_HANDOVER}
     assert actions(replace(undone, cluster=cluster())) == {PeriodicAction.LOCK_QUORUM}
-    assert actions(replace(undone, reverse_handovers=ATTEMPTS)) == {PeriodicAction.LOCK_QUORUM}
+    assert actions(replace(undone, reverse_handovers=MAX_REVERSE_HANDOVERS)) == {
+        PeriodicAction.LOCK_QUORUM
+    }
 
 
 def test_after_it_scaling_goes_on_once_the_votes_are_home() -> None:
@@ -122,7 +124,7 @@ def test_a_replacement_is_ended_once_the_node_has_left_and_no_deployment_runs() 
     nodes = tuple(replace(node, task=f"arn/{node.address}") for node in here.nodes)
     votes = replace(seen, cluster=replace(here, nodes=nodes))
     assert actions(votes) == {PeriodicAction.RECONCILE}, "it still votes, and scaling must wait"
-    late = replace(votes.cluster, at=1000 + LONGEST_SECONDS + 1)
+    late = replace(votes.cluster, at=1000 + REPLACEMENT_TIMEOUT_SECONDS + 1)
     assert finish in actions(replace(votes, cluster=late))
 
 
@@ -156,7 +158,7 @@ def test_while_nobody_knows_who_votes_locks_are_renewed_and_nothing_is_moved() -
     assert actions(seen) == {PeriodicAction.RENEW, PeriodicAction.STOP}
 
 
-OLD = float(LOCKED - EVERY_SECONDS)
+OLD = float(LOCKED - RECONCILER_INTERVAL_SECONDS)
 """Seconds left of a lock that was made a look ago."""
 
 
@@ -170,7 +172,7 @@ def outside(seen: ClusterObservation, *addresses: str, left: float = OLD) -> Clu
 
 
 def let_go(facts: PeriodicObservation, policy: Policy = ALONE) -> set[str]:
-    released = locks_to_release(facts, policy)
+    released = list_releasable_locks(facts, policy)
     assert (PeriodicAction.RELEASE in actions(facts, policy)) is bool(released)
     return {node.address for node in released}
 
@@ -221,7 +223,7 @@ def test_a_lock_on_a_task_that_does_not_vote_is_given_back_unless_votes_are_move
 def test_half_of_a_lock_is_left_whenever_the_keeper_fails(minutes: int) -> None:
     policy = Policy(lock_minutes=minutes)
     assert not needs_renewal(cluster(left=minutes * 60), policy)
-    before_half = minutes * 30 + EVERY_SECONDS  # the next call would come too late
+    before_half = minutes * 30 + RECONCILER_INTERVAL_SECONDS  # the next call would come too late
     assert needs_renewal(cluster(left=before_half), policy)
 
 
@@ -282,4 +284,4 @@ def test_a_deployment_that_has_ended_waits_for_no_answer() -> None:
 
 
 def test_without_a_deployment_nothing_must_go_on() -> None:
-    assert not PeriodicObservation(cluster()).final
+    assert not PeriodicObservation(cluster()).must_finish

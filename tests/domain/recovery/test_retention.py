@@ -3,7 +3,7 @@
 import pytest
 
 from quorumshift.domain.recovery.quorum_recovery import SavedSnapshot
-from quorumshift.domain.recovery.retention import DAY_SECONDS, expired
+from quorumshift.domain.recovery.retention import DAY_SECONDS, list_expired_snapshots
 
 
 def bucket(text):
@@ -30,10 +30,10 @@ def bucket(text):
     ],
 )
 def test_what_is_deleted_when_all_are_old(saved, days):
-    deleted = expired(bucket(saved), 30, 365 * DAY_SECONDS)
+    deleted = list_expired_snapshots(bucket(saved), 30, 365 * DAY_SECONDS)
     assert [int(snapshot.saved_at[9]) for snapshot in deleted] == days
 
 
 def test_each_is_kept_for_its_days():
     snapshots = bucket("a8 a8 a8 a8")
-    assert expired(snapshots, 2, 3 * DAY_SECONDS) == snapshots[-1:]
+    assert list_expired_snapshots(snapshots, 2, 3 * DAY_SECONDS) == snapshots[-1:]

@@ -17,7 +17,7 @@ from quorumshift.domain.deployment.progress import (
     StageStatus,
 )
 from quorumshift.domain.recovery.rollback import (
-    ATTEMPTS,
+    MAX_REVERSE_HANDOVERS,
     ROLLBACK_START_SECONDS,
     EndedHandover,
     Recovery,
@@ -25,10 +25,10 @@ from quorumshift.domain.recovery.rollback import (
     RollbackDecision,
     RollbackObservation,
     assess_rollback,
-    left_behind,
-    members_to_remove,
-    names_of_handovers,
-    recovery_of,
+    choose_handover_recovery,
+    has_leftover_members_or_locks,
+    list_handover_names,
+    list_non_blue_members,
 )
 from tests.domain.cluster_builder import cluster
 from tests.domain.strategies import fleet
@@ -154,7 +154,9 @@ def test_a_member_without_a_task_is_removed_too() -> None:
 
 def test_after_some_attempts_a_person_is_asked() -> None:
     voting = cluster(green=GREEN, voters=("b1", "g1", "g2"))
-    spent = ReverseHandovers(running=False, ended=ATTEMPTS, why="no blue task is ready")
+    spent = ReverseHandovers(
+        running=False, ended=MAX_REVERSE_HANDOVERS, why="no blue task is ready"
+    )
     meaning = assess_rollback(seen(cluster=voting, reverse_handovers=spent))
     assert meaning.decision is RollbackDecision.FAILED
     assert "no blue task is ready" in meaning.reason
@@ -163,10 +165,10 @@ def test_after_some_attempts_a_person_is_asked() -> None:
 def test_a_learner_that_cannot_be_removed_is_ignored() -> None:
     """Losing a learner costs no quorum, and nothing can remove it."""
     old = "b1 b2 b3"
-    assert members_to_remove(fleet(3, 3, learners="g1")) == ("g1",)
-    assert members_to_remove(fleet(3, 3, learners="g1", limited=old)) == ()
-    assert members_to_remove(fleet(3, 3, learners="g1", limited=old, leader="")) == ("g1",)
-    assert members_to_remove(fleet(3, 3, voters=f"{old} g1", limited=old)) == ("g1",)
+    assert list_non_blue_members(fleet(3, 3, learners="g1")) == ("g1",)
+    assert list_non_blue_members(fleet(3, 3, learners="g1", limited=old)) == ()
+    assert list_non_blue_members(fleet(3, 3, learners="g1", limited=old, leader="")) == ("g1",)
+    assert list_non_blue_members(fleet(3, 3, voters=f"{old} g1", limited=old)) == ("g1",)
 
 
 def test_a_learner_is_removed_if_one_of_two_leaders_can() -> None:
@@ -175,21 +177,21 @@ def test_a_learner_is_removed_if_one_of_two_leaders_can() -> None:
     assert second.report is not None
     claims = replace(second, report=replace(second.report, leader=second.raft_id))
     torn = replace(both, nodes=(both.nodes[0], claims, *both.nodes[2:]))
-    assert members_to_remove(both) == ()
-    assert members_to_remove(torn) == ("g1",)
+    assert list_non_blue_members(both) == ()
+    assert list_non_blue_members(torn) == ("g1",)
 
 
 def test_votes_or_locks_that_nothing_needs_are_left_behind() -> None:
     policy = Policy()
-    assert not left_behind(fleet(3, 3), policy)
-    assert left_behind(fleet(3, 3, voters="b1 b2 b3 g1"), policy)
-    assert left_behind(fleet(3, 3, locked="g1"), policy)
-    assert not left_behind(fleet(3, 3, locked="b1"), policy)
-    assert left_behind(fleet(3, 3, locked="b1"), replace(policy, reconcile=False))
+    assert not has_leftover_members_or_locks(fleet(3, 3), policy)
+    assert has_leftover_members_or_locks(fleet(3, 3, voters="b1 b2 b3 g1"), policy)
+    assert has_leftover_members_or_locks(fleet(3, 3, locked="g1"), policy)
+    assert not has_leftover_members_or_locks(fleet(3, 3, locked="b1"), policy)
+    assert has_leftover_members_or_locks(fleet(3, 3, locked="b1"), replace(policy, reconcile=False))
 
 
 def test_each_handover_of_a_deployment_has_a_name_of_its_own() -> None:
-    assert names_of_handovers("d-1") == ["d-1-green", "d-1-blue-1", "d-1-blue-2", "d-1-blue-3"]
+    assert list_handover_names("d-1") == ["d-1-green", "d-1-blue-1", "d-1-blue-2", "d-1-blue-3"]
 
 
 @pytest.mark.parametrize(
@@ -227,7 +229,9 @@ def deployment(progress: DeploymentStatus, stage: StageStatus) -> Deployment:
 def test_an_open_call_is_answered_unless_the_handover_can_be_resumed(
     death: str, stage: StageStatus
 ) -> None:
-    found = recovery_of(DEATHS[death], deployment(DeploymentStatus.RUNNING, stage), LONGEST)
+    found = choose_handover_recovery(
+        DEATHS[death], deployment(DeploymentStatus.RUNNING, stage), LONGEST
+    )
     assert found is (Recovery.RESUME if death == "stopped" else Recovery.ANSWER)
 
 
@@ -235,11 +239,15 @@ def test_an_open_call_is_answered_unless_the_handover_can_be_resumed(
 @pytest.mark.parametrize("death", DEATHS)
 def test_an_answered_call_is_not_answered_again(death: str, stage: StageStatus) -> None:
     assert (
-        recovery_of(DEATHS[death], deployment(DeploymentStatus.RUNNING, stage), LONGEST)
+        choose_handover_recovery(
+            DEATHS[death], deployment(DeploymentStatus.RUNNING, stage), LONGEST
+        )
         is Recovery.NOTHING
     )
     assert (
-        recovery_of(DEATHS[death], deployment(DeploymentStatus.SUCCEEDED, stage), LONGEST)
+        choose_handover_recovery(
+            DEATHS[death], deployment(DeploymentStatus.SUCCEEDED, stage), LONGEST
+        )
         is Recovery.NOTHING
     )
 
@@ -249,21 +257,26 @@ def test_while_the_deployment_is_rolled_back_the_votes_still_have_to_return_to_b
     progress: DeploymentStatus,
 ) -> None:
     for stage in (StageStatus.RUNNING, StageStatus.FAILED):
-        assert recovery_of(ABORTED, deployment(progress, stage), LONGEST) is Recovery.RESUME
+        assert (
+            choose_handover_recovery(ABORTED, deployment(progress, stage), LONGEST)
+            is Recovery.RESUME
+        )
     failed = DEATHS["failed"]
     assert (
-        recovery_of(failed, deployment(progress, StageStatus.RUNNING), LONGEST) is Recovery.ANSWER
+        choose_handover_recovery(failed, deployment(progress, StageStatus.RUNNING), LONGEST)
+        is Recovery.ANSWER
     )
     assert (
-        recovery_of(failed, deployment(progress, StageStatus.FAILED), LONGEST) is Recovery.NOTHING
+        choose_handover_recovery(failed, deployment(progress, StageStatus.FAILED), LONGEST)
+        is Recovery.NOTHING
     )
 
 
 @pytest.mark.parametrize("death", DEATHS)
 def test_without_a_call_there_is_nothing_to_answer(death: str) -> None:
-    found = recovery_of(DEATHS[death], None, LONGEST)
+    found = choose_handover_recovery(DEATHS[death], None, LONGEST)
     assert found is (Recovery.RESUME if death == "stopped" else Recovery.NOTHING)
 
 
 def test_a_handover_is_resumed_up_to_its_last_second() -> None:
-    assert recovery_of(replace(ABORTED, age=LONGEST), None, LONGEST) is Recovery.RESUME
+    assert choose_handover_recovery(replace(ABORTED, age=LONGEST), None, LONGEST) is Recovery.RESUME

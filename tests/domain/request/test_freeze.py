@@ -9,11 +9,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorumshift.domain.request.freeze import DAYS, frozen_until, parse_freeze, why_frozen
+from quorumshift.domain.request.freeze import DAYS, find_freeze_end, parse_freeze, why_frozen
 
 
 def until(now: str, *texts: str) -> str | None:
-    found = frozen_until(map(parse_freeze, texts), datetime.fromisoformat(now))
+    found = find_freeze_end(map(parse_freeze, texts), datetime.fromisoformat(now))
     return f"{found:%Y-%m-%d %H:%M}" if found else None
 
 
@@ -67,7 +67,7 @@ def test_each_week_is_like_the_first(begin: int, lasts: int, now: int) -> None:
     freeze = parse_freeze(f"{said(begin)} - {said(begin + lasts)}")
     at = datetime(2026, 12, 7) + timedelta(minutes=now)  # a Monday
     inside = (now - begin) % (7 * 24 * 60)
-    found = freeze.until(at)
+    found = freeze.find_end(at)
     assert (found is not None) is (inside < lasts)
     assert found is None or found - at == timedelta(minutes=lasts - inside)
 

@@ -7,19 +7,19 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.errors import BuildFailed, InvalidRequest
-from quorumshift.domain.request.builds import BuildStatus, judge
+from quorumshift.domain.request.builds import BuildStatus, check_image_ready
 from quorumshift.domain.request.images import (
     EcrRegistry,
-    as_pulled,
-    complete,
     is_allowed,
     is_archived,
-    is_own,
-    private_registry,
+    is_in_own_repository,
+    normalize_repository,
+    parse_container_image,
+    parse_ecr_host,
+    qualify_image,
     refuse_archived,
-    refuse_stranger,
     refuse_unpinned,
-    repository,
+    require_allowed_repository,
 )
 from quorumshift.domain.request.request import parse_image
 
@@ -45,9 +45,9 @@ DIGEST = "sha256:" + "2" * 64
     ],
 )
 def test_a_task_definitions_image_is_read_as_a_runtime_does(image: str, whose: str) -> None:
-    found = as_pulled(image)
-    assert repository(found) == whose
-    assert is_own(found, OWN) is (whose == OWN)
+    found = parse_container_image(image)
+    assert normalize_repository(found) == whose
+    assert is_in_own_repository(found, OWN) is (whose == OWN)
 
 
 @pytest.mark.parametrize(
@@ -61,9 +61,9 @@ def test_a_task_definitions_image_is_read_as_a_runtime_does(image: str, whose: s
     ],
 )
 def test_what_only_looks_like_the_services_own_is_not(image: str) -> None:
-    assert not is_own(as_pulled(image), OWN)
+    assert not is_in_own_repository(parse_container_image(image), OWN)
     with pytest.raises(InvalidRequest, match=r"add its repository to \[images\] allow"):
-        refuse_stranger(as_pulled(image), image, OWN, ())
+        require_allowed_repository(parse_container_image(image), image, OWN, ())
 
 
 @pytest.mark.parametrize(
@@ -75,7 +75,7 @@ def test_what_only_looks_like_the_services_own_is_not(image: str) -> None:
 )
 def test_no_tag_is_refused_for_what_it_is(image: str, says: str) -> None:
     with pytest.raises(InvalidRequest, match=says):
-        as_pulled(image)
+        parse_container_image(image)
 
 
 @pytest.mark.parametrize(
@@ -104,7 +104,7 @@ def test_what_is_allowed_is_the_repository_or_all_below(
     entry: str, image: str, allowed: bool
 ) -> None:
     try:
-        refuse_stranger(as_pulled(image), image, OWN, (entry,))
+        require_allowed_repository(parse_container_image(image), image, OWN, (entry,))
         taken = True
     except InvalidRequest:
         taken = False
@@ -114,14 +114,14 @@ def test_what_is_allowed_is_the_repository_or_all_below(
 def test_a_tag_of_another_repository_is_refused_for_that() -> None:
     image = "111122223333.dkr.ecr.eu-west-1.amazonaws.com/app:7"
     with pytest.raises(InvalidRequest, match=r"specify it as 1111.*/app@sha256:"):
-        refuse_unpinned(as_pulled(image), image, OWN)
-    refuse_unpinned(as_pulled(f"{OWN}:7"), f"{OWN}:7", OWN)
-    refuse_unpinned(as_pulled(f"ghcr.io/o/r:7@{DIGEST}"), "", OWN)
+        refuse_unpinned(parse_container_image(image), image, OWN)
+    refuse_unpinned(parse_container_image(f"{OWN}:7"), f"{OWN}:7", OWN)
+    refuse_unpinned(parse_container_image(f"ghcr.io/o/r:7@{DIGEST}"), "", OWN)
 
 
 @pytest.mark.parametrize("image", ["v7", "app:v7", DIGEST, f"app@{DIGEST}", f"{OWN}:v7"])
 def test_a_requests_short_reference_is_the_services_own(image: str) -> None:
-    assert is_own(complete(image, OWN), OWN)
+    assert is_in_own_repository(qualify_image(image, OWN), OWN)
 
 
 @pytest.mark.parametrize(
@@ -133,7 +133,7 @@ def test_a_requests_short_reference_is_the_services_own(image: str) -> None:
     ],
 )
 def test_a_private_registry_is_known_by_each_of_its_hosts(host: str, region: str) -> None:
-    found = private_registry(host)
+    found = parse_ecr_host(host)
     assert found == EcrRegistry("111122223333", region)
     assert found.host == f"111122223333.dkr.ecr.{region}.amazonaws.com"
 
@@ -143,14 +143,14 @@ def test_a_private_registry_is_known_by_each_of_its_hosts(host: str, region: str
     ["", "public.ecr.aws", "docker.io", "11112222333.dkr.ecr.us-east-1.amazonaws.com", f"x{OWN}"],
 )
 def test_what_is_no_private_registry(host: str) -> None:
-    assert private_registry(host) is None
+    assert parse_ecr_host(host) is None
 
 
 def test_hosts_are_compared_as_hosts_are() -> None:
-    assert is_allowed(as_pulled(f"GHCR.io/o/r@{DIGEST}"), OWN, ("ghcr.io/o/r",))
-    assert is_allowed(as_pulled(f"ghcr.io/o/r@{DIGEST}"), OWN, ("GHCR.io/o/*",))
-    assert is_allowed(as_pulled(f"{OWN}:7"), OWN, ())
-    assert not is_allowed(as_pulled(f"ghcr.io/o/r@{DIGEST}"), OWN, ())
+    assert is_allowed(parse_container_image(f"GHCR.io/o/r@{DIGEST}"), OWN, ("ghcr.io/o/r",))
+    assert is_allowed(parse_container_image(f"ghcr.io/o/r@{DIGEST}"), OWN, ("GHCR.io/o/*",))
+    assert is_allowed(parse_container_image(f"{OWN}:7"), OWN, ())
+    assert not is_allowed(parse_container_image(f"ghcr.io/o/r@{DIGEST}"), OWN, ())
 
 
 @pytest.mark.parametrize("image", ["other:v7", f"other@{DIGEST}", "team/app:v7"])
@@ -158,11 +158,11 @@ def test_a_short_reference_to_another_repository_is_refused(image: str) -> None:
     with pytest.raises(
         InvalidRequest, match="has no registry and does not match this service's repository"
     ):
-        complete(image, OWN)
+        qualify_image(image, OWN)
 
 
 def test_a_whole_reference_stays_as_it_is() -> None:
-    found = complete("ghcr.io/o/r:7", OWN)
+    found = qualify_image("ghcr.io/o/r:7", OWN)
     assert (found.registry, found.name, found.tag) == ("ghcr.io", "o/r", "7")
 
 
@@ -172,9 +172,9 @@ def test_a_stranger_is_told_what_would_be_taken() -> None:
         InvalidRequest,
         match=f"only allows images from {OWN}. Push the image to an allowed repository",
     ):
-        refuse_stranger(as_pulled(image), image, OWN, ())
+        require_allowed_repository(parse_container_image(image), image, OWN, ())
     with pytest.raises(InvalidRequest, match=f"images from {OWN}, a.io/b, c.io/d. Push"):
-        refuse_stranger(as_pulled(image), image, OWN, ("a.io/b", "c.io/d"))
+        require_allowed_repository(parse_container_image(image), image, OWN, ("a.io/b", "c.io/d"))
 
 
 @pytest.mark.parametrize(
@@ -200,16 +200,19 @@ DEADLINE = 3600
 
 
 def test_an_image_is_there_or_is_waited_for() -> None:
-    assert judge(DONE, COMMIT, 15, DEADLINE)
-    assert judge(DONE, COMMIT[:7], DEADLINE, DEADLINE), "late, and there all the same"
-    assert not judge(RUNS, COMMIT, DEADLINE - 1, DEADLINE)
+    assert check_image_ready(DONE, COMMIT, 15, DEADLINE)
+    assert check_image_ready(DONE, COMMIT[:7], DEADLINE, DEADLINE), "late, and there all the same"
+    assert not check_image_ready(RUNS, COMMIT, DEADLINE - 1, DEADLINE)
 
 
 @pytest.mark.parametrize(
     ("build", "says"),
     [
         (RUNS, "the build timed out after 60 minutes"),
-        (replace(DONE, succeeded=False, phase="BUILD", said="exit 2"), r"\(phase BUILD\): exit 2"),
+        (
+            replace(DONE, succeeded=False, phase="BUILD", failure_reason="exit 2"),
+            r"\(phase BUILD\): exit 2",
+        ),
         (replace(DONE, commit="f" * 40), f"checked out {'f' * 40} instead of {COMMIT}"),
         (replace(DONE, commit=""), "an unknown commit"),
         (replace(DONE, image=""), "did not report an image"),
@@ -219,8 +222,8 @@ def test_a_build_without_the_image_that_was_asked_for_has_failed(
     build: BuildStatus, says: str
 ) -> None:
     with pytest.raises(BuildFailed, match=says) as failed:
-        judge(build, COMMIT, DEADLINE, DEADLINE)
+        check_image_ready(build, COMMIT, DEADLINE, DEADLINE)
     assert "b:1" in str(failed.value)
     assert "https://log" in str(failed.value)
     with pytest.raises(BuildFailed, match="in the CodeBuild console"):
-        judge(replace(build, log=""), COMMIT, DEADLINE, DEADLINE)
+        check_image_ready(replace(build, log=""), COMMIT, DEADLINE, DEADLINE)

@@ -26,7 +26,7 @@ REPOSITORY = "123456789012.dkr.ecr.eu-west-1.amazonaws.com/sample"
 
 def test_nothing_at_all_redeploys_the_current_revision() -> None:
     assert parse_request({}, DEFAULT) == Request(deployment_config=DEFAULT)
-    assert parse_request({}, DEFAULT).what() == "task definition current"
+    assert parse_request({}, DEFAULT).describe() == "task definition current"
 
 
 @pytest.mark.parametrize(
@@ -188,14 +188,14 @@ def test_an_image_reference_is_taken_apart(text: str, parts: tuple[str, ...]) ->
 
 
 def test_what_is_asked_for_is_named_for_people() -> None:
-    assert Request(DEFAULT, image="v2").what() == "image v2"
-    assert Request(DEFAULT, Source("a/b", "0a1b2c3")).what() == "commit 0a1b2c3 of a/b"
+    assert Request(DEFAULT, image="v2").describe() == "image v2"
+    assert Request(DEFAULT, Source("a/b", "0a1b2c3")).describe() == "commit 0a1b2c3 of a/b"
 
 
 def test_only_previous_or_ignored_alarms_can_mean_nothing_but_going_back() -> None:
-    assert Request(DEFAULT, task_definition="previous").goes_back
-    assert Request(DEFAULT, task_definition="sample:7", ignore_alarms=True).goes_back
-    assert not Request(DEFAULT, task_definition="sample:7").goes_back
+    assert Request(DEFAULT, task_definition="previous").is_explicit_rollback
+    assert Request(DEFAULT, task_definition="sample:7", ignore_alarms=True).is_explicit_rollback
+    assert not Request(DEFAULT, task_definition="sample:7").is_explicit_rollback
 
 
 def test_with_ecs_the_traffic_must_move_in_a_way_that_it_knows_and_before_the_deadline() -> None:

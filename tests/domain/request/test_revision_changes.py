@@ -6,8 +6,13 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.deployment.progress import TrafficStep, at_once, canary, linear
-from quorumshift.domain.request.preview import Change, changes
+from quorumshift.domain.deployment.progress import (
+    TrafficStep,
+    build_all_at_once_steps,
+    build_canary_steps,
+    build_linear_steps,
+)
+from quorumshift.domain.request.preview import Change, diff_revisions
 
 
 def revision(**container: Any) -> dict[str, Any]:
@@ -16,7 +21,7 @@ def revision(**container: Any) -> dict[str, Any]:
 
 
 def test_the_same_has_no_changes() -> None:
-    assert changes(revision(), revision()) == ()
+    assert diff_revisions(revision(), revision()) == ()
 
 
 @pytest.mark.parametrize(
@@ -42,15 +47,15 @@ def test_the_same_has_no_changes() -> None:
     ],
 )
 def test_what_is_new_in_a_container(container: dict[str, Any], change: Change) -> None:
-    assert changes(revision(), revision(**container)) == (change,)
-    (back,) = changes(revision(**container), revision())
+    assert diff_revisions(revision(), revision(**container)) == (change,)
+    (back,) = diff_revisions(revision(**container), revision())
     assert (back.what, back.before, back.after) == (change.what, change.after, change.before)
 
 
 def test_a_value_of_the_environment_is_never_shown() -> None:
     one = revision(environment=[{"name": "A", "value": "old"}])
     other = revision(environment=[{"name": "A", "value": "new"}, {"name": "B", "value": "more"}])
-    assert changes(one, other) == (
+    assert diff_revisions(one, other) == (
         Change("app.environment.A", "…", "…"),
         Change("app.environment.B", None, "…"),
     )
@@ -59,38 +64,40 @@ def test_a_value_of_the_environment_is_never_shown() -> None:
 def test_a_container_that_is_new_is_named() -> None:
     two = revision()
     two["containerDefinitions"].append({"name": "log", "image": "log:1"})
-    (change,) = changes(revision(), two)
+    (change,) = diff_revisions(revision(), two)
     assert change.what == "log"
     assert change.before is None
 
 
 def test_what_stands_beside_the_containers() -> None:
-    assert changes(revision(), {**revision(), "cpu": "512"}) == (Change("cpu", "256", "512"),)
+    assert diff_revisions(revision(), {**revision(), "cpu": "512"}) == (
+        Change("cpu", "256", "512"),
+    )
 
 
 def test_what_is_empty_is_as_good_as_missing() -> None:
-    (change,) = changes(revision(command=[]), revision(command=["a"]))
+    (change,) = diff_revisions(revision(command=[]), revision(command=["a"]))
     assert change == Change("app.command", None, '["a"]')
 
 
 def test_changes_are_in_the_order_of_their_places() -> None:
     letters = "qwertyuiopasdfghjkl"
-    found = changes({}, dict.fromkeys(letters, 1))
+    found = diff_revisions({}, dict.fromkeys(letters, 1))
     assert [change.what for change in found] == sorted(letters)
 
 
 def test_the_traffic_moves_in_steps() -> None:
-    assert linear(10, 1)[0] == TrafficStep(10, 0)
-    assert linear(10, 1)[-1] == TrafficStep(100, 9)
-    assert len(linear(10, 1)) == 10
-    assert linear(30, 2) == (
+    assert build_linear_steps(10, 1)[0] == TrafficStep(10, 0)
+    assert build_linear_steps(10, 1)[-1] == TrafficStep(100, 9)
+    assert len(build_linear_steps(10, 1)) == 10
+    assert build_linear_steps(30, 2) == (
         TrafficStep(30, 0),
         TrafficStep(60, 2),
         TrafficStep(90, 4),
         TrafficStep(100, 6),
     )
-    assert canary(10, 5) == (TrafficStep(10, 0), TrafficStep(100, 5))
-    assert at_once() == (TrafficStep(100, 0),)
+    assert build_canary_steps(10, 5) == (TrafficStep(10, 0), TrafficStep(100, 5))
+    assert build_all_at_once_steps() == (TrafficStep(100, 0),)
 
 
 def test_the_environment_of_a_container_that_comes_or_goes_is_not_shown_either() -> None:
@@ -98,5 +105,5 @@ def test_the_environment_of_a_container_that_comes_or_goes_is_not_shown_either()
     log = {"name": "log", "image": "log:1", "environment": [{"name": "KEY", "value": "secret"}]}
     two["containerDefinitions"].append(log)
     shown = '{"image": "log:1", "environment": "…"}'
-    assert changes(revision(), two) == (Change("log", None, shown),)
-    assert changes(two, revision()) == (Change("log", shown, None),)
+    assert diff_revisions(revision(), two) == (Change("log", None, shown),)
+    assert diff_revisions(two, revision()) == (Change("log", shown, None),)

@@ -10,7 +10,7 @@ import botocore.session
 import pytest
 
 from quorumshift.adapters.aws.client import Client
-from quorumshift.domain.deployment.metadata import build_metadata, describe
+from quorumshift.domain.deployment.metadata import append_metadata, build_metadata
 from quorumshift.domain.deployment.progress import (
     Alarm,
     DeploymentStage,
@@ -19,7 +19,7 @@ from quorumshift.domain.deployment.progress import (
     StageStatus,
     Traffic,
 )
-from quorumshift.domain.deployment.serving import Deployed, previous
+from quorumshift.domain.deployment.serving import SuccessfulDeployment, find_previous_revision
 from quorumshift.domain.errors import (
     MissingResource,
 )
@@ -42,7 +42,7 @@ def succeeded(number: int, revision: int, over: int, **more: Any) -> dict[str, A
         "deploymentId": f"d-{number}",
         "status": "Succeeded",
         "createTime": datetime(2026, 11, 1, tzinfo=UTC) + timedelta(hours=number),
-        "description": describe("", mark),
+        "description": append_metadata("", mark),
         **more,
     }
 
@@ -55,9 +55,13 @@ def test_what_ended_well_is_told_newest_first_whatever_the_order_of_lists() -> N
     undone = succeeded(6, 7, 8, **undo)
     known = [succeeded(7, 7, 1), *again, by_hand, failed, succeeded(9, 9, 7), undone]
     api = Group(*known).api(refusal("Nothing"))
-    told = deployments(api).ended_well()
-    assert told == (*[Deployed(9, 9)] * 50, Deployed(9, 7), Deployed(7, 1))
-    assert previous(9, told) == 7
+    told = deployments(api).list_successful()
+    assert told == (
+        *[SuccessfulDeployment(9, 9)] * 50,
+        SuccessfulDeployment(9, 7),
+        SuccessfulDeployment(7, 1),
+    )
+    assert find_previous_revision(9, told) == 7
     assert all(len(one["deploymentIds"]) <= 25 for one in api.asked("batch_get_deployments"))
 
 
@@ -73,8 +77,8 @@ def test_a_stopped_deployment_counts_only_if_its_tasks_stay_primary(number, roll
     stopped = succeeded(
         number, 9, 7, status="Stopped", rollbackInfo={"rollbackDeploymentId": rollback}
     )
-    history = deployments(Group(stopped).api(refusal("Nothing"))).ended_well()
-    assert (Deployed(9, 7) in history) is counts
+    history = deployments(Group(stopped).api(refusal("Nothing"))).list_successful()
+    assert (SuccessfulDeployment(9, 7) in history) is counts
 
 
 def looked_at(info: dict[str, Any], target: Any = None) -> Any:
@@ -107,7 +111,7 @@ def test_a_running_deployment_is_told_stage_by_stage() -> None:
             },
         }
     }
-    description = describe("", build_metadata(EXECUTION, ARN))
+    description = append_metadata("", build_metadata(EXECUTION, ARN))
     rollout = looked_at({"status": "InProgress", "description": description}, target)
     assert rollout.progress is DeploymentStatus.RUNNING
     assert rollout.stages == (

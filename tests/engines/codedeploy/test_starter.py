@@ -10,7 +10,7 @@ import pytest
 
 from quorumshift.adapters.aws.client import Client
 from quorumshift.domain.deployment.appspec import Blueprint
-from quorumshift.domain.deployment.metadata import build_metadata, describe
+from quorumshift.domain.deployment.metadata import append_metadata, build_metadata
 from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Transient
 from quorumshift.engines.codedeploy.starter import CodeDeployStarter
 from quorumshift.ports.deployments import StartedDeployment
@@ -45,14 +45,14 @@ def test_a_deployment_carries_its_appspec_with_hooks_and_its_mark() -> None:
     api = Group().api({"deploymentId": "d-NEW"})
     assert start(api).id == "d-NEW"
     (asked,) = api.asked("create_deployment")
-    assert asked["description"] == describe("new menu", build_metadata(EXECUTION, ARN))
+    assert asked["description"] == append_metadata("new menu", build_metadata(EXECUTION, ARN))
     spec = json.loads(asked["revision"]["appSpecContent"]["content"])
     assert spec["Hooks"] == [{"BeforeInstall": "sample-before-install"}]
 
 
 @pytest.mark.parametrize("status", ["InProgress", "Failed"])
 def test_what_an_earlier_try_of_the_execution_started_is_adopted(status: str) -> None:
-    mine = describe("new menu", build_metadata(EXECUTION, ARN))
+    mine = append_metadata("new menu", build_metadata(EXECUTION, ARN))
     group = Group({"deploymentId": "d-MINE", "status": status, "description": mine})
     api = group.api({"deploymentId": "d-NEW"})
     started = start(api)
@@ -192,7 +192,7 @@ def reply(document: dict[str, Any], status: int = 200) -> Reply:
 
 def test_our_own_that_only_the_list_of_what_runs_tells_is_adopted() -> None:
     """The lists are behind, each for itself."""
-    mine = describe("new menu", build_metadata(EXECUTION, ARN))
+    mine = append_metadata("new menu", build_metadata(EXECUTION, ARN))
     group = Group({"deploymentId": "d-MINE", "status": "InProgress", "description": mine})
     api = group.api({"deploymentId": "d-NEW"})
     api.answers["list_deployments"] = lambda includeOnlyStatuses=None, **_: {

@@ -58,7 +58,7 @@ def test_in_a_rollback_the_users_weights_may_tell_it_alone() -> None:
 
 def test_the_next_call_knows_how_long_was_waited() -> None:
     asked = {"quorumshift": "release-42", "at": "2026-12-21T04:00:00Z"}
-    told = HookReply(HookStatus.IN_PROGRESS, 60, 120).document(asked)
+    told = HookReply(HookStatus.IN_PROGRESS, 60, 120).build_response(asked)
     assert told["callBackDelay"] == 60
     stage = "POST_PRODUCTION_TRAFFIC_SHIFT"
     again = HookCall.read(event(stage, hookDetails=told["hookDetails"]))
@@ -78,8 +78,8 @@ def test_other_events_are_no_calls(other: Any) -> None:
 
 
 def test_an_answer_is_all_that_ecs_reads() -> None:
-    assert HookReply(HookStatus.SUCCEEDED).document() == {"hookStatus": "SUCCEEDED"}
-    assert HookReply(HookStatus.FAILED, 5, 5).document() == {"hookStatus": "FAILED"}
+    assert HookReply(HookStatus.SUCCEEDED).build_response() == {"hookStatus": "SUCCEEDED"}
+    assert HookReply(HookStatus.FAILED, 5, 5).build_response() == {"hookStatus": "FAILED"}
 
 
 def test_a_call_needs_nothing_but_its_stage() -> None:
@@ -90,7 +90,7 @@ def test_a_call_needs_nothing_but_its_stage() -> None:
 def test_what_an_earlier_answer_kept_is_kept_again(details: dict[str, float]) -> None:
     call = HookCall.read(event("PRE_SCALE_UP", hookDetails=details))
     assert call is not None
-    assert call.retry_after(30).document() == {
+    assert call.retry_after(30).build_response() == {
         "hookStatus": "IN_PROGRESS",
         "callBackDelay": 30,
         "hookDetails": details,

@@ -48,7 +48,7 @@ def test_the_last_revision_that_served_is_found_at_once() -> None:
         describe_service_deployments=described,
     )
     ours = ServiceDeployments(Client(lambda: api), "c", "s", lambda _: {})
-    assert next(ours.ended_well()).revision == DAYS - 1
+    assert next(ours.list_successful()).revision == DAYS - 1
     assert len(api.asked("describe_service_deployments")) == 1
     (listed,) = api.asked("list_service_deployments")
     assert listed["maxResults"] == 100

@@ -112,8 +112,8 @@ def test_a_deployment_from_start_to_end(guard: Callable[..., Ours]) -> None:
     assert ours.deployments.active() is None
     deployment = ours.start(execution, "canary:50%/0m")
     assert ours.deployments.active() == deployment
-    assert ours.deployments.of_execution(execution, ours.began) == deployment
-    assert ours.deployments.of_execution("another", ours.began) is None
+    assert ours.deployments.find_by_execution(execution, ours.began) == deployment
+    assert ours.deployments.find_by_execution("another", ours.began) is None
 
     handing_over = "AfterAllowTraffic"
     until(lambda: ours.deployments.describe(deployment).stage(handing_over) is StageStatus.RUNNING)
@@ -162,8 +162,8 @@ def test_what_succeeded_is_remembered_with_what_it_replaced(guard: Callable[...,
     before = int(ours.tasks.live().rpartition(":")[2])
     deployment = ours.start(execution, irreversible=True)
     ours.end(deployment)
-    last = next(iter(ours.deployments.ended_well()))
-    assert (last.over, last.irreversible) == (before, True)
+    last = next(iter(ours.deployments.list_successful()))
+    assert (last.previous_revision, last.irreversible) == (before, True)
     assert ours.tasks.live().endswith(f":{last.revision}")
     newest = ours.deployments.newest_of_ours(ours.began)
     assert newest is not None
@@ -294,7 +294,7 @@ def test_what_somebody_else_starts_later_is_not_ours(
         ours.client.update_service(cluster=name, service=name, forceNewDeployment=True)
         theirs = until(ours.deployments.active)
     ours.end(theirs)
-    assert ours.deployments.of_execution(execution, ours.began) == mine
+    assert ours.deployments.find_by_execution(execution, ours.began) == mine
     newest = ours.deployments.newest_of_ours(ours.began)
     assert newest is not None
     assert newest.id == mine
@@ -321,7 +321,7 @@ def test_what_ecs_does_not_show_its_first_hook_has_kept(
     ours, execution = guard("PRE_SCALE_UP", "IN_PROGRESS"), uuid.uuid4().hex
     deployment = ours.start(execution)
     uncertain.shows_hook_details = False
-    assert ours.deployments.of_execution(execution, ours.began) is None
+    assert ours.deployments.find_by_execution(execution, ours.began) is None
     with pytest.raises(Transient, match="cannot tell who started it until the first hook"):
         ours.start(execution)
     (call,) = filter(
@@ -332,7 +332,7 @@ def test_what_ecs_does_not_show_its_first_hook_has_kept(
         ),
     )
     ours.told[deployment] = call.request_details
-    assert ours.deployments.of_execution(execution, ours.began) == deployment
+    assert ours.deployments.find_by_execution(execution, ours.began) == deployment
     assert ours.deployments.describe(deployment).revision is not None
     with pytest.raises(DeploymentActive, match="is in progress"):
         ours.start(uuid.uuid4().hex)
@@ -440,7 +440,10 @@ def test_a_service_with_a_short_arn_finds_its_deployments(service: Shifting) -> 
 
 def test_the_service_names_its_rules(service: Shifting) -> None:
     rules = ServiceRules(*Ours(service).which)
-    assert (rules.production(), rules.test()) == (service.production, service.test)
+    assert (rules.find_production_rule(), rules.find_test_rule()) == (
+        service.production,
+        service.test,
+    )
 
 
 def test_what_is_gone_is_named(service: Shifting) -> None:

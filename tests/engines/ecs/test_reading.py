@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.deployment.approval import is_final
+from quorumshift.domain.deployment.approval import is_past_rollback
 from quorumshift.domain.deployment.metadata import DeploymentMetadata
 from quorumshift.domain.deployment.progress import EndedBy, StageStatus
 from quorumshift.engines.ecs import deployments as reading
@@ -30,7 +30,7 @@ def test_a_canary_bakes_twice_and_can_be_stopped_the_first_time(green: float, fi
     found = reading.parse_deployment(
         told("BAKE_TIME", green), DeploymentMetadata("0", 2, irreversible=True)
     )
-    assert is_final(found, None) is final
+    assert is_past_rollback(found, None) is final
     expected = StageStatus.RUNNING if green < 100 else StageStatus.DONE
     assert found.stage("AllowTraffic") is expected
 

@@ -24,13 +24,13 @@ from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.existing_service import ExistingService
 from quorumshift.domain.deployment.metadata import build_metadata
 from quorumshift.domain.deployment.progress import DeploymentStatus, Traffic
-from quorumshift.domain.deployment.strategy import stages_of_hooks
+from quorumshift.domain.deployment.strategy import list_hook_stages
 from quorumshift.domain.errors import DeploymentRefused, MissingResource
 from quorumshift.engines.ecs.deployments import ServiceDeployments
 from quorumshift.engines.ecs.listing import ServiceRevisions
 from quorumshift.engines.ecs.starter import ServiceStarter, ServiceTakeover
 from quorumshift.engines.ecs.traffic import ServiceRules
-from quorumshift.names import HOOKS, kebab
+from quorumshift.names import HOOKS, to_kebab_case
 
 pytestmark = pytest.mark.slow
 
@@ -57,7 +57,7 @@ class Moving:
             archive.writestr("hooks.py", ANSWER)
         for name in HOOKS:
             self._lambda.create_function(
-                FunctionName=self.prefix + kebab(name),
+                FunctionName=self.prefix + to_kebab_case(name),
                 Role=made.role,
                 Runtime="python3.12",
                 Handler="hooks.answer",
@@ -80,7 +80,8 @@ class Moving:
     def say(self, hook: str, status: str) -> None:
         """What a hook answers from now on."""
         self._lambda.update_function_configuration(
-            FunctionName=self.prefix + kebab(hook), Environment={"Variables": {"SAYS": status}}
+            FunctionName=self.prefix + to_kebab_case(hook),
+            Environment={"Variables": {"SAYS": status}},
         )
 
     def start(self, revision: str) -> str:
@@ -131,9 +132,9 @@ def test_the_first_deployment_gives_the_service_hooks_rules_and_controller(
 ) -> None:
     stage, rules = moving.stage.stage, ServiceRules(*moving.which, listener="the production one")
     assert moving.deployments.active() is None
-    assert rules.production() == "the production one"
+    assert rules.find_production_rule() == "the production one"
     with pytest.raises(MissingResource, match="`quorumshift deploy` to migrate it"):
-        rules.test()
+        rules.find_test_rule()
     assert [task.colour for task in moving.tasks.roster(None).tasks] == [Colour.BLUE]
     live = moving.tasks.live()
     moving.say("AfterAllowTraffic", "IN_PROGRESS")
@@ -148,12 +149,14 @@ def test_the_first_deployment_gives_the_service_hooks_rules_and_controller(
     assert described["deploymentController"] == {"type": "ECS"}
     hooks = described["deploymentConfiguration"]["lifecycleHooks"]
     asked = {stage for hook in hooks for stage in hook["lifecycleStages"]}
-    assert asked == {stage for each in stages_of_hooks() for stage in each.stages}
+    assert asked == {stage for each in list_hook_stages() for stage in each.stages}
     moving.say("AfterAllowTraffic", "SUCCEEDED")
     moving.end(deployment)
     assert [task.colour for task in moving.tasks.roster(None).tasks] == [Colour.BLUE]
     assert moving.tasks.live() == live
-    assert rules.production().startswith(stage.production.replace(":listener/", ":listener-rule/"))
+    assert rules.find_production_rule().startswith(
+        stage.production.replace(":listener/", ":listener-rule/")
+    )
 
     before = stage.described()["loadBalancers"]
     moving.end(moving.start(stage.definition()))

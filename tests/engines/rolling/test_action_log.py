@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.logged_action import LoggedAction
-from quorumshift.report.pages import actions_page
+from quorumshift.report.pages import format_actions_page
 from tests.crash.service import LOST
 from tests.engines.rolling.test_bad_days import cluster, followers
 
@@ -93,7 +93,7 @@ def test_the_snapshot_comes_between_the_approval_and_the_first_node(cluster):
 
 def test_a_long_reason_is_folded_and_a_missing_one_takes_no_line():
     actions = [LoggedAction(0, "pause", "r-1", why, "ada", "ok") for why in ("", "slow " * 20)]
-    _, _, first, second, *reason = actions_page(actions, 60).splitlines()
+    _, _, first, second, *reason = format_actions_page(actions, 60).splitlines()
     assert first == second == "1970-01-01 00:00:00  pause   r-1   ada"
     assert " ".join(reason).split() == ["slow"] * 20
     assert max(map(len, reason)) <= 60

@@ -410,10 +410,10 @@ def test_the_preview_refuses_a_downgrade_that_shows_in_the_tag(tmp_path):
     with terminal("static", tmp_path) as at, pytest.MonkeyPatch.context() as monkeypatch:
         revisions = at.world.aws.source.revisions
         revisions |= dict.fromkeys(revisions, f"hashicorp/vault:2.0.1@sha256:{'b' * 64}")
-        vault = registry.server_kind("vault").judge_container
+        vault = registry.server_kind("vault").check_container
         monkeypatch.setattr(
             registry.server_kind("etcd"),
-            "judge_container",
+            "check_container",
             lambda new, old: vault({**new, "command": ["server"]}, old),
         )
         allow = '[images]\nallow = ["docker.io/hashicorp/vault"]\n[raft]'

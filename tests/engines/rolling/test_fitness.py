@@ -16,7 +16,7 @@ from quorumshift.domain.cluster.observation import MemberListSource, RaftRole, q
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import DeploymentRefused
-from quorumshift.guard.service_requirements import judge
+from quorumshift.guard.service_requirements import check_service_requirements
 from quorumshift.wiring import Wiring
 from tasks.rolling import register_task_definition as state
 from tests.doctor.accounts import expecting, fit
@@ -35,7 +35,7 @@ DEFINITION = RollingAccount().definition
 def percentages(settings, tasks, low, high, **more):
     limits = {"minimumHealthyPercent": low, "maximumPercent": high}
     service = {"desiredCount": tasks, "deploymentConfiguration": limits, **more}
-    return judge(settings, service, DEFINITION)[0]
+    return check_service_requirements(settings, service, DEFINITION)[0]
 
 
 @pytest.mark.parametrize(
@@ -63,7 +63,7 @@ def percentages(settings, tasks, low, high, **more):
 )
 def test_percentages_are_rounded_as_ecs_does(settings, tasks, low, high, says):
     found = percentages(settings, tasks, low, high)
-    assert found.refuses == bool(says)
+    assert found.blocks_deployment == bool(says)
     assert re.search(says, f"{found.seen} {found.fix}")
 
 
@@ -82,7 +82,7 @@ def test_a_kind_may_always_vote_by_itself(monkeypatch):
     kind = registry.server_kind("etcd")
     able = replace(kind.full_capabilities, automatic_promotion=True)
     monkeypatch.setattr(kind, "full_capabilities", able)
-    assert percentages(MANAGED, 3, 100, 200).refuses
+    assert percentages(MANAGED, 3, 100, 200).blocks_deployment
 
 
 def test_stopping_first_needs_the_rebalancing_off():
@@ -111,8 +111,10 @@ def test_a_static_member_needs_its_disk_if_its_kind_says_so(
     monkeypatch.setattr(registry.server_kind("snaketron"), "rejoins_on_empty_disk", True)
     account = RollingAccount(*NODES)
     mount(definition := account.definitions["a"], volume, **how)
-    _, disk = judge(replace(STATIC, dialect=dialect), account.services["a"], definition)
-    assert ("refuses" if disk.refuses else "warns" if disk.unsure else "passes") == result
+    _, disk = check_service_requirements(
+        replace(STATIC, dialect=dialect), account.services["a"], definition
+    )
+    assert ("refuses" if disk.blocks_deployment else "warns" if disk.unsure else "passes") == result
 
 
 def test_our_deployment_is_refused_for_a_service_and_for_the_new_revision(monkeypatch):
@@ -166,6 +168,8 @@ def test_doctor_names_a_server_that_cannot_be_read():
 
 
 def test_efs_is_not_recommended_for_nats():
-    findings = judge(replace(STATIC, dialect="nats"), {"desiredCount": 1}, DEFINITION)
+    findings = check_service_requirements(
+        replace(STATIC, dialect="nats"), {"desiredCount": 1}, DEFINITION
+    )
     (fix,) = (finding.fix for finding in findings if "persistent volume" in finding.fix)
     assert "EFS" not in fix

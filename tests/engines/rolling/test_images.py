@@ -7,7 +7,7 @@ import pytest
 
 from quorumshift import registry
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
-from quorumshift.guard.aws.images import Pinner, planned, pulled
+from quorumshift.guard.aws.images import Pinner, parse_version, with_pulled_digests
 from quorumshift.guard.model.versions import Image, Version
 from tests.adapters.aws.conftest import client
 from tests.crash.rolling.declared import DECLARATION
@@ -30,8 +30,8 @@ def task(app, agent):
 
 
 def ran(app=A, agent=A, definition=DEFINITION, revision="etcd:1", deployment="1"):
-    return pulled(
-        planned(revision, definition, ["app"]), task(app, agent) | {"startedBy": deployment}
+    return with_pulled_digests(
+        parse_version(revision, definition, ["app"]), task(app, agent) | {"startedBy": deployment}
     )
 
 
@@ -48,7 +48,7 @@ def test_a_copy_of_a_revision_is_the_same_version_and_another_setting_is_not():
 
 
 def test_before_a_pull_a_tag_is_neither_the_same_nor_another():
-    unknown = planned("etcd:1", DEFINITION, ["app"])
+    unknown = parse_version("etcd:1", DEFINITION, ["app"])
     assert (ran().is_same(unknown), ran().differs(unknown)) == (False, False)
 
 
@@ -63,12 +63,12 @@ def test_a_pinned_copy_runs_the_same_version_and_can_be_undone(client):
 
     good = ran(A, B, described(arn), arn)
     ecs.deregister_task_definition(taskDefinition=arn)  # as Terraform does
-    pinned = pinner.revision_for(good)
+    pinned = pinner.ensure_revision(good)
     images = [one["image"] for one in described(pinned)["containerDefinitions"]]
     assert images == [f"datadog/agent@{B}", f"quay.io/coreos/etcd@{A}"]
-    assert good.is_same(planned(pinned, described(pinned), ["app"]))
-    assert pinner.revision_for(good) == pinned
-    undone = described(pinner.unpinned(pinned))
+    assert good.is_same(parse_version(pinned, described(pinned), ["app"]))
+    assert pinner.ensure_revision(good) == pinned
+    undone = described(pinner.ensure_unpinned_revision(pinned))
     assert (undone["status"], undone["containerDefinitions"]) == (
         "ACTIVE",
         made["containerDefinitions"],
@@ -89,7 +89,10 @@ def test_a_pinned_copy_runs_the_same_version_and_can_be_undone(client):
 )
 def test_a_server_kind_says_which_upgrades_go_one_way(kind, old, new, one_way):
     before, after = (Version("", (Image("app", name),)) for name in (old, new))
-    assert registry.server_kind(kind).one_way(SETTINGS).covers(before, after) is one_way
+    assert (
+        registry.server_kind(kind).find_irreversible_upgrades(SETTINGS).covers(before, after)
+        is one_way
+    )
 
 
 @pytest.mark.parametrize(
@@ -101,6 +104,6 @@ def test_a_server_kind_says_which_upgrades_go_one_way(kind, old, new, one_way):
 )
 def test_a_preset_declares_which_upgrades_are_irreversible(server, old, new):
     settings = replace(SETTINGS, raft_options=replace(DECLARATION, server=server))
-    rule = registry.server_kind("declared").one_way(settings)
+    rule = registry.server_kind("declared").find_irreversible_upgrades(settings)
     assert rule.at_first_start
     assert rule.covers(*(Version("", (Image("app", name),)) for name in (old, new)))

@@ -10,7 +10,7 @@ from quorumshift.domain.cluster.observation import (
     RaftView,
 )
 from quorumshift.guard.aws.fleet import NamedMembers
-from quorumshift.servers.statuses import reports, with_addresses
+from quorumshift.servers.statuses import index_reports_by_address, resolve_member_addresses
 
 
 def test_a_named_member_that_is_down_leaves_the_member_list_trusted():
@@ -20,8 +20,13 @@ def test_a_named_member_that_is_down_leaves_the_member_list_trusted():
         SimpleNamespace(address=f"10.0.0.{one}", report=MemberStatus(one, 2, "1", 9, 9))
         for one in "12"
     ]
-    members, warnings = with_addresses(listed, up)
-    told = RaftView(members, MemberListSource.CONFIRMED, reports(up), (*warnings, "Another doubt."))
+    members, warnings = resolve_member_addresses(listed, up)
+    told = RaftView(
+        members,
+        MemberListSource.CONFIRMED,
+        index_reports_by_address(up),
+        (*warnings, "Another doubt."),
+    )
     view = NamedMembers(SimpleNamespace(observe=lambda _: told)).observe([])
     assert [one.address for one in view.members] == ["10.0.0.1", "10.0.0.2", "etcd-3.internal"]
     assert (len(warnings), view.unknown) == (1, ("Another doubt.",))

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from quorumshift.domain.cluster.naming import replace_addresses_with_names, stable_names
+from quorumshift.domain.cluster.naming import build_node_names, replace_addresses_with_names
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -15,7 +15,7 @@ from quorumshift.domain.cluster.observation import (
     Node,
     RaftRole,
 )
-from quorumshift.report.nodes import Nodes
+from quorumshift.report.nodes import NodeNames
 from tests.adapters.aws.api import refusal
 from tests.engines.rolling.terminal import terminal
 from tests.engines.rolling.test_overruling import hang
@@ -58,7 +58,7 @@ def test_verify_needs_no_more_than_its_function(tmp_path, monkeypatch):
     with terminal("static", tmp_path) as at:
         assert "voters node-1, node-2, node-3; leader node-" in at.run(0, "verify")
         assert at.json(0, "verify")["evidence"]["voters"][0] == "10.0.0.1"
-        monkeypatch.setattr("quorumshift.cli.guard_views.with_services", denied)
+        monkeypatch.setattr("quorumshift.cli.guard_views.add_service_details", denied)
         assert re.search(
             r"Could not look up the node names: .* voters 10\.0\.0\.1", at.run(0, "verify")
         )
@@ -79,7 +79,7 @@ def test_a_number_from_blue_green_needs_the_operator_to_confirm_the_node(tmp_pat
         asked = []
         monkeypatch.setattr(sys.stdin, "isatty", lambda: True)
         monkeypatch.setattr("tests.engines.rolling.terminal._Stream.isatty", lambda _: True)
-        monkeypatch.setattr("quorumshift.cli.commands.replace.confirmed", asked.append)
+        monkeypatch.setattr("quorumshift.cli.commands.replace.ask_yes_no", asked.append)
         assert "currently refers to 10.0.0.2" in at.run(4, "replace b2")
         assert asked == ["Replace the node in service node-2? [y/N] "]
 
@@ -94,7 +94,7 @@ def test_a_service_with_the_id_of_a_task_is_a_name_only_if_the_task_is_its_own(t
 def test_twins_and_nodes_without_a_task_are_told_apart():
     one, twin, other = (ARN + start * 4 for start in ("0123abcd", "4567abcd", "89ababcd"))
     tasks = {"10.0.0.1": None, "10.0.0.2": other, "10.0.0.10": twin, "10.0.0.9": one, "new": "new"}
-    assert stable_names(tasks, {one: "zk-2", twin: "zk-2", other: "zk-10"}) == {
+    assert build_node_names(tasks, {one: "zk-2", twin: "zk-2", other: "zk-10"}) == {
         "10.0.0.9": "zk-2/0123ab",
         "10.0.0.10": "zk-2/4567ab",
         "10.0.0.2": "zk-10",
@@ -105,7 +105,7 @@ def test_twins_and_nodes_without_a_task_are_told_apart():
 
 def test_ids_that_begin_alike_are_shown_in_full():
     tasks = {"a": f"{ARN}0123abcd", "b": f"{ARN}0123abef", "c": f"{ARN}4567abcd"}
-    assert stable_names(tasks, {}) == {"a": "0123abcd", "b": "0123abef", "c": "4567ab"}
+    assert build_node_names(tasks, {}) == {"a": "0123abcd", "b": "0123abef", "c": "4567ab"}
 
 
 @pytest.mark.parametrize(
@@ -163,7 +163,7 @@ def test_in_a_report_a_task_at_a_used_address_gets_a_number_of_its_own():
     names, numbers = None, []
     for task in ("first", "first", None, "second", "second"):
         node = Node("10.0.0.1", Colour.GREEN if task else Colour.NONE, RaftRole.VOTER, task)
-        names = Nodes(
+        names = NodeNames(
             ClusterObservation(0, (node,), 1, MemberListSource.CONFIRMED), names, by_task=True
         )
         numbers.append(names["10.0.0.1"])

@@ -41,7 +41,7 @@ def as_old_command(at, act):
 
 def old_stop(deployments):
     """It logs the record, and deploys the revisions from before, with their tags."""
-    record = legacy_records.as_logged(deployments.newest())
+    record = legacy_records.as_logged(deployments.read_newest_record())
     bad = tuple(one.id for one in record.targets.values())
     stopped = replace(
         record,

@@ -12,11 +12,11 @@ from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.instances import EcsInstances
 from quorumshift.adapters.aws.ecs.placements import EcsPlacements
 from quorumshift.adapters.connection import endpoint
-from quorumshift.adopt.drafting import draft_of
+from quorumshift.adopt.drafting import draft_running_service
 from quorumshift.adopt.reading import read_running_service
 from quorumshift.config import load
 from quorumshift.guard.aws.fleet import Fleet
-from quorumshift.guard.service_requirements import judge
+from quorumshift.guard.service_requirements import check_service_requirements
 from tests.crash.rolling.ecs import RollingAws
 from tests.crash.rolling.world import RollingWorld
 from tests.crash.world import BEGAN
@@ -41,7 +41,7 @@ def test_a_node_is_found_at_its_instance_and_its_port(world, engine, mode, port,
 
     instances = EcsInstances(ask("ecs"), ask("ec2"), name)
     fleet = Fleet(ask("ecs"), name, [name], "app", locate=lambda t: instances.address(t, PORT))
-    roster, (each,) = fleet.tasks(fleet.services(), deploying=False)
+    roster, (each,) = fleet.build_roster(fleet.read_services(), deploying=False)
     assert len({task.address for task in roster.tasks}) == 3
     assert {endpoint(t.address)[0] for t in roster.tasks} == {one.address for one in on.instances}
     for task in roster.tasks:
@@ -57,7 +57,7 @@ def test_a_node_is_found_at_its_instance_and_its_port(world, engine, mode, port,
         one.draining for one in EcsPlacements(ask("ecs"), name, [name]).placements()
     ) == bool(port)
     file = tmp_path / "quorumshift.toml"
-    file.write_text(draft_of(read_running_service(ask, name, [name])))
+    file.write_text(draft_running_service(read_running_service(ask, name, [name])))
     adopt, network = load(file).adopt, on.stage.network["awsvpcConfiguration"]
     assert {*adopt.private_subnets} == {*network["subnets"]}
     assert [adopt.tasks_security_group] == network["securityGroups"]
@@ -82,7 +82,9 @@ def test_ports_with_which_no_node_could_be_replaced_are_named(shape, mode, ports
     service["deploymentConfiguration"]["minimumHealthyPercent"] = low
     mappings = [{"containerPort": own, "hostPort": port} for own, port in ports.items()]
     container = {"name": settings.container, "portMappings": mappings}
-    found = judge(settings, service, {"networkMode": mode, "containerDefinitions": [container]})
+    found = check_service_requirements(
+        settings, service, {"networkMode": mode, "containerDefinitions": [container]}
+    )
     text = "; ".join(f"{one.seen}: {one.fix}" for one in found if one.name == "host ports")
     assert said in text
     assert bool(text) == bool(said)

@@ -12,7 +12,7 @@ from tests.engines.rolling.test_paging import troubles
 
 def test_a_message_says_no_sentence_twice():
     ready = "3 of 3 nodes are ready."
-    (lines,) = GuardSender("shop", "main", "", ready).opening(ready, "quorumshift status")
+    (lines,) = GuardSender("shop", "main", "", ready).format_paragraphs(ready, "quorumshift status")
     assert lines == [ready, "Next: `quorumshift status --guard shop`."]
 
 

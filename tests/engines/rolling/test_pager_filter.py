@@ -12,7 +12,7 @@ from quorumshift.adapters.aws.table import DynamoTable, NoTable
 from quorumshift.config.settings import guard_table
 from quorumshift.domain.messages.headlines import Event
 from quorumshift.domain.messages.notice import Notification
-from quorumshift.guard.aws.alerts import gap_of_error, open_troubles, send
+from quorumshift.guard.aws.alerts import build_gap_for_error, read_open_alerts, send
 from quorumshift.guard.model.alerts import KINDS, OTHER
 from quorumshift.guard.model.notifications import Publish
 from quorumshift.names import Names
@@ -66,7 +66,7 @@ def test_the_filters_pass_only_what_is_urgent_and_its_all_clear(client, store):
         for state in ("ALARM", "OK"):
             body = json.dumps({"AlarmName": name, "NewStateValue": state})
             sns.publish(TopicArn=topic, Subject=f"{state}: {name}", Message=body)
-    assert (pages(), open_troubles(store())) == ([SICK.subject, WELL.subject], ())
+    assert (pages(), read_open_alerts(store())) == ([SICK.subject, WELL.subject], ())
     assert alarms() == ["ALARM: node-unguarded", "OK: node-unguarded"]
 
 
@@ -107,7 +107,7 @@ def test_the_advised_options_create_a_table_that_the_guard_can_use(client):
     table = DynamoTable(dynamodb, guard_table(SETTINGS.store))
     with pytest.raises(NoTable) as raised:
         table.get("state")
-    words = shlex.split(gap_of_error(raised.value, SETTINGS).fix.split("`")[1])[3:]
+    words = shlex.split(build_gap_for_error(raised.value, SETTINGS).fix.split("`")[1])[3:]
     options = dict(zip(words[::2], words[1::2], strict=True))
 
     def shorthand(option):

@@ -13,12 +13,12 @@ from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.maintenance.notices import NOTICES, Retirement
 from quorumshift.domain.serialization import KeepsUnknownKeys, to_json
-from quorumshift.guard.aws.older_store import for_command
+from quorumshift.guard.aws.older_store import with_log_fallback
 from quorumshift.guard.aws.store import Store
 from quorumshift.guard.decisions import legacy_records
 from quorumshift.guard.model.journals import Identity
 from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
-from quorumshift.guard.model.state import Earlier, GuardState
+from quorumshift.guard.model.state import EarlierVersion, GuardState
 from tests.adapters.aws.api import Api, refusal
 from tests.adapters.aws.conftest import client
 from tests.guard.situations import version
@@ -35,7 +35,7 @@ def store(client):
 
     def open_(*, command=False):
         found = Store(DynamoTable(dynamodb, name), logs, name, SystemClock())
-        return for_command(found, lambda: False) if command else found
+        return with_log_fallback(found, lambda: False) if command else found
 
     def create_table():
         dynamodb.create_table(
@@ -90,8 +90,11 @@ def test_the_migration_keeps_the_hold_the_identity_and_the_notices(store):
     old.stream(Retirement, NOTICES).write(notice)
     store.create_table()
     record = store().load(migrates=True).record
-    assert (record.status, record.held_at) == (RecordStatus.HELD, HELD.record.held_at)
-    assert record.good("s0").revision == "arn/app:1"
+    assert (record.status, record.primaries_when_held) == (
+        RecordStatus.HELD,
+        HELD.record.primaries_when_held,
+    )
+    assert record.get_good_version("s0").revision == "arn/app:1"
     assert (store().identity.read(), store().notices.read()) == (identity, notice)
 
 
@@ -100,10 +103,10 @@ def test_a_new_stack_takes_nothing_from_the_log_of_an_earlier_guard(store):
     old.save(GuardState(), HELD)
     old.identity.write(Identity(cluster="c-1"))
     store.create_table()
-    store().begin()
+    store().initialize_state()
     assert (store().load(migrates=True), store().identity.read()) == (GuardState(serial=1), None)
     store().save(store().load(), RUNNING)
-    store().begin()
+    store().initialize_state()
     assert store().load().record == RUNNING.record
 
 
@@ -151,7 +154,9 @@ def test_service_settings_survive_a_writer_that_drops_them(store):
         return {key: value[key] for key in value.keys() - {"setup", "setups"}}
 
     store.create_table()
-    state = replace(RUNNING, earlier=(Earlier({"s0": version("older0")}),), setups={"f": "{}"})
+    state = replace(
+        RUNNING, earlier=(EarlierVersion({"s0": version("older0")}),), setups={"f": "{}"}
+    )
     store().save(GuardState(), state)
     table = store().table
     table.put("state", json.dumps(json.loads(table.get("state").text, object_hook=drop)), over=1)
@@ -179,5 +184,5 @@ def test_a_journal_keeps_them_in_the_values_that_stay(store):
 @pytest.mark.parametrize("is_old", [True, False])
 def test_a_denied_command_uses_the_log_only_if_the_guard_says_that_it_is_old(is_old):
     table = DynamoTable(Api("dynamodb", get_item=refusal("AccessDeniedException")), "guard")
-    found = for_command(Store(table, None, "guard", SystemClock()), lambda: is_old)
+    found = with_log_fallback(Store(table, None, "guard", SystemClock()), lambda: is_old)
     assert found.has_table is not is_old

@@ -3,7 +3,7 @@
 import pytest
 
 from quorumshift.servers.statuses import UnreachableReason
-from quorumshift.servers.zookeeper.nodes import Ensemble, Server, Status, combine
+from quorumshift.servers.zookeeper.nodes import Ensemble, Server, Status, combine_answers
 from tests.engines.rolling.terminal import terminal
 
 pytestmark = pytest.mark.extended
@@ -29,7 +29,7 @@ def respond_like_zookeeper(world):
         return Status(address, node.raft_id, mode, zxid, Ensemble(servers, 1), 0, "")
 
     def observe(addresses):
-        return combine({address: ask(address) for address in addresses}, static=True)[0]
+        return combine_answers({address: ask(address) for address in addresses}, static=True)[0]
 
     world._observe = observe
 

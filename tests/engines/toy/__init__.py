@@ -13,7 +13,7 @@ class ToyDeployments:
     def describe(self, deployment):
         return Deployment(deployment, DeploymentStatus(self._ssm.get_parameter(Name=deployment)))
 
-    brief = describe
+    describe_briefly = describe
 
     def stop(self, deployment):
         self._ssm.put_parameter(Name=deployment, Value=DeploymentStatus.STOPPED.value)

@@ -23,7 +23,7 @@ from quorumshift.function_specs import (
     READ_SECRET,
     SPECS,
     Need,
-    action_of,
+    strip_grant_suffix,
 )
 from quorumshift.names import (
     EVENT_HANDLERS,
@@ -33,7 +33,7 @@ from quorumshift.names import (
     WAKE,
     WATCHDOG,
     Names,
-    snake,
+    to_snake_case,
 )
 from tests.handlers import HANDLERS
 from tests.infra.template import Template, as_list, merged
@@ -83,7 +83,7 @@ def test_a_function_names_its_handler_and_owns_its_logs(template: Template, stat
     name = NAMES.function(state)
     function = functions(template)[name]
     folder = "tasks.hooks" if state in HOOKS else "tasks"
-    assert function["Handler"] == f"{folder}.{snake(state)}.handler"
+    assert function["Handler"] == f"{folder}.{to_snake_case(state)}.handler"
     assert function["Runtime"] == "python3.12"
     assert function["TracingConfig"] == {"Mode": "Active"}
     assert 10 <= function["Timeout"] <= 900
@@ -182,7 +182,7 @@ def test_what_the_adapters_call_is_granted_and_nothing_else() -> None:
     granted = {action for spec in specs for action in spec.actions} | set(READ_SECRET)
     granted.update(set().union(*COMPARE_METRICS.values()) - set(Need))
     assert {
-        action_of(each) for each in granted - NOT_CALLED
+        strip_grant_suffix(each) for each in granted - NOT_CALLED
     } == called_by_adapters() - CALLED_ELSEWHERE
 
 
@@ -250,7 +250,7 @@ def test_the_record_of_any_deployment_may_be_written_and_removed_and_no_other_ta
     for name, statement in template.statements():
         if tagging & {*as_list(statement["Action"])}:
             (keys,) = statement["Condition"]["ForAllValues:StringLike"]["aws:TagKeys"]
-            assert fnmatchcase(Suspension("d-ABC123DEF").key(), keys), name
+            assert fnmatchcase(Suspension("d-ABC123DEF").format_tag_key(), keys), name
             assert not fnmatchcase("team", keys), name
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from quorumshift.config.checks import MOST_CHARACTERS, OwnCheck
+from quorumshift.config.checks import MAX_CHECKS_CHARACTERS, OwnCheck
 from quorumshift.config.settings import Settings, measure_environment
 from quorumshift.function_specs import FUNCTIONS
 from tests.infra.deployment.test_functions import functions, role
@@ -58,7 +58,7 @@ def test_the_functions_know_the_checks() -> None:
 
 
 def test_there_is_room_for_as_many_checks_as_are_allowed(snaketron: Template) -> None:
-    long = OwnCheck("n" * 40, holds="h" * (MOST_CHARACTERS // 5 - 16), metrics={"a": "b"})
+    long = OwnCheck("n" * 40, holds="h" * (MAX_CHECKS_CHARACTERS // 5 - 16), metrics={"a": "b"})
     group = f"targetgroup/{'g' * 32}/{'0' * 16}"
     known = Settings.read(variables(snaketron))
     most = replace(

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from quorumshift.names import Names
-from quorumshift.states import DEPLOY, HANDOVER, tasks
+from quorumshift.states import DEPLOY, HANDOVER, list_function_names
 from tests.infra.template import Template
 from tests.synthesized import ROOT
 from tests.workflows.interpreter import type_of
@@ -17,8 +17,8 @@ from tests.workflows.interpreter import type_of
 GOLDEN = ROOT / "workflows" / "golden"
 NAMES = Names("sample")
 MACHINES = {
-    "sample-deploy": (tasks(DEPLOY), "deploy.asl.json"),
-    "sample-handover": (tasks(HANDOVER), "handover.asl.json"),
+    "sample-deploy": (list_function_names(DEPLOY), "deploy.asl.json"),
+    "sample-handover": (list_function_names(HANDOVER), "handover.asl.json"),
 }
 
 

@@ -6,7 +6,7 @@ import json
 import re
 from urllib.parse import unquote
 
-from quorumshift.cli.main import parser
+from quorumshift.cli.main import build_parser
 from quorumshift.config.settings import evidence_group
 from tests.infra.template import Template
 
@@ -44,7 +44,7 @@ def test_the_commands_on_the_dashboard_exist(template: Template) -> None:
         commands = [" ".join(each.split()) for each in re.findall(r"`(quorumshift [^`]+)`", text)]
         assert commands, text
         for command in commands:
-            assert parser().parse_args(command.split()[1:])
+            assert build_parser().parse_args(command.split()[1:])
     group = re.search(r"#logsV2:log-groups/log-group/(\S+)\)", texts[0])
     assert group
     assert unquote(unquote(group[1].replace("$", "%"))) == evidence_group("sample")

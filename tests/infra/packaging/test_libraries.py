@@ -74,14 +74,14 @@ def test_the_list_follows_the_lock() -> None:
     quiet = ("--no-header", "--no-annotate", "--quiet", "--offline", "--project", str(ROOT))
     uv = Path(sys.executable).with_name("uv")
     said = subprocess.run([uv, *export, *quiet], check=True, capture_output=True, text=True)
-    listed = libraries.WANTED.read_text(encoding="utf-8").split("\n", 1)[1]
+    listed = libraries.REQUIREMENTS_FILE.read_text(encoding="utf-8").split("\n", 1)[1]
     assert listed == said.stdout, "run `make libraries`"
 
 
 def test_the_listed_libraries_are_installed_for_lambda(checkout: Path, tmp_path: Path) -> None:
-    libraries.build(checkout, tmp_path / "layer")
+    libraries.build_layer(checkout, tmp_path / "layer")
     (install,) = [json.loads(line) for line in (checkout / "calls").read_text().splitlines()]
-    assert option(install, "--requirements") == str(libraries.WANTED)
+    assert option(install, "--requirements") == str(libraries.REQUIREMENTS_FILE)
     assert option(install, "--python-version") == "3.12"
     assert option(install, "--python-platform") == "aarch64-manylinux2014"
     assert option(install, "--only-binary") == ":all:"
@@ -89,7 +89,7 @@ def test_the_listed_libraries_are_installed_for_lambda(checkout: Path, tmp_path:
 
 
 def test_each_processor_gets_its_own_wheels(checkout: Path, tmp_path: Path) -> None:
-    libraries.build(checkout, tmp_path / "layer", "x86_64")
+    libraries.build_layer(checkout, tmp_path / "layer", "x86_64")
     install = json.loads((checkout / "calls").read_text().splitlines()[-1])
     assert option(install, "--python-platform") == "x86_64-manylinux2014"
 
@@ -99,7 +99,7 @@ def option(command: list[str], name: str) -> str:
 
 
 def test_files_that_differ_between_machines_are_left_out(checkout: Path, tmp_path: Path) -> None:
-    layer = libraries.build(checkout, tmp_path / "layer")
+    layer = libraries.build_layer(checkout, tmp_path / "layer")
     files = [file for file in layer.rglob("*") if file.is_file()]
     assert {file.relative_to(layer).as_posix() for file in files} == {
         "python/one.py",
@@ -113,7 +113,7 @@ def test_files_that_differ_between_machines_are_left_out(checkout: Path, tmp_pat
 
 def test_a_uv_that_fails_is_quoted(tmp_path: Path) -> None:
     with pytest.raises(libraries.CannotBuild, match=r"uv pip install` exited with status 3"):
-        libraries.build(with_uv(tmp_path, 3), tmp_path / "layer")
+        libraries.build_layer(with_uv(tmp_path, 3), tmp_path / "layer")
     assert not (tmp_path / "layer").exists()
 
 
@@ -125,7 +125,7 @@ def test_without_uv_the_error_says_how_to_get_it(
     with pytest.raises(
         libraries.CannotBuild, match="`make synth`, which downloads uv, or use --libraries"
     ):
-        libraries.build(tmp_path, tmp_path / "layer")
+        libraries.build_layer(tmp_path, tmp_path / "layer")
 
 
 def test_a_folder_given_by_hand_must_look_like_a_layer(

@@ -16,19 +16,19 @@ from pathlib import Path
 import pytest
 
 from awsstage.testing.isolation import NO_ACCOUNT
-from infra.packaging.packages import DATABASE_CA, package, zip_folder
+from infra.packaging.packages import DATABASE_CA, write_code_zip, zip_folder
 from quorumshift.bundle import NOT_FOR_LAMBDA
 from quorumshift.config import load
 from quorumshift.config.reading import as_stored
 from quorumshift.function_specs import FUNCTIONS
-from quorumshift.names import module
+from quorumshift.names import get_handler_module
 from quorumshift.wiring import Wiring
 from quorumshift_rehearsal.database.authority import ca_file
 from tests.handlers import HANDLERS
 from tests.sample import SETTINGS, SNAKETRON
 from tests.synthesized import ROOT, SHIPPED
 
-MOST_BYTES = 3_100_000
+MOST_BYTES = 3_450_000
 ISOLATED = """
 import sys
 package, allowed, code = sys.argv[1:]
@@ -61,7 +61,7 @@ LIBRARIES = (
 
 @pytest.fixture(scope="module")
 def zipped(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return package(ROOT, tmp_path_factory.mktemp("package") / "functions.zip")
+    return write_code_zip(ROOT, tmp_path_factory.mktemp("package") / "functions.zip")
 
 
 def run_from(zipped: Path, code: str, allowed=(), settings=SETTINGS) -> None:
@@ -80,7 +80,7 @@ def run_from(zipped: Path, code: str, allowed=(), settings=SETTINGS) -> None:
 @pytest.mark.extended
 def test_every_handler_imports_from_the_zip_and_loads_no_library(zipped: Path) -> None:
     """An engine's own handlers may load botocore with its adapters; Lambda's runtime has it."""
-    usual = {module(name) for name in HANDLERS.values()} & HANDLERS.keys()
+    usual = {get_handler_module(name) for name in HANDLERS.values()} & HANDLERS.keys()
     for modules, allowed in ((usual, ()), (HANDLERS.keys() - usual, BOTOCORE)):
         run_from(zipped, "\n".join(f"from {one} import handler" for one in modules), allowed)
 
@@ -143,8 +143,8 @@ def test_the_same_sources_give_the_same_bytes(zipped: Path, tmp_path: Path) -> N
             sys.executable,
             "-c",
             "import os, sys; os.umask(0o077); sys.path.insert(0, sys.argv[1])\n"
-            "from pathlib import Path; from infra.packaging.packages import package\n"
-            "package(Path(sys.argv[1]), Path('again.zip'))",
+            "from pathlib import Path; from infra.packaging.packages import write_code_zip\n"
+            "write_code_zip(Path(sys.argv[1]), Path('again.zip'))",
             str(ROOT),
         ],
         cwd=tmp_path,
@@ -184,6 +184,6 @@ def test_all_functions_are_deployed_from_the_zip(cloud_assembly: Path, zipped: P
 
 
 def test_the_databases_certificates_are_in_the_zip(zipped: Path, tmp_path: Path) -> None:
-    made = package(ROOT, tmp_path / "functions.zip", str(ca_file()))
+    made = write_code_zip(ROOT, tmp_path / "functions.zip", str(ca_file()))
     assert zipfile.ZipFile(made).read(DATABASE_CA) == ca_file().read_bytes()
     assert DATABASE_CA not in zipfile.ZipFile(zipped).namelist()

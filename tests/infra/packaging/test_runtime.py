@@ -11,7 +11,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 
 from awsstage.testing.isolation import NO_ACCOUNT
-from infra.packaging.packages import package
+from infra.packaging.packages import write_code_zip
 from quorumshift.names import PING
 from tests.handlers import HANDLERS
 from tests.synthesized import ROOT
@@ -49,7 +49,7 @@ class RuntimeApi(BaseHTTPRequestHandler):
 def sandbox(tmp_path_factory):
     """A folder with the equivalents of Lambda's ``/var/task`` and ``/var/runtime``."""
     folder = tmp_path_factory.mktemp("lambda")
-    with zipfile.ZipFile(package(ROOT, folder / "functions.zip")) as archive:
+    with zipfile.ZipFile(write_code_zip(ROOT, folder / "functions.zip")) as archive:
         archive.extractall(folder / "task")
     (folder / "runtime").mkdir()
     for library in map(importlib.metadata.distribution, RUNTIME_LIBRARIES):

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from infra.permissions.actions import NETWORK_INTERFACES, TRACING
-from quorumshift.function_specs import READ_SECRET, action_of
+from quorumshift.function_specs import READ_SECRET, strip_grant_suffix
 from quorumshift.names import RECOVER
 from quorumshift.states import SAVE_SNAPSHOT
 from tests.sample import FUNCTIONS_OF
@@ -118,7 +118,7 @@ _CHANGES = (
 )
 """The keeper's actions that change something."""
 _SPECS = FUNCTIONS_OF["codedeploy"]
-_MAKES_ROOM = [action_of(one) for one in _SPECS["MakeRoom"].actions]
+_MAKES_ROOM = [strip_grant_suffix(one) for one in _SPECS["MakeRoom"].actions]
 _SAVES, _RECOVERS = _SPECS[SAVE_SNAPSHOT].actions, _SPECS[RECOVER].actions
 
 OWN: Mapping[str, Mapping[str, str]] = {
@@ -139,7 +139,9 @@ OWN: Mapping[str, Mapping[str, str]] = {
         "codedeploy:BatchGetDeployments": _IN_THE_WAY,
         "codedeploy:ListDeployments": _IN_THE_WAY,
     },
-    "RunPreDeploy": dict.fromkeys(map(action_of, _SPECS["RunPreDeploy"].actions), _PRE_DEPLOY),
+    "RunPreDeploy": dict.fromkeys(
+        map(strip_grant_suffix, _SPECS["RunPreDeploy"].actions), _PRE_DEPLOY
+    ),
     "ClaimService": {
         "codedeploy:BatchGetDeployments": _IN_THE_WAY,
         "states:DescribeExecution": "checks whether an owner without a deployment is still running",

@@ -11,7 +11,7 @@ from typing import Any
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import Event, EventType, Execution
 from quorumshift.report.web.page import PageModel
-from quorumshift.states import DEPLOY, HANDOVER, tasks
+from quorumshift.states import DEPLOY, HANDOVER, list_function_names
 from tests.crash.faults import read
 from tests.crash.recording import Invocation
 from tests.crash.world import World
@@ -43,8 +43,8 @@ def document(schedule: str = "") -> dict[str, Any]:
     """What the page shows when everything has ended."""
     execution, deploy, handover = deployment(schedule)
     story = PageModel(Policy())
-    story.take_all(deploy, handover)
-    return story.whole(execution, execution.started + 1000)
+    story.add_histories(deploy, handover)
+    return story.build_full_data(execution, execution.started + 1000)
 
 
 def turned_back() -> dict[str, Any]:
@@ -60,11 +60,11 @@ def replayed(schedule: str = "") -> Iterator[dict[str, Any]]:
     running, story = replace(execution, status="RUNNING", stopped=None), PageModel(Policy())
     for event in sorted((*deploy, *handover), key=lambda event: event.at):
         if event in handover:
-            story.take_handovers([event])
+            story.add_handover_events([event])
         else:
-            story.take(event)
-        yield story.more(running, event.at)
-    yield story.more(execution, execution.started)
+            story.add_event(event)
+        yield story.build_update(running, event.at)
+    yield story.build_update(execution, execution.started)
 
 
 def long_story(events: int) -> dict[str, Any]:
@@ -82,7 +82,9 @@ def long_story(events: int) -> dict[str, Any]:
 def _of_deploy(made: list[Invocation]) -> Iterator[Event]:
     document: dict[str, object] = {}
     names = {"PollDeployment": "observation", "CreateDeployment": "deployment"}
-    for number, one in enumerate(each for each in made if each.state in tasks(DEPLOY)):
+    for number, one in enumerate(
+        each for each in made if each.state in list_function_names(DEPLOY)
+    ):
         yield Event(2 * number, _began(one), EventType.ENTERED, one.state)
         if one.error is None and one.state in names:
             document = {**document, names[one.state]: one.value}
@@ -90,7 +92,9 @@ def _of_deploy(made: list[Invocation]) -> Iterator[Event]:
 
 
 def _of_handover(made: list[Invocation]) -> Iterator[Event]:
-    for number, one in enumerate(each for each in made if each.state in tasks(HANDOVER)):
+    for number, one in enumerate(
+        each for each in made if each.state in list_function_names(HANDOVER)
+    ):
         if one.error is None and one.state in RESULTS:
             document = {RESULTS[one.state]: one.value}
             yield Event(number, one.ended, EventType.LEFT, one.state, document)

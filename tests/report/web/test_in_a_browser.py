@@ -17,9 +17,9 @@ from quorumshift.cli.live_page import LivePage, WebView
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.approval import TRAFFIC, ApprovalPoint
 from quorumshift.names import Names
-from quorumshift.report.views import view_of
-from quorumshift.report.web.page import as_html
-from quorumshift.report.web.snapshots import STAGES_SAY
+from quorumshift.report.views import choose_view
+from quorumshift.report.web.page import render_html
+from quorumshift.report.web.snapshots import STAGE_CAPTIONS
 from tests.browser import CHROMIUM, MISSING, chromium
 from tests.engines.rolling.terminal import terminal
 from tests.engines.rolling.test_commands import APPROVALS, OF_BLUE_GREEN, rolled_back_after_a_node
@@ -64,7 +64,7 @@ def opened(page: Page, tmp_path: Path) -> Open:
     file = tmp_path / "page.html"
 
     def show(story: dict[str, Any], seconds: float | None = None) -> None:
-        file.write_text(as_html(story))
+        file.write_text(render_html(story))
         page.goto(file.as_uri() + ("" if seconds is None else f"#at={seconds}"))
 
     return show
@@ -107,7 +107,7 @@ def test_a_turn_is_marked_among_the_steps_and_on_the_time_strip(page: Page, open
 def test_a_screen_reader_tells_how_each_stage_stands(page: Page, opened: Open) -> None:
     opened(document())
     stages = page.locator("#stages").get_by_role("img", name="done").all()
-    assert len(stages) == len(STAGES_SAY)
+    assert len(stages) == len(STAGE_CAPTIONS)
 
 
 def test_a_report_of_what_still_ran_ends_when_it_was_written(page: Page, opened: Open) -> None:
@@ -229,15 +229,15 @@ def test_a_person_approves(page: Page) -> None:
     service: Any = SimpleNamespace(
         configuration=configuration,
         names=Names("sample"),
-        handover_histories=SimpleNamespace(news=lambda _: []),
+        handover_histories=SimpleNamespace(read_new_events=lambda _: []),
         deployments=SimpleNamespace(active=lambda: which[-1]),
         approver=SimpleNamespace(decide=decide),
     )
     with contextlib.closing(WebView(service, running)) as view:
         for event in deploy:
-            view.model.take(event)
+            view.model.add_event(event)
             view.show(running)
-            if view_of(view.model.document).waits_for_approval():
+            if choose_view(view.model.document).find_pending_approval():
                 break
         which.append(str(view.model.document["deployment"]["id"]))
         page.goto(view.url)

@@ -14,7 +14,7 @@ import pytest
 
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.stop_records import build_preemption_record
-from quorumshift.report.web.page import PageModel, as_html, without_advice_to_report
+from quorumshift.report.web.page import PageModel, remove_report_advice, render_html
 from quorumshift.report.web.sharing import shared
 from tests.pages.playground import playground
 from tests.report.web.histories import deployment, document
@@ -27,13 +27,13 @@ def test_who_begins_to_watch_late_sees_the_same() -> None:
     execution, deploy, handover = deployment()
     late, there = PageModel(Policy()), PageModel(Policy())
     for event in deploy:
-        late.take(event)
-    late.take_handovers(handover)
-    frames = late.whole(execution, 0.0)["frames"]
+        late.add_event(event)
+    late.add_handover_events(handover)
+    frames = late.build_full_data(execution, 0.0)["frames"]
     seen: list[Any] = []
     for event in sorted((*deploy, *handover), key=lambda event: event.at):
-        (there.take_handovers([event]) if event in handover else there.take(event))
-        seen += there.more(execution, 0.0)["frames"]
+        (there.add_handover_events([event]) if event in handover else there.add_event(event))
+        seen += there.build_update(execution, 0.0)["frames"]
     assert frames == seen
     assert len({frame["at"] for frame in frames}) > 30
 
@@ -85,11 +85,11 @@ def test_a_report_names_its_guard_and_does_not_advise_itself(tmp_path: Path, opt
 
 def test_a_report_keeps_the_advice_of_another_command() -> None:
     story = {**document(), "next": "quorumshift rollback"}
-    assert without_advice_to_report(story) == story
+    assert remove_report_advice(story) == story
 
 
 def test_one_file_holds_everything() -> None:
-    page = as_html(document())
+    page = render_html(document())
     parts = Parts(page)
     assert parts.links == []
     assert len(page) < 150_000
@@ -97,7 +97,7 @@ def test_one_file_holds_everything() -> None:
 
 
 def test_only_its_own_style_and_script_may_run() -> None:
-    parts = Parts(as_html(document()))
+    parts = Parts(render_html(document()))
     for kind in ("style", "script"):
         (text,) = (text for name, text in parts.texts if name == kind)
         digest = base64.b64encode(hashlib.sha256(text.encode()).digest()).decode()
@@ -107,7 +107,7 @@ def test_only_its_own_style_and_script_may_run() -> None:
 
 def test_what_others_wrote_stays_data() -> None:
     told = {**document(), "cause": HOSTILE}
-    parts = Parts(as_html(told))
+    parts = Parts(render_html(told))
     (data,) = (text for kind, text in parts.texts if kind.endswith("json"))
     assert json.loads(data)["cause"] == HOSTILE
     assert len(parts.texts) == 3

@@ -14,7 +14,7 @@ from quorumshift.domain.messages.execution import Event, EventType
 from quorumshift.domain.serialization import to_json
 from quorumshift.engines.ecs import deployments as reading
 from quorumshift.names import HOOKS
-from quorumshift.report.web.snapshots import STAGES_SAY, SnapshotSeries
+from quorumshift.report.web.snapshots import STAGE_CAPTIONS, SnapshotSeries
 from tests.report.recorded import NAMES, recording
 from tests.report.web.histories import deployment, document, turned_back
 
@@ -29,7 +29,7 @@ def frames() -> list[dict[str, Any]]:
     _, deploy, handover = deployment()
     film = SnapshotSeries(Policy())
     for event in sorted((*deploy, *handover), key=lambda event: event.at):
-        (film.take_handover if event in handover else film.take)(event)
+        (film.add_handover_event if event in handover else film.add_event)(event)
     return whole(film)
 
 
@@ -88,7 +88,7 @@ def test_a_frame_holds_only_what_has_changed() -> None:
     _, deploy, _ = deployment()
     film = SnapshotSeries(Policy())
     for event in (*deploy, *deploy[-1:]):
-        film.take(event)
+        film.add_event(event)
     shown = whole(film)
     for before, frame in zip(shown, film.frames[1:], strict=False):
         assert all(before.get(key) != new for key, new in frame.items() if key != "at")
@@ -98,7 +98,7 @@ def test_the_path_is_told_again_only_if_the_plan_changes() -> None:
     _, _, handover = deployment()
     film = SnapshotSeries(Policy())
     for event in handover:
-        film.take_handover(event)
+        film.add_handover_event(event)
     told = [frame["steps"] for frame in film.frames if "steps" in frame]
     assert all(before != after for before, after in pairwise(told))
     assert len(told) < len(told[0]) / 2
@@ -121,11 +121,11 @@ def overtaken(state: str) -> SnapshotSeries:
     film, begun = SnapshotSeries(Policy()), handover[0].at
     early = [event for event in deploy if event.at < begun]
     for event in early:
-        film.take(event)
+        film.add_event(event)
     for event in handover:
-        film.take_handover(event)
-    film.take_handover(Event(999, handover[-1].at, EventType.ENDED))
-    film.take(replace(early[-1], state=state, at=handover[-1].at + 1))
+        film.add_handover_event(event)
+    film.add_handover_event(Event(999, handover[-1].at, EventType.ENDED))
+    film.add_event(replace(early[-1], state=state, at=handover[-1].at + 1))
     return film
 
 
@@ -133,7 +133,7 @@ def test_a_rollback_is_told() -> None:
     execution, deploy, _ = deployment("stop:deployment@66")
     film = SnapshotSeries(Policy())
     for event in deploy:
-        film.take(event)
+        film.add_event(event)
     assert execution.status == "FAILED"
     assert "Checks that the old Raft cluster is healthy" in str(film.frames)
 
@@ -143,11 +143,11 @@ def test_what_was_stopped_does_not_seem_to_go_on(name: str) -> None:
     """Until the first look at the rollback, its stages are as they were."""
     film = SnapshotSeries(Policy())
     for event in filter(None, map(read_event, recording(name)["events"])):
-        film.take(event)
+        film.add_event(event)
     says = [str(frame["says"]) for frame in film.frames if "says" in frame]
     stopped = next(at for at, text in enumerate(says) if text.startswith("Stops the deployment"))
     assert says[stopped + 1] == "The deployment is being rolled back"
-    assert set(says[stopped:]).isdisjoint(STAGES_SAY.values())
+    assert set(says[stopped:]).isdisjoint(STAGE_CAPTIONS.values())
 
 
 @pytest.mark.parametrize("name", NAMES)
@@ -157,8 +157,8 @@ def test_every_stage_has_its_words(name: str) -> None:
         for event in recording(name)["events"]
         for stage in _stages(event.get("stateExitedEventDetails", {}).get("output", "{}"))
     }
-    assert stages <= STAGES_SAY.keys()
-    assert set(HOOKS) <= STAGES_SAY.keys()
+    assert stages <= STAGE_CAPTIONS.keys()
+    assert set(HOOKS) <= STAGE_CAPTIONS.keys()
 
 
 def _stages(output: str) -> list[dict[str, Any]]:
@@ -172,7 +172,7 @@ def test_votes_that_wait_for_metrics_are_not_said_to_move() -> None:
     last = {"stages": [{"name": "AfterAllowTraffic", "status": "running"}]}
     seen = {"observation": {"rollout": last, "analysis": {"waits": "waiting for data"}}}
     film = SnapshotSeries(Policy())
-    film.take(Event(1, 0.0, EventType.LEFT, "PollDeployment", seen))
+    film.add_event(Event(1, 0.0, EventType.LEFT, "PollDeployment", seen))
     assert (
         film.frames[-1]["says"]
         == "Green has all the traffic. Checking its metrics before the handover"
@@ -187,7 +187,7 @@ def test_a_stop_that_was_refused_is_no_rollback() -> None:
         "rollback": {"reason": "blue is ending"},
     }
     film = SnapshotSeries(Policy())
-    film.take(Event(1, 0.0, EventType.LEFT, "PollRollback", refused))
+    film.add_event(Event(1, 0.0, EventType.LEFT, "PollRollback", refused))
     assert film.frames[-1]["says"].startswith("The deployment can no longer be stopped")
 
 
@@ -200,8 +200,8 @@ def test_a_rollback_that_ecs_began_is_told() -> None:
     }
     followed = {**stopped, "rollback": {"reason": "the votes are being handed back to blue"}}
     film = SnapshotSeries(Policy())
-    film.take(Event(1, 0.0, EventType.LEFT, "StopDeployment", stopped))
-    film.take(Event(2, 1.0, EventType.LEFT, "PollRollback", followed))
+    film.add_event(Event(1, 0.0, EventType.LEFT, "StopDeployment", stopped))
+    film.add_event(Event(2, 1.0, EventType.LEFT, "PollRollback", followed))
     assert [frame["says"] for frame in film.frames] == [
         "The deployment is being rolled back",
         "Rolling back: the votes are being handed back to blue",
@@ -225,5 +225,5 @@ def test_votes_are_not_said_to_move_while_green_is_only_watched(green: str, says
     ]
     seen = {"observation": {"rollout": last, "cluster": {"nodes": known}}}
     film = SnapshotSeries(Policy())
-    film.take(Event(1, 0.0, EventType.LEFT, "PollDeployment", seen))
+    film.add_event(Event(1, 0.0, EventType.LEFT, "PollDeployment", seen))
     assert film.frames[-1]["says"] == says

@@ -18,8 +18,8 @@ HERE = "127.0.0.1"
 
 
 def verdicts(container, serving=None):
-    found = CONSUL.judge_container(container, serving or container)
-    return ["refused" if one.refuses else "unsure" for one in found if one.fix]
+    found = CONSUL.check_container(container, serving or container)
+    return ["refused" if one.blocks_deployment else "unsure" for one in found if one.fix]
 
 
 @pytest.mark.parametrize(

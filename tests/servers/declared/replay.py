@@ -20,9 +20,9 @@ from quorumshift.adapters.access import Access
 from quorumshift.adopt import presets
 from quorumshift.doctor.sidecars import Sidecars
 from quorumshift.servers.declared import KIND
-from quorumshift.servers.declared.config import QUESTIONS, VALUES, Declaration
-from quorumshift.servers.declared.control import Answer, DeclaredNodes
-from quorumshift.servers.declared.doctor import recipe_of
+from quorumshift.servers.declared.config import CHECK_KEYS, QUERY_KEYS, Declaration
+from quorumshift.servers.declared.control import CallResult, DeclaredNodes
+from quorumshift.servers.declared.doctor import load_sidecar_recipe
 from quorumshift.servers.declared.http_checks import HttpCheck
 
 RESPONSES = Path(__file__).parents[2] / "testdata/presets"
@@ -64,13 +64,13 @@ class ReplayedNodes(DeclaredNodes):
         super().__init__(table, 0, Access(), KIND.full_capabilities)
         self._responses = responses
 
-    def _call(self, method, address, path, body=None):
+    def _send_http(self, method, address, path, body=None):
         responses = self._responses
         if address != NODE:
             responses = responses_in(self.table.server, "healthy")
         status, text = responses[path]
         return (
-            Answer(False, f"{path} returned {status}", fails=status >= 300),
+            CallResult(False, f"{path} returned {status}", has_error_status=status >= 300),
             status,
             text.encode(),
         )
@@ -90,13 +90,13 @@ class Check:
 
     @property
     def question(self):
-        return (HttpCheck.of_value if self.key in VALUES else HttpCheck.parse)(self.text)
+        return (HttpCheck.parse_query if self.key in QUERY_KEYS else HttpCheck.parse)(self.text)
 
     def ask(self, responses):
         """Return the result of an HTTP check."""
         table = replace(declaration_of(self.preset), **{self.key: self.text})
         nodes = ReplayedNodes(table, responses)
-        return (nodes.read if self.key in VALUES else nodes.ask)(self.key, NODE)
+        return (nodes.run_query if self.key in QUERY_KEYS else nodes.run_checks)(self.key, NODE)
 
     def passes(self, responses, folder):
         if self.is_sidecar:
@@ -104,12 +104,14 @@ class Check:
         if self.key == "members":
             nodes = ReplayedNodes(Declaration(server=self.preset, members=self.text), responses)
             return not nodes.observe([NODE, *PEERS]).reports[NODE].unhealthy_reason
-        return self.ask(responses).yes
+        return self.ask(responses).passed
 
 
 @functools.cache
 def declaration_of(preset, *, empty_disks=False):
-    keys = tomllib.loads(presets.text(preset, "db", empty_disks=empty_disks))["raft"]["declared"]
+    keys = tomllib.loads(presets.render_tables(preset, "db", empty_disks=empty_disks))["raft"][
+        "declared"
+    ]
     lists = {key: "\n".join(value) for key, value in keys.items() if isinstance(value, list)}
     return Declaration(**keys | lists)
 
@@ -117,11 +119,11 @@ def declaration_of(preset, *, empty_disks=False):
 def list_checks():
     """Return every check of every preset, with and without volumes."""
     checks = []
-    for preset in presets.names():
+    for preset in presets.list_names():
         for empty_disks in (False, True):
             table = declaration_of(preset, empty_disks=empty_disks)
             sidecars = (f"{question}_container" for question in table.containers)
-            for key in (*QUESTIONS, *VALUES, *sidecars):
+            for key in (*CHECK_KEYS, *QUERY_KEYS, *sidecars):
                 checks += [Check(preset, key, line) for line in getattr(table, key).splitlines()]
     return [*dict.fromkeys(checks)]
 
@@ -132,7 +134,9 @@ def sidecar_of(preset, name):
     server = SimpleNamespace(name="app", environment={}, secrets={})
     described = {"containerDefinitions": [{"name": "app"}]}
     definition = SimpleNamespace(described=described, network_mode="awsvpc")
-    return Sidecars(recipe_of(preset), raft, 3, definition, server).container(name, name)
+    return Sidecars(load_sidecar_recipe(preset), raft, 3, definition, server).build_container(
+        name, name
+    )
 
 
 def run_sidecar(container, responses, folder):

@@ -16,7 +16,7 @@ from quorumshift.selftest import program
 from quorumshift.servers.declared import KIND
 from quorumshift.servers.declared.config import Declaration
 from quorumshift.servers.declared.control import DeclaredNodes
-from quorumshift.servers.declared.upgrades import ONE_WAY
+from quorumshift.servers.declared.upgrades import IRREVERSIBLE_UPGRADES
 from tests.cli.test_adoption import run
 from tests.engines.rolling.test_adoption import NODES, failed, file
 from tests.servers.declared.test_presets import ALL, one_service, running
@@ -172,14 +172,16 @@ def test_the_key_for_the_leader_is_stored_only_if_it_is_used(file, image, is_sto
 )
 def test_which_upgrades_go_one_way(server, before, after, one_way):
     versions = (Version("", (Image("app", image),)) for image in (before, after))
-    assert ONE_WAY[server].covers(*versions) is one_way
+    assert IRREVERSIBLE_UPGRADES[server].covers(*versions) is one_way
 
 
 @pytest.mark.parametrize("version", program.Version)
 def test_the_check_of_the_selftest_is_drafted_as_ready(file, version):
-    node, _ = program.Program("shell", 0).definition("db", version)["containerDefinitions"]
+    node, _ = program.Program("shell", 0).build_task_definition("db", version)[
+        "containerDefinitions"
+    ]
     one_service(healthCheck=node["healthCheck"]).init(file, "main/db")
     assert load(file).raft.options.ready_container == "app"
     command = ["/bin/sh", "-c", node["healthCheck"]["command"][1]]
-    ran = subprocess.run(command, env={program.VARIABLE: version.value})
+    ran = subprocess.run(command, env={program.VERSION_VARIABLE: version.value})
     assert bool(ran.returncode) is (version is program.Version.BAD)

@@ -22,7 +22,7 @@ def read_members(samples):
 )
 def test_the_count_comes_from_the_named_metric(samples):
     answer = read_members(samples)
-    assert (answer.yes, answer.value) == (True, 3)
+    assert (answer.passed, answer.value) == (True, 3)
 
 
 @pytest.mark.parametrize(
@@ -37,5 +37,5 @@ def test_the_count_comes_from_the_named_metric(samples):
 )
 def test_a_missing_or_ambiguous_count_fails(samples, reason):
     answer = read_members(samples)
-    assert not answer.yes
+    assert not answer.passed
     assert reason in answer.text

@@ -21,7 +21,7 @@ from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.declared import KIND
 from quorumshift.servers.declared.config import Declaration
 from quorumshift.servers.declared.control import DeclaredNodes
-from quorumshift.servers.declared.members import strays
+from quorumshift.servers.declared.members import find_stray_nodes
 
 pytestmark = pytest.mark.extended
 
@@ -211,7 +211,7 @@ def test_spare_may_come_from_a_container_that_the_task_has(node, healthy, contai
     ],
 )
 def test_a_node_that_is_alone_or_elsewhere_is_named(answers, locked, outside):
-    assert "".join(sorted(strays(answers, locked))) == outside
+    assert "".join(sorted(find_stray_nodes(answers, locked))) == outside
 
 
 def test_a_token_may_have_a_header_of_its_own(node):
@@ -336,10 +336,10 @@ def test_patroni_spares_no_node_in_a_pause_or_while_a_candidate_lags(
     members = [{"name": "pg2", "role": "replica", "state": "streaming"} | replica]
     answer = {"patroni": {"name": "pg1"}, "members": members} | cluster
     node.otherwise = (200, JSON, json.dumps(answer))
-    preset = tomllib.loads(presets.text("patroni", "db"))["raft"]["declared"]
+    preset = tomllib.loads(presets.render_tables("patroni", "db"))["raft"]["declared"]
     nodes = client(node, id=preset["id"], spare="\n".join(preset["spare"]))
-    said = nodes.ask("spare", node.address)
-    assert said.yes == (not reason)
+    said = nodes.run_checks("spare", node.address)
+    assert said.passed == (not reason)
     assert said.usable is True
     assert reason in said.text
 

@@ -8,7 +8,7 @@ import pytest
 from quorumshift.adapters.aws.client import Client
 from quorumshift.cli.main import main
 from quorumshift.config import load
-from quorumshift.servers.declared.control import Answer, DeclaredNodes
+from quorumshift.servers.declared.control import CallResult, DeclaredNodes
 from tests.cli.accounts import REGION
 from tests.install.account import GuardedAccount
 from tests.pages.blocks import ROOT
@@ -58,8 +58,8 @@ def test_the_printed_replacement_notices_the_only_copy(file, output_of, command)
     assert FAILURE not in output_of("doctor")
     for situation, is_safe in (("healthy", True), ("only-copy", False)):
         nodes = ReplayedNodes(load(file).raft.options, responses_in("opensearch", situation))
-        assert nodes.ask("spare", NODE).yes is is_safe
-        assert nodes.ask("drained", NODE).yes is is_safe
+        assert nodes.run_checks("spare", NODE).passed is is_safe
+        assert nodes.run_checks("drained", NODE).passed is is_safe
 
 
 def test_an_edited_copy_is_recognized_and_keeps_its_own_checks(file, output_of):
@@ -79,9 +79,9 @@ def test_raft_check_fails_although_every_node_passes_the_broken_check(file, monk
     def respond(self, method, address, path, body=None):
         recorded = path.replace("filter_path=**", "filter_path=cluster_uuid,**")
         status, text = responses_in("opensearch", "healthy").get(recorded, (404, ""))
-        return Answer(False, path), status, text.encode()
+        return CallResult(False, path), status, text.encode()
 
-    monkeypatch.setattr(DeclaredNodes, "_call", respond)
+    monkeypatch.setattr(DeclaredNodes, "_send_http", respond)
     command = ["raft", "check", "--dialect", "declared", "--api", str(file), "127.0.0.1:9200"]
     assert main(command) == 4
     paste(capsys.readouterr().out, file)

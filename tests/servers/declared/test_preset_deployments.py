@@ -9,7 +9,7 @@ import pytest
 from quorumshift import registry
 from quorumshift.adopt import presets
 from quorumshift.config import load
-from quorumshift.servers.declared.control import Answer
+from quorumshift.servers.declared.control import CallResult
 from tests.crash.faults import read
 from tests.crash.rolling.declared import Nodes
 from tests.crash.rolling.judges import OLD
@@ -46,13 +46,13 @@ def zeebe(state):
 class ModelledNodes(Nodes):
     """Translates the simulated node's state into a server's responses. ``False`` becomes a 503."""
 
-    def _call(self, method, address, path, body=None):
+    def _send_http(self, method, address, path, body=None):
         answer, status, state = super()._call(method, address, path, body)
         if not status:
             return answer, status, state
         response = self._server.world.api(json.loads(state))[path.partition("?")[0]]
         status = 200 if response else 503
-        answer = Answer(False, f"GET {path} returned {status}", fails=not response)
+        answer = CallResult(False, f"GET {path} returned {status}", has_error_status=not response)
         content = response if isinstance(response, bytes) else json.dumps(response).encode()
         return answer, status, content
 
@@ -61,7 +61,9 @@ class Deployment(RollingWorld):
     """Another tool deploys the second of two ``images``."""
 
     def __init__(self, folder, api, shape, faults="", images=("acme/db:1", "acme/db:2")):
-        (file := folder / "quorumshift.toml").write_text(presets.whole_file(api.__name__, "db"))
+        (file := folder / "quorumshift.toml").write_text(
+            presets.render_example_file(api.__name__, "db")
+        )
         self.api, self._table = api, load(file).raft.options
         super().__init__(read(faults, KINDS), engine=f"rolling:{shape},declared,outside,lone")
         pinned = (f"{image}@sha256:{str(number) * 64}" for number, image in enumerate(images))

@@ -10,8 +10,8 @@ from quorumshift.adopt import presets
 from quorumshift.cli.main import main
 from quorumshift.config import load
 from quorumshift.config.reading import as_stored
-from quorumshift.servers.declared.control import Answer, DeclaredNodes
-from quorumshift.servers.declared.members import rival_leaders
+from quorumshift.servers.declared.control import CallResult, DeclaredNodes
+from quorumshift.servers.declared.members import find_rival_leaders
 from tests.engines.rolling.test_adoption import NODES, failed, file
 from tests.servers.declared.test_containers import printed
 from tests.servers.declared.test_presets import ALL, running
@@ -40,11 +40,11 @@ def doctor(account, file):
     return " ".join(check["seen"] for check in account.doctor(file).values())
 
 
-@pytest.mark.parametrize("name", sorted({*presets.names()} - {"patroni", "other"}))
+@pytest.mark.parametrize("name", sorted({*presets.list_names()} - {"patroni", "other"}))
 def test_init_and_doctor_say_what_is_not_checked(name, file, capsys):
     main(["init", "--server", name, "--config", str(file.with_name("new.toml"))])
     from_scratch = capsys.readouterr().err
-    account = running(f"{presets.signs(name)[0][0]}:1", 1)
+    account = running(f"{presets.read_signs(name)[0][0]}:1", 1)
     outputs = [*init_and_doctor(account, file)]
     if name != "kafka":  # `init --server kafka` chooses the built-in adapter
         outputs.append(from_scratch)
@@ -77,7 +77,7 @@ def test_a_file_without_a_new_key_only_gets_a_warning(name, key, file):
     ("locked", "distrusted"), [("a", "b"), ("b", "a"), ("ab", "ab"), ("", "ab")]
 )
 def test_of_two_leaders_only_a_single_locked_one_is_trusted(locked, distrusted):
-    assert [*rival_leaders(["a", "b"], [*locked])] == [*distrusted]
+    assert [*find_rival_leaders(["a", "b"], [*locked])] == [*distrusted]
 
 
 @pytest.mark.parametrize(("second_state", "is_split"), [(4, False), (1, True)])
@@ -86,10 +86,10 @@ def test_raft_check_finds_a_second_typesense_leader(
 ):
     def respond(self, method, address, path, body=None):
         state = 1 if address.startswith("127.0.0.1") else second_state
-        return Answer(False, path), 200, b'{"ok": true, "state": %d}' % state
+        return CallResult(False, path), 200, b'{"ok": true, "state": %d}' % state
 
-    monkeypatch.setattr(DeclaredNodes, "_call", respond)
-    file.write_text(presets.whole_file("typesense", "db"))
+    monkeypatch.setattr(DeclaredNodes, "_send_http", respond)
+    file.write_text(presets.render_example_file("typesense", "db"))
     nodes = ("127.0.0.1:8108", "127.0.0.2:8108")
     code = main(["raft", "check", "--dialect", "declared", "--api", str(file), *nodes])
     assert (code != 0) == is_split

@@ -33,7 +33,9 @@ def running(image, port):
     return account
 
 
-@pytest.mark.parametrize("name", [name for name in presets.names() if name not in registry.SERVERS])
+@pytest.mark.parametrize(
+    "name", [name for name in presets.list_names() if name not in registry.SERVERS]
+)
 def test_a_preset_loads_and_says_whether_it_has_run(name, file, capsys):
     assert main(["init", "--server", name, "--name", "db", "--config", str(file)]) == 0
     settings = Settings.unprovisioned(load(file))
@@ -150,9 +152,9 @@ def test_opensearch_moves_its_shards_away_if_no_volume_keeps_them(file, volume):
     assert ("exclude._id" in table.drain) == (not volume)
 
 
-@pytest.mark.parametrize("name", presets.names())
+@pytest.mark.parametrize("name", presets.list_names())
 def test_no_preset_of_today_is_outdated(name, file):
-    file.write_text(presets.whole_file(name, "db"))
+    file.write_text(presets.render_example_file(name, "db"))
     assert why_outdated(load(file).raft.options) == ""
 
 

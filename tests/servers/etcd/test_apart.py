@@ -12,8 +12,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorumshift.domain.cluster.health import health_of
-from quorumshift.domain.cluster.matching import combine
+from quorumshift.domain.cluster.health import evaluate_health
+from quorumshift.domain.cluster.matching import build_cluster_observation
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -26,7 +26,7 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.goal import goal_for
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.steps import PlanDecision
 from quorumshift.servers.etcd import KIND
 from quorumshift.servers.etcd.client import EtcdClient
@@ -63,7 +63,7 @@ class Told(EtcdNodes):
     def __repr__(self) -> str:
         return f"Told({list(self.nodes.values())}, {self.listed!r})"
 
-    def ask(self, address: str) -> EtcdStatus | UnreachableReason:
+    def fetch_status(self, address: str) -> EtcdStatus | UnreachableReason:
         node = self.nodes[address]
         if not node.answers:
             return UnreachableReason(f"{address}: no answer")
@@ -90,10 +90,10 @@ class Told(EtcdNodes):
             found.append(RaftMember("1@admitted", self.listed, RaftRole.LEARNER))
         return tuple(found)
 
-    def _members(
+    def _fetch_members(
         self, address: str, seconds: float, linearizable: bool
     ) -> tuple[RaftMember, ...] | None:
-        said = self.ask(address)
+        said = self.fetch_status(address)
         if isinstance(said, UnreachableReason) or (linearizable and said.report.leader is None):
             return None
         return self.members_of(said.cluster)
@@ -102,7 +102,7 @@ class Told(EtcdNodes):
 def look(told: Told) -> ClusterObservation:
     tasks = [Task(f"arn:{n.address}", n.address, n.colour, True) for n in told.nodes.values()]
     view = told.observe(list(told.nodes))
-    return combine(at=1.0, tasks=tasks, desired=3, view=view)
+    return build_cluster_observation(at=1.0, tasks=tasks, desired=3, view=view)
 
 
 def service_of(told: Told) -> set[str]:
@@ -146,7 +146,7 @@ def test_only_who_cannot_be_of_the_service_is_set_aside(told: Told) -> None:
     possible = service_of(told)
     if len(answering) > 1 and len(possible) != 1:
         assert seen.unknown, "on a doubt nothing is changed"
-        found = plan(seen, goal_for(seen, Colour.GREEN), KIND.capabilities(), Policy())
+        found = plan_handover(seen, goal_for(seen, Colour.GREEN), KIND.capabilities(), Policy())
         assert found.decision in (PlanDecision.WAIT, PlanDecision.BLOCKED)
         return
     apart = {node.address for node in seen.nodes if node.other_cluster}
@@ -157,7 +157,7 @@ def test_only_who_cannot_be_of_the_service_is_set_aside(told: Told) -> None:
     }
     for node in seen.nodes:
         assert not (node.other_cluster and node.report)
-    healthy = {node.address for node in health_of(seen, Policy()).healthy}
+    healthy = {node.address for node in evaluate_health(seen, Policy()).healthy}
     assert apart.isdisjoint(
         {*healthy, *_list_members_to_contact(seen, 0), *_list_members_to_contact(seen, 1)}
     )

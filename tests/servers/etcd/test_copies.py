@@ -93,7 +93,7 @@ def test_a_member_that_lost_writes_is_odd_with_and_without_load(etcd, capsys):
 
 
 def test_a_member_that_does_not_answer_is_never_taken_to_agree(etcd, monkeypatch):
-    monkeypatch.setattr(copies, "MOST_HASHED_BYTES", 0)
+    monkeypatch.setattr(copies, "MAX_HASHED_BYTES", 0)
     assert GRPC.compare(etcd.voters).what == "the number of keys at revision 1"
     gone = followers(etcd)[0]
     etcd.crash(gone)

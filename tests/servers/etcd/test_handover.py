@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from quorumshift.domain.cluster.health import Decision, termination_guard
+from quorumshift.domain.cluster.health import Decision, assess_termination
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.handover.iteration import next_iteration
@@ -26,7 +26,7 @@ def test_three_voters_handover_to_three_others(etcd: EtcdBench) -> None:
         handover.run()
         took = time.monotonic() - began
         seen = handover.observe()
-        verdict = termination_guard(seen, Colour.BLUE, handover.policy)
+        verdict = assess_termination(seen, Colour.BLUE, handover.policy)
         assert verdict.decision is Decision.PROCEED, verdict.sentence
         for address in etcd.voters:
             if etcd.running(address):

@@ -15,8 +15,8 @@ import pytest
 from awsstage.core.block import take_block
 from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.adapters.http import JsonResponse, post
-from quorumshift.domain.cluster.health import Decision, assess, termination_guard
-from quorumshift.domain.cluster.matching import combine
+from quorumshift.domain.cluster.health import Decision, assess_health, assess_termination
+from quorumshift.domain.cluster.matching import build_cluster_observation
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -28,7 +28,7 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.goal import goal_for
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.steps import PlanDecision
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
@@ -50,7 +50,7 @@ def one_etcd(folder: Path, **options: Any) -> Iterator[EtcdBench]:
 
 def joined(view: RaftView, *addresses: str) -> ClusterObservation:
     tasks = [Task(f"task/{at}", at, Colour.BLUE, ready=True) for at in addresses]
-    return combine(at=0, tasks=tasks, desired=len(tasks), view=view)
+    return build_cluster_observation(at=0, tasks=tasks, desired=len(tasks), view=view)
 
 
 def call(bench: EtcdBench, path: str, **body: object) -> JsonResponse:
@@ -79,7 +79,7 @@ def test_a_cluster_whose_space_is_used_up_is_no_healthy_one(tmp_path: Path) -> N
         seen = joined(bench.control.observe(bench.voters), *bench.voters)
 
     assert seen.membership is MemberListSource.CONFIRMED
-    for verdict in (assess(seen, POLICY), termination_guard(seen, Colour.GREEN, POLICY)):
+    for verdict in (assess_health(seen, POLICY), assess_termination(seen, Colour.GREEN, POLICY)):
         assert verdict.decision is Decision.ABORT
         assert "is rejecting some writes: alarm NOSPACE of member" in verdict.sentence
         assert "etcdctl alarm disarm" in verdict.sentence
@@ -106,8 +106,8 @@ def test_authentication_is_told_by_a_read_that_leaves_nothing_behind(tmp_path: P
     (limit,) = view.unsupported
     assert limit.startswith(f"etcd authentication is enabled on {bench.voters[0]},")
     seen = joined(view, *bench.voters)
-    assert assess(seen, POLICY).decision is Decision.ABORT
-    found = plan(seen, goal_for(seen, Colour.BLUE), bench.control.dialect, POLICY)
+    assert assess_health(seen, POLICY).decision is Decision.ABORT
+    found = plan_handover(seen, goal_for(seen, Colour.BLUE), bench.control.dialect, POLICY)
     assert (found.decision, found.reason) == (PlanDecision.BLOCKED, limit)
 
 
@@ -155,7 +155,7 @@ def test_a_listener_that_speaks_tls_alone_is_called_that(tmp_path: Path) -> None
     (limit,) = view.unsupported
     assert limit.startswith(f"TLS is required by {bench.voters[0]},")
     assert "raft.tls" in limit
-    assert assess(joined(view, *bench.voters), POLICY).decision is Decision.ABORT
+    assert assess_health(joined(view, *bench.voters), POLICY).decision is Decision.ABORT
 
 
 @pytest.mark.slow
@@ -166,7 +166,7 @@ def test_a_real_server_is_judged_by_the_version_that_it_tells(tmp_path: Path, gr
     with one_etcd(tmp_path / "etcd") as bench:
         until(bench, "a write", lambda: bench.write("ready", "yes", bench.voters[0]))
         view = EtcdRaft(EtcdClient(CLIENT, grpc=grpc), timeout=30).observe(bench.voters)
-    verdict = assess(joined(view, *bench.voters), POLICY)
+    verdict = assess_health(joined(view, *bench.voters), POLICY)
     if version.startswith("3.4."):
         assert (view.membership, verdict.decision) == (MemberListSource.LOCAL, Decision.ABORT)
         assert f"older than 3.5: {bench.voters[0]} ({version})" in verdict.sentence
@@ -207,7 +207,7 @@ def test_a_version_that_answers_from_memory_confirms_nothing(version: str) -> No
         assert view.membership is MemberListSource.LOCAL
         (limit,) = view.unsupported
         assert f"older than 3.5: {address} ({version or 'unknown version'})" in limit
-        assert assess(joined(view, address), POLICY).decision is Decision.ABORT
+        assert assess_health(joined(view, address), POLICY).decision is Decision.ABORT
 
 
 @pytest.mark.parametrize("version", ["3.5.0", "3.5.21", "3.6.0-rc.1", "3.10.1", "4.0.0"])
@@ -231,7 +231,7 @@ def test_what_a_status_says_is_wrong_is_read(errors: list[str], alarms: tuple[st
         got = view.reports[address].alarms
         assert len(got) == len(alarms)
         assert all(one.startswith(other) for one, other in zip(got, alarms, strict=True))
-        decision = assess(joined(view, address), POLICY).decision
+        decision = assess_health(joined(view, address), POLICY).decision
         assert decision is (Decision.ABORT if alarms else Decision.PROCEED)
 
 

@@ -18,8 +18,8 @@ import pytest
 from awsstage.core.block import Block, take_block
 from quorumshift.adapters.http import post
 from quorumshift.config.settings import Settings
-from quorumshift.domain.cluster.health import Decision, assess
-from quorumshift.domain.cluster.matching import combine
+from quorumshift.domain.cluster.health import Decision, assess_health
+from quorumshift.domain.cluster.matching import build_cluster_observation
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -274,7 +274,7 @@ def test_a_node_at_another_ones_address_speaks_for_itself(block: Block) -> None:
 
     assert view.reports[address].raft_id == "1"
     task = Task("task/1", address, Colour.BLUE, ready=True)
-    seen = combine(at=0, tasks=[task], desired=1, view=view)
+    seen = build_cluster_observation(at=0, tasks=[task], desired=1, view=view)
     assert [(n.address, n.role, n.task) for n in seen.nodes] == [
         (address, RaftRole.NON_MEMBER, "task/1"),
         (f"{address} (member 2)", RaftRole.VOTER, None),
@@ -293,11 +293,15 @@ def test_two_members_on_one_address_are_counted_twice(etcd: EtcdBench) -> None:
     tasks = [Task(f"task/{at}", at, Colour.BLUE, ready=True) for at in etcd.voters]
 
     def look() -> ClusterObservation:
-        return combine(at=0, tasks=tasks, desired=3, view=etcd.control.observe(etcd.voters))
+        return build_cluster_observation(
+            at=0, tasks=tasks, desired=3, view=etcd.control.observe(etcd.voters)
+        )
 
-    until(etcd, "all know of it", lambda: len(assess(look(), Policy()).evidence.unhealthy) == 1)
+    until(
+        etcd, "all know of it", lambda: len(assess_health(look(), Policy()).evidence.unhealthy) == 1
+    )
     seen = look()
-    verdict = assess(seen, Policy())
+    verdict = assess_health(seen, Policy())
     assert (len(verdict.evidence.voters), verdict.evidence.quorum) == (4, 3)
     assert [node.task for node in seen.voters].count(None) == 1
     assert f"have the same address, {etcd.voters[2]}" in verdict.sentence

@@ -8,7 +8,7 @@ import pytest
 from quorumshift.adapters.access import Access
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
-from quorumshift.servers.etcd.view import release
+from quorumshift.servers.etcd.view import parse_version
 from tests.servers.bench import until
 from tests.servers.etcd.cluster import CLIENT, EtcdBench, server_version
 from tests.servers.etcd.strangers import listening
@@ -48,7 +48,7 @@ def test_a_port_that_speaks_only_grpc_is_told_from_a_broken_one(
 def test_an_option_that_closes_the_gateway_is_named_and_grpc_works(
     tmp_path, option, value, secured
 ):
-    if "urls" in option and release(server_version()) < (3, 5, 8):
+    if "urls" in option and parse_version(server_version()) < (3, 5, 8):
         pytest.skip("this etcd lacks the option; `make etcds` has newer ones")
     with contextlib.closing(EtcdBench(tmp_path, 1, secured=secured, **{option: value})) as bench:
 

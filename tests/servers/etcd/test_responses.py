@@ -6,8 +6,8 @@ import pytest
 
 from quorumshift.adapters.http import JsonResponse
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.servers.etcd.control import is_done
-from quorumshift.servers.etcd.view import read_status
+from quorumshift.servers.etcd.control import is_change_confirmed
+from quorumshift.servers.etcd.view import parse_status
 
 VOTES = "can only promote a learner member"
 BEHIND = f"{VOTES} which is in sync with leader"
@@ -33,7 +33,9 @@ def test_the_text_tells_no_from_not_yet(
     status: int, text: str, error: type[Exception], advice: str
 ) -> None:
     with pytest.raises(error, match=advice):
-        is_done("change", (VOTES,), "a", JsonResponse(status, {"message": f"etcdserver: {text}"}))
+        is_change_confirmed(
+            "change", (VOTES,), "a", JsonResponse(status, {"message": f"etcdserver: {text}"})
+        )
 
 
 @pytest.mark.parametrize(
@@ -45,7 +47,7 @@ def test_the_text_tells_no_from_not_yet(
     ],
 )
 def test_a_node_that_cannot_tell_has_not_refused(status: int, text: str) -> None:
-    assert not is_done("change", (), "a", JsonResponse(status, {"message": text}))
+    assert not is_change_confirmed("change", (), "a", JsonResponse(status, {"message": text}))
 
 
 @pytest.mark.parametrize(
@@ -57,5 +59,5 @@ def test_a_node_that_cannot_tell_has_not_refused(status: int, text: str) -> None
     ],
 )
 def test_an_alarm_has_its_remedy(text: str) -> None:
-    status = read_status("a", {"header": {"member_id": "7"}, "errors": [text]}, None)
+    status = parse_status("a", {"header": {"member_id": "7"}, "errors": [text]}, None)
     assert "compact and defragment" in status.report.alarms[0]

@@ -28,7 +28,7 @@ from quorumshift.domain.errors import SnapshotFailed, Transient
 from quorumshift.ports.tasks import Roster
 from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.recovering import Snapshots
+from quorumshift.usecases.recovering import SnapshotSaver
 from tasks import save_snapshot
 from tests.adapters.aws.loopback import session
 from tests.servers.bench import until
@@ -160,7 +160,7 @@ def test_the_function_saves_what_the_leader_has(
     tasks = (Task(f"arn:{address}", address, Colour.BLUE, ready=True),)
     ecs: Any = SimpleNamespace(roster=lambda deployment: Roster(tasks, 1))
     observer = Observer(ecs, etcd.control, SystemClock(), POLICY)
-    snapshots = Snapshots(observer, SOURCE, SnapshotBucket(s3, BUCKET), POLICY)
+    snapshots = SnapshotSaver(observer, SOURCE, SnapshotBucket(s3, BUCKET), POLICY)
     monkeypatch.setattr(save_snapshot, "wiring", lambda: SimpleNamespace(snapshots=snapshots))
     event = {"execution": {"name": "release-42", "startTime": "2026-12-21T04:00:00.000Z"}}
     context = SimpleNamespace(get_remaining_time_in_millis=lambda: 90_000)

@@ -75,7 +75,7 @@ class Service:
     def describe(self, deployment: str) -> Deployment:
         return Deployment(deployment, self.progress)
 
-    def brief(self, deployment: str) -> Deployment:
+    def describe_briefly(self, deployment: str) -> Deployment:
         return self.describe(deployment)
 
     def active(self) -> str | None:

@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 
-from quorumshift.domain.cluster.health import Decision, termination_guard
+from quorumshift.domain.cluster.health import Decision, assess_termination
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.handover.steps import Step, StepKind
 from tests.servers.bench import until
@@ -55,7 +55,7 @@ def test_three_voters_handover_to_three_others(
     with writer.writing():
         handover.run()
         seen = handover.observe()
-        verdict = termination_guard(seen, Colour.BLUE, handover.policy)
+        verdict = assess_termination(seen, Colour.BLUE, handover.policy)
         assert verdict.decision is Decision.PROCEED, verdict.sentence
         for address in bench.voters:
             bench.crash(address)  # all of blue ends at once

@@ -10,8 +10,8 @@ import pytest
 
 from awsstage.core.block import take_block
 from quorumshift.adapters.access import Access, NodeCredentials
-from quorumshift.domain.cluster.health import Decision, assess
-from quorumshift.domain.cluster.matching import combine
+from quorumshift.domain.cluster.health import Decision, assess_health
+from quorumshift.domain.cluster.matching import build_cluster_observation
 from quorumshift.domain.cluster.observation import Colour, MemberListSource, RaftView, Task
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ChangeRefused
@@ -167,7 +167,9 @@ def test_several_groups_and_a_witness_are_refused(
     where = [one["address"] for one in members]
     view = HttpRaft(PORT, timeout=PATIENCE).observe(where)
     tasks = [Task(at, at, Colour.BLUE, ready=True) for at in where]
-    verdict = assess(combine(at=0, tasks=tasks, desired=3, view=view), Policy())
+    verdict = assess_health(
+        build_cluster_observation(at=0, tasks=tasks, desired=3, view=view), Policy()
+    )
     assert verdict.decision is decision
     assert said.format(last=where[-1]) in verdict.sentence
 

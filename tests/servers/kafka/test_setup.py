@@ -7,7 +7,7 @@ from quorumshift.cli.main import main
 from quorumshift.config import load
 from quorumshift.config.settings import Settings
 from quorumshift.doctor.checks import CheckState
-from quorumshift.domain.cluster.matching import combine
+from quorumshift.domain.cluster.matching import build_cluster_observation
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import InvalidConfiguration
@@ -145,15 +145,19 @@ def test_plan_names_fragile_topics_and_puts_the_active_controller_last_in_any_zo
         Quorum(1, 1, frozenset(zones), dict.fromkeys(zones, 0)),
         Metadata(frozenset(zones), [Partition("scratch", 0, (2,), (2,), 1, leader=2)]),
     )
-    seen = combine(at=0, tasks=tasks, desired=4, view=build_view(cluster, tasks))
+    seen = build_cluster_observation(at=0, tasks=tasks, desired=4, view=build_view(cluster, tasks))
     own = {n: frozenset({f"task/{n}"}) for n in zones}
     services = [
         ServiceTasks(name=f"node-{n}", desired=1, tasks=own[n], outdated=own[n], surges=False)
         for n in zones
     ]
-    plan = guard_plan.preview_nodes(seen, services, KIND.full_capabilities, Policy(), managed=False)
+    plan = guard_plan.preview_rolling_deployment(
+        seen, services, KIND.full_capabilities, Policy(), managed=False
+    )
     assert plan.order[-1].service == "node-1"
-    assert "scratch" in guard_plan.as_text(plan, "", guard_plan.rows_of(plan), 100)
+    assert "scratch" in guard_plan.format_rolling_plan(
+        plan, "", guard_plan.build_plan_node_rows(plan), 100
+    )
 
 
 @pytest.mark.slow

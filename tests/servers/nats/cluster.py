@@ -17,7 +17,7 @@ import pytest
 
 from awsstage.core.block import take_block
 from awsstage.core.processes import Spawner
-from quorumshift.adapters.access import Access, NodeCredentials, context
+from quorumshift.adapters.access import Access, NodeCredentials, build_tls_context
 from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.servers.nats.client import MOVE, REMOVE, STEP_DOWN, NatsClient
 from quorumshift.servers.nats.control import NatsRaft
@@ -225,7 +225,7 @@ class NatsBench:
         """What ``work`` returns for a JetStream context; ``None`` if it fails."""
 
         async def run():
-            tls = context(self.credentials("app")) if self.authority else None
+            tls = build_tls_context(self.credentials("app")) if self.authority else None
             connection = nats.NATS()
             try:
                 await connection.connect(

@@ -16,7 +16,7 @@ from tests.config.files import ROOT
 from tests.doctor.accounts import EXPECTED
 from tests.servers.nats.cluster import RIGHTS
 
-FILES = starter.files("nats", "orders")
+FILES = starter.build_files("nats", "orders")
 
 
 @pytest.fixture
@@ -58,5 +58,5 @@ def test_the_doctor_finds_the_traps_of_a_revision(file, health, command, fails):
     described = {"command": command.split(), "portMappings": [{"containerPort": 4222}]}
     definition = Definition("", (container,), "", "", "", {"containerDefinitions": [described]})
     checks, expected = Checklist("voters"), replace(EXPECTED, configuration=load(file))
-    check_containers.judge(checks, expected, {read_definition: QueryResult(definition)}, None)
+    check_containers.run(checks, expected, {read_definition: QueryResult(definition)}, None)
     assert [one.name for one in checks.group().checks if one.state is CheckState.FAIL] == fails

@@ -14,7 +14,7 @@ from quorumshift.domain.cluster.replica_consistency import Agreement
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.servers.nats.client import MOVE
 from quorumshift.servers.nats.copies import Samples
-from quorumshift.servers.nats.replies import Messages, Progress, Replica, Server
+from quorumshift.servers.nats.replies import ConsumerProgress, Messages, Replica, Server
 from tests.servers.bench import leader, until
 from tests.servers.nats.test_view import peer
 
@@ -32,7 +32,7 @@ def sampled(
         peers = tuple(peer(one, current=current or one != names[-1]) for one in names[1:])
         for name, one in zip(names, held, strict=True):
             copy = Replica("APP", "orders", "", wanted, "a", peers, False)
-            if isinstance(one, Progress):
+            if isinstance(one, ConsumerProgress):
                 copy = replace(copy, consumer="billing", progress=one, messages=Messages(first=11))
             elif one:
                 copy = replace(copy, messages=one)
@@ -51,7 +51,7 @@ def m(count, last=None, **more):
     return Messages(count, 1, count if last is None else last, **more)
 
 
-EMPTY, DONE = m(0), Progress(30, 30)
+EMPTY, DONE = m(0), ConsumerProgress(30, 30)
 
 
 @pytest.mark.parametrize(
@@ -94,9 +94,14 @@ EMPTY, DONE = m(0), Progress(30, 30)
             AGREE,
             "",
         ),
-        ([(DONE, DONE, Progress(30, 20))] * 2, {}, DIFFER, "c"),
-        ([(DONE, DONE, Progress())] * 2, {"version": (2, 10, 16)}, AGREE, ""),
-        ([(Progress(30, 10), Progress(30, 4), Progress(30, 4))], {}, AGREE, ""),
+        ([(DONE, DONE, ConsumerProgress(30, 20))] * 2, {}, DIFFER, "c"),
+        ([(DONE, DONE, ConsumerProgress())] * 2, {"version": (2, 10, 16)}, AGREE, ""),
+        (
+            [(ConsumerProgress(30, 10), ConsumerProgress(30, 4), ConsumerProgress(30, 4))],
+            {},
+            AGREE,
+            "",
+        ),
     ],
 )
 def test_samples_are_judged(rounds, more, agreement, odd):
@@ -106,7 +111,7 @@ def test_samples_are_judged(rounds, more, agreement, odd):
 
 def test_two_empty_copies_do_not_outvote_the_whole_one():
     samples = sampled(*[(EMPTY, EMPTY, m(50))] * 2)
-    assert not any(map(samples.comparison().spares, "abc"))
+    assert not any(map(samples.comparison().can_spare, "abc"))
     assert "Do not stop any node" in samples.comparison().sentence
     assert not any(map(samples.can_spare, "abc"))
 

@@ -7,15 +7,21 @@ import pytest
 
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.servers.nats.control import NatsRaft
-from quorumshift.servers.nats.placement import cannot_leave, next_moves, obstacles
-from quorumshift.servers.nats.replies import Messages, Progress, Replica, Room, Server
+from quorumshift.servers.nats.placement import choose_next_moves, find_obstacles, has_pinned_streams
+from quorumshift.servers.nats.replies import (
+    ConsumerProgress,
+    Messages,
+    Replica,
+    Server,
+    StorageUsage,
+)
 from tests.servers.bench import ids, persist, until
 from tests.servers.nats.cluster import ACCOUNTS
 from tests.servers.nats.test_view import LOG, ORDERS, peer
 
-ROOMY = {False: Room(1000, 0), True: Room(1000, 0)}
+ROOMY = {False: StorageUsage(1000, 0), True: StorageUsage(1000, 0)}
 BIG = replace(ORDERS, messages=Messages(count=1, size=600))
-BILLING = Replica("APP", "orders", "billing", 1, "a", (), False, progress=Progress(30, 30))
+BILLING = Replica("APP", "orders", "billing", 1, "a", (), False, progress=ConsumerProgress(30, 30))
 ZONES = {name: {"tags": {f"az:{name}"}, "unique_tag": "az"} for name in "abc"}
 OLD = {"version": (2, 10, 27)}
 
@@ -46,16 +52,20 @@ def cluster(held, **changes):
         ([ORDERS], {**ZONES, "d": {}}, "unique_tag"),
         ([BIG], {"d": {}}, ""),
         ([BIG, replace(BIG, stream="more")], {"d": {}}, "d has only 400 free"),
-        ([BIG], {"d": {"room": {False: Room(1000, 0, reserved=500)}}}, "max_file_store"),
-        ([replace(BIG, in_memory=True)], {"d": {"room": {True: Room(0, 0)}}}, "max_memory_store"),
+        ([BIG], {"d": {"room": {False: StorageUsage(1000, 0, reserved=500)}}}, "max_file_store"),
+        (
+            [replace(BIG, in_memory=True)],
+            {"d": {"room": {True: StorageUsage(0, 0)}}},
+            "max_memory_store",
+        ),
         ([replace(ORDERS, max_bytes=1001)], {"d": {}}, "needs 1,001 bytes"),
-        ([replace(LOG, messages=BIG.messages)], {"b": {"room": {False: Room(9, 0)}}}, ""),
-        ([replace(BIG, quota=Room(2000, 1800))], {"d": {}}, "account's max_file"),
+        ([replace(LOG, messages=BIG.messages)], {"b": {"room": {False: StorageUsage(9, 0)}}}, ""),
+        ([replace(BIG, quota=StorageUsage(2000, 1800))], {"d": {}}, "account's max_file"),
         ([replace(BIG, sealed=True)], {"d": {}}, ""),
         ([replace(BIG, sealed=True)], {"d": OLD}, "sealed"),
         ([ORDERS, BILLING], {"d": {}}, ""),
         ([ORDERS, BILLING], {"b": OLD, "d": {}}, "may lose the consumer's acknowledgements"),
-        ([ORDERS, replace(BILLING, progress=Progress())], {"d": OLD}, ""),
+        ([ORDERS, replace(BILLING, progress=ConsumerProgress())], {"d": OLD}, ""),
         ([ORDERS, replace(BILLING, progress=None)], {"d": OLD}, ""),
         ([replace(LOG, account="a.b")], {}, "a dot"),
     ],
@@ -63,22 +73,22 @@ def cluster(held, **changes):
 def test_a_move_needs_a_place_and_must_lose_nothing(held, changes, says):
     members = cluster(held, **changes)
     streams = [one for one in held if not one.consumer]
-    found = [" ".join(one) for one in obstacles(members[0], streams, members)]
+    found = [" ".join(one) for one in find_obstacles(members[0], streams, members)]
     assert says in found[0] if says else found == []
 
 
 @pytest.mark.parametrize(("zone", "stays"), [("a", False), ("b", True)])
 def test_only_the_server_in_the_new_one_s_zone_can_leave(zone, stays):
     members = cluster([ORDERS], **ZONES, d=ZONES[zone])
-    assert cannot_leave(members[0], members) is stays
+    assert has_pinned_streams(members[0], members) is stays
 
 
 def test_moves_under_way_count_against_the_batch_and_the_account():
     moving = replace(BIG, peers=tuple(map(peer, "bcd")))
-    assert next_moves([moving] * 4 + [LOG] * 20) == [LOG] * 6
-    limited = replace(BIG, quota=Room(9000, 7500))
-    assert next_moves([limited] * 3) == [limited] * 2
-    assert next_moves([moving, moving, limited, LOG]) == [LOG]
+    assert choose_next_moves([moving] * 4 + [LOG] * 20) == [LOG] * 6
+    limited = replace(BIG, quota=StorageUsage(9000, 7500))
+    assert choose_next_moves([limited] * 3) == [limited] * 2
+    assert choose_next_moves([moving, moving, limited, LOG]) == [LOG]
 
 
 @pytest.mark.slow

@@ -28,7 +28,7 @@ class Task:
     def __init__(self, folder, address, program):
         self.folder, self.address = folder, address
         folder.mkdir()
-        for name, content in starter.files("nats", "orders").items():
+        for name, content in starter.build_files("nats", "orders").items():
             (folder / name).write_bytes(content)
         (folder / "nats-server").symlink_to(program)
         metadata = json.dumps({"Networks": [{"IPv4Addresses": [address]}]})

@@ -8,15 +8,22 @@ from quorumshift.domain.cluster.data_loss import protect_data
 from quorumshift.domain.cluster.observation import Colour, MemberListSource, Task
 from quorumshift.domain.cluster.storage import Storage, StorageChange
 from quorumshift.servers.nats import KIND
-from quorumshift.servers.nats.replies import Peer, Progress, Replica, Room, Server, raft_id_of
-from quorumshift.servers.nats.view import view_of
+from quorumshift.servers.nats.replies import (
+    ConsumerProgress,
+    Peer,
+    Replica,
+    Server,
+    StorageUsage,
+    derive_raft_id,
+)
+from quorumshift.servers.nats.view import build_view
 from quorumshift.servers.statuses import UnreachableReason
 
 SILENT = UnreachableReason("no answer")
 
 
 def peer(name, **changes):
-    return replace(Peer(raft_id_of(name), name, True, False, 0.5, 0), **changes)
+    return replace(Peer(derive_raft_id(name), name, True, False, 0.5, 0), **changes)
 
 
 B, C = peer("b"), peer("c")
@@ -34,7 +41,7 @@ def view(*, managed=True, **changes):
         at, own = f"10.0.0.{number}", changes.get(name, {})
         if own is not None:
             answers[at] = own if own is SILENT else replace(usual, address=at, name=name, **own)
-    return view_of(answers, 250, managed=managed)
+    return build_view(answers, 250, managed=managed)
 
 
 def led(*peers, **changes):
@@ -93,7 +100,7 @@ def test_a_running_task_is_never_taken_for_a_non_member(third, answer, address, 
     assert says in seen.unknown[0] if says else seen.unknown == ()
 
 
-BILLING = replace(ORDERS, consumer="billing", wanted=1, peers=(), progress=Progress(30, 30))
+BILLING = replace(ORDERS, consumer="billing", wanted=1, peers=(), progress=ConsumerProgress(30, 30))
 
 
 @pytest.mark.parametrize(
@@ -117,7 +124,7 @@ def test_a_sole_copy_is_what_a_restart_would_lose(managed, held, temporary, lost
 
 @pytest.mark.parametrize(("full", "named"), [("c", ["10.0.0.3"]), ("bc", [])])
 def test_a_full_server_has_no_room_unless_most_are_full(full, named):
-    seen = view(**{name: {"room": {False: Room(100, 101)}} for name in full})
+    seen = view(**{name: {"room": {False: StorageUsage(100, 101)}} for name in full})
     assert [
         at for at, one in seen.reports.items() if "max_file_store" in one.no_space_reason
     ] == named
@@ -155,8 +162,8 @@ def test_what_waiting_cannot_mend_is_unsupported(changes, says):
 )
 def test_a_change_of_the_image_is_judged(old, new, volume, verdict):
     container = {"image": f"public.ecr.aws/docker/library/nats:{new}", "mountPoints": [{}] * volume}
-    found = KIND.judge_container(container, {"image": f"nats:{old}"})
-    said = ["refuses" if one.refuses else "warns" if one.fix else "ok" for one in found]
+    found = KIND.check_container(container, {"image": f"nats:{old}"})
+    said = ["refuses" if one.blocks_deployment else "warns" if one.fix else "ok" for one in found]
     assert (said or ["unknown"]) == [verdict]
 
 

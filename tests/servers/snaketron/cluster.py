@@ -26,7 +26,7 @@ from quorumshift.servers.snaketron.control import (
     TOO_MANY_LEARNERS,
     SnaketronRaft,
 )
-from quorumshift.servers.snaketron.view import Registered, Server
+from quorumshift.servers.snaketron.view import RegisteredServers, Server
 from tests.servers.memory_raft import MemoryBench
 from tests.servers.snaketron.nodes import RelayNodes
 
@@ -62,11 +62,11 @@ class RelayBench:
             self._serve(address)
         self.control = SnaketronRaft(self._nodes.port, registry=self)
 
-    def servers(self) -> Registered:
+    def servers(self) -> RegisteredServers:
         """The rows of nodes outside; the cluster in memory gives ids in this order."""
         first = len(self.voters) + 1
         rows = (Server(str(first + n), self.spare(n), "active") for n in range(SPARES))
-        return Registered(tuple(rows))
+        return RegisteredServers(tuple(rows))
 
     def spare(self, number: int) -> str:
         """The ``number``-th address outside."""

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.cluster.health import Decision, assess
-from quorumshift.domain.cluster.matching import combine
+from quorumshift.domain.cluster.health import Decision, assess_health
+from quorumshift.domain.cluster.matching import build_cluster_observation
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -44,7 +44,7 @@ def world() -> Iterator[World]:
 def joined(world: World, view: RaftView, *numbers: int) -> ClusterObservation:
     """What the domain sees, with a task for each number."""
     tasks = [Task(f"arn-{n}", world.at(n), Colour.BLUE, ready=True) for n in numbers]
-    return combine(at=0, tasks=tasks, desired=len(tasks), view=view)
+    return build_cluster_observation(at=0, tasks=tasks, desired=len(tasks), view=view)
 
 
 def test_a_cluster_of_the_extension_is_confirmed_by_its_leader(world: World) -> None:
@@ -226,7 +226,7 @@ def test_two_leaders_in_one_term_reach_the_domain(world: World, first: bool) -> 
         world.serve(4, Script(new("4", "4", world.members(4, 5, 6))))
     view = world.raft().observe([world.at(1), world.at(4)])
 
-    verdict = assess(joined(world, view, 1, 4), Policy(allow_inferred=True))
+    verdict = assess_health(joined(world, view, 1, 4), Policy(allow_inferred=True))
     assert verdict.decision is not Decision.PROCEED
     assert f"{world.at(4)} (node 4, term" in verdict.sentence or "2 nodes claim" in verdict.sentence
     assert {report.leader for report in view.reports.values()} == {"1", "4"}
@@ -271,7 +271,7 @@ def test_two_members_on_one_address_are_two_voters_and_a_doubt(world: World) -> 
     for number in (1, 2, 3):
         world.serve(number, Script(new(str(number), "1", listed)))
     seen = joined(world, world.raft().observe([world.at(n) for n in (1, 2, 3)]), 1, 2, 3)
-    verdict = assess(seen, Policy(tolerance=0))
+    verdict = assess_health(seen, Policy(tolerance=0))
     assert (len(verdict.evidence.voters), verdict.evidence.quorum) == (4, 3)
     assert verdict.decision is Decision.WAIT
     assert f"Members 3 and 9 have the same address, {world.at(3)}" in verdict.sentence
@@ -333,13 +333,13 @@ def test_nothing_rests_on_a_status_that_makes_no_sense(
 def test_the_silent_cost_one_deadline_however_many_and_however_silent(
     world: World, answering: Callable[..., None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    status, together = relay.status, threading.Barrier(5, timeout=TIMEOUT)
+    status, together = relay.fetch_status, threading.Barrier(5, timeout=TIMEOUT)
 
     def when_all_are_called(*call: Any) -> Any:
         together.wait()
         return status(*call)
 
-    monkeypatch.setattr(relay, "status", when_all_are_called)
+    monkeypatch.setattr(relay, "fetch_status", when_all_are_called)
     answering(world.at(1))
     world.serve(1, Script(new("1", "1", world.members(1, 2, 3, 4, 5))))
     for number in (2, 3):

@@ -11,7 +11,7 @@ from grpclib.exceptions import GRPCError
 from awsstage.core.block import take_block
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift.servers.snaketron.control import SnaketronRaft
-from quorumshift.servers.snaketron.view import Registered, Server
+from quorumshift.servers.snaketron.view import RegisteredServers, Server
 from tests.servers.snaketron.nodes import FIRST, RelayNodes, Script, member
 
 TIMEOUT = 10.0
@@ -30,12 +30,12 @@ class Rows:
     error: Exception | None = None
     reads: int = field(default=0)
 
-    def servers(self) -> Registered:
+    def servers(self) -> RegisteredServers:
         """Who is alive."""
         self.reads += 1
         if self.error is not None:
             raise self.error
-        return Registered(self.servers_, self.unknown)
+        return RegisteredServers(self.servers_, self.unknown)
 
 
 class World:

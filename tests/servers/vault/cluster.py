@@ -27,7 +27,7 @@ from tests.servers.bench import leader, persist, until
 
 OLD, NEW = "1.21.4", "2.0.1"
 TLS_NAME = "vault.example"
-POLICY = starter.files("vault", "vault")["policy.hcl"].decode()
+POLICY = starter.build_files("vault", "vault")["policy.hcl"].decode()
 
 
 def program(version=""):
@@ -120,10 +120,10 @@ class VaultBench:
         return VaultRaft(client, KIND.full_capabilities, managed=managed)
 
     def public(self, address, path, body=None):
-        return self.client().public(address, path, body, 30).body
+        return self.client().call_without_token(address, path, body, 30).body
 
     def admin(self, path, body=None):
-        return self.root.data(next(filter(self.is_active, self.voters)), path, body, 30)
+        return self.root.call_with_token(next(filter(self.is_active, self.voters)), path, body, 30)
 
     def token_with(self, policy, **more):
         name = f"policy-{abs(hash(policy))}"
@@ -204,14 +204,14 @@ class VaultBench:
 
     def write(self, key, value, via):
         try:
-            self.root.data(via, f"kv/{key}", {"value": value})
+            self.root.call_with_token(via, f"kv/{key}", {"value": value})
         except CallFailed:
             return False
         return True
 
     def read(self, key, via):
         with contextlib.suppress(CallFailed):
-            return self.root.data(via, f"kv/{key}")["value"]
+            return self.root.call_with_token(via, f"kv/{key}")["value"]
 
     def pause(self):
         time.sleep(0.1)

@@ -19,7 +19,7 @@ from quorumshift.domain.errors import InvalidConfiguration, Transient
 from quorumshift.servers.vault import KIND
 from quorumshift.servers.vault.client import RAFT, VaultClient
 from quorumshift.servers.vault.control import VaultRaft
-from quorumshift.servers.vault.view import Peer, Status, Survey, view_of
+from quorumshift.servers.vault.view import Peer, Status, Survey, build_view
 
 HERE, TOKEN = "127.0.0.1", "the-token"
 SEAL = {
@@ -161,7 +161,7 @@ def survey(*versions):
     ],
 )
 def test_which_static_members_are_unhealthy_for_their_version(versions, unhealthy):
-    view = view_of(survey(*versions.split()), managed=False)
+    view = build_view(survey(*versions.split()), managed=False)
     assert (
         "".join(one.raft_id for one in view.reports.values() if one.unhealthy_reason) == unhealthy
     )
@@ -171,14 +171,14 @@ def test_which_static_members_are_unhealthy_for_their_version(versions, unhealth
 def test_a_task_that_was_initialised_by_mistake_is_no_member():
     seen = survey("2.0.1", "2.0.1")
     own = replace(seen.statuses[0], address="10.0.0.9", node_id="9", cluster="separate cluster")
-    view = view_of(replace(seen, statuses=(*seen.statuses, own)), managed=True)
+    view = build_view(replace(seen, statuses=(*seen.statuses, own)), managed=True)
     assert (view.membership, [*view.other_cluster]) == (MemberListSource.CONFIRMED, [own.address])
 
 
 def test_a_node_that_knows_of_its_removal_is_named():
     seen = survey("2.0.1", "2.0.1")
     gone = Status("10.0.0.9", "9", "2.0.1", "raft", "awskms", True, True, True)
-    (named,) = view_of(replace(seen, statuses=(*seen.statuses, gone)), managed=True).warnings
+    (named,) = build_view(replace(seen, statuses=(*seen.statuses, gone)), managed=True).warnings
     assert named.startswith("10.0.0.9 was removed")
 
 
@@ -223,8 +223,10 @@ def checked(command):
     ],
 )
 def test_the_traps_of_a_container(container, seen, refuses):
-    found = list(KIND.judge_container(container, official("1.21.4")))
-    assert [(seen in one.seen, one.refuses) for one in found] == ([(True, refuses)] if seen else [])
+    found = list(KIND.check_container(container, official("1.21.4")))
+    assert [(seen in one.seen, one.blocks_deployment) for one in found] == (
+        [(True, refuses)] if seen else []
+    )
 
 
 @pytest.mark.parametrize(
@@ -240,7 +242,7 @@ def test_the_traps_of_a_container(container, seen, refuses):
 )
 def test_the_starter_loads_and_what_cannot_work_is_refused(tmp_path, overrides, why):
     file = tmp_path / starter.CONFIGURATION
-    file.write_bytes(starter.files("vault", "secrets")[starter.CONFIGURATION])
+    file.write_bytes(starter.build_files("vault", "secrets")[starter.CONFIGURATION])
     assert load(file).raft.options.role == "quorumshift"
     with pytest.raises(InvalidConfiguration, match=why):
         load(file, overrides=overrides)

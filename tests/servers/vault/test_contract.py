@@ -101,7 +101,9 @@ def test_a_list_that_was_never_committed_is_not_confirmed(bench):
     last = leader(before)
     bench.crash(one, two)
     with pytest.raises(CallFailed):
-        bench.root.data(last, f"{RAFT}/remove-peer", {"server_id": ids(before)[one]}, 0.1)
+        bench.root.call_with_token(
+            last, f"{RAFT}/remove-peer", {"server_id": ids(before)[one]}, 0.1
+        )
 
     view = control.observe(bench.voters)
     assert set(ids(view)) == {last, two}, "Vault lists the removal"

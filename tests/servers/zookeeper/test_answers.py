@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
 from quorumshift.servers.statuses import UnreachableReason
-from quorumshift.servers.zookeeper.nodes import Status, combine, read_ensemble
+from quorumshift.servers.zookeeper.nodes import Status, combine_answers, parse_ensemble
 from tests.servers.zookeeper.cluster import Ensemble
 
 SRVR = "Zookeeper version: {}-abc, built on 2024\nConnections: 1\nZxid: 0x100000002\nMode: {}\n"
@@ -57,10 +57,10 @@ def test_an_odd_server_confirms_nothing(tmp_path, srvr, session, unknown, unsupp
 )
 def test_a_member_list_that_cannot_be_used(text, why):
     with pytest.raises(ValueError, match=why):
-        read_ensemble(text)
+        parse_ensemble(text)
 
 
-LISTED = read_ensemble(
+LISTED = parse_ensemble(
     "server.1=0.0.0.0:2888:3888:participant;0.0.0.0:2181\n"
     "server.2=zk-2.internal:2888:3888:participant\n"
     "server.3=zk-3.internal:2888:3888|zk-3.other:2888:3888:participant;2181\n"
@@ -73,7 +73,7 @@ def status(number, mode, epoch=1):
 
 
 def view_of(*statuses):
-    return combine(
+    return combine_answers(
         {one.address: one for one in statuses} | {"10.0.0.9": UnreachableReason("down")}
     )[0]
 
@@ -102,4 +102,4 @@ def test_two_leaders_leave_the_list_in_doubt():
 @pytest.mark.parametrize(("static", "address"), [(True, "10.0.0.4"), (False, "fd00::4")])
 def test_only_a_static_server_is_where_it_answers_whatever_the_list_says(static, address):
     answers = {one.address: one for one in (status(1, "leader"), status(4, "observer"))}
-    assert combine(answers, static=static)[0].members[3].address == address
+    assert combine_answers(answers, static=static)[0].members[3].address == address

@@ -32,7 +32,9 @@ def container(image="zookeeper:3.8.4", health=(), **variables):
     ],
 )
 def test_the_traps_of_a_revision(new, seen, refuses):
-    found = [(seen in one.seen, one.refuses) for one in KIND.judge_container(new, container())]
+    found = [
+        (seen in one.seen, one.blocks_deployment) for one in KIND.check_container(new, container())
+    ]
     assert found == [(True, refuses)] * bool(seen)
 
 
@@ -53,7 +55,7 @@ def test_the_traps_of_a_revision(new, seen, refuses):
 )
 def test_a_file_that_cannot_work(tmp_path, old, new, why):
     file = tmp_path / starter.CONFIGURATION
-    text = starter.files("zookeeper", "zk")[file.name].decode()
+    text = starter.build_files("zookeeper", "zk")[file.name].decode()
     file.write_text(text)
     assert load(file).peer_ports == (2888, 3888)
     file.write_text(text.replace(old, new).replace("roll_back_others = true", ""))
@@ -63,7 +65,7 @@ def test_a_file_that_cannot_work(tmp_path, old, new, why):
 
 def test_the_functions_may_call_the_admin_server_only_for_snapshots(tmp_path):
     file = tmp_path / starter.CONFIGURATION
-    file.write_bytes(starter.files("zookeeper", "zk")[file.name])
+    file.write_bytes(starter.build_files("zookeeper", "zk")[file.name])
     saves = {"raft.snapshot_days": 1, "raft.secret": "zk", "raft.zookeeper.admin_port": 8081}
     assert (load(file).snapshot_ports, load(file, saves).snapshot_ports) == ((), (8081,))
 

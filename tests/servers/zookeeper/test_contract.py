@@ -63,7 +63,7 @@ def test_a_node_joins_as_an_observer_and_a_removed_one_serves_on_as_no_member(be
     old = next(one for one in via if one != leader(view))
     control.remove(ids(view)[old], via)
 
-    assert "Mode: follower" in bench.client.word(old, "srvr", Deadline(5))
+    assert "Mode: follower" in bench.client.run_command(old, "srvr", Deadline(5))
     after = control.observe([*via, new])
     assert standings(after) == dict.fromkeys({*via, new} - {old}, RaftRole.VOTER)
     assert after.reports[old].raft_id == ids(view)[old]
@@ -111,7 +111,7 @@ def test_an_uncommitted_list_is_not_confirmed_though_srvr_says_leader(bench):
 
     view = control.observe(bench.voters)
 
-    assert "Mode: leader" in bench.client.word(at, "srvr", Deadline(5))
+    assert "Mode: leader" in bench.client.run_command(at, "srvr", Deadline(5))
     assert (view.membership, view.members, view.reports) == (MemberListSource.UNKNOWN, (), {})
     assert f"{at} could not commit a test write" in view.unknown[0]
     with pytest.raises(Transient, match="No server confirmed"):

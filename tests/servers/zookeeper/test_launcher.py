@@ -17,7 +17,7 @@ from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.launcher.task import CA, CA_KEY, LaunchError
 from quorumshift.servers.zookeeper.client import ZooKeeperClient
 from quorumshift.servers.zookeeper.control import ZooKeeperRaft
-from quorumshift.servers.zookeeper.launcher.member import Listing, read_options
+from quorumshift.servers.zookeeper.launcher.member import MemberList, read_options
 from tests.launcher.tasks import PYTHON, Launchers
 from tests.rehearsal.fleet import control, until
 from tests.servers.bench import ids, leader
@@ -29,7 +29,7 @@ pytestmark = pytest.mark.extended
 class Tasks(Launchers):
     def __init__(self, directory):
         super().__init__(directory)
-        self.launcher.write_bytes(starter.launcher("zookeeper"))
+        self.launcher.write_bytes(starter.build_launcher("zookeeper"))
 
     def spawn(self, variables, log, directory):
         ports = {"QUORUMSHIFT_RAFT_PORT": str(PORT), "QUORUMSHIFT_PEER_PORT": "2888"}
@@ -144,5 +144,7 @@ def test_options_that_are_the_launchers_are_refused(arguments, environment, why)
 
 
 def test_only_an_observer_at_its_own_address_admits_a_task():
-    listing = Listing(1, {"1": "10.0.0.1:1:2:participant;2181", "2": "10.0.0.22:1:2:observer;2181"})
+    listing = MemberList(
+        1, {"1": "10.0.0.1:1:2:participant;2181", "2": "10.0.0.22:1:2:observer;2181"}
+    )
     assert [listing.admits(f"10.0.0.{last}") for last in (1, 2, 22)] == [False, False, True]

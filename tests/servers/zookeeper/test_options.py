@@ -57,5 +57,8 @@ def test_a_required_user_local_sessions_and_no_digest_work(tmp_path):
         until(bench, "all three", lambda: len(raft.observe(bench.voters).reports) == 3)
         assert leader(raft.observe(bench.voters))
         found = raft.compare(bench.voters)
-        assert (found.allows, found.what.startswith("the number of znodes")) == (True, True)
+        assert (found.allows_any_removal, found.what.startswith("the number of znodes")) == (
+            True,
+            True,
+        )
         wait_until_named(bench, "enforce.auth.enabled")

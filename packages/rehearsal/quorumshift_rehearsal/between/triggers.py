@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
 from quorumshift.adapters.aws.ecs.service import EcsServiceSize
-from quorumshift.adapters.aws.functions import call
+from quorumshift.adapters.aws.functions import invoke_function
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.observation import Replacement
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision
@@ -180,7 +180,7 @@ class Triggers:
         called alone."""
         names, now = self._configuration.names, datetime.now(UTC).isoformat()
         execution = json.dumps({"execution": {"name": "rehearsal", "startTime": now}})
-        saved = call(self._world.client("lambda"), names, SAVE_SNAPSHOT, execution)
+        saved = invoke_function(self._world.client("lambda"), names, SAVE_SNAPSHOT, execution)
         self._say(f"saved a snapshot ({saved['bytes']:,} bytes); now killing every task")
         for task in self._end(list(self.observe().tasks)):
             self._ecs.kill(task)

@@ -17,9 +17,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from awsstage.core.processes import die_with_parent, environment_of_child
-from quorumshift.cli.errors import ExitCode, add_debug, tracebacks_made_safe
-from quorumshift.cli.output import put_out
-from quorumshift.cli.signals import heed
+from quorumshift.cli.errors import ExitCode, add_debug, install_traceback_escaping
+from quorumshift.cli.output import print_result
+from quorumshift.cli.signals import enable_interrupts
 from quorumshift.domain.text import escape_control_characters, one_line
 from quorumshift_rehearsal import ROLLING
 from quorumshift_rehearsal.command import arguments
@@ -48,7 +48,7 @@ def compare(options: argparse.Namespace) -> int:
         if result is None:
             return code
         results[way.name] = result
-    put_out(as_json(results) if options.output == "json" else as_text(results))
+    print_result(as_json(results) if options.output == "json" else as_text(results))
     return code
 
 
@@ -120,8 +120,8 @@ def main() -> int:
     """One arm: ``python -m quorumshift_rehearsal.command.arms WAY --nodes …``."""
     die_with_parent()
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C: our parent ends us
-    heed()
-    tracebacks_made_safe()
+    enable_interrupts()
+    install_traceback_escaping()
     from quorumshift_rehearsal.deploying.ways import WAYS
     from quorumshift_rehearsal.run import Interrupted
 

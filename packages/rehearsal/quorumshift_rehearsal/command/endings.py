@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from quorumshift.cli.errors import ExitCode, broke, report_exit
-from quorumshift.cli.signals import heed
+from quorumshift.cli.errors import ExitCode, report_exit, report_unexpected_error
+from quorumshift.cli.signals import enable_interrupts
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift_rehearsal.cdk_bytecode import compile_in_background
 
@@ -41,7 +41,7 @@ def explained(act: Callable[[], int], debug: bool = False) -> int:
     from quorumshift_rehearsal.run import Broken, Interrupted
 
     try:
-        heed()
+        enable_interrupts()
         return act()
     except (InvalidConfiguration, CannotStart) as error:
         return report_exit("rehearse", error, ExitCode.USAGE)
@@ -58,4 +58,4 @@ def explained(act: Callable[[], int], debug: bool = False) -> int:
     except Exception as error:
         if debug:
             raise
-        return broke("rehearse", error)
+        return report_unexpected_error("rehearse", error)

@@ -9,9 +9,9 @@ from typing import Any
 
 from awsstage.core.world import ACCOUNT, REGION, Event, World
 from quorumshift.adapters.aws.stepfunctions.history import read_event
-from quorumshift.domain.messages.execution import ExecutionResult, ending
+from quorumshift.domain.messages.execution import ExecutionResult, classify_execution
 from quorumshift.names import WATCH, Names
-from quorumshift.report.execution_data import checks
+from quorumshift.report.execution_data import list_check_results
 from quorumshift.report.timeline import Timeline
 from quorumshift.states import STATES, StateType
 from quorumshift_rehearsal.result import INITIATOR, Hook, Outcome
@@ -60,8 +60,8 @@ class Execution:
         described = self._describe()
         if described["status"] == "ABORTED":
             return Outcome.FAILED, f"the execution was stopped: {described.get('cause', '')}"
-        place = self._chronicle().place
-        found = _OUTCOMES.get(ending(described["status"], place))
+        place = self._chronicle().position
+        found = _OUTCOMES.get(classify_execution(described["status"], place))
         if found is None or STATES[place.state].type not in (StateType.SUCCEED, StateType.FAIL):
             raise RuntimeError(
                 f"the execution ended with status {described['status']} in the {place.state} "
@@ -81,7 +81,7 @@ class Execution:
         """The hooks' answers, as the latest state that reports them has them."""
         return tuple(
             Hook(check["name"], "proceed" if check["passed"] else "abort", check["reason"])
-            for check in checks(self._chronicle().document)
+            for check in list_check_results(self._chronicle().document)
         )
 
     def initiator(self) -> str:
@@ -109,7 +109,7 @@ class Execution:
         pages = self._client.get_paginator("get_execution_history").paginate(executionArn=self.arn)
         for page in pages:
             for event in filter(None, map(read_event, page["events"])):
-                found.take(event)
+                found.add_event(event)
         return found
 
 

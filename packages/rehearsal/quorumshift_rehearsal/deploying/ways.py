@@ -15,7 +15,7 @@ from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.service import EcsService
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.config import Configuration
-from quorumshift.domain.deployment.appspec import app_spec
+from quorumshift.domain.deployment.appspec import build_app_spec
 from quorumshift_rehearsal.deploying.execution import Execution
 from quorumshift_rehearsal.deploying.scheduled import Scheduled
 from quorumshift_rehearsal.deploying.starts import Start
@@ -52,7 +52,7 @@ class PlainDeployment:
         service = EcsService(ecs, names.cluster, names.service, self._service.container)
         definitions = EcsTaskDefinitions(ecs, names.family, self._service.container, service.live)
         revision, _ = definitions.with_image(f"{registry()}/{names.repository}:{NEW_TAG}")
-        content = app_spec(revision, service.blueprint(self._service.port), hooks={})
+        content = build_app_spec(revision, service.blueprint(self._service.port), hooks={})
         del content["Hooks"]
         self._id = self._codedeploy.create_deployment(
             applicationName=names.application,

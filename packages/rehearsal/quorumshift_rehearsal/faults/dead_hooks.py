@@ -14,7 +14,7 @@ from awsstage.core.world import World
 from awsstage.lambdas.code import packed
 from awsstage.lambdas.queue import RETRY_SECONDS
 from awsstage.server import EmbeddedAws
-from quorumshift.names import Names, module
+from quorumshift.names import Names, get_handler_module
 from quorumshift_rehearsal.faults.moments import Phase
 from quorumshift_rehearsal.waiting import NotSeen
 
@@ -32,7 +32,10 @@ _POLL_SECONDS = 0.002
 def silence_hook(world: World, names: Names) -> None:
     """Give a hook code that asks ECS for more time whenever it is called, as a bad release of it
     would."""
-    function, file = names.function(SILENT_HOOK), f"{module(SILENT_HOOK).replace('.', '/')}.py"
+    function, file = (
+        names.function(SILENT_HOOK),
+        f"{get_handler_module(SILENT_HOOK).replace('.', '/')}.py",
+    )
     package = packed({file: _SAYS})
     world.client("lambda").update_function_code(FunctionName=function, ZipFile=package)
     world.events.say("fault", f"the Lambda function {function} will never return a final result")

@@ -30,7 +30,7 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.goal import goal_for
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.registry import server_kind
 from quorumshift_rehearsal import CODEDEPLOY, ECS
@@ -45,7 +45,7 @@ def handover_steps(nodes: int) -> list[Moment]:
     """The steps of a handover from ``nodes`` tasks to as many in which nothing goes wrong, in
     their order: the planner's own path."""
     seen = before_the_handover(nodes)
-    path = plan(
+    path = plan_handover(
         seen, goal_for(seen, Colour.GREEN), server_kind("etcd").capabilities(), Policy()
     ).path
     count: Counter[StepKind] = Counter()

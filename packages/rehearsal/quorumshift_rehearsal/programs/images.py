@@ -92,7 +92,7 @@ def push_launcher(
     if dockerfile is None:
         dockerfile = world.directory / "starter" / starter.DOCKERFILE
         dockerfile.parent.mkdir(exist_ok=True)
-        for name, content in starter.files("etcd", "sample").items():
+        for name, content in starter.build_files("etcd", "sample").items():
             dockerfile.with_name(name).write_bytes(content)
     root = world.directory / f"image-{version}"
     layout = read_dockerfile(dockerfile, find_etcd().files)

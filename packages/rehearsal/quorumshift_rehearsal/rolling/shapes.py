@@ -6,7 +6,7 @@ import math
 from dataclasses import MISSING, dataclass
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.config.keys import keys_of
+from quorumshift.config.keys import get_key_fields
 from quorumshift.domain.serialization import to_json
 from quorumshift_rehearsal import ROLLING
 from quorumshift_rehearsal.samples import sample_of
@@ -117,7 +117,7 @@ def _defaults(plain: Configuration, patterns: str) -> dict[str, Any]:
     for pattern in patterns.split():
         table, wanted = pattern.split(".")
         values = getattr(plain, "given_names" if table == "names" else table)
-        for name, key in keys_of(values).items():
+        for name, key in get_key_fields(values).items():
             default = key.default if key.default_factory is MISSING else key.default_factory()
             if wanted in ("*", name) and getattr(values, name) != default:
                 changed[f"{table}.{name}"] = to_json(default)

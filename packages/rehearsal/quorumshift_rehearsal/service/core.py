@@ -52,7 +52,7 @@ class Core:
         ``others``: what else is to run, none of which ends by itself. ``drain``: to be done at the
         end, while all of them but the life of the member go on; it stops etcd.
         """
-        member = asyncio.create_task(self.membership.live())
+        member = asyncio.create_task(self.membership.supervise())
         look_out = asyncio.create_task(self.view.follow())
         parts = [member, look_out, asyncio.create_task(self._asked_to_end.wait())]
         parts += [asyncio.create_task(other) for other in others]
@@ -73,7 +73,7 @@ class Core:
     async def outlast(self) -> None:
         """Wait until somebody has removed our member, which ends etcd, or the time is over."""
         with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self.membership.etcd.ended(), self.node.last_seconds)
+            await asyncio.wait_for(self.membership.etcd.wait_for_exit(), self.node.last_seconds)
 
 
 def _etcd(node: Node) -> Etcd:

@@ -68,7 +68,7 @@ class Raft:
         Raises :class:`RaftDown`.
         """
         raft_id, extended = self.raft_id, self._settings.extended
-        if extended and not self._core.membership.etcd.runs:
+        if extended and not self._core.membership.etcd.is_running:
             return pb.RaftStatusResponse(node_id=raft_id, open_connections=len(self._players))
         status = await self.status()
         members, confirmed = await self._members(status, seconds)

@@ -161,7 +161,7 @@ async def leave(core: Core, raft: Raft, peers: Peers) -> str:
     A voter stays a member: to take out one of those safely is more than a node can do that ends.
     Returns what was done, for the operator. Takes as long as it takes: the caller gives up.
     """
-    members = await core.membership.confirmed_members()
+    members = await core.membership.fetch_confirmed_members()
     us = next((each for each in members or () if each.address == core.node.address), None)
     if members is None or us is None:
         return "leaving: not a member" if members else "leaving: the cluster has no quorum"

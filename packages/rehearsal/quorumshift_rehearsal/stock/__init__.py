@@ -12,7 +12,9 @@ from quorumshift import starter
 if TYPE_CHECKING:
     from quorumshift_rehearsal.stock.base import StockServer
 
-NAMES = tuple(one for one in starter.servers() if Path(__file__).with_name(f"{one}.py").exists())
+NAMES = tuple(
+    one for one in starter.list_servers() if Path(__file__).with_name(f"{one}.py").exists()
+)
 
 
 def stock_server(name: str) -> StockServer:

@@ -53,7 +53,7 @@ class AutopilotServer(StockServer):
             folder.mkdir()
             (folder / self.name).symlink_to(self.program_of(self.name, version))
             (folder / "wget").symlink_to(self._wget())
-            (folder / _SCRIPT).write_bytes(starter.files(self.name, "sample")[_SCRIPT])
+            (folder / _SCRIPT).write_bytes(starter.build_files(self.name, "sample")[_SCRIPT])
             (folder / _SCRIPT).chmod(0o755)
         path = os.pathsep.join((str(folder), os.defpath))
         return Image((str(folder / _SCRIPT),), {"PATH": path, "CHECKPOINT_DISABLE": "1"})

@@ -63,7 +63,7 @@ class Nats(StockServer):
             (folder / "nats-server").symlink_to(older or self.program("nats-server"))
             (folder / "wget").symlink_to(wget)
             for name in (_SCRIPT, _CONFIG):
-                (folder / name).write_bytes(starter.files(self.name, "sample")[name])
+                (folder / name).write_bytes(starter.build_files(self.name, "sample")[name])
             (folder / _SCRIPT).chmod(0o755)
         path = os.pathsep.join((str(folder), os.defpath))
         return Image((str(folder / _SCRIPT),), {"PATH": path, "NATS_CONFIG": str(folder / _CONFIG)})

@@ -127,7 +127,9 @@ class OpenSearch(StockServer):
         """Without volumes, the sample has what ``init`` drafts for such a service."""
         if per_node or plain.raft.options.empty_disk:
             return {}
-        drafted = tomllib.loads(presets.text(self.name, plain.service.name, empty_disks=True))
+        drafted = tomllib.loads(
+            presets.render_tables(self.name, plain.service.name, empty_disks=True)
+        )
         return {f"raft.declared.{k}": value for k, value in drafted["raft"]["declared"].items()}
 
     def set_up(self, world: World, configuration: Configuration, addresses: Sequence[str]) -> bool:

@@ -88,7 +88,7 @@ class Vault(StockServer):
             folder.mkdir()
             (folder / "vault").symlink_to(self.program("vault"))
             (folder / "wget").symlink_to(self.program("wget"))
-            (folder / "vault-task").write_bytes(starter.files(self.name, "")["vault-task.sh"])
+            (folder / "vault-task").write_bytes(starter.build_files(self.name, "")["vault-task.sh"])
             (folder / "vault-task").chmod(0o755)
         environment = {
             "PATH": f"{folder}{os.pathsep}{os.defpath}",
@@ -119,7 +119,8 @@ class Vault(StockServer):
 
         write(f"{_RAFT}/autopilot/configuration", server_stabilization_time="2s")
         write(
-            f"sys/policies/acl/{_ROLE}", policy=starter.files(self.name, "")["policy.hcl"].decode()
+            f"sys/policies/acl/{_ROLE}",
+            policy=starter.build_files(self.name, "")["policy.hcl"].decode(),
         )
         if "kv/" not in _call(first, "sys/mounts", None, file.read_text()):
             write("auth/token/create", id=_TOKEN, policies=[_ROLE])

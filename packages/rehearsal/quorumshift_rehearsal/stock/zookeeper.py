@@ -92,7 +92,7 @@ class ZooKeeper(StockServer):
         launcher = programs / "quorumshift-launcher"
         if not programs.exists():
             programs.mkdir()
-            launcher.write_bytes(starter.launcher(self.name))
+            launcher.write_bytes(starter.build_launcher(self.name))
             launcher.chmod(0o755)
             (programs / "python3").symlink_to(Path(sys.executable).resolve())
         return Image([str(launcher), self.name], variables)

@@ -63,7 +63,11 @@ def player_figures(seen: PlayersSnapshot) -> str:
 def _worth_reading(event: Event) -> bool:
     if event.kind == "state":
         state = STATES.get(event.data.get("state", ""))
-        return event.data.get("verb") == "entered" and state is not None and not state.quiet
+        return (
+            event.data.get("verb") == "entered"
+            and state is not None
+            and not state.is_hidden_in_reports
+        )
     if event.kind == "notification":
         return not event.text.startswith("{")  # an event of AWS, already reported by its engine
     if event.kind == "traffic":

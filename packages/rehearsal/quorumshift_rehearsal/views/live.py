@@ -7,9 +7,9 @@ import threading
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, TextIO
 
-from quorumshift.cli.output import drawable
+from quorumshift.cli.output import supports_live_display
 from quorumshift.domain.text import escape_control_characters
-from quorumshift.report.wrapping import log_line
+from quorumshift.report.wrapping import format_log_line
 from quorumshift_rehearsal.views.lines import line, load_figures, player_figures
 from quorumshift_rehearsal.views.view import View
 
@@ -28,7 +28,7 @@ def live_view(rehearsal: Rehearsal, stream: TextIO, web: bool = False) -> Iterat
 
             stack.enter_context(contextlib.closing(Page(rehearsal, stream)))
         view: View
-        if drawable(stream):
+        if supports_live_display(stream):
             from quorumshift_rehearsal.views.terminal import Terminal
 
             view = Terminal(rehearsal, stream)
@@ -70,7 +70,9 @@ class Log(View):
 
     def _write(self, at: float, text: str) -> None:
         with self._lock, contextlib.suppress(BrokenPipeError):
-            print(log_line(f"{at:6.1f} s  ", text, self._stream), file=self._stream, flush=True)
+            print(
+                format_log_line(f"{at:6.1f} s  ", text, self._stream), file=self._stream, flush=True
+            )
 
     def close(self) -> None:
         self._closed.set()
@@ -90,8 +92,8 @@ class Kept(View):
         if text is None or self._closed.is_set():
             return
         body = str(event.data.get("message", "")) if event.kind == "notification" else ""
-        head = log_line(f"{event.at:6.1f} s  ", text, self._stream)
-        lines = [head, *(log_line(" " * 10, row, self._stream) for row in body.splitlines())]
+        head = format_log_line(f"{event.at:6.1f} s  ", text, self._stream)
+        lines = [head, *(format_log_line(" " * 10, row, self._stream) for row in body.splitlines())]
         with contextlib.suppress(BrokenPipeError):
             print(
                 escape_control_characters("\n".join(lines) + "\n"),

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from quorumshift.domain import text as shown
 from quorumshift.domain.serialization import to_json
-from quorumshift.report.wrapping import fold_with_log, width, wrap_with_prefix
+from quorumshift.report.wrapping import get_page_width, wrap_with_prefix, wrap_with_quoted_log
 from quorumshift_rehearsal.counting.failures import Overwrites
 from quorumshift_rehearsal.result import (
     INITIATOR,
@@ -45,7 +45,7 @@ def as_text(result: Result, *, debug: bool = False) -> str:
     """The result as text that ends with the verdict, and fits a terminal of 80 by 24 unless its
     cause is very long. ``debug``: with every row, each hook's reason, and the states."""
     rows = {
-        name: fold_with_log(f"{name:<10}", text, min(width(), COLUMNS))
+        name: wrap_with_quoted_log(f"{name:<10}", text, min(get_page_width(), COLUMNS))
         for name, text in _rows(result)
         if text
     }

@@ -12,8 +12,8 @@ from rich.table import Table
 from rich.text import Text
 
 from quorumshift.domain.cluster.observation import RaftRole
-from quorumshift.report.terminal import canvas, traffic_bar
-from quorumshift.report.wrapping import shortened, width
+from quorumshift.report.terminal import draw_traffic_bar, live_display
+from quorumshift.report.wrapping import get_page_width, truncate_words
 from quorumshift_rehearsal.views.lines import line, player_figures
 from quorumshift_rehearsal.views.view import View
 
@@ -36,7 +36,7 @@ class Terminal(View):
         self._green = 0
         rehearsal.world.events.listen(self._take)
         self._drawing = contextlib.ExitStack()
-        self._drawing.enter_context(canvas(stream, self._picture))
+        self._drawing.enter_context(live_display(stream, self._picture))
 
     def close(self) -> None:
         """Draw a last time and leave the picture standing."""
@@ -51,7 +51,7 @@ class Terminal(View):
             self._green = int(event.data["green"])
         text = line(event)
         if text is not None:
-            self._events.append(shortened(f"{event.at:6.1f} s  {text}", width()))
+            self._events.append(truncate_words(f"{event.at:6.1f} s  {text}", get_page_width()))
 
     def _picture(self) -> RenderableType:
         layout = self._rehearsal.configuration.layout
@@ -70,7 +70,7 @@ class Terminal(View):
         )
 
     def _traffic(self) -> Text:
-        return Text.assemble(("traffic   ", "bold"), traffic_bar(self._green))
+        return Text.assemble(("traffic   ", "bold"), draw_traffic_bar(self._green))
 
     def _nodes(self) -> RenderableType:
         table = Table.grid(padding=(0, 2))

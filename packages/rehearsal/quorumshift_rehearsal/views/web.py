@@ -87,10 +87,10 @@ class Page(View):
         now = self._executions.describe(self._arn)
         events = self._executions.history(self._arn, self._seen)
         for event in events:
-            self._story.take(event)
+            self._story.add_event(event)
             self._seen = event.number
         add_handovers(self._story, self._handovers)
-        return self._story.more(now, time.time())
+        return self._story.build_update(now, time.time())
 
     def _load(self) -> list[dict[str, Any]]:
         """The seconds that are over, each once."""

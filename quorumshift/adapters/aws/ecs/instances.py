@@ -63,7 +63,7 @@ class EcsInstances:
         )
         return instance.address if host_port == port else f"{instance.address}:{host_port}"
 
-    def of_service(self, service: str) -> list[Instance]:
+    def list_for_service(self, service: str) -> list[Instance]:
         """Return the instances that run the service's first 100 tasks."""
         arguments: dict[str, Any] = {"cluster": self._cluster}
         all_arns = paginate(self._ecs.list_tasks, "taskArns", serviceName=service, **arguments)

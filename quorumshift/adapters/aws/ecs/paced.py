@@ -10,7 +10,7 @@ from typing import Any
 from quorumshift.domain.errors import Transient
 from quorumshift.ports.system import Clock
 
-CALLS_A_SECOND = 15
+MAX_CALLS_PER_SECOND = 15
 """ECS refills each bucket with 20 (its API reference, on throttling). The rest is for others."""
 _RETRY_DELAYS_SECONDS = (1, 2, 4, 8, 16)
 """Seconds before each further try, when others have used the quota up."""
@@ -30,12 +30,12 @@ class _Bucket:
         """Take a token, and wait until it is due."""
         with self._lock:
             now = self._clock.now()
-            refill = max(0.0, now - self._counted) * CALLS_A_SECOND
+            refill = max(0.0, now - self._counted) * MAX_CALLS_PER_SECOND
             self._tokens = min(self._burst, self._tokens + refill) - 1
             self._counted = now
             owed = -self._tokens
         if owed > 0:
-            self._clock.sleep(owed / CALLS_A_SECOND)
+            self._clock.sleep(owed / MAX_CALLS_PER_SECOND)
 
 
 class PacedEcs:

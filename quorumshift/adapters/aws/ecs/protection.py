@@ -15,11 +15,11 @@ from quorumshift.domain.errors import ChangeRefused
 from quorumshift.domain.handover.lock_record import (
     TAG,
     LockRecord,
-    foreign_until,
+    build_lock_record,
+    find_external_expiry,
     minutes_to_restore,
-    record_for_lock,
 )
-from quorumshift.domain.serialization import key_at, tags_named
+from quorumshift.domain.serialization import build_timestamped_key, select_record_tags
 from quorumshift.ports.system import Clock
 
 _MAX_TASKS_PER_CALL = 10
@@ -63,10 +63,10 @@ class EcsTaskProtection:
         now = self._clock.now()
         # Include tasks that ECS didn't describe, so that it reports why they can't be protected.
         to_lock = [task for task in tasks if task not in protections]
-        key = key_at(TAG, now)
+        key = build_timestamped_key(TAG, now)
         renewed = {}
         for task, protection in protections.items():
-            if record := record_for_lock(protection.record, protection.until, now, minutes):
+            if record := build_lock_record(protection.record, protection.until, now, minutes):
                 self._write_record(task, key, record)
                 self._remove_records(task, [older for older in protection.keys if older != key])
                 to_lock.append(task)
@@ -126,7 +126,7 @@ class EcsTaskProtection:
         self.release(locked_tasks)
         return locked_tasks
 
-    def ending_within(self, service: str, seconds: float) -> tuple[str, ...]:
+    def list_expiring_locks(self, service: str, seconds: float) -> tuple[str, ...]:
         """Return the tasks on which our lock expires within ``seconds``, without contacting any
         node. Protection that someone else set doesn't count."""
         limit = self._clock.now() + seconds
@@ -134,7 +134,7 @@ class EcsTaskProtection:
             task
             for task, protection in self._read_service_protections(service).items()
             if protection.until and protection.until <= limit
-            if foreign_until(protection.record, protection.until) != protection.until
+            if find_external_expiry(protection.record, protection.until) != protection.until
         )
 
     def _read_service_protections(self, service: str) -> dict[str, _Protection]:
@@ -158,7 +158,7 @@ class EcsTaskProtection:
             str(task["taskArn"]): _Protection(
                 record_of(task),
                 until.get(str(task["taskArn"])),
-                list(tags_named(TAG, task.get("tags"))),
+                list(select_record_tags(TAG, task.get("tags"))),
             )
             for task in self._locks.described(tasks)
         }

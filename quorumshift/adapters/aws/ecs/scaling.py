@@ -13,8 +13,8 @@ from quorumshift.domain.deployment.scaling_suspension import (
     SUSPENSIONS,
     TAG,
     Suspension,
-    read_suspensions,
-    suspended,
+    list_suspended_parts,
+    parse_suspensions,
 )
 from quorumshift.domain.errors import ChangeRefused
 
@@ -38,15 +38,15 @@ class ServiceScaling:
 
     def suspend(self, deployment: str) -> bool:
         """Suspend all scaling for this deployment. Returns whether there was any to suspend."""
-        target = self._target()
+        target = self._fetch_target()
         if target is None:
             return False
         arn = self._resolve_arn(target)
         current = _get_suspended(target)
-        records = self._records(arn)
+        records = self._read_records(arn)
         if not records and current == _ALL_SUSPENDED:
             # Read again: a concurrent resume may have removed its record since the first read.
-            current = _get_suspended(self._target() or target)
+            current = _get_suspended(self._fetch_target() or target)
         record = Suspension(
             deployment, next((earlier.before for earlier in records.values()), current)
         )
@@ -55,8 +55,8 @@ class ServiceScaling:
         if records:
             self._remove_records(arn, *records.values())
         if current != _ALL_SUSPENDED:
-            self._set(_ALL_SUSPENDED)
-        if deployment not in self._records(arn):
+            self._set_suspended(_ALL_SUSPENDED)
+        if deployment not in self._read_records(arn):
             # The cleanup after a stop ran before scaling was suspended, and removed the record.
             self._write_record(arn, record)
         return current != _ALL_SUSPENDED
@@ -64,13 +64,13 @@ class ServiceScaling:
     def resume(self, deployment: str) -> bool:
         """Restore the state from before this deployment suspended scaling. Returns whether there
         was anything to restore. Raises ``ChangeRefused`` if its record cannot be read."""
-        target = self._target()
+        target = self._fetch_target()
         if target is None:
             return False
         arn = self._resolve_arn(target)
         current = _get_suspended(target)
         tags = self._read_tags(arn)
-        record = read_suspensions(tags).get(deployment)
+        record = parse_suspensions(tags).get(deployment)
         if record is None and TAG + deployment in tags:
             raise ChangeRefused(
                 f"cannot parse the {TAG}{deployment} tag on scalable target {self._resource}, so "
@@ -78,32 +78,32 @@ class ServiceScaling:
             )
         if record is None:
             return False
-        restored = record.after(current)
+        restored = record.find_still_suspended(current)
         if restored != current:
-            self._set(restored)
+            self._set_suspended(restored)
         self._remove_records(arn, record)
         if (
             restored == current != _ALL_SUSPENDED
-            and _get_suspended(self._target() or target) == _ALL_SUSPENDED
+            and _get_suspended(self._fetch_target() or target) == _ALL_SUSPENDED
         ):
-            self._set(restored)  # undo a concurrent suspend() from the stopped deployment
+            self._set_suspended(restored)  # undo a concurrent suspend() from the stopped deployment
             return True
         return restored != current
 
     def suspended_for(self) -> str | None:
         """Return the ID of a deployment that has a record, if any. Prefer a record that can be
         parsed."""
-        target = self._target()
+        target = self._fetch_target()
         tags = self._read_tags(self._resolve_arn(target)) if target else {}
         deployments = [key.removeprefix(TAG) for key in tags if key.startswith(TAG)]
-        return min(read_suspensions(tags) or deployments, default=None)
+        return min(parse_suspensions(tags) or deployments, default=None)
 
-    def fewest_tasks(self) -> int | None:
+    def read_min_capacity(self) -> int | None:
         """Return the minimum task count, or ``None`` if the service has no auto scaling."""
-        target = self._target()
+        target = self._fetch_target()
         return int(target["MinCapacity"]) if target else None
 
-    def _target(self) -> dict[str, Any] | None:
+    def _fetch_target(self) -> dict[str, Any] | None:
         targets = paginate(
             self._autoscaling.describe_scalable_targets,
             "ScalableTargets",
@@ -117,23 +117,25 @@ class ServiceScaling:
         """The target's ARN. Its description may lack it; then RegisterScalableTarget returns it,
         and changes nothing because it gets the present values."""
         arn = target.get("ScalableTargetARN")
-        return str(arn or self._set(_get_suspended(target))["ScalableTargetARN"])
+        return str(arn or self._set_suspended(_get_suspended(target))["ScalableTargetARN"])
 
-    def _records(self, arn: str) -> dict[str, Suspension]:
-        return read_suspensions(self._read_tags(arn))
+    def _read_records(self, arn: str) -> dict[str, Suspension]:
+        return parse_suspensions(self._read_tags(arn))
 
     def _read_tags(self, arn: str) -> dict[str, str]:
         return self._autoscaling.list_tags_for_resource(ResourceARN=arn).get("Tags") or {}
 
     def _write_record(self, arn: str, record: Suspension) -> None:
-        self._autoscaling.tag_resource(ResourceARN=arn, Tags={record.key(): record.text()})
+        self._autoscaling.tag_resource(
+            ResourceARN=arn, Tags={record.format_tag_key(): record.format_tag_value()}
+        )
 
     def _remove_records(self, arn: str, *records: Suspension) -> None:
         self._autoscaling.untag_resource(
-            ResourceARN=arn, TagKeys=[record.key() for record in records]
+            ResourceARN=arn, TagKeys=[record.format_tag_key() for record in records]
         )
 
-    def _set(self, activities: frozenset[str]) -> dict[str, Any]:
+    def _set_suspended(self, activities: frozenset[str]) -> dict[str, Any]:
         return dict(
             self._autoscaling.register_scalable_target(
                 ResourceId=self._resource,
@@ -144,4 +146,4 @@ class ServiceScaling:
 
 
 def _get_suspended(target: dict[str, Any]) -> frozenset[str]:
-    return suspended(target.get("SuspendedState") or {})
+    return list_suspended_parts(target.get("SuspendedState") or {})

@@ -16,13 +16,22 @@ from quorumshift.adapters.aws.newer_fields import RAW
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.observation import Colour, Replacement, Task
 from quorumshift.domain.cluster.replacement import TAG as REPLACEMENT_TAG
-from quorumshift.domain.cluster.replacement import mark_leaving, read_record, record_text
+from quorumshift.domain.cluster.replacement import (
+    format_replacement_tag,
+    mark_leaving,
+    parse_replacement_tag,
+)
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT, Blueprint, Capacity, TaskNetwork
 from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.errors import ChangeRefused, MissingResource
-from quorumshift.domain.handover.lock_record import TAG, LockRecord, foreign_until, read_lock_record
+from quorumshift.domain.handover.lock_record import (
+    TAG,
+    LockRecord,
+    find_external_expiry,
+    parse_lock_record,
+)
 from quorumshift.domain.handover.lock_record import TAG as LOCK_TAG
-from quorumshift.domain.serialization import key_at, tags_named
+from quorumshift.domain.serialization import build_timestamped_key, select_record_tags
 from quorumshift.ports.tasks import GreenTask, Roster
 
 _AT_ONCE = 100
@@ -96,7 +105,9 @@ class EcsServiceSize:
 
     def remember(self, replacement: Replacement) -> None:
         """Record a node replacement in the service's tags. Raises ``ChangeRefused``."""
-        tags = [{"key": key, "value": record_text(replacement)} for key in _keys(replacement)]
+        tags = [
+            {"key": key, "value": format_replacement_tag(replacement)} for key in _keys(replacement)
+        ]
         try:
             self._ecs.tag_resource(resourceArn=self._described()["serviceArn"], tags=tags)
         except ClientError as error:
@@ -132,13 +143,15 @@ class EcsServiceSize:
 
 def record_of_replacement(service: Mapping[str, Any]) -> Replacement | None:
     """The newest record in the tags of a service, as DescribeServices returns it."""
-    records = map(read_record, tags_named(REPLACEMENT_TAG, service.get("tags")).values())
+    records = map(
+        parse_replacement_tag, select_record_tags(REPLACEMENT_TAG, service.get("tags")).values()
+    )
     return max(filter(None, records), key=lambda record: record.since, default=None)
 
 
 def _keys(replacement: Replacement) -> list[str]:
     """The record's tag keys: its own, and the plain one that an older stack's functions read."""
-    return [key_at(REPLACEMENT_TAG, math.floor(replacement.since)), REPLACEMENT_TAG]
+    return [build_timestamped_key(REPLACEMENT_TAG, math.floor(replacement.since)), REPLACEMENT_TAG]
 
 
 class TaskLocks:
@@ -238,7 +251,7 @@ def _healthy(task: dict[str, Any]) -> set[str]:
 
 def record_of(task: dict[str, Any]) -> LockRecord | None:
     """The record of our last lock, from the task's tags."""
-    records = map(read_lock_record, tags_named(TAG, task.get("tags")).values())
+    records = map(parse_lock_record, select_record_tags(TAG, task.get("tags")).values())
     return max(filter(None, records), key=lambda record: record.until, default=None)
 
 
@@ -302,7 +315,7 @@ class EcsService:
                 colour=_colour_of(task, colours),
                 ready=self._is_ready(task),
                 locked_until=(until := locks.get(str(task["taskArn"]))),
-                foreign_until=foreign_until(record_of(task), until),
+                foreign_until=find_external_expiry(record_of(task), until),
                 zone=str(task.get("availabilityZone") or ""),
                 instance=arn_suffix(task.get("containerInstanceArn") or ""),
                 healthy=tuple(sorted(_healthy(task))),
@@ -470,12 +483,12 @@ class EcsService:
 
 def _unreadable(service: dict[str, Any], tasks: Iterable[dict[str, Any]]) -> Iterator[str]:
     """Our tags whose values cannot be parsed."""
-    for key, text in tags_named(REPLACEMENT_TAG, service.get("tags")).items():
-        if read_record(text) is None:
+    for key, text in select_record_tags(REPLACEMENT_TAG, service.get("tags")).items():
+        if parse_replacement_tag(text) is None:
             yield f"{key} of the service"
     for task in tasks:
-        for key, text in tags_named(LOCK_TAG, task.get("tags")).items():
-            if task.get("desiredStatus") != _STOPPED and read_lock_record(text) is None:
+        for key, text in select_record_tags(LOCK_TAG, task.get("tags")).items():
+            if task.get("desiredStatus") != _STOPPED and parse_lock_record(text) is None:
                 yield f"{key} of task {arn_suffix(task['taskArn'])}"
 
 

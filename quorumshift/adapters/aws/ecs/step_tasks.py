@@ -72,8 +72,8 @@ class EcsStepTasks:
 
     def list_unfinished(self) -> list[str]:
         """Return the ARNs of the tasks that are starting, running or still shutting down."""
-        arns = self._list("RUNNING")
-        for chunk in chunks(self._list("STOPPED"), _MAX_DESCRIBED):
+        arns = self._list_task_arns("RUNNING")
+        for chunk in chunks(self._list_task_arns("STOPPED"), _MAX_DESCRIBED):
             tasks = self.ecs.describe_tasks(cluster=self.cluster, tasks=chunk)["tasks"]
             arns += [task.arn for task in map(self._parse_task, tasks) if not task.has_stopped]
         return arns
@@ -120,7 +120,7 @@ class EcsStepTasks:
         keys = ("networkConfiguration", "platformVersion")
         return {key: settings[key] for key in keys if settings.get(key)}
 
-    def _list(self, desired_status: str) -> list[str]:
+    def _list_task_arns(self, desired_status: str) -> list[str]:
         filters: dict[str, Any] = {"family": self._family, "desiredStatus": desired_status}
         return list(paginate(self.ecs.list_tasks, "taskArns", cluster=self.cluster, **filters))
 

@@ -15,18 +15,18 @@ from botocore.exceptions import ClientError
 from botocore.validate import ParamValidator
 
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, paginate
-from quorumshift.adapters.aws.newer_fields import RAW, known, newer
+from quorumshift.adapters.aws.newer_fields import RAW, drop_unknown_fields, find_unknown_fields
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deployment.serving import (
-    Deployed,
-    before_tag_moved,
-    overstepped,
-    previous,
-    served,
+    SuccessfulDeployment,
+    find_image_change,
+    find_irreversible_since,
+    find_previous_revision,
+    find_served_digest,
 )
 from quorumshift.domain.errors import InvalidRequest, MissingResource
 from quorumshift.domain.request.images import digest_of, why_self_promoting
-from quorumshift.domain.request.preview import changes
+from quorumshift.domain.request.preview import diff_revisions
 from quorumshift.domain.request.provenance import (
     COPY_TAG,
     RECORD_LABEL,
@@ -59,7 +59,7 @@ class EcsTaskDefinitions:
         family: str,
         container: str,
         live: Callable[[], str],
-        deployed: Callable[[], Iterable[Deployed]] = tuple,
+        deployed: Callable[[], Iterable[SuccessfulDeployment]] = tuple,
         needed: Mapping[str, str] | None = None,
         digest: Callable[[str], str] = lambda _: "",
         aliases: Iterable[str] = (),
@@ -115,7 +115,7 @@ class EcsTaskDefinitions:
             if revision_number(arn) > revision_number(task_definition)
         ]
 
-    def history(self) -> list[Deployed]:
+    def history(self) -> list[SuccessfulDeployment]:
         """The successful deployments, newest first."""
         return list(self._deployed())
 
@@ -135,12 +135,12 @@ class EcsTaskDefinitions:
 
     def latest_number(self) -> int:
         """The number of the latest active revision, or 0 if there is none."""
-        latest = self._find(self._family)
+        latest = self._find_by_name(self._family)
         return latest.number if latest else 0
 
     def find(self, number: int) -> TaggedRevision | None:
         """The revision with this number, unless it was deleted."""
-        return self._find(f"{self._family}:{number}")
+        return self._find_by_name(f"{self._family}:{number}")
 
     def original_number(self, number: int) -> int:
         """Follow a chain of copies made by stack updates, and return the original revision's
@@ -162,7 +162,7 @@ class EcsTaskDefinitions:
                 return None
             raise
 
-    def _find(self, name: str) -> TaggedRevision | None:
+    def _find_by_name(self, name: str) -> TaggedRevision | None:
         if not (response := self._describe_if_exists(name)):
             return None
         revision = response["taskDefinition"]
@@ -179,7 +179,7 @@ class EcsTaskDefinitions:
         already pins a digest."""
         return "" if digest_of(self.image(live)) else self._digest(live)
 
-    def served_digest(self, task_definition: str) -> str:
+    def find_rollback_digest(self, task_definition: str) -> str:
         """Return the image digest for a rollback to this revision, or an empty string if it's
         unknown.
 
@@ -188,21 +188,23 @@ class EcsTaskDefinitions:
         """
         number = revision_number(task_definition)
         if task_definition != self.live():
-            return served(number, self._deployed())
+            return find_served_digest(number, self._deployed())
         current_digest = self.serving_digest(task_definition)
-        moved = before_tag_moved(number, self._deployed(), current_digest)
-        return moved.was if moved else current_digest
+        moved = find_image_change(number, self._deployed(), current_digest)
+        return moved.previous_digest if moved else current_digest
 
-    def why_not_back(self, task_definition: str, digest: str = "") -> str:
+    def why_rollback_is_unsafe(self, task_definition: str, digest: str = "") -> str:
         """Explain why an irreversible deployment forbids a rollback to this revision, or return an
         empty string. With a ``digest``, also check a rollback to the live revision's earlier image.
         """
         number = revision_number(task_definition)
         irreversible_number = None
         if task_definition != self.live():
-            irreversible_number = overstepped(number, self._deployed())
+            irreversible_number = find_irreversible_since(number, self._deployed())
         elif digest:
-            moved = before_tag_moved(number, self._deployed(), self.serving_digest(task_definition))
+            moved = find_image_change(
+                number, self._deployed(), self.serving_digest(task_definition)
+            )
             irreversible_number = number if moved and moved.irreversible else None
         if irreversible_number is None:
             return ""
@@ -270,7 +272,7 @@ class EcsTaskDefinitions:
             return newest, False
         return self._register(contents, tags), True
 
-    def edited(self, base: str, edit: Callable[[dict[str, Any]], None]) -> str:
+    def register_edited(self, base: str, edit: Callable[[dict[str, Any]], None]) -> str:
         """ARN of an active revision like ``base`` (ARN), after ``edit`` has changed each of its
         containers in place."""
         before, tags = self._read_contents_and_tags(base)
@@ -302,7 +304,7 @@ class EcsTaskDefinitions:
         )
         return next(matches, "") or self._register(contents, tags)
 
-    def container_of_file(self, wanted: dict[str, Any], file: str) -> dict[str, Any]:
+    def validate_file(self, wanted: dict[str, Any], file: str) -> dict[str, Any]:
         """Validate a task definition from a file, add its family if missing, and return the
         service's container. Raises ``InvalidRequest``, omitting invalid values because they might
         be secrets."""
@@ -320,10 +322,11 @@ class EcsTaskDefinitions:
             raise InvalidRequest(f"{file}: {kind}{detail}{valid_types or ''}; fix the file")
         # Accept a field that botocore doesn't know only if the live revision has it too.
         live_fields = {
-            _strip_list_indexes(path) for path in newer(self.contents(self.live()), shape)
+            _strip_list_indexes(path)
+            for path in find_unknown_fields(self.contents(self.live()), shape)
         }
         if unknown := sorted(
-            {_strip_list_indexes(path) for path in newer(wanted, shape)} - live_fields
+            {_strip_list_indexes(path) for path in find_unknown_fields(wanted, shape)} - live_fields
         ):
             raise InvalidRequest(
                 f"{file}: unknown task definition field {', '.join(unknown)}; check the spelling, "
@@ -349,7 +352,7 @@ class EcsTaskDefinitions:
         candidates = [live, *active[:1]] if live in active else active[:1]
         for arn in dict.fromkeys(candidates):
             existing, existing_tags = self._read_contents_and_tags(arn)
-            if not changes(existing, contents) and all(tag in existing_tags for tag in tags):
+            if not diff_revisions(existing, contents) and all(tag in existing_tags for tag in tags):
                 return arn
         return self._register(contents, tags)
 
@@ -363,14 +366,16 @@ class EcsTaskDefinitions:
         tags = [tag for tag in tags if tag["key"] not in (STACK_TAG, COPY_TAG)]
         request = {**contents, **({"tags": tags} if tags else {})}
         shape = self._get_operation_model("RegisterTaskDefinition").input_shape
-        unknown_fields = newer(contents, shape)
+        unknown_fields = find_unknown_fields(contents, shape)
         try:
-            response = self._ecs.register_task_definition(**known(request, shape), **{RAW: request})
+            response = self._ecs.register_task_definition(
+                **drop_unknown_fields(request, shape), **{RAW: request}
+            )
         except ClientError as error:
             if unknown_fields:
                 raise _build_copy_error(unknown_fields, aws_error_message(error)) from error
             raise
-        stored_fields = newer(response[RAW]["taskDefinition"], shape)
+        stored_fields = find_unknown_fields(response[RAW]["taskDefinition"], shape)
         lost = [path for path, value in unknown_fields.items() if stored_fields.get(path) != value]
         arn = str(response["taskDefinition"]["taskDefinitionArn"])
         if lost:
@@ -411,11 +416,13 @@ class EcsTaskDefinitions:
         """The number of the revision that served before the live one, if the history shows one."""
         arn = self.live()
         live = revision_number(arn)
-        previous_number = previous(live, self._deployed(), self.serving_digest(arn))
+        previous_number = find_previous_revision(live, self._deployed(), self.serving_digest(arn))
         # Rolling back from a stack update's copy to its original would change nothing.
         if previous_number and (original := self.original_number(live)) != live:
             served_before = (
-                number for past in self._deployed() for number in (past.revision, past.over)
+                number
+                for past in self._deployed()
+                for number in (past.revision, past.previous_revision)
             )
             previous_number = next(
                 (

@@ -14,7 +14,7 @@ from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.adapters.aws.stepfunctions.history import read_event, read_execution
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.messages.execution import Event, EventType, Execution, Position
-from quorumshift.domain.recovery.rollback import names_of_handovers
+from quorumshift.domain.recovery.rollback import list_handover_names
 
 LATEST = "latest"
 _PAGE_EVENTS = 200
@@ -106,7 +106,7 @@ class StepFunctionsExecutions:
             executionArn=arn, error="StoppedByRequest", cause=cause[:32768]
         )
 
-    def place(self, arn: str) -> Position:
+    def read_position(self, arn: str) -> Position:
         """Read an execution's current state and last complete data from its history's end."""
         state = ""
         for event in self._read_events_backwards(arn, _TAIL_EVENTS):
@@ -167,7 +167,7 @@ class HandoverHistories:
         self._seen: dict[str, int] = {}
         """The number of the last event that was returned, by the execution's ARN."""
 
-    def news(self, deployment: str) -> list[Event]:
+    def read_new_events(self, deployment: str) -> list[Event]:
         """Return the events of this deployment's handovers since the last call, oldest first.
 
         Denied access is ignored, since the deployment's own history has most of the information. If
@@ -176,7 +176,7 @@ class HandoverHistories:
         new_events: list[Event] = []
         last_numbers: dict[str, int] = {}
         try:
-            for number, name in enumerate(names_of_handovers(deployment)):
+            for number, name in enumerate(list_handover_names(deployment)):
                 arn = self._executions.arn(name)
                 events = self._read_events_after(arn, self._seen.get(arn, 0))
                 if events is None and number > 0:

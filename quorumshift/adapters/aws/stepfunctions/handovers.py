@@ -1,6 +1,6 @@
 """Starts and resumes ``handover`` executions, and tracks and wakes ``deploy`` executions.
 
-``names_of_handovers`` lists a deployment's execution names: first the forward handover, then each
+``list_handover_names`` lists a deployment's execution names: first the forward handover, then each
 possible reverse handover. To *resume* is to redrive an execution that someone stopped.
 """
 
@@ -16,10 +16,10 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.deployment.budgets import woken_after
+from quorumshift.domain.deployment.budgets import build_wait_result
 from quorumshift.domain.deployment.metadata import build_metadata
 from quorumshift.domain.handover.steps import HandoverInput
-from quorumshift.domain.recovery.rollback import ReverseHandovers, names_of_handovers
+from quorumshift.domain.recovery.rollback import ReverseHandovers, list_handover_names
 from quorumshift.ports.deployments import RECONCILE
 from quorumshift.ports.system import Clock
 
@@ -100,7 +100,7 @@ class StepFunctionsHandovers:
         caller must know that the execution was stopped, because DescribeExecution may be out of
         date.
         """
-        names = names_of_handovers(deployment)
+        names = list_handover_names(deployment)
         name = execution.rpartition(":")[2]
         if name not in names:
             return False
@@ -126,7 +126,7 @@ class StepFunctionsHandovers:
             return
         if handovers and handovers[-1].resumable and self._redrive(handovers[-1].name):
             return
-        for name in names_of_handovers(deployment)[1:]:
+        for name in list_handover_names(deployment)[1:]:
             if self._start(name, HandoverInput(deployment, "", Colour.BLUE)):
                 return
 
@@ -135,7 +135,9 @@ class StepFunctionsHandovers:
         last one's outcome. The latest doesn't count as ended while it can be resumed."""
         handovers = self._list_started(deployment)
         ended = [
-            handover for handover in handovers if handover.name != names_of_handovers(deployment)[0]
+            handover
+            for handover in handovers
+            if handover.name != list_handover_names(deployment)[0]
         ]
         if ended and (ended[-1].running or ended[-1].resumable):
             del ended[-1]
@@ -147,16 +149,16 @@ class StepFunctionsHandovers:
     def succeeded(self, deployment: str, by: float) -> bool | None:
         """Whether the forward handover succeeded. Return ``None`` if it hasn't started, is running,
         or was stopped after ``by`` (epoch seconds) and may be resumed."""
-        handover = self._describe(names_of_handovers(deployment)[0])
+        handover = self._describe(list_handover_names(deployment)[0])
         if handover is None or handover.running or (handover.resumable and handover.ended > by):
             return None
         return handover.why == _SUCCEEDED
 
-    def unanswered(self, deployment: str, by: float) -> str:
+    def find_unanswered_hook(self, deployment: str, by: float) -> str:
         """Return the hook invocation that a failed forward handover left incomplete, or an empty
         string. A handover that ended after ``by`` (epoch seconds) doesn't count, as it may be
         resumed."""
-        handover = self._describe(names_of_handovers(deployment)[0])
+        handover = self._describe(list_handover_names(deployment)[0])
         if (
             handover is None
             or handover.running
@@ -201,7 +203,7 @@ class StepFunctionsHandovers:
         """The handovers that were started for a deployment, in order."""
         return [
             handover
-            for name in names_of_handovers(deployment)
+            for name in list_handover_names(deployment)
             if (handover := self._describe(name))
         ]
 
@@ -324,7 +326,7 @@ class Waits:
 
     def _end_wait(self, since: float, token: str) -> bool:
         """Complete a wait's task. Return ``False`` if the wait is already over."""
-        output = json.dumps(woken_after(self._clock.now() - since))
+        output = json.dumps(build_wait_result(self._clock.now() - since))
         try:
             self._stepfunctions.send_task_success(taskToken=token, output=output)
         except ClientError as error:

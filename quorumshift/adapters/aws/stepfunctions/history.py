@@ -21,7 +21,7 @@ def read_event(event: Mapping[str, Any]) -> Event | None:
     """Parse an event from GetExecutionHistory, or return ``None`` for a type that we don't use."""
     kind = str(event["type"])
     number = int(event["id"])
-    at = seconds(event["timestamp"])
+    at = to_epoch_seconds(event["timestamp"])
     if entered := event.get("stateEnteredEventDetails"):
         return Event(number, at, EventType.ENTERED, str(entered["name"]))
     if exited := event.get("stateExitedEventDetails"):
@@ -49,15 +49,15 @@ def read_execution(response: Mapping[str, Any]) -> Execution:
         id=str(response["executionArn"]),
         name=str(response["name"]),
         status=str(response["status"]),
-        started=seconds(response["startDate"]),
-        stopped=seconds(stopped) if stopped else None,
+        started=to_epoch_seconds(response["startDate"]),
+        stopped=to_epoch_seconds(stopped) if stopped else None,
         request=_parse_json_object(response.get("input")),
         error=error,
         cause=cause,
     )
 
 
-def seconds(time: Any) -> float:
+def to_epoch_seconds(time: Any) -> float:
     """A time as epoch seconds. An SDK gives a ``datetime``. The AWS CLI writes epoch seconds or ISO
     8601, depending on its version and configuration."""
     if isinstance(time, str):

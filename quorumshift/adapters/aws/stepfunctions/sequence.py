@@ -39,10 +39,14 @@ class StepFunctionsSequence:
             LastExecution(),
         )
 
-    def find(self, is_it: Callable[[str], bool]) -> LastExecution:
+    def find(self, matches_arn: Callable[[str], bool]) -> LastExecution:
         """Find the execution whose ARN satisfies the predicate, among the newest hundred."""
         return next(
-            (execution for execution in islice(self._newest_first(), 100) if is_it(execution.arn)),
+            (
+                execution
+                for execution in islice(self._newest_first(), 100)
+                if matches_arn(execution.arn)
+            ),
             LastExecution(),
         )
 
@@ -55,12 +59,14 @@ class StepFunctionsSequence:
                 execution["executionArn"], execution["name"], execution["status"], started, stopped
             )
 
-    def start_after(self, last: str, kind: str, given: str) -> str:
+    def start_after(self, last: str, kind: str, execution_input: str) -> str:
         """Start the successor of the execution named ``last``, and return its name. The name is
         derived from ``last``, so concurrent callers start only one execution."""
         name = f"{kind}-{hashlib.sha256(str(last or None).encode()).hexdigest()[:16]}"
         try:
-            self.steps.start_execution(stateMachineArn=self.machine, name=name, input=given)
+            self.steps.start_execution(
+                stateMachineArn=self.machine, name=name, input=execution_input
+            )
         except ClientError as error:
             if aws_error_code(error) != "ExecutionAlreadyExists":
                 raise

@@ -14,7 +14,7 @@ from quorumshift.domain.errors import InvalidRequest
 
 def add_install(command: Any) -> None:
     """Define ``quorumshift install``."""
-    from quorumshift.cli.commands.build import add_libraries
+    from quorumshift.cli.commands.build import add_libraries_option
 
     command.description = (
         "Create or update the CloudFormation stacks: a blue/green service with its pipeline, or "
@@ -49,7 +49,7 @@ def add_install(command: Any) -> None:
         action="store_true",
         help="for a guard, keep the update even if it can no longer reach some nodes",
     )
-    add_libraries(command)
+    add_libraries_option(command)
 
 
 def add_uninstall(command: Any) -> None:

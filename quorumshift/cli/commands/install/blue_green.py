@@ -12,30 +12,30 @@ from collections.abc import Sequence
 
 from quorumshift.adopt.cost import describe_installed_cost
 from quorumshift.cli.commands import doctor
-from quorumshift.cli.commands.build import warn_of_open_points
+from quorumshift.cli.commands.build import warn_about_todo_comments
 from quorumshift.cli.commands.install.blue_green_state import (
-    as_deployed,
     check_no_deployment,
+    copy_with_deployed_configuration,
     read_stacks,
 )
 from quorumshift.cli.commands.install.installer import Installer
-from quorumshift.cli.commands.install.settings import offer_settings
+from quorumshift.cli.commands.install.settings import offer_pending_settings
 from quorumshift.cli.commands.install.waiting import ClusterStatus, wait_for_cluster
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.installed import changed_keys
+from quorumshift.cli.installed import find_changed_keys
 from quorumshift.cli.service import Service, command_line, tell
 from quorumshift.config.effects import find_effect
-from quorumshift.doctor.report import troubles
+from quorumshift.doctor.report import format_problems
 from quorumshift.doctor.risks import list_blue_green_blockers
 from quorumshift.domain.text import and_list
 from quorumshift.install import creation
 from quorumshift.install.assembly import Stack
 from quorumshift.install.changes import Obstacle, ResourceChange, StackEnding
 from quorumshift.install.edits import check_edit, compare_templates, has_new_imports
-from quorumshift.install.obstacles import taken_dashboard
+from quorumshift.install.obstacles import explain_dashboard_conflict
 from quorumshift.install.service_stacks import ServiceStacks
 from quorumshift.install.stacks import Prepared, StackFailed
-from quorumshift.report.wrapping import width, wrap_with_prefix
+from quorumshift.report.wrapping import get_page_width, wrap_with_prefix
 
 _NEW_CLUSTER_SECONDS = 660.0
 """How long to wait for a new cluster's quorum and locks. This includes one scheduled run of the
@@ -58,13 +58,15 @@ class _Installation:
         self._installer = installer
         self._service = installer.service
         self._installed = installed
-        self._deployed = as_deployed(self._service) if installed.pipeline else None
+        self._deployed = (
+            copy_with_deployed_configuration(self._service) if installed.pipeline else None
+        )
         """The service with the stacks' configuration, or ``None`` in a first installation."""
 
     def run(self) -> int:
         """Run the checks, generate the templates, change the stacks, and return the exit code."""
         installer = self._installer
-        warn_of_open_points(installer.options.config)
+        warn_about_todo_comments(installer.options.config)
         self._show_config_changes()
         if obstacles := self._check_stacks() or self._check_prerequisites():
             return installer.refuse(obstacles)
@@ -73,7 +75,9 @@ class _Installation:
             return exit_code
         failed_creations = creation.read_failed_creations(installer.stacks, self._installed)
         new_stacks = [stack for stack in stacks if not self._installed.find_working(stack.name)]
-        obstacles = creation.check_names(self._service.account, new_stacks, failed_creations)
+        obstacles = creation.check_name_conflicts(
+            self._service.account, new_stacks, failed_creations
+        )
         obstacles = obstacles + self._check_dashboard()
         if obstacles:
             return installer.refuse(obstacles)
@@ -82,11 +86,11 @@ class _Installation:
     def _show_config_changes(self) -> None:
         """Print the account and, for an update, each changed configuration key with its effect."""
         if self._deployed:
-            keys = changed_keys(self._deployed.configuration, self._service.configuration)
+            keys = find_changed_keys(self._deployed.configuration, self._service.configuration)
             self._installer.changed_keys = {
                 key: {**values, "effect": find_effect(key)} for key, values in keys.items()
             }
-        self._installer.show_keys()
+        self._installer.show_config_changes()
 
     def _check_stacks(self) -> list[Obstacle]:
         """Return the reasons why the existing stacks must not change now."""
@@ -105,10 +109,10 @@ class _Installation:
         be the fix, and ``doctor`` would report every edit as a difference from the stacks."""
         if self._deployed:
             return []
-        groups = doctor.diagnosis(self._service)
+        groups = doctor.run_checks(self._service)
         if self._installed.stacks:
             groups = tuple(group for group in groups if group.name in _STACK_INDEPENDENT_GROUPS)
-        tell(troubles(groups))
+        tell(format_problems(groups))
         blockers = list_blue_green_blockers(groups, self._service.options.skip_check or ())
         if not blockers:
             return []
@@ -124,7 +128,7 @@ class _Installation:
         service = self._service
         if self._installed.find(service.names.stack):
             return []
-        conflict = taken_dashboard(
+        conflict = explain_dashboard_conflict(
             service.client("cloudwatch"), service.names, service.account.region
         )
         return [Obstacle(conflict)] if conflict else []
@@ -138,14 +142,14 @@ class _Installation:
         ahead. After a successful change, only the packages in use are kept.
         """
         installer = self._installer
-        packages_before = installer.bucket.keys()
+        packages_before = installer.bucket.list_keys()
         with contextlib.ExitStack() as change_sets:
             plans = [plan for stack in stacks if (plan := self._plan_stack(stack, change_sets))]
             changes = [change for plan in plans for change in plan.changes]
             if plans:
                 if ending := self._preview_and_ask(changes, failed_creations):
                     installer.bucket.keep_only(packages_before)
-                    return installer.end(ending, changes, "Nothing was changed.")
+                    return installer.print_result(ending, changes, "Nothing was changed.")
                 if obstacles := self._check_stacks():  # the answer may have taken a long time
                     installer.bucket.keep_only(packages_before)
                     return installer.refuse(obstacles)
@@ -154,7 +158,7 @@ class _Installation:
             for plan in plans:
                 self._apply_plan(plan)
         if installer.options.dry_run:
-            return installer.end(StackEnding.UNCHANGED, (), "The stacks are up to date.")
+            return installer.print_result(StackEnding.UNCHANGED, (), "The stacks are up to date.")
         for stack in stacks:  # an earlier run may have been interrupted before this step
             installer.stacks.protect_if_configured(stack)
         installer.bucket.keep_only([name for stack in stacks for name in stack.objects])
@@ -181,14 +185,14 @@ class _Installation:
         """
         self._installer.show_changes(changes)
         if self._deployed:
-            return self._installer.ask("Update the stacks?")
+            return self._installer.confirm("Update the stacks?")
         for attempt in failed_creations:
             tell(attempt.describe_cleanup())
         configuration = self._service.configuration
         tell(describe_installed_cost(configuration))
         if not (configuration.notifications.email or configuration.notifications.slack_secret):
             tell("No one will receive notifications. Set notifications.email or slack_secret.")
-        return self._installer.ask("Create the stacks?")
+        return self._installer.confirm("Create the stacks?")
 
     def _apply_plan(self, plan: Prepared) -> None:
         """Create or update one stack. Raises ``StackFailed`` if that fails, or if a deployment has
@@ -210,7 +214,7 @@ class _Installation:
         the exit code."""
         service = self._service
         cluster = self._wait_for_cluster()
-        exit_code, settings_note = offer_settings(service)
+        exit_code, settings_note = offer_pending_settings(service)
         if settings_note and self._is_ready(cluster):  # a deployment may have replaced the nodes
             cluster = self._wait_for_cluster()
         is_ready = self._is_ready(cluster)
@@ -219,12 +223,12 @@ class _Installation:
         sentences = [self._describe_cluster(cluster), settings_note]
         if is_ready and not settings_note:
             sentences.append(self._suggest_next_command())
-        self._installer.end(
+        self._installer.print_result(
             ending,
             changes,
             " ".join(filter(None, sentences)),
             cluster.nodes,
-            wrap_with_prefix("address  ", address, width()),
+            wrap_with_prefix("address  ", address, get_page_width()),
             address=address,
         )
         return exit_code if is_ready else ExitCode.BROKEN

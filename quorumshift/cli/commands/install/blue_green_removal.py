@@ -10,16 +10,16 @@ import json
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
-from quorumshift.adapters.aws.functions import call_and_wait
+from quorumshift.adapters.aws.functions import invoke_when_active
 from quorumshift.cli.commands.install.blue_green_state import (
-    as_deployed,
     check_no_deployment,
+    copy_with_deployed_configuration,
     read_stacks,
 )
-from quorumshift.cli.commands.install.installer import SLOW_DELETION, Installer
+from quorumshift.cli.commands.install.installer import SLOW_DELETION_NOTE, Installer
 from quorumshift.cli.service import Service, tell
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
-from quorumshift.function_specs import LONGEST_SECONDS
+from quorumshift.function_specs import MAX_LAMBDA_TIMEOUT_SECONDS
 from quorumshift.install import removal_checks
 from quorumshift.install.changes import Obstacle, ResourceChange, StackEnding
 from quorumshift.install.service_stacks import ServiceStacks
@@ -44,7 +44,7 @@ def uninstall(service: Service) -> int:
     if not service.options.dry_run:
         installer.bucket.keep_only(None)  # deletes the bucket, if an earlier run left one
     message = f"Nothing to uninstall: {installer.name} has no stacks in this account and region."
-    return installer.end(StackEnding.UNCHANGED, (), message)
+    return installer.print_result(StackEnding.UNCHANGED, (), message)
 
 
 class _Removal:
@@ -55,7 +55,11 @@ class _Removal:
         self._installer = installer
         self._installed = installed
         self._options = installer.options
-        self._service = as_deployed(installer.service) if installed.pipeline else installer.service
+        self._service = (
+            copy_with_deployed_configuration(installer.service)
+            if installed.pipeline
+            else installer.service
+        )
         self._ecs_service = installed.describe_ecs_service(self._service.client("ecs"))
         self._name = installed.names.service
 
@@ -65,13 +69,13 @@ class _Removal:
         installer = self._installer
         stacks = reversed(self._installed.stacks)
         changes = [change for stack in stacks for change in stack.list_removals()]
-        installer.show_keys()
+        installer.show_config_changes()
         installer.show_changes(changes)
         if obstacles := self._list_obstacles():
             return installer.refuse(obstacles)
         tell(self._describe_consequences())
-        if ending := installer.ask("Delete the stacks?"):
-            return installer.end(ending, changes, "Nothing was changed.")
+        if ending := installer.confirm("Delete the stacks?"):
+            return installer.print_result(ending, changes, "Nothing was changed.")
         try:
             snapshot = self._save_snapshot() if self._wants_snapshot else ""
         except ObservationFailed as error:
@@ -79,7 +83,7 @@ class _Removal:
             return installer.refuse([Obstacle(reason)])
         if obstacles := self._check_idle():  # the answer and the snapshot can take a long time
             return installer.refuse(obstacles)
-        tell(SLOW_DELETION)
+        tell(SLOW_DELETION_NOTE)
         with installer.explain_interruption():
             retained = Teardown(self._service, installer.stacks, self._installed).run()
         installer.bucket.keep_only(None)  # deletes the package bucket
@@ -153,8 +157,8 @@ class _Removal:
         now = datetime.now(UTC)
         # The Lambda function normally runs in an execution, so imitate that input.
         request = {"execution": {"name": f"final-{now:%H%M%S}", "startTime": now.isoformat()}}
-        lambda_client = self._service.client("lambda", LONGEST_SECONDS)
-        response = call_and_wait(
+        lambda_client = self._service.client("lambda", MAX_LAMBDA_TIMEOUT_SECONDS)
+        response = invoke_when_active(
             lambda_client, self._service.names, SAVE_SNAPSHOT, json.dumps(request), tell
         )
         tell(f"Saved {response['location']}")
@@ -178,6 +182,6 @@ class _Removal:
             )
         always_retained = "your images, task definition revisions and any adopted resources"
         notes = ["kept", *(f"  {resource}" for resource in (*retained, always_retained))]
-        return self._installer.end(
+        return self._installer.print_result(
             StackEnding.DONE, changes, message, notes=notes, kept=list(retained), snapshot=snapshot
         )

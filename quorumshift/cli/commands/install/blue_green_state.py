@@ -14,7 +14,7 @@ def read_stacks(installer: Installer) -> ServiceStacks:
     """Read the existing stacks. Raises ``InvalidRequest`` if another tool manages them."""
     stacks = []
     for name in list_stack_names(installer.name):
-        if summary := installer.find(name):
+        if summary := installer.find_stack(name):
             stack = InstalledStack(summary, installer.stacks.read_template(summary))
             if stack.is_in_own_app(installer.name):
                 raise installer.build_own_app_error(name)
@@ -22,7 +22,7 @@ def read_stacks(installer: Installer) -> ServiceStacks:
     return ServiceStacks(installer.service.configuration, tuple(stacks))
 
 
-def as_deployed(service: Service) -> Service:
+def copy_with_deployed_configuration(service: Service) -> Service:
     """Return a copy of ``service`` that uses the stacks' configuration, because the configuration
     file may have been edited.
 

@@ -13,19 +13,19 @@ from collections.abc import Sequence
 from quorumshift.adapters import clock
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.client import paginate
-from quorumshift.adapters.aws.functions import call
+from quorumshift.adapters.aws.functions import invoke_function
 from quorumshift.adapters.aws.guards import InstalledGuard, read_guard
-from quorumshift.cli.commands.build import warn_of_open_points
+from quorumshift.cli.commands.build import warn_about_todo_comments
 from quorumshift.cli.commands.install import guard_checks
-from quorumshift.cli.commands.install.installer import SLOW_DELETION, Installer
-from quorumshift.cli.commands.install.settings import offer_settings
-from quorumshift.cli.commands.install.switching import locks_released, why_must_guard
+from quorumshift.cli.commands.install.installer import SLOW_DELETION_NOTE, Installer
+from quorumshift.cli.commands.install.settings import offer_pending_settings
+from quorumshift.cli.commands.install.switching import unlock_during_update, why_must_guard
 from quorumshift.cli.commands.install.waiting import wait_for_cluster
-from quorumshift.cli.commands.overrule import overruler
+from quorumshift.cli.commands.overrule import build_overruler
 from quorumshift.cli.commands.status import look_at_cluster
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.guard_fleet import estimate_for
-from quorumshift.cli.installed import changed_keys, configuration_of
+from quorumshift.cli.guard_fleet import estimate_deployment_time
+from quorumshift.cli.installed import find_changed_keys, find_stored_configuration
 from quorumshift.cli.service import Service, somebody, tell
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.errors import ObservationFailed
@@ -35,7 +35,7 @@ from quorumshift.install.assembly import Stack
 from quorumshift.install.changes import ResourceChange, StackEnding
 from quorumshift.install.stacks import Existing, StackFailed
 from quorumshift.names import KEEP, Names
-from quorumshift.report.wrapping import width, wrap_with_prefix
+from quorumshift.report.wrapping import get_page_width, wrap_with_prefix
 
 _LOCK_TIMEOUT_SECONDS = 180.0
 
@@ -46,8 +46,8 @@ class GuardInstaller(Installer):
     def __init__(self, command: str, service: Service) -> None:
         super().__init__(command, service)
         self.stack_name = service.names.stack
-        installed_config = configuration_of(service.installed)
-        self.changed_keys = changed_keys(installed_config, service.configuration)
+        installed_config = find_stored_configuration(service.installed)
+        self.changed_keys = find_changed_keys(installed_config, service.configuration)
         was_observe_only = bool(installed_config and installed_config.deployment.observe_only)
         self.observes = bool(service.settings.observe_only)
         self.starts_guarding = was_observe_only and not self.observes
@@ -71,26 +71,26 @@ class GuardInstaller(Installer):
     def preview_and_ask(self, changes: Sequence[ResourceChange]) -> StackEnding | None:
         """Print the changes and ask for confirmation. Return ``None`` to continue, or else how the
         command ends."""
-        self.show_keys()
+        self.show_config_changes()
         self.show_changes(changes)
-        return self.ask(f"{self.command.title()} the guard?")
+        return self.confirm(f"{self.command.title()} the guard?")
 
 
 def install(service: Service) -> int:
     """Install or update the guard, and return the exit code."""
     installer = GuardInstaller("install", service)
-    stack = installer.find(installer.stack_name)
+    stack = installer.find_stack(installer.stack_name)
     guard = installer.read_guard(stack)
-    warn_of_open_points(service.options.config)
+    warn_about_todo_comments(service.options.config)
     if refusal := _find_refusal(installer, guard, has_stack=bool(stack)):
-        return installer.end(StackEnding.REFUSED, (), f"Nothing was installed. {refusal}")
+        return installer.print_result(StackEnding.REFUSED, (), f"Nothing was installed. {refusal}")
     exit_code, stacks = installer.synthesize(lambda: _find_retained_log_group(installer, stack))
     if exit_code:
         return exit_code
     stacks = _grant_key_to_creator(installer, stacks, stack)
     ending, changes, reason = _change_stacks(installer, stacks, stack if guard else None)
     if ending not in (StackEnding.DONE, StackEnding.UNCHANGED):
-        return installer.end(ending, changes, reason or "Nothing was changed.")
+        return installer.print_result(ending, changes, reason or "Nothing was changed.")
     if installer.observes:
         return _finish_observe_only(installer, ending, changes)
     return _finish_guarded(installer, ending, changes)
@@ -110,7 +110,7 @@ def _find_refusal(
     if installer.stops_guarding and (refusal := why_must_guard(service)):
         return refusal
     is_update = bool(guard) and not installer.starts_guarding
-    if refusal := guard_checks.run_doctor(service, updates=is_update):
+    if refusal := guard_checks.run_doctor(service, is_update=is_update):
         return refusal
     return "" if guard else guard_checks.find_missing_permissions(service)
 
@@ -136,10 +136,12 @@ def _grant_key_to_creator(
     No IAM policy can name the key before it exists. An update keeps the original creator.
     """
     if guard_stack and guard_stack.works:
-        statements = kms_key.kept_from(installer.stacks.as_it_is(guard_stack).template)
+        statements = kms_key.find_creator_statements(
+            installer.stacks.as_it_is(guard_stack).template
+        )
     else:
         role = installer.service.configuration.environment.cloudformation_role
-        statements = kms_key.for_creator(
+        statements = kms_key.build_creator_statements(
             role or installer.service.client("sts").get_caller_identity()["Arn"]
         )
     return [kms_key.with_statements(stack, statements) for stack in stacks]
@@ -158,12 +160,14 @@ def _change_stacks(
     """
 
     def observe_cluster() -> ClusterObservation:
-        return installer.service.observe.look(None).cluster
+        return installer.service.observe.observe(None).cluster
 
-    packages_before = installer.bucket.keys()
+    packages_before = installer.bucket.list_keys()
     with contextlib.ExitStack() as cleanup:
         all_plans = (
-            cleanup.enter_context(installer.stacks.prepared(stack, installer.find(stack.name)))
+            cleanup.enter_context(
+                installer.stacks.prepared(stack, installer.find_stack(stack.name))
+            )
             for stack in stacks
         )
         plans = [plan for plan in all_plans if plan]
@@ -173,21 +177,23 @@ def _change_stacks(
             installer.bucket.keep_only(packages_before)
             return ending, changes, ""
         may_roll_back = guard_stack and not installer.options.force
-        reachable_tasks = reachability.reached(observe_cluster) if may_roll_back else set()
+        reachable_tasks = (
+            reachability.list_reachable_tasks(observe_cluster) if may_roll_back else set()
+        )
         previous_stacks = []
         if reachable_tasks:  # save the current templates, for a rollback
-            existing = (installer.find(plan.stack.name) for plan in plans)
+            existing = (installer.find_stack(plan.stack.name) for plan in plans)
             previous_stacks = [installer.stacks.as_it_is(stack) for stack in existing if stack]
         if not guard_stack:  # an interrupted `uninstall` may have left unlock tags
-            overruler(installer.service).forget()
+            build_overruler(installer.service).remove_unlock_tags()
         elif installer.starts_guarding:  # end any unlock left from the switch to observe-only mode
-            if unlock := overruler(installer.service).deployments.unlock_now():
-                overruler(installer.service).relock(unlock)
+            if unlock := build_overruler(installer.service).deployments.read_active_unlock():
+                build_overruler(installer.service).relock(unlock)
         elif installer.stops_guarding:
             if refusal := why_must_guard(installer.service):  # recheck after the prompt
                 installer.bucket.keep_only(packages_before)
                 return StackEnding.REFUSED, changes, f"Nothing was installed. {refusal}"
-            cleanup.enter_context(locks_released(installer.service))
+            cleanup.enter_context(unlock_during_update(installer.service))
         try:
             for plan in plans:
                 installer.apply(plan)
@@ -197,11 +203,13 @@ def _change_stacks(
             raise
     reason = ""
     if reachable_tasks:
-        reason = reachability.why_unreached(observe_cluster, reachable_tasks, clock.SystemClock())
+        reason = reachability.wait_until_reachable(
+            observe_cluster, reachable_tasks, clock.SystemClock()
+        )
     if reason:
         tell(f"Rolling back the update because {reason}.")
         for stack in reversed(previous_stacks):
-            with installer.stacks.prepared(stack, installer.find(stack.name)) as rollback:
+            with installer.stacks.prepared(stack, installer.find_stack(stack.name)) as rollback:
                 if rollback:
                     installer.stacks.apply(rollback)
         advice = (
@@ -219,9 +227,9 @@ def _finish_observe_only(
 
     That run records the current version, so that the guard recognizes the next deployment.
     """
-    call(installer.service.client("lambda"), installer.service.names, KEEP, "{}")
+    invoke_function(installer.service.client("lambda"), installer.service.names, KEEP, "{}")
     _, nodes, _ = look_at_cluster(installer.service, None)
-    return installer.end(ending, changes, f"Installed. {NOT_GUARDED}", nodes)
+    return installer.print_result(ending, changes, f"Installed. {NOT_GUARDED}", nodes)
 
 
 def _finish_guarded(
@@ -230,7 +238,7 @@ def _finish_guarded(
     """Offer to deploy pending task settings, wait until every voter is locked, print the result,
     and return the exit code. During a deployment, an unlocked voter isn't a failure."""
     service = installer.service
-    exit_code, settings_note = offer_settings(service)
+    exit_code, settings_note = offer_pending_settings(service)
     cluster = wait_for_cluster(
         service,
         lambda status: status.all_locked or status.is_deploying,
@@ -238,12 +246,14 @@ def _finish_guarded(
         "the guard to lock the voters",
     )
     locks = cluster.error or cluster.describe_locks()
-    notes = wrap_with_prefix("", settings_note, width())
+    notes = wrap_with_prefix("", settings_note, get_page_width())
     message = f"Installed, but {locks}. Run `quorumshift status` for details."
     if cluster.all_locked:
-        notes += wrap_with_prefix("", f"A deployment takes {estimate_for(service).text}.", width())
+        notes += wrap_with_prefix(
+            "", f"A deployment takes {estimate_deployment_time(service).text}.", get_page_width()
+        )
         message = f"Guarded: {locks}. You can deploy as usual."
-    installer.end(ending, changes, message, cluster.nodes, notes)
+    installer.print_result(ending, changes, message, cluster.nodes, notes)
     return exit_code if cluster.all_locked or cluster.is_deploying else ExitCode.BROKEN
 
 
@@ -253,10 +263,10 @@ def uninstall(service: Service) -> int:
     This is refused while a deployment is unfinished, because ECS would then stop the old voters.
     """
     installer = GuardInstaller("uninstall", service)
-    if (guard_stack := installer.find(installer.stack_name)) is None:
+    if (guard_stack := installer.find_stack(installer.stack_name)) is None:
         if not installer.options.dry_run:
             installer.bucket.keep_only(None)
-        return installer.end(
+        return installer.print_result(
             StackEnding.UNCHANGED,
             (),
             f"Nothing to uninstall: stack {installer.stack_name} doesn't exist in this account "
@@ -268,19 +278,21 @@ def uninstall(service: Service) -> int:
     except ObservationFailed as error:  # an earlier release's IAM policy doesn't allow the call
         tell(f"Could not determine which tool manages stack {guard_stack.name}: {error}")
     changes = installer.stacks.resources(guard_stack)
-    if refusal := installer.service.views.why_needed():
-        return installer.end(StackEnding.REFUSED, (), refusal)
+    if refusal := installer.service.views.why_uninstall_must_wait():
+        return installer.print_result(StackEnding.REFUSED, (), refusal)
     if ending := installer.preview_and_ask(changes):
-        return installer.end(ending, changes, "Nothing was changed.")
-    if refusal := installer.service.views.why_needed():  # the prompt may have taken a long time
-        return installer.end(StackEnding.REFUSED, (), refusal)
+        return installer.print_result(ending, changes, "Nothing was changed.")
+    if (
+        refusal := installer.service.views.why_uninstall_must_wait()
+    ):  # the prompt may have taken a long time
+        return installer.print_result(StackEnding.REFUSED, (), refusal)
     if not installer.observes:
-        tell(overruler(installer.service).unlock_for_removal(somebody()))
-    tell(SLOW_DELETION)
+        tell(build_overruler(installer.service).unlock_for_removal(somebody()))
+    tell(SLOW_DELETION_NOTE)
     retained = installer.stacks.delete(guard_stack)
     installer.bucket.keep_only(None)
-    overruler(installer.service).forget()  # removes the unlock tags
+    build_overruler(installer.service).remove_unlock_tags()  # removes the unlock tags
     text = "Removed the guard and all its locks. Deployments are no longer protected."
     if retained:
         text += f" Kept: {', '.join(retained)}."
-    return installer.end(StackEnding.DONE, changes, text)
+    return installer.print_result(StackEnding.DONE, changes, text)

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import shlex
 
-from quorumshift.adapters.aws.guards import InstalledGuard, every_guard
+from quorumshift.adapters.aws.guards import InstalledGuard, list_guards
 from quorumshift.cli.commands import doctor
 from quorumshift.cli.service import Service, tell
 from quorumshift.doctor.checks import CheckState
-from quorumshift.doctor.report import troubles
-from quorumshift.doctor.risks import failures, name_of
+from quorumshift.doctor.report import format_problems
+from quorumshift.doctor.risks import classify_failures, get_base_name
 from quorumshift.domain.text import and_list
-from quorumshift.install.obstacles import obstacles, taken_dashboard
-from quorumshift.install.permissions import NAME, denied_actions
+from quorumshift.install.obstacles import explain_dashboard_conflict, find_guard_conflicts
+from quorumshift.install.permissions import CHECK_NAME, list_denied_actions
 from quorumshift.install.policies import CLOUDFORMATION, INSTALL, Policies
 
 
@@ -23,22 +23,26 @@ def find_conflicts(
 
     If the stack doesn't exist yet, also check that its CloudWatch dashboard's name is free.
     """
-    guards = every_guard(service.client("cloudformation"), service.client("lambda"))
-    conflicts = " ".join(obstacles(service.configuration, installed_guard, guards))
+    guards = list_guards(service.client("cloudformation"), service.client("lambda"))
+    conflicts = " ".join(find_guard_conflicts(service.configuration, installed_guard, guards))
     if conflicts or has_stack:
         return conflicts
-    return taken_dashboard(service.client("cloudwatch"), service.names, service.account.region)
+    return explain_dashboard_conflict(
+        service.client("cloudwatch"), service.names, service.account.region
+    )
 
 
-def run_doctor(service: Service, *, updates: bool) -> str:
+def run_doctor(service: Service, *, is_update: bool) -> str:
     """Print ``doctor``'s failures and warnings, and return any reason to refuse. An update is
     never refused, because it may be the fix."""
-    groups = doctor.diagnosis(service)
+    groups = doctor.run_checks(service)
     skipped = service.options.skip_check or ()
-    checks = {name_of(check): check for group in groups for check in group.checks}
-    tell(troubles(groups))
-    blockers, risks = failures(groups, skipped, observes=bool(service.settings.observe_only))
-    if blockers and not updates:
+    checks = {get_base_name(check): check for group in groups for check in group.checks}
+    tell(format_problems(groups))
+    blockers, risks = classify_failures(
+        groups, skipped, observe_only=bool(service.settings.observe_only)
+    )
+    if blockers and not is_update:
         skip_options = " ".join(f"--skip-check {shlex.quote(title)}" for title in blockers)
         return (
             f"Fix the failed checks that the guard depends on: {and_list(blockers)}. To override "
@@ -64,16 +68,16 @@ def run_doctor(service: Service, *, updates: bool) -> str:
 
 def find_missing_permissions(service: Service) -> str:
     """Return a refusal that lists the IAM actions that the installation needs but is denied, or an
-    empty string. ``NAME`` is this check's name for ``--skip-check``."""
-    if NAME in (service.options.skip_check or ()):
+    empty string. ``CHECK_NAME`` is this check's name for ``--skip-check``."""
+    if CHECK_NAME in (service.options.skip_check or ()):
         return ""
     caller = service.client("sts").get_caller_identity()["Arn"]
     policies = Policies(service.configuration, service.account.arn("", ""))
-    if not (denied := denied_actions(service.client("iam"), caller, policies)):
+    if not (denied := list_denied_actions(service.client("iam"), caller, policies)):
         return ""
     role = service.configuration.environment.cloudformation_role
     return (
         f"Missing IAM permissions for {role or 'your credentials'}: {and_list(denied)}. Run "
         f"`quorumshift policy {CLOUDFORMATION if role else INSTALL}` to print the required "
-        f"policy. To override this check, add --skip-check {NAME}"
+        f"policy. To override this check, add --skip-check {CHECK_NAME}"
     )

@@ -9,22 +9,24 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.adapters import clock
-from quorumshift.cli.commands.deploy import confirmed
+from quorumshift.cli.commands.deploy import ask_yes_no
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.installation import run_module
-from quorumshift.cli.installed import key_lines
+from quorumshift.cli.installed import format_changed_keys
 from quorumshift.cli.service import Service, put, tell
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.serialization import to_json
 from quorumshift.install.assembly import Stack, stacks_of
 from quorumshift.install.bucket import PackageBucket
-from quorumshift.install.changes import Obstacle, ResourceChange, StackEnding, changes_text
+from quorumshift.install.changes import Obstacle, ResourceChange, StackEnding, format_stack_changes
 from quorumshift.install.stacks import Existing, Prepared, Stacks
-from quorumshift.names import BLUE_GREEN_DEPLOYMENTS, GUARDS
-from quorumshift.report.nodes import NodeRow, node_table
-from quorumshift.report.wrapping import width, wrap_with_prefix
+from quorumshift.names import BLUE_GREEN_DESCRIPTION_SUFFIX, GUARD_DESCRIPTION_SUFFIX
+from quorumshift.report.nodes import NodeRow, format_node_table
+from quorumshift.report.wrapping import get_page_width, wrap_with_prefix
 
-SLOW_DELETION = "AWS can take up to 45 minutes to delete the Lambda functions' network interfaces."
+SLOW_DELETION_NOTE = (
+    "AWS can take up to 45 minutes to delete the Lambda functions' network interfaces."
+)
 _EXIT_CODES = {StackEnding.REFUSED: ExitCode.REFUSED, StackEnding.UNDONE: ExitCode.ROLLED_BACK}
 
 
@@ -49,7 +51,7 @@ class Installer:
         self.changed_keys: dict[str, Any] = {}
         """The configuration keys that the update changes, for the preview and the result."""
 
-    def find(self, name: str) -> Existing | None:
+    def find_stack(self, name: str) -> Existing | None:
         """Describe one of the service's stacks, or return ``None`` if it doesn't exist.
 
         Raises ``InvalidRequest`` if the stack's description shows that it isn't quorumshift's or
@@ -69,7 +71,7 @@ class Installer:
                 f"stack {name} is managed by Terraform. Use Terraform to {self.command} the guard"
             )
         is_blue_green = self.service.configuration.layout.has_load_balancer
-        other_mode = GUARDS if is_blue_green else BLUE_GREEN_DEPLOYMENTS
+        other_mode = GUARD_DESCRIPTION_SUFFIX if is_blue_green else BLUE_GREEN_DESCRIPTION_SUFFIX
         if stack.works and stack.description.endswith(other_mode):
             mode = "rolling" if is_blue_green else "blue/green"
             raise InvalidRequest(
@@ -102,23 +104,25 @@ class Installer:
             exit_code = run_module("install", "infra", *arguments)
             return exit_code, [] if exit_code else stacks_of(Path(folder), find_retained_log())
 
-    def show_keys(self) -> None:
+    def show_config_changes(self) -> None:
         """Print the account and the changed configuration keys."""
         account = self.service.account
         tell(f"account {account.id} in {account.region}")
         if self.changed_keys:
-            tell("\n".join(("configuration changes", *key_lines(self.changed_keys))))
+            tell("\n".join(("configuration changes", *format_changed_keys(self.changed_keys))))
 
     def show_changes(self, changes: Sequence[ResourceChange]) -> None:
         """Print the changes to each stack's resources."""
-        text = changes_text(changes, width(), keeps_stack=self.command == "install")
+        text = format_stack_changes(
+            changes, get_page_width(), keeps_stack=self.command == "install"
+        )
         tell(text or "Only the stack outputs will change.")
 
-    def ask(self, question: str) -> StackEnding | None:
+    def confirm(self, question: str) -> StackEnding | None:
         """Ask for confirmation. Return ``None`` to continue, or else how the command ends."""
         if self.options.dry_run:
             return StackEnding.PREVIEWED
-        if self.options.yes or confirmed(f"{question} [y/N] "):
+        if self.options.yes or ask_yes_no(f"{question} [y/N] "):
             return None
         return StackEnding.REFUSED
 
@@ -142,7 +146,7 @@ class Installer:
             )
             raise
 
-    def end(
+    def print_result(
         self,
         ending: StackEnding,
         changes: Sequence[ResourceChange],
@@ -155,8 +159,8 @@ class Installer:
 
         In text, the lines in ``notes`` come before ``message``. In JSON, ``details`` are added.
         """
-        lines = [*node_table(nodes, width=width())] if nodes else []
-        lines += [*notes, *wrap_with_prefix("", message, width())]
+        lines = [*format_node_table(nodes, width=get_page_width())] if nodes else []
+        lines += [*notes, *wrap_with_prefix("", message, get_page_width())]
         document = {
             "ending": ending,
             "message": message,
@@ -172,9 +176,9 @@ class Installer:
         """Print each obstacle with the commands that remove it, and return the exit code."""
         lines = []
         for obstacle in obstacles:
-            lines += wrap_with_prefix("", obstacle.reason, width())
+            lines += wrap_with_prefix("", obstacle.reason, get_page_width())
             lines += [f"  {command}" for command in obstacle.commands]
         details = to_json(tuple(obstacles))
-        return self.end(
+        return self.print_result(
             StackEnding.REFUSED, (), "Nothing was changed.", notes=lines, obstacles=details
         )

@@ -12,7 +12,7 @@ from quorumshift.cli.service import Service, command_line, tell
 from quorumshift.usecases.stack_settings import APPLY_COMMAND, StackSettings
 
 
-def offer_settings(service: Service) -> tuple[int, str]:
+def offer_pending_settings(service: Service) -> tuple[int, str]:
     """Deploy any pending settings if the operator wants to. Return the exit code for ``install``,
     and a sentence about the settings, which is empty if none were pending."""
     options = service.options
@@ -24,7 +24,7 @@ def offer_settings(service: Service) -> tuple[int, str]:
         return ExitCode.OK, ""
     command = command_line("deploy", options, with_file=True) + " --apply-settings"
     reminder = f"Task settings are pending: {pending.replace(APPLY_COMMAND, command).rstrip('.')}."
-    if options.dry_run or not (options.apply_settings or _ask(options, pending)):
+    if options.dry_run or not (options.apply_settings or _ask_to_deploy(options, pending)):
         return ExitCode.OK, reminder
     exit_code = _deploy_settings(options)
     if exit_code == ExitCode.OK:
@@ -36,7 +36,7 @@ def offer_settings(service: Service) -> tuple[int, str]:
     return exit_code, "The stacks are up to date, but the new task settings were NOT deployed."
 
 
-def _ask(options: argparse.Namespace, pending: str) -> bool:
+def _ask_to_deploy(options: argparse.Namespace, pending: str) -> bool:
     """Ask whether to deploy the pending settings now. ``--yes`` alone leaves them pending.
 
     ``pending`` describes the change. It lacks the sentence "To apply it..." if the user's own task
@@ -46,7 +46,7 @@ def _ask(options: argparse.Namespace, pending: str) -> bool:
     if options.yes or not can_apply:
         return False
     tell(f"Task settings are pending: {change}.")
-    return deploy.confirmed("Deploy them now? This replaces every task. [y/N] ")
+    return deploy.ask_yes_no("Deploy them now? This replaces every task. [y/N] ")
 
 
 def _deploy_settings(options: argparse.Namespace) -> int:

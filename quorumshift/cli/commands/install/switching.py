@@ -8,8 +8,8 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 
-from quorumshift.cli.commands.overrule import overruler
-from quorumshift.cli.guard_fleet import reader_of
+from quorumshift.cli.commands.overrule import build_overruler
+from quorumshift.cli.guard_fleet import get_guard_reader
 from quorumshift.cli.service import Service, somebody, tell
 from quorumshift.install.stacks import StackFailed
 
@@ -20,7 +20,7 @@ _UNLOCK_SECONDS = 3 * 3600
 def why_must_guard(service: Service) -> str:
     """Return why the guard can't switch to observe-only mode now, or an empty string."""
     execution = service.executions.latest()
-    if not (reader_of(service).is_deploying() or (execution and execution.running)):
+    if not (get_guard_reader(service).is_deploying() or (execution and execution.running)):
         return ""
     return (
         "Cannot switch to observe-only mode while a deployment is in progress or held. Without "
@@ -30,14 +30,16 @@ def why_must_guard(service: Service) -> str:
 
 
 @contextlib.contextmanager
-def locks_released(service: Service) -> Iterator[None]:
+def unlock_during_update(service: Service) -> Iterator[None]:
     """Keep all nodes unlocked while the ``with`` block updates the stack.
 
     If the update fails, the guard locks them again. After an interruption, CloudFormation continues
     the update, so the nodes stay unlocked.
     """
-    overrides = overruler(service)
-    unlock, _ = overrides.planned((), _UNLOCK_SECONDS, somebody(), "switching to observe-only mode")
+    overrides = build_overruler(service)
+    unlock, _ = overrides.plan_unlock(
+        (), _UNLOCK_SECONDS, somebody(), "switching to observe-only mode"
+    )
     tell(f"Unlocked {len(overrides.unlock(unlock))} tasks. Deployments are no longer guarded.")
     try:
         yield
@@ -46,4 +48,4 @@ def locks_released(service: Service) -> Iterator[None]:
         raise
     # End the override and remove its tags. The guard only observes now, so it locks nothing.
     overrides.relock(unlock)
-    overrides.forget()
+    overrides.remove_unlock_tags()

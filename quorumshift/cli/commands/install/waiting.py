@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 
 from quorumshift.adapters import clock
-from quorumshift.adapters.aws.functions import call
+from quorumshift.adapters.aws.functions import invoke_function
 from quorumshift.cli.commands.status import look_at_cluster
 from quorumshift.cli.service import Service, tell
 from quorumshift.domain.cluster.observation import RaftRole, quorum
@@ -69,7 +69,7 @@ def wait_for_cluster(
         if not has_reconciled:  # the reconciler's next scheduled run may be ten minutes away
             tell(f"Waiting for {goal}...")
             with contextlib.suppress(ObservationFailed):
-                call(service.client("lambda"), service.names, KEEP, "{}")
+                invoke_function(service.client("lambda"), service.names, KEEP, "{}")
             has_reconciled = True
         time.sleep(_POLL_SECONDS)
 

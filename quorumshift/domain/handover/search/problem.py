@@ -39,7 +39,7 @@ class NodeGroup:
     """Whether they can remove members and transfer leadership while they lead."""
     refused: tuple[StepKind, ...]
     """The steps to avoid for these nodes, sorted (see ``Problem.current_voters``)."""
-    pinned: bool
+    externally_protected: bool
     """Whether somebody else protects all of them, so that we cannot release them."""
     size: int
     """How many there are, 31 at most."""
@@ -62,7 +62,7 @@ class Problem:
 
     groups: tuple[NodeGroup, ...]
     """The nodes."""
-    budget: int
+    lock_budget: int
     """How many tasks ECS lets us lock."""
     tolerance: int
     """The tolerance that the policy requires."""
@@ -70,18 +70,18 @@ class Problem:
     """How many healthy voters the policy requires."""
     learners: int
     """How many learners the server accepts at once. If it's 0, a new node votes immediately."""
-    leftover: int
+    unwanted_learners: int
     """How many learners there are that should not vote. They stay until a fully capable node
     leads."""
     transfer: bool
     """Whether leadership can be moved."""
     removal: bool
     """Whether members can be removed."""
-    strict: bool
+    joins_need_every_voter: bool
     """Whether the server refuses new members while a voter is unhealthy."""
     cover: LockCover
     """What the locks must protect at every moment."""
-    here: tuple[int, ...] = ()
+    current_voters: tuple[int, ...] = ()
     """How many nodes of each group vote now, or empty if no step was refused. Refused steps are
     only avoided until the voters change, because that change may be what they needed."""
     released_tasks_stop: bool = False
@@ -119,11 +119,11 @@ class Operation(NamedTuple):
     """For a promotion or a removal: whether the node is locked."""
 
 
-LEVELS = 8
+TOLERANCE_LEVELS = 8
 """How many tolerances are distinguished, from the lowest up. Seventeen voters tolerate eight."""
 
 _COMPONENT_BITS = 8  # of one component: a path has far fewer than 256 operations
-_COMPONENTS = 10 + LEVELS
+_COMPONENTS = 10 + TOLERANCE_LEVELS
 
 
 def _compute_cost_unit(position: int) -> int:
@@ -136,25 +136,25 @@ UNLOCKED_QUORUM = _compute_cost_unit(0)
 not."""
 MIXED = _compute_cost_unit(1)
 """A mixed configuration: the loss of either colour would cost the quorum."""
-AT_TOLERANCE = tuple(_compute_cost_unit(2 + level) for level in range(LEVELS))
+AT_TOLERANCE = tuple(_compute_cost_unit(2 + level) for level in range(TOLERANCE_LEVELS))
 """A configuration at the lowest tolerance of the path, at the next one, and so on."""
-DEAD_VOTER = _compute_cost_unit(2 + LEVELS)
+DEAD_VOTER = _compute_cost_unit(2 + TOLERANCE_LEVELS)
 """A change while a voter whose task has stopped still votes."""
-TRANSFER = _compute_cost_unit(3 + LEVELS)
+TRANSFER = _compute_cost_unit(3 + TOLERANCE_LEVELS)
 """A move of leadership."""
-EXPOSED_LEADER = _compute_cost_unit(4 + LEVELS)
+EXPOSED_LEADER = _compute_cost_unit(4 + TOLERANCE_LEVELS)
 """A change under a leader whose colour the quorum does not need."""
-AFTER_TRANSFER = _compute_cost_unit(5 + LEVELS)
+AFTER_TRANSFER = _compute_cost_unit(5 + TOLERANCE_LEVELS)
 """A change under a leader that stays. So leadership moves late, and a handover that rolls back is
 less likely to have to move it again."""
-WEAK_TRANSFER = _compute_cost_unit(6 + LEVELS)
+WEAK_TRANSFER = _compute_cost_unit(6 + TOLERANCE_LEVELS)
 """The tolerance that is missing while leadership moves."""
-UNLOCKED_LEADER = _compute_cost_unit(7 + LEVELS)
+UNLOCKED_LEADER = _compute_cost_unit(7 + TOLERANCE_LEVELS)
 """A change while the leader's task is not locked."""
-WEAK_RELEASE = _compute_cost_unit(8 + LEVELS)
+WEAK_RELEASE = _compute_cost_unit(8 + TOLERANCE_LEVELS)
 """The tolerance that is missing when a voter that should leave loses its lock: its task may stop at
 once."""
-OPERATION = _compute_cost_unit(9 + LEVELS)
+OPERATION = _compute_cost_unit(9 + TOLERANCE_LEVELS)
 """Any operation."""
 
 
@@ -187,9 +187,9 @@ class Votes:
     """How many healthy voters are blue."""
     green: int
     """How many healthy voters are green."""
-    floors: dict[LockCover, int]
+    min_shortfall: dict[LockCover, int]
     """How far the locks fall short of each cover even if they are spread as well as possible."""
-    gone: bool
+    has_stopped_voter: bool
     """Whether a voter's task has stopped."""
     unhealthy_leaving: bool
     """Whether there is an unhealthy voter that should leave."""
@@ -241,13 +241,13 @@ def count_votes(voters: Iterable[tuple[NodeGroup, int]], budget: int) -> Votes:
     has_stopped_voter = unhealthy_leaving = False
     for group, voter_count in voters:
         total += voter_count
-        protected_tasks += group.size if group.pinned else 0
+        protected_tasks += group.size if group.externally_protected else 0
         learners += group.size - voter_count if group.learner else 0
         if group.healthy:
             healthy += voter_count
             blue += voter_count if group.colour is Colour.BLUE else 0
             green += voter_count if group.colour is Colour.GREEN else 0
-            protected_voters += voter_count if group.pinned else 0
+            protected_voters += voter_count if group.externally_protected else 0
         elif voter_count:
             has_stopped_voter = has_stopped_voter or group.colour is Colour.NONE
             unhealthy_leaving = unhealthy_leaving or not group.goal
@@ -259,12 +259,12 @@ def count_votes(voters: Iterable[tuple[NodeGroup, int]], budget: int) -> Votes:
         healthy=healthy,
         blue=blue,
         green=green,
-        floors={
+        min_shortfall={
             LockCover.QUORUM: max(0, quorum_size - min(healthy, budget)),
             LockCover.EITHER: _compute_either_shortfall(healthy - quorum_size, blue, green, budget),
             LockCover.NONE: 0,
         },
-        gone=has_stopped_voter,
+        has_stopped_voter=has_stopped_voter,
         unhealthy_leaving=unhealthy_leaving,
         learners=learners,
         unlockable=max(
@@ -285,13 +285,13 @@ def _compute_either_shortfall(tolerance: int, blue: int, green: int, budget: int
     return shortfall
 
 
-FIELD = 5
+COUNT_BITS = 5
 """The width of a field that counts one group's nodes."""
-COUNTER = (1 << FIELD) - 1
+COUNT_MASK = (1 << COUNT_BITS) - 1
 """The bit mask of one group's count."""
-SUM = 8
+SUM_BITS = 8
 """The width of a field that counts nodes across all groups."""
-TOTAL = (1 << SUM) - 1
+SUM_MASK = (1 << SUM_BITS) - 1
 """The bit mask of a sum over all groups."""
 
 
@@ -332,38 +332,38 @@ class Layout:
     def __init__(self, groups: Sequence[NodeGroup]) -> None:
         self.groups = groups
         group_count = len(groups)
-        self.voters_at = [FIELD * index for index in range(group_count)]
-        self.leader_at = FIELD * group_count
+        self.voters_at = [COUNT_BITS * index for index in range(group_count)]
+        self.leader_at = COUNT_BITS * group_count
         self.voters_mask = (1 << self.leader_at) - 1
-        plain_bits = self.leader_at + FIELD
+        plain_bits = self.leader_at + COUNT_BITS
         self.plain_mask = (1 << plain_bits) - 1
-        self.locked_at = [plain_bits + FIELD * index for index in range(group_count)]
+        self.locked_at = [plain_bits + COUNT_BITS * index for index in range(group_count)]
         self.others_at = [
-            plain_bits + FIELD * (group_count + index) for index in range(group_count)
+            plain_bits + COUNT_BITS * (group_count + index) for index in range(group_count)
         ]
-        sums_at = plain_bits + 2 * FIELD * group_count
+        sums_at = plain_bits + 2 * COUNT_BITS * group_count
         self.blue_at, self.green_at, self.total_at, self.stray_at, self.held_at = (
-            sums_at + SUM * index for index in range(5)
+            sums_at + SUM_BITS * index for index in range(5)
         )
         self.lock_other = [
-            (1 << offset) + self._sums_of_lock(group)
+            (1 << offset) + self._encode_lock_sums(group)
             for group, offset in zip(groups, self.others_at, strict=True)
         ]
         self.lock_voter = [
-            (1 << offset) + self._sums_of_lock(group) + self._sums_of_vote(group)
+            (1 << offset) + self._encode_lock_sums(group) + self._encode_voter_sums(group)
             for group, offset in zip(groups, self.locked_at, strict=True)
         ]
 
-    def _sums_of_lock(self, group: NodeGroup) -> int:
+    def _encode_lock_sums(self, group: NodeGroup) -> int:
         """Return what one lock in this group adds to the table's last three fields."""
         sums = 1 << self.total_at
         if group.goal and group.healthy:
             sums += 1 << self.held_at
-        if not group.goal and not group.pinned:
+        if not group.goal and not group.externally_protected:
             sums += 1 << self.stray_at
         return sums
 
-    def _sums_of_vote(self, group: NodeGroup) -> int:
+    def _encode_voter_sums(self, group: NodeGroup) -> int:
         """Return what locking one of this group's voters adds to the blue or green field."""
         if not group.healthy:
             return 0
@@ -380,10 +380,10 @@ class Layout:
                 state += index << self.leader_at
         return state
 
-    def leader(self, state: int) -> int:
+    def get_leader_group(self, state: int) -> int:
         """Return the index of the leader's group."""
-        return state >> self.leader_at & COUNTER
+        return state >> self.leader_at & COUNT_MASK
 
-    def locked_votes(self, state: int) -> int:
+    def count_locked_votes(self, state: int) -> int:
         """Count the healthy voters that are locked."""
-        return (state >> self.blue_at & TOTAL) + (state >> self.green_at & TOTAL)
+        return (state >> self.blue_at & SUM_MASK) + (state >> self.green_at & SUM_MASK)

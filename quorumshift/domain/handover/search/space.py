@@ -62,13 +62,13 @@ from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.handover.search.problem import (
     AFTER_TRANSFER,
     AT_TOLERANCE,
-    COUNTER,
+    COUNT_MASK,
     DEAD_VOTER,
     EXPOSED_LEADER,
-    LEVELS,
     MIXED,
     OPERATION,
-    TOTAL,
+    SUM_MASK,
+    TOLERANCE_LEVELS,
     TRANSFER,
     UNLOCKED_LEADER,
     UNLOCKED_QUORUM,
@@ -114,17 +114,17 @@ class Space(Layout):
         self._refusal_voter_bits = (
             sum(
                 voters << offset
-                for voters, offset in zip(problem.here, self.voters_at, strict=True)
+                for voters, offset in zip(problem.current_voters, self.voters_at, strict=True)
             )
-            if problem.here
+            if problem.current_voters
             else None
         )
-        goal = self.votes(self.goal_voters)
+        goal = self.get_votes(self.goal_voters)
         self.goal_tolerance = goal.tolerance
         """The tolerance when the goal votes."""
         needs_locked_quorum = problem.cover is LockCover.QUORUM
         self.goal_unlockable = (
-            goal.floors[LockCover.QUORUM] if needs_locked_quorum else goal.unlockable
+            goal.min_shortfall[LockCover.QUORUM] if needs_locked_quorum else goal.unlockable
         )
         """How many votes of the goal's quorum cannot be locked."""
         self.goal_locks = goal.quorum - self.goal_unlockable
@@ -134,48 +134,52 @@ class Space(Layout):
         self._green_groups = [
             index for index, group in enumerate(self.groups) if group.colour is Colour.GREEN
         ]
-        external_locks = sum(group.size for group in self.groups if group.pinned and not group.goal)
-        self._green_fits_budget = self._goal_green + external_locks <= problem.budget
+        external_locks = sum(
+            group.size for group in self.groups if group.externally_protected and not group.goal
+        )
+        self._green_fits_budget = self._goal_green + external_locks <= problem.lock_budget
 
-    def missing(self, state: int) -> int:
+    def count_missing_locks(self, state: int) -> int:
         """Return how many more healthy voters must be locked to make a locked quorum."""
-        missing = self.votes(state & self.voters_mask).quorum - self.locked_votes(state)
+        missing = self.get_votes(state & self.voters_mask).quorum - self.count_locked_votes(state)
         return missing if missing > 0 else 0
 
-    def exposed(self, state: int) -> int:
+    def count_unlocked_green(self, state: int) -> int:
         """In a handover to green, count the healthy green voters that a rollback would stop."""
-        green = self.votes(state & self.voters_mask).green if self._is_locking_green_goal else 0
-        return max(0, green - (state >> self.green_at & TOTAL))
+        green = self.get_votes(state & self.voters_mask).green if self._is_locking_green_goal else 0
+        return max(0, green - (state >> self.green_at & SUM_MASK))
 
-    def uncovered(self, state: int) -> int:
+    def measure_shortfall(self, state: int) -> int:
         """Return by how many votes the state's locks miss the problem's cover."""
         if self.problem.cover is LockCover.QUORUM:
-            return self.missing(state)
-        return self._uncovered_of(state, self.votes(state & self.voters_mask))
+            return self.count_missing_locks(state)
+        return self._measure_shortfall_with(state, self.get_votes(state & self.voters_mask))
 
-    def _uncovered_of(self, state: int, votes: Votes | Tally) -> int:
+    def _measure_shortfall_with(self, state: int, votes: Votes | Tally) -> int:
         """Return by how many votes the state's locks would miss the cover with these ``votes``."""
         if self.problem.cover is LockCover.NONE:
             return 0
         if self.problem.cover is LockCover.QUORUM:
-            return max(0, votes.quorum - self.locked_votes(state))
-        unlocked_blue = votes.blue - (state >> self.blue_at & TOTAL)
-        unlocked_green = votes.green - (state >> self.green_at & TOTAL)
+            return max(0, votes.quorum - self.count_locked_votes(state))
+        unlocked_blue = votes.blue - (state >> self.blue_at & SUM_MASK)
+        unlocked_green = votes.green - (state >> self.green_at & SUM_MASK)
         return max(0, votes.quorum - votes.healthy + max(unlocked_blue, unlocked_green))
 
-    def votes(self, voter_bits: int) -> Votes:
+    def get_votes(self, voter_bits: int) -> Votes:
         """Return the quorum, tolerance and other figures for these voters, computing them once."""
         votes = self._votes.get(voter_bits)
         if votes is None:
-            counts = (voter_bits >> offset & COUNTER for offset in self.voters_at)
-            votes = count_votes(zip(self.groups, counts, strict=True), self.problem.budget)
+            counts = (voter_bits >> offset & COUNT_MASK for offset in self.voters_at)
+            votes = count_votes(zip(self.groups, counts, strict=True), self.problem.lock_budget)
             self._votes[voter_bits] = votes
         return votes
 
     def is_goal(self, state: int) -> bool:
         """Whether only the goal's nodes vote and lead, enough are locked, and we lock no others."""
-        locks_outside_goal = state >> self.stray_at & TOTAL
-        has_enough_locks = self.locked_votes(state) >= self.goal_locks and not self.exposed(state)
+        locks_outside_goal = state >> self.stray_at & SUM_MASK
+        has_enough_locks = self.count_locked_votes(
+            state
+        ) >= self.goal_locks and not self.count_unlocked_green(state)
         return (
             not locks_outside_goal
             and has_enough_locks
@@ -184,74 +188,82 @@ class Space(Layout):
 
     def _is_plain_goal(self, plain: int) -> bool:
         """Whether exactly the goal's nodes vote and one of them leads, ignoring locks."""
-        leader = self.groups[self.leader(plain)]
+        leader = self.groups[self.get_leader_group(plain)]
         return leader.goal and plain & self.voters_mask == self.goal_voters
 
     # Edges
 
-    def edges(self, state: int, min_tolerance: int) -> Iterator[Edge]:
+    def list_edges(self, state: int, min_tolerance: int) -> Iterator[Edge]:
         """Yield the operations that are allowed in ``state`` and keep ``min_tolerance``.
 
         The members and the leader may only change once the shortfall is as small as it can be, and
         no change may increase it, even briefly.
         """
-        shortfall = self.uncovered(state)
-        cost = OPERATION + (UNLOCKED_QUORUM if self.missing(state) or self.exposed(state) else 0)
-        yield from self._lock_edges(state, shortfall, cost)
-        if shortfall and shortfall > self._least_uncovered(state):
+        shortfall = self.measure_shortfall(state)
+        cost = OPERATION + (
+            UNLOCKED_QUORUM
+            if self.count_missing_locks(state) or self.count_unlocked_green(state)
+            else 0
+        )
+        yield from self._list_lock_edges(state, shortfall, cost)
+        if shortfall and shortfall > self._compute_min_shortfall(state):
             return
-        leader_locks = state >> self.locked_at[self.leader(state)] & COUNTER
+        leader_locks = state >> self.locked_at[self.get_leader_group(state)] & COUNT_MASK
         cost += 0 if leader_locks else UNLOCKED_LEADER
-        for operation, after, change_cost in self._change_edges(state, min_tolerance):
-            if self.uncovered(after) > shortfall or (operation.move is Move.ELECT and leader_locks):
+        for operation, after, change_cost in self._list_change_edges(state, min_tolerance):
+            if self.measure_shortfall(after) > shortfall or (
+                operation.move is Move.ELECT and leader_locks
+            ):
                 continue
-            interim = self._meanwhile(operation.move, state)
-            if interim and self._uncovered_of(state, interim) > shortfall:
+            interim = self._tally_during_move(operation.move, state)
+            if interim and self._measure_shortfall_with(state, interim) > shortfall:
                 continue
             yield operation, after, cost + change_cost
 
-    def _least_uncovered(self, state: int) -> int:
+    def _compute_min_shortfall(self, state: int) -> int:
         """Return the smallest shortfall that moving locks could achieve with the state's voters.
 
         If green voters must stay locked, only the rest of the lock budget can move.
         """
-        votes = self.votes(state & self.voters_mask)
+        votes = self.get_votes(state & self.voters_mask)
         cover = self.problem.cover
         if not (self.problem.locks_green or self.problem.released_tasks_stop):
-            return votes.floors[cover]
-        green_locks = sum(state >> self.locked_at[index] & COUNTER for index in self._green_groups)
-        movable_locks = max(0, self.problem.budget - green_locks)
+            return votes.min_shortfall[cover]
+        green_locks = sum(
+            state >> self.locked_at[index] & COUNT_MASK for index in self._green_groups
+        )
+        movable_locks = max(0, self.problem.lock_budget - green_locks)
         if cover is LockCover.QUORUM:
-            shortfall = votes.quorum - (state >> self.green_at & TOTAL) - movable_locks
+            shortfall = votes.quorum - (state >> self.green_at & SUM_MASK) - movable_locks
         else:
             shortfall = votes.blue - votes.tolerance - movable_locks
-        return max(votes.floors[cover], shortfall)
+        return max(votes.min_shortfall[cover], shortfall)
 
-    def _meanwhile(self, move: Move, state: int) -> Tally | None:
+    def _tally_during_move(self, move: Move, state: int) -> Tally | None:
         """Return the votes while a new voter catches up (``JOIN``) or the leader is down
         (``ELECT``). Other moves have no such interim, and return ``None``."""
         if move not in (Move.JOIN, Move.ELECT):
             return None
-        votes = self.votes(state & self.voters_mask)
+        votes = self.get_votes(state & self.voters_mask)
         if move is Move.JOIN:
             return votes.while_joining()
-        return votes.while_electing(self.groups[self.leader(state)].colour)
+        return votes.while_electing(self.groups[self.get_leader_group(state)].colour)
 
-    def _lock_edges(self, state: int, shortfall: int, cost: int) -> Iterator[Edge]:
+    def _list_lock_edges(self, state: int, shortfall: int, cost: int) -> Iterator[Edge]:
         """Yield every allowed lock or release of one task. No release may increase
         ``shortfall``."""
-        has_free_slot = (state >> self.total_at & TOTAL) < self.problem.budget
+        has_free_slot = (state >> self.total_at & SUM_MASK) < self.problem.lock_budget
         for index, group in enumerate(self.groups):
-            voters = state >> self.voters_at[index] & COUNTER
-            locked = state >> self.locked_at[index] & COUNTER
-            locked_non_voters = state >> self.others_at[index] & COUNTER
+            voters = state >> self.voters_at[index] & COUNT_MASK
+            locked = state >> self.locked_at[index] & COUNT_MASK
+            locked_non_voters = state >> self.others_at[index] & COUNT_MASK
             if group.healthy and has_free_slot:
                 if locked < voters:
                     after = state + self.lock_voter[index]
                     yield Operation(Move.LOCK, index, voting=True), after, cost
                 if group.goal and voters + locked_non_voters < group.size:
                     yield Operation(Move.LOCK, index), state + self.lock_other[index], cost
-            if group.pinned:
+            if group.externally_protected:
                 continue  # not ours to release
             if group.goal and has_free_slot:
                 continue  # a lock that the goal needs is released only if no slot is free
@@ -259,8 +271,8 @@ class Space(Layout):
                 yield Operation(Move.RELEASE, index), state - self.lock_other[index], cost
             if locked:
                 after = state - self.lock_voter[index]
-                if self.uncovered(after) <= shortfall and self._may_release(index, after):
-                    votes = self.votes(state & self.voters_mask)
+                if self.measure_shortfall(after) <= shortfall and self._may_release(index, after):
+                    votes = self.get_votes(state & self.voters_mask)
                     release_cost = _compute_release_cost(group, votes)
                     yield Operation(Move.RELEASE, index, voting=True), after, cost + release_cost
 
@@ -274,7 +286,7 @@ class Space(Layout):
         group = self.groups[index]
         voter_bits = after & self.voters_mask
         is_last_to_leave = voter_bits == self.goal_voters + (1 << self.voters_at[index])
-        if is_last_to_leave and index == self.leader(after) and not problem.transfer:
+        if is_last_to_leave and index == self.get_leader_group(after) and not problem.transfer:
             return True  # this leader can only leave by being stopped
         if group.colour is Colour.GREEN and (problem.locks_green or problem.released_tasks_stop):
             return False
@@ -284,31 +296,33 @@ class Space(Layout):
         for other_index, other in enumerate(self.groups):
             if other.healthy:
                 offsets = self.voters_at if _needs_no_lock(other) else self.locked_at
-                staying += after >> offsets[other_index] & COUNTER
-        required = self.votes(voter_bits).quorum + problem.tolerance
+                staying += after >> offsets[other_index] & COUNT_MASK
+        required = self.get_votes(voter_bits).quorum + problem.tolerance
         return staying >= max(problem.minimum_voters, required)
 
-    def _votes_only_locked(self, group: NodeGroup) -> bool:
+    def _must_lock_before_voting(self, group: NodeGroup) -> bool:
         return self.problem.locks_green and group.colour is Colour.GREEN
 
-    def _change_edges(self, state: int, min_tolerance: int) -> Iterator[Edge]:
+    def _list_change_edges(self, state: int, min_tolerance: int) -> Iterator[Edge]:
         """Yield the membership and leader changes, as edges between full states.
 
         A promotion or removal has one edge for a locked node and one for an unlocked node, if the
         group has such nodes. A locked node's lock moves between the non-voter and voter counters.
         """
         before = state & self.plain_mask
-        for move, index, plain, cost in self._known_edges(before, min_tolerance):
+        for move, index, plain, cost in self._get_plain_edges(before, min_tolerance):
             after = state - before + plain
-            voters = state >> self.voters_at[index] & COUNTER
-            locked = state >> self.locked_at[index] & COUNTER
-            locked_non_voters = state >> self.others_at[index] & COUNTER
+            voters = state >> self.voters_at[index] & COUNT_MASK
+            locked = state >> self.locked_at[index] & COUNT_MASK
+            locked_non_voters = state >> self.others_at[index] & COUNT_MASK
             lock_role_change = self.lock_voter[index] - self.lock_other[index]
             if move in (Move.PROMOTE, Move.JOIN):
                 if locked_non_voters:
                     yield Operation(move, index, locked=True), after + lock_role_change, cost
                 group = self.groups[index]
-                if voters + locked_non_voters < group.size and not self._votes_only_locked(group):
+                if voters + locked_non_voters < group.size and not self._must_lock_before_voting(
+                    group
+                ):
                     yield Operation(move, index), after, cost
             elif move is Move.REMOVE:
                 if locked:
@@ -318,88 +332,93 @@ class Space(Layout):
             else:
                 yield Operation(move, index), after, cost
 
-    def _known_edges(self, plain: int, min_tolerance: int) -> list[PlainEdge]:
+    def _get_plain_edges(self, plain: int, min_tolerance: int) -> list[PlainEdge]:
         """Return the allowed changes from a plain state, with interim costs, computing them
         once."""
         key = (plain, min_tolerance)
         allowed = self._edges.get(key)
         if allowed is None:
             edges = (
-                *self._plain_edges(plain, min_tolerance),
-                *self._elections(plain, min_tolerance),
+                *self._list_plain_edges(plain, min_tolerance),
+                *self._list_election_edges(plain, min_tolerance),
             )
             allowed = self._edges[key] = [
                 (move, index, after, cost + interim_cost)
                 for move, index, after, cost in edges
-                if (interim_cost := self._pass_through(move, plain, min_tolerance)) is not None
+                if (interim_cost := self._compute_interim_cost(move, plain, min_tolerance))
+                is not None
             ]
         return allowed
 
-    def _pass_through(self, move: Move, plain: int, min_tolerance: int) -> int | None:
+    def _compute_interim_cost(self, move: Move, plain: int, min_tolerance: int) -> int | None:
         """Return the cost of the moment during a join or an election when one voter is down.
 
         Returns 0 for other moves, and ``None`` if the tolerance would fall too low. The module's
         docstring explains the exception for a fully healthy cluster.
         """
-        interim = self._meanwhile(move, plain)
+        interim = self._tally_during_move(move, plain)
         if interim is None:
             return 0
-        before = self.votes(plain & self.voters_mask)
+        before = self.get_votes(plain & self.voters_mask)
         may_use_up_tolerance = self.problem.released_tasks_stop and before.healthy == before.total
         required = 0 if may_use_up_tolerance else min(self.problem.tolerance, before.tolerance)
         tolerance = interim.healthy - interim.quorum
         if tolerance < max(min_tolerance, required):
             return None
-        return AT_TOLERANCE[min(tolerance - min_tolerance, LEVELS - 1)]
+        return AT_TOLERANCE[min(tolerance - min_tolerance, TOLERANCE_LEVELS - 1)]
 
-    def _elections(self, plain: int, min_tolerance: int) -> Iterator[PlainEdge]:
+    def _list_election_edges(self, plain: int, min_tolerance: int) -> Iterator[PlainEdge]:
         """Yield the edges that stop the leader to force an election, one for each possible winning
         group. This applies if it's the last voter to leave, and leadership can't be transferred."""
         if self.problem.transfer or not self.problem.removal:
             return
         voter_bits = plain & self.voters_mask
-        leader_index = self.leader(plain)
+        leader_index = self.get_leader_group(plain)
         leader = self.groups[leader_index]
-        votes = self.votes(voter_bits)
+        votes = self.get_votes(voter_bits)
         is_last_to_leave = voter_bits == self.goal_voters + (1 << self.voters_at[leader_index])
         if not (is_last_to_leave and leader.healthy):
             return
-        entry_cost = self._enter(self.goal_voters, votes, min_tolerance)
+        entry_cost = self._compute_entry_cost(self.goal_voters, votes, min_tolerance)
         if entry_cost is None:
             return
-        cost = entry_cost + self._price_of_change(leader, votes) + _compute_transfer_cost(votes)
+        cost = entry_cost + self._compute_change_cost(leader, votes) + _compute_transfer_cost(votes)
         for index, group in enumerate(self.groups):
             if group.goal and group.healthy and group.fully_capable:
                 yield Move.ELECT, index, self.goal_voters + (index << self.leader_at), cost
 
-    def _plain_edges(self, plain: int, min_tolerance: int) -> Iterator[PlainEdge]:
+    def _list_plain_edges(self, plain: int, min_tolerance: int) -> Iterator[PlainEdge]:
         """Yield each group's allowed promotion, leadership transfer and removal, ignoring locks."""
         groups = self.groups
         voter_bits = plain & self.voters_mask
-        votes = self.votes(voter_bits)
-        leader_index = self.leader(plain)
+        votes = self.get_votes(voter_bits)
+        leader_index = self.get_leader_group(plain)
         leader = groups[leader_index]
-        cost = self._price_of_change(leader, votes)
+        cost = self._compute_change_cost(leader, votes)
         refusals_apply = voter_bits == self._refusal_voter_bits
         for index, group in enumerate(groups):
-            voter_count = voter_bits >> self.voters_at[index] & COUNTER
+            voter_count = voter_bits >> self.voters_at[index] & COUNT_MASK
             one_voter = 1 << self.voters_at[index]
             refused = group.refused if refusals_apply else ()
             first_step = StepKind.PROMOTE if group.learner else StepKind.ADMIT
             may_promote = first_step not in refused and self._may_promote(group, leader, votes)
             if group.goal and voter_count < group.size and may_promote:
-                entry_cost = self._enter(voter_bits + one_voter, votes, min_tolerance)
+                entry_cost = self._compute_entry_cost(voter_bits + one_voter, votes, min_tolerance)
                 if entry_cost is not None:
                     move = Move.PROMOTE if group.learner or self.problem.learners else Move.JOIN
                     yield move, index, plain + one_voter, cost + entry_cost
-            if voter_count and StepKind.TRANSFER not in refused and self._may_lead(group, leader):
+            if (
+                voter_count
+                and StepKind.TRANSFER not in refused
+                and self._may_transfer_to(group, leader)
+            ):
                 with_new_leader = plain + ((index - leader_index) << self.leader_at)
                 yield Move.TRANSFER, index, with_new_leader, _compute_transfer_cost(votes)
             if StepKind.REMOVE in refused:
                 continue
             may_remove = self._may_remove(index, leader_index, votes)
             if not group.goal and voter_count and may_remove:
-                entry_cost = self._enter(voter_bits - one_voter, votes, min_tolerance)
+                entry_cost = self._compute_entry_cost(voter_bits - one_voter, votes, min_tolerance)
                 if entry_cost is not None:
                     yield Move.REMOVE, index, plain - one_voter, cost + entry_cost
 
@@ -409,11 +428,11 @@ class Space(Layout):
     def _may_admit(self, leader: NodeGroup, votes: Votes) -> bool:
         """Whether the server would accept a new member now. Unwanted learners only use up learner
         slots if the leader can't remove them."""
-        refuses_joins = self.problem.strict and votes.healthy < votes.total
-        learners = votes.learners + (0 if leader.fully_capable else self.problem.leftover)
+        refuses_joins = self.problem.joins_need_every_voter and votes.healthy < votes.total
+        learners = votes.learners + (0 if leader.fully_capable else self.problem.unwanted_learners)
         return not refuses_joins and (not self.problem.learners or learners < self.problem.learners)
 
-    def _may_lead(self, group: NodeGroup, leader: NodeGroup) -> bool:
+    def _may_transfer_to(self, group: NodeGroup, leader: NodeGroup) -> bool:
         """Whether ``group`` can take over the leadership, and there is a reason to: the group is
         in the goal and the leader isn't, or the leader can't remove members."""
         is_useful = (group.goal and not leader.goal) or not leader.fully_capable
@@ -426,7 +445,7 @@ class Space(Layout):
             return False
         return not self.groups[index].healthy or not votes.unhealthy_leaving
 
-    def _price_of_change(self, leader: NodeGroup, votes: Votes) -> int:
+    def _compute_change_cost(self, leader: NodeGroup, votes: Votes) -> int:
         """Return the penalties for changing members under this leader and these voters.
 
         They apply if the quorum doesn't need the leader's colour, if leadership has already moved
@@ -434,39 +453,39 @@ class Space(Layout):
         """
         cost = EXPOSED_LEADER if votes.quorum_without(leader.colour) else 0
         cost += AFTER_TRANSFER if leader.goal else 0
-        return cost + (DEAD_VOTER if votes.gone else 0)
+        return cost + (DEAD_VOTER if votes.has_stopped_voter else 0)
 
-    def _enter(self, voter_bits: int, before: Votes, min_tolerance: int) -> int | None:
+    def _compute_entry_cost(self, voter_bits: int, before: Votes, min_tolerance: int) -> int | None:
         """Return the cost of changing to these voters, or ``None`` if the safety rules forbid it.
 
         A lower tolerance costs more, and so does a quorum that needs both colours (``MIXED``).
         """
-        votes = self.votes(voter_bits)
+        votes = self.get_votes(voter_bits)
         problem = self.problem
         if votes.tolerance < max(0, min_tolerance, min(problem.tolerance, before.tolerance)):
             return None
         if votes.healthy < min(problem.minimum_voters, before.healthy):
             return None
-        if votes.floors[problem.cover] > before.floors[problem.cover]:
+        if votes.min_shortfall[problem.cover] > before.min_shortfall[problem.cover]:
             return None
-        level = min(votes.tolerance - min_tolerance, LEVELS - 1)
+        level = min(votes.tolerance - min_tolerance, TOLERANCE_LEVELS - 1)
         return AT_TOLERANCE[level] + (MIXED if votes.mixed else 0)
 
     # The least that a path from here can cost
 
-    def remaining(self, state: int, min_tolerance: int) -> int | None:
+    def estimate_remaining_cost(self, state: int, min_tolerance: int) -> int | None:
         """Return a lower bound on the cost to the goal (A*'s heuristic), or ``None`` if the goal is
         unreachable. Only the costs of locking may be underestimated."""
-        plain_cost = self._best_plain(state & self.plain_mask, min_tolerance)
-        locks_in_goal = state >> self.held_at & TOTAL
+        plain_cost = self._compute_best_plain_cost(state & self.plain_mask, min_tolerance)
+        locks_in_goal = state >> self.held_at & SUM_MASK
         if plain_cost is None or (locks_in_goal < self._goal_green and not self._green_fits_budget):
             return None
-        lock_operations = state >> self.stray_at & TOTAL
+        lock_operations = state >> self.stray_at & SUM_MASK
         lock_operations += max(0, max(self.goal_locks, self._goal_green) - locks_in_goal)
-        missing_locks = max(0, self.missing(state) - self.goal_unlockable)
+        missing_locks = max(0, self.count_missing_locks(state) - self.goal_unlockable)
         return plain_cost + lock_operations * OPERATION + missing_locks * UNLOCKED_QUORUM
 
-    def _best_plain(self, plain: int, min_tolerance: int) -> int | None:
+    def _compute_best_plain_cost(self, plain: int, min_tolerance: int) -> int | None:
         """Return the best path's cost if locks were free and unlimited, or ``None`` if there is no
         path. The recursion ends because a path never undoes a change."""
         key = (plain, min_tolerance)
@@ -474,8 +493,8 @@ class Space(Layout):
             return self._plain_costs[key]
         best: int | None = 0 if self._is_plain_goal(plain) else None
         if best is None:
-            for _, _, after, cost in self._known_edges(plain, min_tolerance):
-                rest = self._best_plain(after, min_tolerance)
+            for _, _, after, cost in self._get_plain_edges(plain, min_tolerance):
+                rest = self._compute_best_plain_cost(after, min_tolerance)
                 if rest is not None and (best is None or OPERATION + cost + rest < best):
                     best = OPERATION + cost + rest
         self._plain_costs[key] = best
@@ -501,16 +520,16 @@ def _compute_transfer_cost(votes: Votes) -> int:
 
 def _count_missing_tolerance(votes: Votes) -> int:
     """Return how far the tolerance is below the highest level that the search distinguishes."""
-    return max(0, LEVELS - votes.tolerance)
+    return max(0, TOLERANCE_LEVELS - votes.tolerance)
 
 
-_space = functools.lru_cache(maxsize=64)(Space)
+_get_cached_space = functools.lru_cache(maxsize=64)(Space)
 
 
 def search(problem: Problem, start: Sequence[Counts]) -> tuple[Operation, ...] | None:
     """Return the best path from ``start``, which is empty at the goal, or ``None`` if there is
     none."""
-    space = _space(problem)
+    space = _get_cached_space(problem)
     packed = space.pack(start)
     if packed not in space.paths:
         space.paths[packed] = _find_safest_path(space, packed)
@@ -530,7 +549,7 @@ def _find_cheapest_path(
     space: Space, start: int, min_tolerance: int
 ) -> tuple[Operation, ...] | None:
     """Run A* to find the cheapest path whose tolerance never falls below ``min_tolerance``."""
-    estimate = space.remaining(start, min_tolerance)
+    estimate = space.estimate_remaining_cost(start, min_tolerance)
     if estimate is None:
         return None
     order = count()
@@ -545,11 +564,11 @@ def _find_cheapest_path(
         if space.is_goal(state):
             return _reconstruct_path(came_from, state)
         closed.add(state)
-        for operation, after, edge_cost in space.edges(state, min_tolerance):
+        for operation, after, edge_cost in space.list_edges(state, min_tolerance):
             total = cost + edge_cost
             if after in closed or (after in costs and total >= costs[after]):
                 continue
-            rest = space.remaining(after, min_tolerance)
+            rest = space.estimate_remaining_cost(after, min_tolerance)
             if rest is None:
                 continue
             costs[after] = total

@@ -13,18 +13,22 @@ from quorumshift.domain.request.request import PREVIOUS, REPLACE
 from quorumshift.domain.rules import Rule
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.change import history, rejections
-from quorumshift.guard.decisions.change.continuation import continue_change, record_to_continue
-from quorumshift.guard.decisions.change.follow import as_rollback, superseded, with_tried_versions
-from quorumshift.guard.decisions.change.irreversible import why_no_way_back
+from quorumshift.guard.decisions.change.continuation import continue_change, find_record_to_continue
+from quorumshift.guard.decisions.change.follow import (
+    mark_as_rollback,
+    mark_superseded,
+    record_target_versions,
+)
+from quorumshift.guard.decisions.change.irreversible import why_rollback_impossible
 from quorumshift.guard.model.events import Outcome, Requested, TransitionContext
-from quorumshift.guard.model.record import DeploymentRecord, id_for
+from quorumshift.guard.model.record import DeploymentRecord, derive_record_id
 from quorumshift.guard.model.services import (
     EcsDeploymentRef,
     Services,
     deployment_ids,
     find_unfinished_deployments,
-    primaries,
-    select,
+    list_primary_ids,
+    select_services,
 )
 from quorumshift.guard.model.state import GuardState
 
@@ -36,16 +40,16 @@ def on_requested(state: GuardState, event: Requested, context: TransitionContext
     has failed. A retried request finds its own record and changes nothing.
     """
     services = context.services
-    if state.record and state.record.id == id_for(event.execution):
+    if state.record and state.record.id == derive_record_id(event.execution):
         return Outcome(state)
     if refusal := _why_refused(state.record, event, context):
         return Outcome(state, refusal=refusal)
 
-    previous = record_to_continue(state, event, context)
+    previous = find_record_to_continue(state, event, context)
     stored_state = state
     unfinished = previous
     if previous and previous.is_finished:
-        state = history.reopen(state, previous)
+        state = history.reopen_change(state, previous)
         unfinished = None
     record = _build_record(state, event, context)
     if record.started_externally:
@@ -61,13 +65,13 @@ def on_requested(state: GuardState, event: Requested, context: TransitionContext
         record, ignored_alarms_and_tasks=(*ignored_alarms, *record.ignored_alarms_and_tasks)
     )
     if not record.started_externally:
-        return Outcome(replace(state, record=with_tried_versions(record, context), pins={}))
+        return Outcome(replace(state, record=record_target_versions(record, context), pins={}))
 
     if not record.withdrawn:
         record = _mark_if_rollback_or_superseded(state, record, unfinished, event, services)
     if not event.automatic:  # the operator wants this version, however often it has failed
         state = replace(state, rejected=None)
-    record = with_tried_versions(record, context)
+    record = record_target_versions(record, context)
     record = rejections.mark_repeat(state, record, unfinished, services)
     return Outcome(replace(state, record=record))
 
@@ -82,7 +86,7 @@ def _why_refused(
     """
     request = event.request
     deploying = find_unfinished_deployments(context.services)
-    held = previous if previous and previous.holds(context.services) else None
+    held = previous if previous and previous.is_still_held(context.services) else None
     takes_over = request.follow or (not request.restart and (held or request.when_busy == REPLACE))
     advice = "Wait for it to finish or stop it, then deploy again"
     if previous and previous.is_open:
@@ -90,7 +94,7 @@ def _why_refused(
     if deploying and not takes_over:
         return f"ECS is already deploying {and_list(sorted(deploying))}. {advice}"
     if held and held.converted and (request.as_served or request.task_definition == PREVIOUS):
-        return f"{why_no_way_back(held, context)}. Next: {held.explain_hold_options()}"
+        return f"{why_rollback_impossible(held, context)}. Next: {held.explain_hold_options()}"
     return ""
 
 
@@ -102,9 +106,9 @@ def _build_record(
     request = event.request
     first_service = context.services[0]
     good = {service.name: state.good[service.name] for service in context.services}
-    is_rollback = request.goes_back or request.as_served
+    is_rollback = request.is_explicit_rollback or request.as_served
     return DeploymentRecord(
-        id=id_for(event.execution),
+        id=derive_record_id(event.execution),
         metadata=build_metadata(
             event.execution,
             first_service.primary.revision if request.follow or request.restart else event.revision,
@@ -117,12 +121,12 @@ def _build_record(
         before={name: version.revision for name, version in good.items()},
         started_externally=bool(request.follow),
         ignores_alarms_and_freeze=request.ignore_alarms,
-        ignores_freeze=bool(request.override_freeze) or request.goes_back,
+        ignores_freeze=bool(request.override_freeze) or request.is_explicit_rollback,
         skips=(Rule.BAKING,) if request.skip_bake else (),
         lacks_snapshot=event.lacks_snapshot,
-        unguardable_reason=event.unfit,
+        unguardable_reason=event.unguardable_reason,
         unproven_since=_find_unproven_since(state, context),
-        restarts=request.restart or "",
+        restarted_service=request.restart or "",
         due=event.due,
         versions=good,
         irreversible=request.irreversible and not is_rollback,
@@ -144,7 +148,7 @@ def _find_unproven_since(state: GuardState, context: TransitionContext) -> float
         return watch.since
     is_recent = context.now - watch.began < context.bake_seconds
     if previous and previous.rolls_back and watch.deployment == previous.id and is_recent:
-        return previous.since
+        return previous.new_tasks_since
     return None
 
 
@@ -156,9 +160,9 @@ def _find_targets_to_follow(
     This includes the successors of a superseded execution's targets. If a node was already down,
     ECS may have completed one without waiting for a lock, but its task must still bake.
     """
-    targets = state.changed(services)
+    targets = state.find_deployments_to_follow(services)
     if unfinished and not unfinished.failed_deployment_ids:
-        for service in select(services, unfinished.targets):
+        for service in select_services(services, unfinished.targets):
             if service.primary.at > unfinished.targets[service.name].at:
                 targets[service.name] = service.primary
     return targets
@@ -173,12 +177,14 @@ def _mark_if_rollback_or_superseded(
 ) -> DeploymentRecord:
     """Mark the record as a rollback, or as superseded, if that's what ECS shows. ECS may have
     replaced the deployment that triggered this execution, or even finished rolling it back."""
-    if any(map(state.asks_for_tag, services)):
+    if any(map(state.needs_unpinning, services)):
         return record  # the guard is about to redeploy the team's tag, which may be a fix
     is_revision_gone = all(service.primary.revision != event.revision for service in services)
-    if _is_rollback(record, previous, services, is_gone=is_revision_gone):
-        return as_rollback(replace(record, unproven_since=previous.since) if previous else record)
-    return superseded(record, "a later deployment") if is_revision_gone else record
+    if _is_rollback(record, previous, services, is_revision_gone=is_revision_gone):
+        return mark_as_rollback(
+            replace(record, unproven_since=previous.new_tasks_since) if previous else record
+        )
+    return mark_superseded(record, "a later deployment") if is_revision_gone else record
 
 
 def _is_rollback(
@@ -186,7 +192,7 @@ def _is_rollback(
     previous: DeploymentRecord | None,
     services: Services,
     *,
-    is_gone: bool,
+    is_revision_gone: bool,
 ) -> bool:
     """Whether the targets undo an unfinished deployment. Deploying the good version is otherwise
     just a restart, which needs the usual approvals.
@@ -194,36 +200,36 @@ def _is_rollback(
     ``is_revision_gone`` means that no service is deploying the revision that triggered this
     execution any more.
     """
-    targeted = select(services, record.targets)
+    targeted = select_services(services, record.targets)
     is_after_failure = False
     if previous and targeted:
         if (
             record.targets.items() <= record.rollback_deployments.items()
-            and record.is_back_everywhere(targeted)
+            and record.all_on_good_version(targeted)
         ):
             return True  # the previous execution recorded these deployments as its rollback
-        if previous.only_waits and record.targets.items() <= previous.targets.items():
+        if previous.is_held_without_failure and record.targets.items() <= previous.targets.items():
             return False  # it resumes after a freeze or a deadline
         previous_ids = {
             *deployment_ids(previous.targets.values()),
             *deployment_ids(previous.rollback_deployments.values()),
         }
         known_ids = previous_ids | previous.good_deployments
-        if previous.has_nothing_to_undo and not known_ids.issuperset(primaries(targeted)):
+        if previous.has_nothing_to_undo and not known_ids.issuperset(list_primary_ids(targeted)):
             return False  # after a failed restart, another restart is the fix
         is_after_failure = bool(previous.failed_deployment_ids)
     undone_versions = {
         service.name: task.version
         for service in targeted
-        for task in service.tasks_of(*deployment_ids(service.replaced))
-        if record.good(service.name).differs(task.version)
+        for task in service.tasks_of(*deployment_ids(service.outdated_deployments))
+        if record.get_good_version(service.name).differs(task.version)
         or service.why_failed(task.version.deployment)
     }
     # The record needs the replaced versions to tell whether an image tag has moved.
     record = replace(record, target_versions={**record.target_versions, **undone_versions})
-    return (is_after_failure or bool(undone_versions) or is_gone) and record.is_back_everywhere(
-        targeted
-    )
+    return (
+        is_after_failure or bool(undone_versions) or is_revision_gone
+    ) and record.all_on_good_version(targeted)
 
 
 def _list_alarms_to_ignore(
@@ -236,7 +242,7 @@ def _list_alarms_to_ignore(
         or state.has_failed_late
         or (unfinished and _may_have_caused_alarms(unfinished))
     ):
-        return event.firing
+        return event.firing_alarms
     if unfinished or not event.request.follow:
         return ()
     # Like ECS, ignore the alarms that fired before the deployment began. That can be minutes

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 
 from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.services import Services, ServiceState
-from quorumshift.guard.model.state import GuardState, Rejected
-from quorumshift.guard.model.versions import Version, Versions, differ
+from quorumshift.guard.model.state import GuardState, RejectedVersion
+from quorumshift.guard.model.versions import Version, Versions, versions_differ
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,17 +28,17 @@ class Change:
     """A hash of each service's new values; see ``ServiceState.edit_hash``."""
 
     @classmethod
-    def of_record(cls, record: DeploymentRecord, services: Services) -> Change:
+    def from_record(cls, record: DeploymentRecord, services: Services) -> Change:
         """Return what an execution has deployed so far."""
         after = {
             name: record.target_versions[name]
             for name in record.target_versions.keys() & record.targets.keys()
         }
-        values = frozenset(record.edit_hashes(services).values())
+        values = frozenset(record.hash_edits(services).values())
         return cls(record.versions, after, frozenset(record.edits), values)
 
     @classmethod
-    def in_ecs(cls, state: GuardState, services: Iterable[ServiceState]) -> Change:
+    def from_services(cls, state: GuardState, services: Iterable[ServiceState]) -> Change:
         """Return what ECS is deploying to these services, relative to the good version. Digests
         that the guard pinned are ignored if it's about to redeploy the team's image tags."""
         after: dict[str, Version] = {}
@@ -47,8 +47,10 @@ class Change:
         for service in services:
             good = state.good[service.name]
             version = service.version
-            after[service.name] = version.by_names if state.asks_for_tag(service) else version
-            settings |= service.edits(good)
+            after[service.name] = (
+                version.without_pinned_digests if state.needs_unpinning(service) else version
+            )
+            settings |= service.find_edited_settings(good)
             values.add(service.edit_hash(good, version))
         return cls(state.good, after, frozenset(settings), frozenset(values))
 
@@ -62,33 +64,33 @@ class Change:
             self.settings & earlier.settings
         )
         return has_similar_edits and all(
-            version.by_names.has_images_of(expected)
+            version.without_pinned_digests.has_images_of(expected)
             for name, version in self.after.items()
-            for expected in earlier.results_for(self.before[name])
+            for expected in earlier.list_new_versions_for(self.before[name])
         )
 
     def has_values_of(self, earlier: Change) -> bool:
         """Whether every service gets values that the earlier change has already tried."""
         return self.values <= earlier.values
 
-    def repeats(self, rejected: Rejected) -> bool:
+    def repeats(self, rejected: RejectedVersion) -> bool:
         """Whether this deploys a rejected version again. For a service that didn't receive the
         rejected version, it's enough to get the same images and edited values."""
         if self.after.keys() & rejected.versions.keys():
-            return not differ(self.after, rejected.versions)
+            return not versions_differ(self.after, rejected.versions)
         return self.has_failed_values(rejected) and any(
             version.has_images_of(rejected_version)
             for version in self.after.values()
             for rejected_version in rejected.versions.values()
         )
 
-    def has_failed_values(self, rejected: Rejected) -> bool:
+    def has_failed_values(self, rejected: RejectedVersion) -> bool:
         """Whether a service gets the values that failed. Up to 0.5.0, only names were stored."""
         if not rejected.edit_hashes:
             return self.settings == {*rejected.edits}
         return not self.values.isdisjoint(rejected.edit_hashes)
 
-    def results_for(self, old: Version) -> Collection[Version]:
+    def list_new_versions_for(self, old: Version) -> Collection[Version]:
         """Return the new versions of the services that previously had the same images as
         ``old``."""
         return [new for name, new in self.after.items() if self.before[name].has_images_of(old)]
@@ -106,12 +108,12 @@ class Change:
         )
 
 
-def left_out(record: DeploymentRecord, services: Services) -> list[str]:
+def list_unreached_services(record: DeploymentRecord, services: Services) -> list[str]:
     """Return the services that a finished external deployment didn't update, and that don't already
     run its change."""
     if not record.started_externally or record.rolls_back:
         return []
-    change = Change.of_record(record, services)
+    change = Change.from_record(record, services)
     return [
         service.name
         for service in services
@@ -119,7 +121,7 @@ def left_out(record: DeploymentRecord, services: Services) -> list[str]:
     ]
 
 
-def left_behind(state: GuardState) -> dict[str, Version]:
+def find_lagging_services(state: GuardState) -> dict[str, Version]:
     """Return the services that missed the last image update, each with a version that has the new
     images. The update is the difference between the good version and the one before it."""
     before = state.earlier[0].versions if state.earlier else {}
@@ -130,5 +132,5 @@ def left_behind(state: GuardState) -> dict[str, Version]:
         name: expected
         for name, version in good.items()
         if name not in updated
-        for expected in change.results_for(version)
+        for expected in change.list_new_versions_for(version)
     }

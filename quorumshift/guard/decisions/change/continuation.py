@@ -27,15 +27,20 @@ from quorumshift.domain.rules import ReplacementReason
 from quorumshift.guard.decisions.change.comparison import Change
 from quorumshift.guard.model.events import Requested, TransitionContext
 from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
-from quorumshift.guard.model.services import Services, deployment_ids, primaries, select
+from quorumshift.guard.model.services import (
+    Services,
+    deployment_ids,
+    list_primary_ids,
+    select_services,
+)
 from quorumshift.guard.model.state import GuardState
-from quorumshift.guard.model.versions import differ
+from quorumshift.guard.model.versions import versions_differ
 
 _NEXT_RESTART_SECONDS = 90.0
 """A serial tool notices within a minute that a service is stable, and moves on."""
 
 
-def record_to_continue(
+def find_record_to_continue(
     state: GuardState, event: Requested, context: TransitionContext
 ) -> DeploymentRecord | None:
     """Return the previous record if the requested execution continues its change.
@@ -45,17 +50,17 @@ def record_to_continue(
     """
     previous = state.record
     services = context.services
-    changed = state.changed(services)
+    changed = state.find_deployments_to_follow(services)
     if previous is None or not previous.is_finished:
         return previous if changed else None
     if previous.started_externally and event.request.follow:
-        return earlier_part(state, services, changed, context.now)
+        return find_earlier_part(state, services, changed, context.now)
     if previous.due and event.due:  # the guard also restarts one service at a time for maintenance
-        return earlier_part(state, services, [str(event.request.restart)], context.now)
+        return find_earlier_part(state, services, [str(event.request.restart)], context.now)
     return None
 
 
-def earlier_part(
+def find_earlier_part(
     state: GuardState, services: Services, names: Collection[str], now: float
 ) -> DeploymentRecord | None:
     """Return the previous record if the services in ``names`` are the next to receive its change.
@@ -72,12 +77,12 @@ def earlier_part(
         and previous.status is RecordStatus.SUCCEEDED
     ):
         return None
-    is_recent = watch.failure or watch.is_on(now)
+    is_recent = watch.failure or watch.is_active(now)
     are_other_services = names and previous.targets.keys().isdisjoint(names)
     if previous.rolls_back or not (is_recent and are_other_services):
         return None
-    change = Change.in_ecs(state, select(services, names))
-    return previous if change.extends(Change.of_record(previous, services)) else None
+    change = Change.from_services(state, select_services(services, names))
+    return previous if change.extends(Change.from_record(previous, services)) else None
 
 
 def continue_change(
@@ -103,7 +108,7 @@ def continue_change(
         before=new.before,
         versions=new.versions,
         started_externally=new.started_externally,
-        restarts=new.restarts,
+        restarted_service=new.restarted_service,
         due=new.due,
         ignores_alarms_and_freeze=new.ignores_alarms_and_freeze,
         ignores_freeze=new.ignores_freeze,
@@ -115,7 +120,7 @@ def continue_change(
         status=RecordStatus.RUNNING,
         ended_by=new.ended_by,
         message="",
-        held_at=(),
+        primaries_when_held=(),
         frozen=False,
         overdue=False,
         image_gone=False,
@@ -125,15 +130,15 @@ def continue_change(
         # A more recent failure takes precedence.
         unproven_since=new.unproven_since or previous.unproven_since,
     )
-    change = Change.in_ecs(state, select(services, new.targets))
+    change = Change.from_services(state, select_services(services, new.targets))
 
     if previous.is_finished:
-        has_same_values = change.has_values_of(Change.of_record(previous, services))
+        has_same_values = change.has_values_of(Change.from_record(previous, services))
         if not (has_same_values and _bake_still_counts(previous, new, state)):
             record = replace(record, baked=(), skips=())
         if has_same_values and state.has_failed_late and not previous.only_restarts:
             record = replace(record, failed_in=tuple(previous.targets))
-        failed_tasks = _list_failed_tasks(select(services, previous.targets))
+        failed_tasks = _list_failed_tasks(select_services(services, previous.targets))
         ignored = {*previous.ignored_alarms_and_tasks, *failed_tasks}
         return replace(
             record,
@@ -145,26 +150,28 @@ def continue_change(
         )
 
     is_resume = new.started_externally and not automatic
-    if not automatic or differ(change.after, previous.target_versions):
+    if not automatic or versions_differ(change.after, previous.target_versions):
         record = replace(record, paused="")  # the operator has acted, or this may be the fix
     if not is_resume:
         record = replace(record, skips=new.skips)  # they were only granted to that deployment
-    if not (new.started_externally and previous.holds(services)):
+    if not (new.started_externally and previous.is_still_held(services)):
         record = replace(record, withdrawn={})  # a newer deployment takes their place
-    if not previous.is_back_everywhere(services):
+    if not previous.all_on_good_version(services):
         record = replace(record, not_restored={})  # this isn't the same rollback any more
     # A failed deployment stays blocked unless the operator resumes it. Where ECS has already
     # completed it, it remains a target, and only its future failures count against a fix.
-    settled = [service for service in services if not service.replaced]
-    failed_ids = {*previous.failed_deployment_ids} - {*primaries(settled)} if automatic else set()
-    if previous.restarts_in_outage and differ(change.after, change.before):
+    settled = [service for service in services if not service.outdated_deployments]
+    failed_ids = (
+        {*previous.failed_deployment_ids} - {*list_primary_ids(settled)} if automatic else set()
+    )
+    if previous.restarts_in_outage and versions_differ(change.after, change.before):
         failed_ids |= {
             *deployment_ids(previous.targets.values())
         }  # failing restarts aren't part of the fix
     to_reassess = [
         service
         for service in settled
-        if previous.failed_deployment_ids and service.primary.id in previous.suspects
+        if previous.failed_deployment_ids and service.primary.id in previous.suspect_deployment_ids
     ]
     active_ids = {target.id for service in services for target in service.active_deployments}
     return replace(
@@ -176,7 +183,9 @@ def continue_change(
         },
         failed_deployment_ids=tuple(sorted(failed_ids)),
         rollback_deployments=previous.rollback_targets,
-        leftover_deployment_ids=tuple(sorted(active_ids.intersection(previous.suspects))),
+        leftover_deployment_ids=tuple(
+            sorted(active_ids.intersection(previous.suspect_deployment_ids))
+        ),
         ignored_alarms_and_tasks=_list_failed_tasks(services if is_resume else to_reassess),
         resumed=not automatic,
         # Nothing that an unfinished execution deployed counts as proven.
@@ -188,7 +197,7 @@ def continue_change(
 
 def _list_failed_tasks(services: Services) -> tuple[str, ...]:
     """Return the tasks that have already failed, which don't count against the new execution."""
-    return tuple(task.arn for service in services for task in service.current if task.failure)
+    return tuple(task.arn for service in services for task in service.primary_tasks if task.failure)
 
 
 def _bake_still_counts(

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.guard.decisions.change.comparison import left_behind
+from quorumshift.guard.decisions.change.comparison import find_lagging_services
 from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.services import Services, ServiceState
-from quorumshift.guard.model.state import Earlier, GuardState
-from quorumshift.guard.model.versions import Version, Versions, differ
+from quorumshift.guard.model.state import EarlierVersion, GuardState
+from quorumshift.guard.model.versions import Version, Versions, versions_differ
 
 _MAX_EARLIER_VERSIONS = 10
 _MAX_STORED_IMAGES = 500
@@ -22,31 +22,31 @@ def accept_as_good(state: GuardState, services: Services) -> GuardState:
     a failure, or it was only a half-finished update.
     """
     running = {service.name: _get_best_known_version(state, service) for service in services}
-    if not differ(running, state.good):
+    if not versions_differ(running, state.good):
         return replace(state, good=running)
-    earlier = [entry for entry in state.earlier if differ(running, entry.versions)]
+    earlier = [entry for entry in state.earlier if versions_differ(running, entry.versions)]
     was_abandoned = state.has_failed_late and len(earlier) < len(state.earlier)
     if not (was_abandoned or _only_catches_up(state, running)):
-        earlier.insert(0, Earlier(state.good))
+        earlier.insert(0, EarlierVersion(state.good))
     image_count = sum(len(version.images) for version in running.values())
     max_entries = max(1, min(_MAX_EARLIER_VERSIONS, _MAX_STORED_IMAGES // max(1, image_count)))
     return replace(state, good=running, earlier=tuple(earlier[:max_entries]), watch=None)
 
 
-def reopen(state: GuardState, previous: DeploymentRecord) -> GuardState:
+def reopen_change(state: GuardState, previous: DeploymentRecord) -> GuardState:
     """Undo :func:`accept_as_good` for a change that turns out to have more services.
 
     The post-deployment watch is dropped, unless the change was replacing a version that had failed
     (so that a rollback was futile). That failure is then recorded in the watch again.
     """
     earlier = state.earlier
-    if earlier and not differ(earlier[0].versions, previous.versions):
+    if earlier and not versions_differ(earlier[0].versions, previous.versions):
         earlier = earlier[1:]
     failed_watch = None
-    if state.watch and state.watch.no_way_back and not previous.only_restarts:
+    if state.watch and state.watch.rollback_is_futile and not previous.only_restarts:
         since = previous.unproven_since or 0.0
         failed_watch = replace(
-            state.watch, failure="a voter failed", since=since, no_way_back=False
+            state.watch, failure="a voter failed", since=since, rollback_is_futile=False
         )
     return replace(
         state, good={**state.good, **previous.versions}, earlier=earlier, watch=failed_watch
@@ -55,7 +55,7 @@ def reopen(state: GuardState, previous: DeploymentRecord) -> GuardState:
 
 def _only_catches_up(state: GuardState, running: Versions) -> bool:
     """Whether these versions only bring the last image update to services that had missed it."""
-    lagging = left_behind(state)
+    lagging = find_lagging_services(state)
     return all(
         name in lagging and version.has_images_of(lagging[name])
         for name, version in running.items()

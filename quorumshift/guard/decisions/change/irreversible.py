@@ -14,7 +14,7 @@ _REVERSIBLE = IrreversibleUpgrades(images=(), numbers=0, at_first_start=False)
 
 def _get_upgrade_rule(context: TransitionContext) -> IrreversibleUpgrades:
     """Return the server's rule for irreversible upgrades, or a rule that matches no upgrade."""
-    return context.one_way or _REVERSIBLE
+    return context.irreversible_upgrades or _REVERSIBLE
 
 
 def is_irreversible(
@@ -22,13 +22,15 @@ def is_irreversible(
 ) -> bool:
     """Whether the request or the server's upgrade rules make this service's update irreversible. A
     change that only affects the ECS service's own settings (``setup``) never is."""
-    good = record.good(service.name)
+    good = record.get_good_version(service.name)
     version = service.version
     is_new = good.differs(replace(version, setup=""))
     return is_new and (record.irreversible or _get_upgrade_rule(context).covers(good, version))
 
 
-def converts(record: DeploymentRecord, service: ServiceState, context: TransitionContext) -> bool:
+def converts_data_on_start(
+    record: DeploymentRecord, service: ServiceState, context: TransitionContext
+) -> bool:
     """Whether this service's node converts its data as soon as the new version starts. A managed
     member starts with an empty directory, so only a static one has data to convert."""
     rule = _get_upgrade_rule(context)
@@ -37,13 +39,13 @@ def converts(record: DeploymentRecord, service: ServiceState, context: Transitio
     return has_data and at_first_start and is_irreversible(record, service, context)
 
 
-def converted_service(record: DeploymentRecord, context: TransitionContext) -> str:
+def find_converted_service(record: DeploymentRecord, context: TransitionContext) -> str:
     """Return the name of a service that has converted its data, or might do so before ECS acts on a
     rollback. Return an empty string if there is none."""
     starting = (
         service.name
         for service in context.services
-        if converts(record, service, context) and _is_starting(service)
+        if converts_data_on_start(record, service, context) and _is_starting(service)
     )
     return record.converted or next(starting, "")
 
@@ -51,19 +53,19 @@ def converted_service(record: DeploymentRecord, context: TransitionContext) -> s
 def _is_starting(service: ServiceState) -> bool:
     """Whether a new task may be starting: none has failed, and either ECS has created one or no old
     task is left to block it."""
-    if service.failures(service.primary.id):  # for example, the image can't be pulled
+    if service.list_task_failures(service.primary.id):  # for example, the image can't be pulled
         return False
-    return bool(service.current) or not service.wanted
+    return bool(service.primary_tasks) or not service.wanted_tasks
 
 
-def why_no_way_back(record: DeploymentRecord, context: TransitionContext) -> str:
+def why_rollback_impossible(record: DeploymentRecord, context: TransitionContext) -> str:
     """Return why the old version couldn't start after a rollback, or an empty string."""
-    if converted := converted_service(record, context):
+    if converted := find_converted_service(record, context):
         store = "database" if _get_upgrade_rule(context).external_data else "volume"
         return (
             f"the new version has already opened the {store} used by {converted}, so it is unsafe "
             "to run the old version"
         )
-    if record.is_final(context.services):
+    if record.is_past_rollback(context.services):
         return "the change is irreversible and the last old node has left the cluster"
     return context.image_gone

@@ -12,23 +12,27 @@ from dataclasses import replace
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.guard.decisions.change.comparison import Change
 from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
-from quorumshift.guard.model.services import Services, deployment_ids, select
-from quorumshift.guard.model.state import GuardState, Rejected
-from quorumshift.guard.model.versions import differ
+from quorumshift.guard.model.services import Services, deployment_ids, select_services
+from quorumshift.guard.model.state import GuardState, RejectedVersion
+from quorumshift.guard.model.versions import versions_differ
 
-MOST_TRIES = 2
+MAX_ATTEMPTS = 2
 
 
-def remember(
-    rejected: Rejected | None, record: DeploymentRecord, services: Services
-) -> Rejected | None:
+def update_rejected_version(
+    rejected: RejectedVersion | None, record: DeploymentRecord, services: Services
+) -> RejectedVersion | None:
     """Return the rejected version to store after this record's latest event.
 
     An external deployment's new version is rejected if it fails or is stopped, but only an
     automatic rollback uses up an attempt. A successful deployment clears the rejection if it
     covered a service where the version had failed.
     """
-    if not record.forward_targets or record.restarts or (rejected and rejected.last == record.id):
+    if (
+        not record.forward_targets
+        or record.restarted_service
+        or (rejected and rejected.last == record.id)
+    ):
         return rejected
     if rejected and record.status is RecordStatus.SUCCEEDED:
         fixed_services = record.targets.keys() & {*(rejected.failed_in or record.targets)}
@@ -38,8 +42,8 @@ def remember(
         or record.status is RecordStatus.SUPERSEDED
     ):
         return rejected
-    change = Change.of_record(record, services)
-    if not differ(change.after, change.before):
+    change = Change.from_record(record, services)
+    if not versions_differ(change.after, change.before):
         return rejected
     tries = rejected.tries if rejected and change.repeats(rejected) else 0
     if record.rolls_back and record.ended_by is not EndedBy.REQUEST:
@@ -47,8 +51,12 @@ def remember(
     failed_in = (
         _list_services_with_tasks(record, services) or record.failed_in or tuple(record.targets)
     )
-    values = Change.of_record(record, select(services, failed_in)).values or change.values
-    return Rejected(change.after, record.id, tries, failed_in, record.edits, tuple(sorted(values)))
+    values = (
+        Change.from_record(record, select_services(services, failed_in)).values or change.values
+    )
+    return RejectedVersion(
+        change.after, record.id, tries, failed_in, record.edits, tuple(sorted(values))
+    )
 
 
 def mark_repeat(
@@ -66,12 +74,14 @@ def mark_repeat(
     leftovers = {}
     if unfinished and (unfinished.status is RecordStatus.HELD or unfinished.rolls_back):
         leftovers = dict(record.targets.items() & unfinished.targets.items())
-    change = Change.in_ecs(state, select(services, record.targets.keys() - leftovers.keys()))
+    change = Change.from_services(
+        state, select_services(services, record.targets.keys() - leftovers.keys())
+    )
     if not change.repeats(rejected):
         return record
     return replace(
         record,
-        repeats=rejected.tries if rejected.tries >= MOST_TRIES else 0,
+        repeats=rejected.tries if rejected.tries >= MAX_ATTEMPTS else 0,
         failed_in=rejected.failed_in if change.has_failed_values(rejected) else (),
         inherited=(*record.inherited, *sorted(deployment_ids(leftovers.values()))),
     )

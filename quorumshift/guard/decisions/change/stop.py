@@ -18,8 +18,11 @@ from dataclasses import replace
 
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.guard.decisions import watch
-from quorumshift.guard.decisions.change.follow import rolling_back
-from quorumshift.guard.decisions.change.irreversible import converted_service, why_no_way_back
+from quorumshift.guard.decisions.change.follow import begin_rollback
+from quorumshift.guard.decisions.change.irreversible import (
+    find_converted_service,
+    why_rollback_impossible,
+)
 from quorumshift.guard.model.events import (
     Expiring,
     FailureDetected,
@@ -33,13 +36,13 @@ from quorumshift.guard.model.services import (
     ServiceState,
     deployment_ids,
     find_unfinished_deployments,
-    primaries,
+    list_primary_ids,
     primary_by_service,
 )
 from quorumshift.guard.model.state import GuardState
 
 
-def on_condemned(
+def on_failure_detected(
     state: GuardState,
     record: DeploymentRecord,
     event: FailureDetected,
@@ -48,11 +51,15 @@ def on_condemned(
     """Roll a failed deployment back, or hold it if that isn't allowed or wouldn't help."""
     services = context.services
     if record.status is RecordStatus.SUPERSEDED:
-        return with_record(state, record)
-    unlock = state.unlocked(context.now)
+        return build_record_outcome(state, record)
+    unlock = state.get_active_unlock(context.now)
     may_roll_back = not record.started_externally or context.roll_back_others
     is_rolling_back = record.status is RecordStatus.ROLLING_BACK
-    if is_rolling_back and (unlock or not may_roll_back) and not why_no_way_back(record, context):
+    if (
+        is_rolling_back
+        and (unlock or not may_roll_back)
+        and not why_rollback_impossible(record, context)
+    ):
         # ECS or the team is rolling back. Trust their deployments until a task shows otherwise.
         reverting = (
             service
@@ -60,7 +67,7 @@ def on_condemned(
             if service.primary.id not in record.failed_deployment_ids
         )
         rollbacks = {**primary_by_service(reverting), **record.rollback_deployments}
-        return with_record(state, replace(record, rollback_deployments=rollbacks))
+        return build_record_outcome(state, replace(record, rollback_deployments=rollbacks))
 
     cause = EndedBy.NOTHING if event.blameless else EndedBy.CHECK
     record = replace(record, ended_by=record.ended_by or cause, message=event.why, overdue=False)
@@ -70,9 +77,9 @@ def on_condemned(
     is_allowed = may_roll_back or (event.urgent and context.roll_back_others is None)
     if is_allowed and (is_rolling_back or _rollback_helps(state, record, event, context)):
         return roll_back_or_hold(state, record, context)
-    if record.has_nothing_to_undo or not record.has_way_back(services):
+    if record.has_nothing_to_undo or not record.has_rollback_target(services):
         state = _mark_good_version_failing(state, record, context)
-    return with_record(state, held(record, context, event.why))
+    return build_record_outcome(state, mark_held(record, context, event.why))
 
 
 def _rollback_helps(
@@ -86,8 +93,8 @@ def _rollback_helps(
     if context.has_twins or (event.urgent and not record.rolls_back):
         return True
     # If the previous version was failing, it may be what set off a cluster-wide alarm.
-    was_failing = state.watch and state.watch.failure and not state.watch.no_way_back
-    return record.has_way_back(context.services) and not (was_failing and event.of_cluster)
+    was_failing = state.watch and state.watch.failure and not state.watch.rollback_is_futile
+    return record.has_rollback_target(context.services) and not (was_failing and event.of_cluster)
 
 
 def on_stuck(
@@ -96,11 +103,11 @@ def on_stuck(
     """Hold a deployment or a rollback that can't continue."""
     if record.status is RecordStatus.ROLLING_BACK:
         if event.overdue:  # someone stopped the deployment just before its deadline
-            return with_record(state, record)
-        if record.is_back_everywhere(context.services):
+            return build_record_outcome(state, record)
+        if record.all_on_good_version(context.services):
             state = _mark_good_version_failing(state, record, context)
-    record = held(record, context, event.why, frozen=event.frozen)
-    return with_record(state, replace(record, overdue=event.overdue))
+    record = mark_held(record, context, event.why, frozen=event.frozen)
+    return build_record_outcome(state, replace(record, overdue=event.overdue))
 
 
 def _mark_good_version_failing(
@@ -108,7 +115,7 @@ def _mark_good_version_failing(
 ) -> GuardState:
     """Record that new tasks fail on the good version too. That's stored as a failed post-deployment
     watch, unless the state already has one."""
-    new_watch = watch.begun(record, context.services, context.now, no_way_back=True)
+    new_watch = watch.start_watch(record, context.services, context.now, no_way_back=True)
     failed_watch = replace(new_watch, failure=record.message or "a new task failed")
     return state if state.has_failed_late else replace(state, watch=failed_watch)
 
@@ -122,34 +129,34 @@ def on_expiring(
     services that still have their old tasks, and ``resume`` deploys it again. It's rolled back if
     it has failed, if a service runs both versions, or if withdrawing it didn't work.
     """
-    if context.roll_back_others is False or state.unlocked(context.now):
+    if context.roll_back_others is False or state.get_active_unlock(context.now):
         stuck = Stuck(record.id, event.why, overdue=record.overdue)
         return on_stuck(state, record, stuck, context)
-    waiting = [service for service in context.services if service.replaced]
+    waiting = [service for service in context.services if service.outdated_deployments]
     is_untouched = all(_count_old_tasks(record, service) >= service.desired for service in waiting)
-    has_not_failed = record.status is RecordStatus.RUNNING or record.only_waits
+    has_not_failed = record.status is RecordStatus.RUNNING or record.is_held_without_failure
     can_withdraw = has_not_failed and is_untouched and not (record.withdrawn and waiting)
-    if not (can_withdraw or why_no_way_back(record, context)):
+    if not (can_withdraw or why_rollback_impossible(record, context)):
         urgent = FailureDetected(record.id, event.why, urgent=True, blameless=True)
-        return on_condemned(state, record, urgent, context)
+        return on_failure_detected(state, record, urgent, context)
     withdrawn = {
         service.name: service.version
         for service in waiting
         if _count_old_tasks(record, service) and service.name != record.converted
     }
     if record.is_open:
-        record = replace(held(record, context, event.why), overdue=has_not_failed)
+        record = replace(mark_held(record, context, event.why), overdue=has_not_failed)
     record = replace(record, withdrawn={**withdrawn, **record.withdrawn})
     return Outcome(replace(state, record=record), withdraws=tuple(withdrawn))
 
 
 def _count_old_tasks(record: DeploymentRecord, service: ServiceState) -> int:
     """Count the tasks of the good version that ECS's built-in rollback would keep."""
-    good_id = record.good(service.name).deployment
-    fallback = service.fallback
+    good_id = record.get_good_version(service.name).deployment
+    fallback = service.ecs_rollback_version
     if not (fallback and fallback.deployment == good_id):
         return 0
-    return sum(task.version.deployment == good_id for task in service.wanted)
+    return sum(task.version.deployment == good_id for task in service.wanted_tasks)
 
 
 def on_stopped(
@@ -157,7 +164,7 @@ def on_stopped(
 ) -> Outcome:
     """Roll back at the operator's request, or refuse if that's impossible. A stop that makes way
     for another deployment isn't refused, and holds the deployment instead."""
-    if (why := why_no_way_back(record, context)) and not event.preempted:
+    if (why := why_rollback_impossible(record, context)) and not event.preempted:
         return Outcome(state, refusal=why)
     record = replace(record, ended_by=EndedBy.REQUEST, message="a stop was requested")
     return roll_back_or_hold(state, record, context)
@@ -167,11 +174,11 @@ def roll_back_or_hold(
     state: GuardState, record: DeploymentRecord, context: TransitionContext
 ) -> Outcome:
     """Begin the rollback, or hold the deployment if the old version couldn't start."""
-    if why := why_no_way_back(record, context):
-        converted = converted_service(record, context)
+    if why := why_rollback_impossible(record, context):
+        converted = find_converted_service(record, context)
         record = replace(record, converted=converted, image_gone=bool(context.image_gone))
         return _hold_instead(state, record, context, why)
-    to_undo = primary_by_service(record.not_back(context.services))
+    to_undo = primary_by_service(record.list_services_to_roll_back(context.services))
     record = replace(
         record,
         failed_deployment_ids=(*record.failed_deployment_ids, *deployment_ids(to_undo.values())),
@@ -184,7 +191,7 @@ def roll_back_or_hold(
         overdue=False,
         withdrawn={},
     )
-    record = rolling_back(record, context.services)
+    record = begin_rollback(record, context.services)
     return Outcome(replace(state, record=record, pins={}), rolls_back=True)
 
 
@@ -193,10 +200,10 @@ def _hold_instead(
 ) -> Outcome:
     """Hold the deployment, and add the ``reason`` for not rolling back to its message."""
     why = f"{record.message.rstrip('. ')}. The deployment was not rolled back because {reason}"
-    return with_record(state, held(record, context, why))
+    return build_record_outcome(state, mark_held(record, context, why))
 
 
-def held(
+def mark_held(
     record: DeploymentRecord, context: TransitionContext, why: str, *, frozen: bool = False
 ) -> DeploymentRecord:
     """Hold a record. Its unfinished ECS deployments are marked as failed, so that no later
@@ -206,18 +213,18 @@ def held(
     failed_ids = {*record.failed_deployment_ids}
     if not frozen:
         failed_ids |= {*deployment_ids(record.forward_targets.values())}
-        failed_ids |= {*primaries(record.not_back(services))}
+        failed_ids |= {*list_primary_ids(record.list_services_to_roll_back(services))}
     unfinished_ids = deployment_ids(find_unfinished_deployments(services).values())
     return replace(
         record,
         status=RecordStatus.HELD,
         message=why,
-        held_at=primaries(services),
+        primaries_when_held=list_primary_ids(services),
         failed_deployment_ids=tuple(sorted(failed_ids.intersection(unfinished_ids))),
         frozen=frozen,
     )
 
 
-def with_record(state: GuardState, record: DeploymentRecord) -> Outcome:
+def build_record_outcome(state: GuardState, record: DeploymentRecord) -> Outcome:
     """Return an outcome that only stores this record."""
     return Outcome(replace(state, record=record))

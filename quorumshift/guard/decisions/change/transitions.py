@@ -14,24 +14,28 @@ from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions import watch
 from quorumshift.guard.decisions.change import history, rejections
 from quorumshift.guard.decisions.change.begin import on_requested
-from quorumshift.guard.decisions.change.follow import follow_ecs, superseded, with_tried_versions
+from quorumshift.guard.decisions.change.follow import (
+    follow_ecs,
+    mark_superseded,
+    record_target_versions,
+)
 from quorumshift.guard.decisions.change.stop import (
-    held,
-    on_condemned,
+    build_record_outcome,
+    mark_held,
     on_expiring,
+    on_failure_detected,
     on_stopped,
     on_stuck,
     roll_back_or_hold,
-    with_record,
 )
 from quorumshift.guard.model.events import (
     AtRest,
     Completed,
+    DeploymentEvent,
     Event,
     Expiring,
     FailureDetected,
     Observed,
-    OfDeployment,
     Orphaned,
     Outcome,
     Paused,
@@ -44,18 +48,18 @@ from quorumshift.guard.model.events import (
     Stuck,
     TransitionContext,
     Unlocked,
-    Unwatched,
     Updated,
+    WatchEnded,
 )
 from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
 from quorumshift.guard.model.services import Services, find_unfinished_deployments, versions_of
 from quorumshift.guard.model.state import GuardState, Watch
-from quorumshift.guard.model.versions import differ
+from quorumshift.guard.model.versions import versions_differ
 
-ORPHANED = "its Step Functions execution ended unexpectedly"
+ORPHANED_REASON = "its Step Functions execution ended unexpectedly"
 
 
-def advance(state: GuardState, event: Event, context: TransitionContext) -> Outcome:
+def apply_event(state: GuardState, event: Event, context: TransitionContext) -> Outcome:
     """Refresh the state from ECS, apply an event, and return the outcome. A Lambda retry may
     deliver the same event twice."""
     if isinstance(event, Unlocked):
@@ -63,30 +67,32 @@ def advance(state: GuardState, event: Event, context: TransitionContext) -> Outc
     state = state.with_good_versions(context.services)
     state = state.with_unlock_tags(context.services, context.now)
     if (record := state.record) and not record.is_finished:
-        record = with_tried_versions(record, context)
+        record = record_target_versions(record, context)
         state = replace(state, record=record)
     if isinstance(event, Requested):
         return on_requested(state, event, context)
     if isinstance(event, AtRest):
         return Outcome(_on_at_rest(state, event, context))
-    if isinstance(event, Unwatched):
+    if isinstance(event, WatchEnded):
         return Outcome(state if state.has_failed_late else replace(state, watch=None))
     if record is None or record.id != event.deployment:
         return Outcome(state)
     outcome = _on_deployment_event(state, record, event, context)
     if isinstance(event, Stopped | Updated):
         return outcome  # the CLI sends these, possibly to a guard too old to store rejections
-    rejected = rejections.remember(state.rejected, outcome.state.record or record, context.services)
+    rejected = rejections.update_rejected_version(
+        state.rejected, outcome.state.record or record, context.services
+    )
     return replace(outcome, state=replace(outcome.state, rejected=rejected))
 
 
 def _on_deployment_event(
-    state: GuardState, record: DeploymentRecord, event: OfDeployment, context: TransitionContext
+    state: GuardState, record: DeploymentRecord, event: DeploymentEvent, context: TransitionContext
 ) -> Outcome:
     """Apply an event to the newest record. One that doesn't fit its status changes nothing."""
     if isinstance(event, Updated):
         return Outcome(_on_updated(state, record, event))
-    if not (record.is_open or record.holds(context.services)):
+    if not (record.is_open or record.is_still_held(context.services)):
         return Outcome(state)
     match event:
         case Observed():
@@ -94,9 +100,9 @@ def _on_deployment_event(
         case Completed() if record.is_open:
             baked = tuple(dict.fromkeys((*record.baked, *event.baked)))
             return Outcome(_on_completed(state, replace(record, baked=baked), context))
-        case FailureDetected() if record.is_open or event.urgent or record.only_waits:
+        case FailureDetected() if record.is_open or event.urgent or record.is_held_without_failure:
             record = follow_ecs(state, record, Observed(record.id), context)
-            return on_condemned(state, record, event, context)
+            return on_failure_detected(state, record, event, context)
         case Stuck() if record.is_open:
             return on_stuck(state, record, event, context)
         case Expiring():
@@ -109,11 +115,11 @@ def _on_deployment_event(
             why = "the previous snapshot became outdated while the deployment was waiting"
             record = replace(record, lacks_snapshot=why, snapshot_is_old=True)
         case Straggling() if record.status is RecordStatus.ROLLING_BACK:
-            if not state.unlocked(context.now):
+            if not state.get_active_unlock(context.now):
                 return roll_back_or_hold(state, record, context)
         case Orphaned() if record.is_open:
             return _on_orphaned(state, record, event, context)
-    return with_record(state, record)
+    return build_record_outcome(state, record)
 
 
 def _on_updated(state: GuardState, record: DeploymentRecord, event: Updated) -> GuardState:
@@ -127,7 +133,7 @@ def _on_updated(state: GuardState, record: DeploymentRecord, event: Updated) -> 
         targets = {**record.targets, **event.targets}
         return replace(state, record=replace(record, targets=targets, withdrawn={}))
     # These services can't reach their old settings, so the rollback must not wait for that.
-    reachable = {name: replace(record.good(name), setup="") for name in omitted}
+    reachable = {name: replace(record.get_good_version(name), setup="") for name in omitted}
     revisions = {name: target.revision for name, target in event.targets.items()}
     record = replace(
         record,
@@ -168,27 +174,28 @@ def _on_orphaned(
             return roll_back_or_hold(state, record, context)
         all_targets_are_primary = False
         # The rollback of a hold never had an execution, so nothing has checked its result.
-        is_complete = not record.held_at and record.is_back_everywhere(services)
+        is_complete = not record.primaries_when_held and record.all_on_good_version(services)
     else:
-        all_targets_are_primary = record.shown_targets(services) == record.targets
+        all_targets_are_primary = record.find_primary_targets(services) == record.targets
         is_complete = all_targets_are_primary and event.succeeded
     if is_complete and not deploying:
         return Outcome(_on_completed(state, record, context))
     if event.preempted and deploying:
-        return with_record(state, held(record, context, ORPHANED))
+        return build_record_outcome(state, mark_held(record, context, ORPHANED_REASON))
     if event.succeeded or not (all_targets_are_primary and deploying):
-        return with_record(state, superseded(record, "a later execution"))
+        return build_record_outcome(state, mark_superseded(record, "a later execution"))
     if event.needs_new_tasks and not context.has_twins:
-        return on_stuck(state, record, Stuck(record.id, ORPHANED, overdue=True), context)
-    return on_condemned(
-        state, record, FailureDetected(record.id, ORPHANED, blameless=True), context
+        return on_stuck(state, record, Stuck(record.id, ORPHANED_REASON, overdue=True), context)
+    return on_failure_detected(
+        state, record, FailureDetected(record.id, ORPHANED_REASON, blameless=True), context
     )
 
 
 def _lacks_service_settings(record: DeploymentRecord, services: Services) -> bool:
     """Whether a rollback has only restored a task definition, as the 0.4.0 CLI's ``stop`` does."""
     return record.ended_by is EndedBy.REQUEST and any(
-        record.was_sent_back(service) and record.good(service.name).setup_differs(service.version)
+        record.is_rollback_deployed(service)
+        and record.get_good_version(service.name).setup_differs(service.version)
         for service in services
     )
 
@@ -214,9 +221,11 @@ def _choose_next_watch(
     """Return the watch over the tasks that a finished execution started. If the version didn't
     change, an active watch is extended. A rollback doesn't clear an earlier failure."""
     last_watch = state.watch
-    if differ(versions_of(context.services), state.good):
-        return watch.begun(record, context.services, context.now, no_way_back=state.has_failed_late)
-    new_watch = watch.begun(record, context.services, context.now, no_way_back=True)
+    if versions_differ(versions_of(context.services), state.good):
+        return watch.start_watch(
+            record, context.services, context.now, no_way_back=state.has_failed_late
+        )
+    new_watch = watch.start_watch(record, context.services, context.now, no_way_back=True)
     if not new_watch.voters or (state.has_failed_late and record.rolls_back):
         return last_watch
     if last_watch and context.now < last_watch.until:
@@ -234,7 +243,11 @@ def _on_at_rest(state: GuardState, event: AtRest, context: TransitionContext) ->
     services = context.services
     if record and record.is_open:
         return state
-    is_held_on_all_nodes = record and record.holds(services) and not record.holds_mixed(services)
-    if not state.changed(services) or (is_held_on_all_nodes and event.steady):
+    is_held_on_all_nodes = (
+        record and record.is_still_held(services) and not record.is_held_partway(services)
+    )
+    if not state.find_deployments_to_follow(services) or (is_held_on_all_nodes and event.steady):
         state = history.accept_as_good(state, services)
-    return replace(state, watch=state.watch and watch.observed(state.watch, event.facts, services))
+    return replace(
+        state, watch=state.watch and watch.update_watch(state.watch, event.analysis, services)
+    )

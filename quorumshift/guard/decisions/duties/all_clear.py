@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from quorumshift.guard.decisions.advice import what_to_do
+from quorumshift.guard.decisions.advice import advise_operator
 from quorumshift.guard.decisions.availability import is_down
 from quorumshift.guard.decisions.current_deployment import find_held_record
-from quorumshift.guard.decisions.duties.backups import is_missing
-from quorumshift.guard.decisions.gaps import gaps_of, is_hold
+from quorumshift.guard.decisions.duties.backups import is_snapshot_missing
+from quorumshift.guard.decisions.gaps import find_guard_gaps, is_hold
 from quorumshift.guard.model import alerts
 from quorumshift.guard.model.actions import Action, Rewrite
 from quorumshift.guard.model.alerts import AlertKind
@@ -29,13 +29,13 @@ def _is_serving(context: LoopContext) -> bool:
     return (
         tolerance is not None
         and tolerance >= 0
-        and not is_down(context.observation, context.limits)
+        and not is_down(context.observation, context.settings)
     )
 
 
 def _has_recovered_from_late_failure(context: LoopContext) -> bool:
     """Whether all voters are healthy, and the post-deployment failure has been cleared."""
-    analysis = context.observation.facts
+    analysis = context.observation.analysis
     all_healthy = len(analysis.health.healthy) >= analysis.observation.desired_voters
     return all_healthy and _is_serving(context) and not context.observation.state.has_failed_late
 
@@ -43,7 +43,7 @@ def _has_recovered_from_late_failure(context: LoopContext) -> bool:
 def _is_guarded(context: LoopContext) -> bool:
     """Whether the quorum's protection has no gaps except for a hold, not even unconfirmed ones.
     Stopped nodes show no gaps, so the cluster must also be serving, with no node unlocked."""
-    gaps = (*context.notes.gaps, *gaps_of(context.observation, context.limits))
+    gaps = (*context.notes.gaps, *find_guard_gaps(context.observation, context.settings))
     return all(map(is_hold, gaps)) and _is_serving(context) and not context.observation.unlock
 
 
@@ -52,7 +52,9 @@ def _hold_has_ended(context: LoopContext) -> bool:
     unfinished, but still counts as held until the next deployment."""
     observation = context.observation
     record = observation.record
-    awaits_fix = record and record.has_nothing_to_undo and record.holds(observation.services)
+    awaits_fix = (
+        record and record.has_nothing_to_undo and record.is_still_held(observation.services)
+    )
     return not (find_held_record(observation) or awaits_fix)
 
 
@@ -69,19 +71,19 @@ _IS_RESOLVED: dict[AlertKind, Callable[[LoopContext], bool]] = {
     alerts.FAILED_LATE: _has_recovered_from_late_failure,
     alerts.NOT_GUARDED: _is_guarded,
     alerts.HELD: _hold_has_ended,
-    alerts.NO_SNAPSHOT: lambda context: not is_missing(context),
+    alerts.NO_SNAPSHOT: lambda context: not is_snapshot_missing(context),
     alerts.NODES_DUE: _has_no_due_nodes,
 }
 
 
-def report_ends(context: LoopContext) -> DutyResult:
+def resolve_alerts(context: LoopContext) -> DutyResult:
     """Resolve each open alert whose problem is over."""
     return DutyResult(context, _plan_resolutions(context, _IS_RESOLVED))
 
 
 def report_end_of_outage(context: LoopContext) -> DutyResult | None:
     """Resolve an outage that the repair loop has seen end, without waiting for a scheduled run."""
-    if context.poll.memory.down_since is None or not _is_serving(context):
+    if context.poll.history.down_since is None or not _is_serving(context):
         return None
     return DutyResult(context, _plan_resolutions(context, [alerts.OUTAGE]))
 
@@ -95,7 +97,7 @@ def _plan_resolutions(context: LoopContext, kinds: Iterable[AlertKind]) -> list[
     observation = context.observation
     began = context.invocation.began
     opened_at = {alert.event: alert.since for alert in context.troubles if alert.since < began}
-    if observation.missing:
+    if observation.missing_services:
         return []
     actions: list[Action] = []
     for kind in kinds:
@@ -103,6 +105,8 @@ def _plan_resolutions(context: LoopContext, kinds: Iterable[AlertKind]) -> list[
             if kind is alerts.OUTAGE:  # so that the next outage is reported immediately
                 actions.append(Rewrite(Journal.OUTAGES, ()))
             actions.append(
-                ResolveAlert(kind, opened_at[kind.event], what_to_do(observation, context.limits))
+                ResolveAlert(
+                    kind, opened_at[kind.event], advise_operator(observation, context.settings)
+                )
             )
     return actions

@@ -15,8 +15,8 @@ from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions import pacing, snapshots
 from quorumshift.guard.decisions.decision import decide
-from quorumshift.guard.decisions.duties.steps import table_answers
-from quorumshift.guard.decisions.labels import in_names
+from quorumshift.guard.decisions.duties.steps import is_table_available
+from quorumshift.guard.decisions.labels import use_node_names
 from quorumshift.guard.decisions.rules import row_of
 from quorumshift.guard.model.actions import AddEvidence, CheckNode, Deploy, RegisterUnpinned
 from quorumshift.guard.model.duty_result import DutyResult, LoopControl, Save
@@ -36,7 +36,7 @@ _MAX_EARLY_RETURNS = 60
 """How many of an execution's invocations may return early to show progress."""
 
 
-def store_snapshot(context: LoopContext) -> DutyResult | None:
+def store_snapshot_result(context: LoopContext) -> DutyResult | None:
     """Store the result of retrying a required snapshot, if it's new. The ``SaveSnapshotAgain``
     state's own Lambda function isn't allowed to write to the table."""
     cache = context.poll.cache
@@ -57,15 +57,15 @@ def outdate_snapshot(context: LoopContext) -> DutyResult | None:
         return None
     if not row_of(poll.rule).until_deadline or snapshots.has_begun(poll):
         return None
-    poll = replace(poll, memory=replace(poll.memory, outdated_snapshot=snapshot.at))
+    poll = replace(poll, history=replace(poll.history, outdated_snapshot=snapshot.at))
     return DutyResult(replace(context, poll=poll), change=SnapshotOutdated(poll.deployment.id))
 
 
-def obey_older_stop(context: LoopContext) -> DutyResult | None:
+def apply_legacy_stop(context: LoopContext) -> DutyResult | None:
     """Roll the deployment back if an older release's CLI has stopped it. In ECS, such a stop just
     looks like a deployment that supersedes this one. Only an invocation's first round checks."""
     cache = context.poll.cache
-    if not cache or context.poll.at != context.invocation.first.at:
+    if not cache or context.poll.at != context.invocation.initial_poll.at:
         return None
     if (
         cache.record.leftover_deployment_ids
@@ -86,23 +86,23 @@ def decide_and_save(context: LoopContext) -> DutyResult:
     polled = context.polled
     observation = polled.observation
     previous_poll = replace(context.poll, cache=polled.cache)
-    decision = decide(observation, previous_poll, context.limits)
-    poll = in_names(decision.poll, observation)
+    decision = decide(observation, previous_poll, context.settings)
+    poll = use_node_names(decision.poll, observation)
     can_save_pending_changes = polled.cache.unsaved and polled.stored is not None
     needs_tasks = not polled.is_thorough and (
         can_save_pending_changes or not decision.only_waits(observation)
     )
     needs_table = (
         polled.stored is None
-        and not context.must_ask_table
+        and not context.must_read_table
         and _begins_replacement(decision, context)
     )
     if needs_tasks or needs_table:
         previous_poll = replace(previous_poll, checks=poll.checks, cluster=poll.cluster)
         context = replace(
-            context, poll=previous_poll, must_be_thorough=True, must_ask_table=needs_table
+            context, poll=previous_poll, must_list_tasks=True, must_read_table=needs_table
         )
-        return DutyResult(context.without(LoopContext.polled), then=LoopControl.SAME_DUTY)
+        return DutyResult(context.without_inputs(LoopContext.polled), then=LoopControl.SAME_DUTY)
     context = replace(context, poll=previous_poll, decision=replace(decision, poll=poll))
     return DutyResult(context, change=Save(decision.state, over=polled.stored))
 
@@ -115,7 +115,9 @@ def _begins_replacement(decision: Decision, context: LoopContext) -> bool:
         return False
     if step.kind is StepKind.RELEASE:
         return any(due.address == step.address for due in decision.move.due)
-    return step.kind is (StepKind.REMOVE if context.limits.votes_by_itself else StepKind.ADMIT)
+    return step.kind is (
+        StepKind.REMOVE if context.settings.promotes_automatically else StepKind.ADMIT
+    )
 
 
 def adopt_decision(context: LoopContext) -> DutyResult:
@@ -132,9 +134,9 @@ def adopt_decision(context: LoopContext) -> DutyResult:
     polled = context.polled
     cache = polled.cache
     if polled.stored or context.decision.state != polled.state:
-        cache = applied.kept_in(cache)
+        cache = applied.update_cache(cache)
     if polled.stored and applied.unsaved:
-        cache = pacing.without_table(cache, context.now)
+        cache = pacing.postpone_table_reads(cache, context.now)
     context = replace(context, poll=replace(context.decision.poll, cache=cache))
     context = context.with_input(LoopContext.observation, polled.observation)
     context = context.with_input(LoopContext.identity, cache.identity)
@@ -164,37 +166,37 @@ def unpin_services(context: LoopContext) -> DutyResult | None:
             change=Updated(context.poll.deployment.id, deployed),
             then=LoopControl.SAME_DUTY,
         )
-    if not context.decision.unpins:
+    if not context.decision.services_to_unpin:
         return None
-    name, *others = context.decision.unpins
+    name, *others = context.decision.services_to_unpin
     service = next(service for service in context.observation.services if service.name == name)
     deploy = Deploy(
         RegisterUnpinned(service.primary.revision), node=name, why=context.decision.move.reason
     )
-    context = replace(context, decision=replace(context.decision, unpins=tuple(others)))
+    context = replace(context, decision=replace(context.decision, services_to_unpin=tuple(others)))
     return DutyResult(context, [deploy], then=LoopControl.SAME_DUTY)
 
 
 def check_new_node(context: LoopContext) -> DutyResult | None:
     """Note that a new node has joined, and run the team's checks on it unless they are skipped."""
-    node = context.decision.check
+    node = context.decision.node_to_check
     record = context.decision.state.record
     if not (node and record) or context.next_round_seconds is not None:
         return None
     poll = context.poll
     label = poll.labels[node.address]
-    joined = "is ready" if context.observation.facts.observation.declared else "is now a voter"
+    joined = "is ready" if context.observation.analysis.observation.declared else "is now a voter"
     check_name = label.node if label.node == label.task else f"{label.node}/{label.task}"
     passed = HookResult(check_name, True, f"{label.node} {joined}.")
-    history = replace(poll.memory, checked=(*poll.memory.checked, str(node.task)))
+    history = replace(poll.history, checked=(*poll.history.checked, str(node.task)))
     notes = replace(context.notes, unstored_check=passed)
     context = replace(
-        context, poll=replace(poll, memory=history), notes=notes, next_round_seconds=0
+        context, poll=replace(poll, history=history), notes=notes, next_round_seconds=0
     )
-    if Rule.CHECKS in record.skips or not context.limits.has_checks:
+    if Rule.CHECKS in record.skips or not context.settings.has_checks:
         return DutyResult(context)
     why = f"The node {joined}."
-    check = CheckNode(node.address, record.deployment(), passed, node=label.node, why=why)
+    check = CheckNode(node.address, record.to_deployment(), passed, node=label.node, why=why)
     return DutyResult(context, [check])
 
 
@@ -206,7 +208,9 @@ def store_check(context: LoopContext) -> DutyResult | None:
     context = replace(context, poll=poll, notes=replace(context.notes, unstored_check=None))
     return DutyResult(
         context,
-        [AddEvidence(poll.deployment.id, result, may_fail=True)] if table_answers(context) else [],
+        [AddEvidence(poll.deployment.id, result, may_fail=True)]
+        if is_table_available(context)
+        else [],
     )
 
 
@@ -218,15 +222,20 @@ def poll_again_or_return(context: LoopContext) -> DutyResult:
     invocation = context.invocation
     if poll.assessment != WAIT or context.now >= invocation.began + invocation.seconds:
         return DutyResult(context, then=LoopControl.RETURN)
-    if snapshots.is_due(poll, invocation.snapshot) and poll.rule is not invocation.first.rule:
+    if (
+        snapshots.is_due(poll, invocation.snapshot)
+        and poll.rule is not invocation.initial_poll.rule
+    ):
         return DutyResult(context, then=LoopControl.RETURN)
     pause = pacing.next_pause(context)
     # If the execution were stopped now, no next poll would remove the released member.
     has_released = bool(poll.steps) and poll.steps[-1].kind is StepKind.RELEASE
     may_return = (
-        pause and not (has_released and context.limits.managed) and poll.early < _MAX_EARLY_RETURNS
+        pause
+        and not (has_released and context.settings.managed)
+        and poll.early < _MAX_EARLY_RETURNS
     )
-    if may_return and _get_visible_progress(poll) != _get_visible_progress(invocation.first):
+    if may_return and _get_visible_progress(poll) != _get_visible_progress(invocation.initial_poll):
         return DutyResult(
             replace(context, poll=replace(poll, early=poll.early + 1)), then=LoopControl.RETURN
         )
@@ -235,10 +244,10 @@ def poll_again_or_return(context: LoopContext) -> DutyResult:
 
 def _get_visible_progress(poll: PollState) -> tuple[object, ...]:
     """Return the fields of a poll whose changes users should see promptly."""
-    return poll.memory.left, poll.checks, poll.phase, poll.outage, poll.unblock
+    return poll.history.outdated_count, poll.checks, poll.phase, poll.outage, poll.unblock
 
 
-def after_error(context: LoopContext, error: Exception) -> LoopContext | None:
+def recover_from_error(context: LoopContext, error: Exception) -> LoopContext | None:
     """Return the context to continue with after a failed round, or ``None`` to raise the error.
 
     The lost time doesn't count against any node. A non-transient AWS error is tolerated, as can
@@ -247,7 +256,7 @@ def after_error(context: LoopContext, error: Exception) -> LoopContext | None:
     poll = context.poll
     if poll.aws_error and not isinstance(error, Transient):
         return None
-    waited = int(context.now - poll.memory.began)
+    waited = int(context.now - poll.history.began)
     poll = poll.with_more_time(context.now - poll.at)
     poll = replace(poll, at=context.now, waited=waited, aws_error=str(error))
     poll = replace(poll, assessment=assess_deployment(poll, context.policy))

@@ -22,15 +22,15 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
-from quorumshift.domain.cluster.health import alarms
-from quorumshift.domain.maintenance.plan import due_text
+from quorumshift.domain.cluster.health import describe_server_alarms
+from quorumshift.domain.maintenance.plan import describe_due_voters
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions import observe_only_summary, reminders
-from quorumshift.guard.decisions.duties.backups import is_missing
+from quorumshift.guard.decisions.duties.backups import is_snapshot_missing
 from quorumshift.guard.model import alerts
 from quorumshift.guard.model.actions import Action, Append, Machine, StartExecution
 from quorumshift.guard.model.duty_result import DutyResult, LoopControl, Save
-from quorumshift.guard.model.journals import Identity, Journal, Reported
+from quorumshift.guard.model.journals import Identity, Journal, ReportedHealth
 from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.notifications import (
     DeploymentSeen,
@@ -40,7 +40,7 @@ from quorumshift.guard.model.notifications import (
     ResolveAlert,
 )
 from quorumshift.guard.model.observe_only_state import Condition, ObserveOnlyState
-from quorumshift.guard.model.services import primaries
+from quorumshift.guard.model.services import list_primary_ids
 from quorumshift.guard.model.state import GuardState
 
 _POLL_SECONDS_PER_SERVICE = 0.4
@@ -60,7 +60,9 @@ def _get_previous_state(context: LoopContext) -> ObserveOnlyState:
     good_ids = tuple(version.deployment for version in context.stored.good.values())
     if good_ids and all(good_ids):
         return replace(state, deployments=good_ids, outdated=0, tally=None)
-    return context.sightings or replace(state, deployments=primaries(context.observation.services))
+    return context.sightings or replace(
+        state, deployments=list_primary_ids(context.observation.services)
+    )
 
 
 def _send_and_store(context: LoopContext, state: ObserveOnlyState, *messages: Action) -> DutyResult:
@@ -86,8 +88,8 @@ def start_observing(context: LoopContext) -> DutyResult | None:
     state = _get_previous_state(context)
     if context.sightings is None:
         return replace(_send_and_store(context, state), then=LoopControl.SAME_DUTY)
-    condition = observe_only_summary.sample_of(context.observation, context.limits).condition
-    if observe_only_summary.tally_after(state, context.observation, context.limits):
+    condition = observe_only_summary.build_sample(context.observation, context.settings).condition
+    if observe_only_summary.update_tally(state, context.observation, context.settings):
         why = "An ECS deployment is in progress."
     elif _needs_message(state, condition, context.now):
         why = "Checking whether to send a cluster health notification."
@@ -106,7 +108,7 @@ def _needs_message(state: ObserveOnlyState, condition: Condition, now: float) ->
 
 def report_due_nodes(context: LoopContext) -> DutyResult | None:
     """Report the nodes that AWS is going to stop."""
-    if not context.invocation.maintains or context.observation.missing:
+    if not context.invocation.checks_maintenance or context.observation.missing_services:
         return None
     plan, _ = context.maintenance
     if not plan.nodes:
@@ -116,11 +118,11 @@ def report_due_nodes(context: LoopContext) -> DutyResult | None:
         "before AWS stops them."
     )
     plan = replace(plan, rule=Rule.DISABLED, why=why)
-    message = NodesDue(f"{due_text(plan.nodes)} {why}", once=plan.cause_to_report())
+    message = NodesDue(f"{describe_due_voters(plan.nodes)} {why}", once=plan.build_alert_key())
     return DutyResult(context, [message, Append(Journal.DUE, plan)])
 
 
-def count_observation(context: LoopContext) -> DutyResult:
+def record_observation(context: LoopContext) -> DutyResult:
     """Add the current observation to the stored observe-only state.
 
     An unguarded deployment makes any stored good version obsolete. The guard's state is then reset,
@@ -131,12 +133,12 @@ def count_observation(context: LoopContext) -> DutyResult:
         return DutyResult(context, then=LoopControl.RETURN)
     observation = context.observation
     state = _get_previous_state(context)
-    condition = observe_only_summary.sample_of(observation, context.limits).condition
+    condition = observe_only_summary.build_sample(observation, context.settings).condition
     state = replace(
         state,
-        deployments=primaries(observation.services),
+        deployments=list_primary_ids(observation.services),
         outdated=observe_only_summary.count_outdated(observation),
-        tally=observe_only_summary.tally_after(state, observation, context.limits),
+        tally=observe_only_summary.update_tally(state, observation, context.settings),
         condition=condition,
         since=state.since if condition is state.condition else observation.at,
     )
@@ -168,19 +170,24 @@ def _plan_condition_messages(context: LoopContext) -> list[Action]:
     """Return the same health messages that the guard would send in normal mode. An unhealthy node
     is also noted in the health journal, so that its recovery is reported even if the mode changes.
     """
-    analysis = context.observation.facts
-    sample = observe_only_summary.sample_of(context.observation, context.limits)
+    analysis = context.observation.analysis
+    sample = observe_only_summary.build_sample(context.observation, context.settings)
     if sample.condition is Condition.WELL:
         return _plan_resolutions(context, (alerts.OUTAGE, alerts.UNHEALTHY))
-    text = observe_only_summary.condition_text(sample, context.observation)
+    text = observe_only_summary.describe_condition(sample, context.observation)
     advice = observe_only_summary.advice_for(sample)
     if sample.condition is Condition.OUTAGE:
         return [NodesDown(f"{text} Next: {advice}.", leaderless=sample.quorum is False)]
-    can_wait = (context.observation.tolerance or 0) > 0 and not alarms(analysis.observation)
+    can_wait = (context.observation.tolerance or 0) > 0 and not describe_server_alarms(
+        analysis.observation
+    )
     return [
         *_plan_resolutions(context, (alerts.OUTAGE,)),
         HealthChanged(text, advice, is_well=False, can_wait=can_wait),
-        Append(Journal.HEALTH, Reported(told=len(analysis.health.healthy), told_at=context.now)),
+        Append(
+            Journal.HEALTH,
+            ReportedHealth(reported_count=len(analysis.health.healthy), reported_at=context.now),
+        ),
     ]
 
 
@@ -192,22 +199,22 @@ def _plan_resolutions(context: LoopContext, kinds: Collection[alerts.AlertKind])
         ResolveAlert(kind, opened_at[kind.event]) for kind in kinds if kind.event in opened_at
     ]
     if alerts.UNHEALTHY in kinds:
-        actions.append(Append(Journal.HEALTH, Reported()))
+        actions.append(Append(Journal.HEALTH, ReportedHealth()))
     return actions
 
 
-def report_other_ends(context: LoopContext) -> DutyResult | None:
+def resolve_remaining_alerts(context: LoopContext) -> DutyResult | None:
     """Resolve the open alerts whose causes have gone. Holds and unlocks don't exist in observe-only
     mode, and this observation shows that the guard itself works, so those are always resolved."""
     if not context.troubles:
         return None
-    condition = observe_only_summary.sample_of(context.observation, context.limits).condition
+    condition = observe_only_summary.build_sample(context.observation, context.settings).condition
     resolved = [alerts.NOT_GUARDED, alerts.HELD, alerts.UNLOCKED]
-    if not (condition is Condition.OUTAGE or context.observation.missing):
+    if not (condition is Condition.OUTAGE or context.observation.missing_services):
         plan, _ = context.maintenance
         if not plan.nodes:
             resolved.append(alerts.NODES_DUE)
-    if not is_missing(context):
+    if not is_snapshot_missing(context):
         resolved.append(alerts.NO_SNAPSHOT)
     if condition is Condition.WELL and not context.running_repair.running:
         resolved += [alerts.OUTAGE, alerts.UNHEALTHY, alerts.FAILED_LATE]
@@ -217,9 +224,11 @@ def report_other_ends(context: LoopContext) -> DutyResult | None:
 def report_deployment(context: LoopContext) -> DutyResult | None:
     """Report how a deployment affected the cluster, once it's over."""
     state = context.sightings
-    if not (state and state.tally and observe_only_summary.is_over(state.tally, context.limits)):
+    if not (state and state.tally and observe_only_summary.is_over(state.tally, context.settings)):
         return None
-    text = observe_only_summary.report_of(state.tally, context.observation, context.limits)
+    text = observe_only_summary.format_deployment_report(
+        state.tally, context.observation, context.settings
+    )
     lost_quorum = observe_only_summary.has_lost_quorum(state.tally, context.observation)
     message = DeploymentSeen(text, lost_quorum, observe_only_summary.advice_for(state.tally.last))
     return _send_and_store(context, replace(state, tally=None, report=text), message)
@@ -233,11 +242,11 @@ def observe_again_or_return(context: LoopContext) -> DutyResult | None:
     if state is None or context.invocation.polls >= _MAX_POLLS:
         return None
     if state.tally and context.now < context.invocation.began + context.invocation.seconds:
-        pause = max(1.0, context.limits.services * _POLL_SECONDS_PER_SERVICE)
+        pause = max(1.0, context.settings.service_count * _POLL_SECONDS_PER_SERVICE)
         return DutyResult(context, sleep=pause, then=LoopControl.NEXT_ROUND)
     awaits_first_reminder = state.reported is not Condition.WELL and state.times == 1
     needs_message = _needs_message(state, state.condition, context.now)
     if not (state.tally or awaits_first_reminder or needs_message):
         return None
     next_poll = 0 if state.tally else _UNHEALTHY_POLL_SECONDS
-    return DutyResult(context.with_notes(replace(context.notes, next_poll=next_poll)))
+    return DutyResult(context.with_notes(replace(context.notes, next_poll_seconds=next_poll)))

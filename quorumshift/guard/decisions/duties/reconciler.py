@@ -10,19 +10,19 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.replacement import ReplacementProgress, progress_of
+from quorumshift.domain.cluster.replacement import ReplacementProgress, assess_replacement
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.last_execution import LastExecution
-from quorumshift.domain.maintenance.plan import DUE, DuePlan, due_text
+from quorumshift.domain.maintenance.plan import DUE, DuePlan, describe_due_voters
 from quorumshift.domain.messages import notice
 from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.guard.decisions.availability import find_static_outage
 from quorumshift.guard.decisions.change import transitions
-from quorumshift.guard.decisions.drains import done_step
-from quorumshift.guard.decisions.duties.reports import unlock_messages
-from quorumshift.guard.decisions.duties.steps import step_action
-from quorumshift.guard.decisions.identity import identity_of, why_another
-from quorumshift.guard.decisions.labels import labels_of, names_of
+from quorumshift.guard.decisions.drains import build_done_step
+from quorumshift.guard.decisions.duties.reports import plan_unlock_messages
+from quorumshift.guard.decisions.duties.steps import build_step_action
+from quorumshift.guard.decisions.identity import identity_of, why_different_cluster
+from quorumshift.guard.decisions.labels import build_labels, names_of
 from quorumshift.guard.decisions.outage import has_no_ready_node
 from quorumshift.guard.decisions.problem_nodes import find_hung_nodes
 from quorumshift.guard.decisions.requests import RESTART, SKIP_BAKE
@@ -58,20 +58,20 @@ _MAX_CLOCK_SKEW_SECONDS = 0.2
 def remove_dead_voters(context: LoopContext) -> DutyResult | None:
     """Remove dead members immediately if the server promotes new nodes itself. Each crash of a bad
     version then leaves another dead voter, so this can't wait for DynamoDB or the next poll."""
-    if not context.limits.votes_by_itself:
+    if not context.settings.promotes_automatically:
         return None
     return DutyResult(context, steps_without_table=(StepKind.REMOVE,))
 
 
-def leave_to_execution(context: LoopContext) -> DutyResult:
+def defer_to_execution(context: LoopContext) -> DutyResult:
     """Forbid all steps while an execution is following the deployment. A run that an event
     triggered then only reports any unlock and ends, while a scheduled run continues with its
     checks."""
     if not (context.stored.has_open_deployment and context.running_deploy.running):
         # An execution may start during the steps, so later duties must check again.
-        return DutyResult(context.without(LoopContext.running_deploy))
+        return DutyResult(context.without_inputs(LoopContext.running_deploy))
     notes = replace(context.notes, is_followed=True, allowed_steps=())
-    actions = unlock_messages(context.stored, context.now)
+    actions = plan_unlock_messages(context.stored, context.now)
     if context.invocation.is_scheduled:
         return DutyResult(context.with_notes(notes), actions)
     return DutyResult(
@@ -86,9 +86,12 @@ def share_observation(context: LoopContext) -> DutyResult | None:
     ECS's quotas. The reconciler that claims the turn waits briefly for the burst to end, and the
     others return.
     """
-    if context.invocation.maintains or context.limits.services <= _MAX_SERVICES_WITHOUT_SHARING:
+    if (
+        context.invocation.checks_maintenance
+        or context.settings.service_count <= _MAX_SERVICES_WITHOUT_SHARING
+    ):
         return None
-    seconds = context.limits.services * _WAIT_SECONDS_PER_SERVICE
+    seconds = context.settings.service_count * _WAIT_SECONDS_PER_SERVICE
     if context.notes.has_turn is None:
         claim = ClaimTurn(
             at=context.now + seconds, after=context.now + _MAX_CLOCK_SKEW_SECONDS, may_fail=True
@@ -107,15 +110,19 @@ def share_observation(context: LoopContext) -> DutyResult | None:
 
 def bootstrap(context: LoopContext) -> DutyResult | None:
     """Start a cluster that has never run, if the guard is configured to bootstrap it."""
-    return DutyResult(context, [Bootstrap()]) if context.limits.bootstraps else None
+    return DutyResult(context, [Bootstrap()]) if context.settings.bootstraps else None
 
 
 def report_lost_members(context: LoopContext) -> DutyResult | None:
     """Pass the observation to the bootstrapper, which alerts if the cluster has lost all
     members."""
-    if not context.limits.bootstraps or context.notes.no_cluster or context.observation.missing:
+    if (
+        not context.settings.bootstraps
+        or context.notes.no_cluster_reason
+        or context.observation.missing_services
+    ):
         return None
-    return DutyResult(context, [Bootstrap(context.observation.facts.observation)])
+    return DutyResult(context, [Bootstrap(context.observation.analysis.observation)])
 
 
 def forget_emptied_cluster(context: LoopContext) -> DutyResult | None:
@@ -123,12 +130,12 @@ def forget_emptied_cluster(context: LoopContext) -> DutyResult | None:
     and end the run. Once its last node has gone, also allow a new bootstrap."""
     if not context.is_scaled_to_zero:
         return None
-    cluster = context.observation.facts.observation
+    cluster = context.observation.analysis.observation
     actions: list[Action] = [
         Append(Journal.EMPTIED, cluster.at),
         Append(Journal.IDENTITY, Identity()),
     ]
-    if context.limits.bootstraps and not cluster.nodes:
+    if context.settings.bootstraps and not cluster.nodes:
         actions.append(ForgetBootstrap())
     return DutyResult(
         context.with_notes(replace(context.notes, done=("scaled to zero",))),
@@ -137,14 +144,16 @@ def forget_emptied_cluster(context: LoopContext) -> DutyResult | None:
     )
 
 
-def obey_older_acceptance(context: LoopContext) -> DutyResult | None:
+def apply_legacy_acceptance(context: LoopContext) -> DutyResult | None:
     """Clear the stored identity if a different cluster is responding, and the operator has accepted
     that cluster with an older release's CLI."""
-    identity_mismatch = why_another(context.observation.facts, context.identity or Identity())
+    identity_mismatch = why_different_cluster(
+        context.observation.analysis, context.identity or Identity()
+    )
     if not (identity_mismatch and context.older_acceptance):
         return None
     return DutyResult(
-        context.without(LoopContext.observation), [Append(Journal.IDENTITY, Identity())]
+        context.without_inputs(LoopContext.observation), [Append(Journal.IDENTITY, Identity())]
     )
 
 
@@ -152,13 +161,15 @@ def update_state(context: LoopContext) -> DutyResult | None:
     """Update the good version and the watch from the observation. ``save_state`` stores the
     result."""
     observation = context.observation
-    if observation.missing:
+    if observation.missing_services:
         return None
     event = AtRest(
-        observation.facts, steady=context.invocation.is_scheduled and _is_steady(context)
+        observation.analysis, steady=context.invocation.is_scheduled and _is_steady(context)
     )
-    transition_context = context.limits.situation(observation.services, context.now)
-    state = transitions.advance(observation.state, event, transition_context).state
+    transition_context = context.settings.build_transition_context(
+        observation.services, context.now
+    )
+    state = transitions.apply_event(observation.state, event, transition_context).state
     context = context.with_input(LoopContext.state, state)
     return DutyResult(
         context.with_input(LoopContext.observation, replace(observation, state=state))
@@ -168,18 +179,18 @@ def update_state(context: LoopContext) -> DutyResult | None:
 def _is_steady(context: LoopContext) -> bool:
     """Whether a held version runs on the same healthy voters as in the last scheduled run."""
     observation = context.observation
-    if not (observation.record and observation.record.holds(observation.services)):
+    if not (observation.record and observation.record.is_still_held(observation.services)):
         return False  # The result is only used during a hold, so save the read below.
     healthy = observation.healthy_tasks
     previous = context.reported_health
-    all_healthy = len(healthy) >= observation.facts.observation.desired_voters
+    all_healthy = len(healthy) >= observation.analysis.observation.desired_voters
     return all_healthy and previous is not None and {*previous.healthy} == healthy
 
 
 def save_state(context: LoopContext) -> DutyResult | None:
     """Save the result of ``update_state``. If another actor saved first, the next run catches
     up."""
-    if context.observation.missing:
+    if context.observation.missing_services:
         return None
     return DutyResult(context, change=Save(context.observation.state, over=context.stored))
 
@@ -196,14 +207,14 @@ def undo_drain(context: LoopContext) -> DutyResult | None:
         not record
         or record.is_finished
         or context.notes.is_followed
-        or StepKind.DONE not in context.limits.requests
+        or StepKind.DONE not in context.settings.requests
     ):
         return None
-    step = done_step(context.observation.facts, "The deployment has ended.")
+    step = build_done_step(context.observation.analysis, "The deployment has ended.")
     ending = f"{record.id} {record.status}"
     if not step or context.done_after == ending:
         return None
-    return DutyResult(context, [step_action(step, context), Append(Journal.DONE, ending)])
+    return DutyResult(context, [build_step_action(step, context), Append(Journal.DONE, ending)])
 
 
 def start_repair_or_watch(context: LoopContext) -> DutyResult | None:
@@ -212,7 +223,7 @@ def start_repair_or_watch(context: LoopContext) -> DutyResult | None:
     Both executions are named after the previous one. A watch that started alongside a repair could
     hide it as the latest execution, so a watch only starts while nothing is running.
     """
-    may_repair = not (context.notes.no_cluster or context.stored.has_open_deployment)
+    may_repair = not (context.notes.no_cluster_reason or context.stored.has_open_deployment)
     if may_repair and needs_repair(context):
         last_execution = context.last_repair
         if last_execution.running and not is_watch(last_execution.name):
@@ -245,8 +256,8 @@ def needs_repair(context: LoopContext) -> bool:
         return False
     observation = context.observation
     wants_tasks = any(service.desired for service in observation.tasks)
-    outage = find_static_outage(observation, context.limits)
-    is_down = bool(outage) or has_no_ready_node(observation.facts)
+    outage = find_static_outage(observation, context.settings)
+    is_down = bool(outage) or has_no_ready_node(observation.analysis)
     return (
         context.decision.move.pending or may_leave_dead_voters(context) or (wants_tasks and is_down)
     )
@@ -255,15 +266,15 @@ def needs_repair(context: LoopContext) -> bool:
 def may_leave_dead_voters(context: LoopContext) -> bool:
     """Whether a deployment is held on a server that promotes new nodes itself. Each crash of the
     held version then leaves a dead voter, whose removal can't wait for an event."""
-    return context.limits.votes_by_itself and context.decision.poll.rule is Rule.HELD
+    return context.settings.promotes_automatically and context.decision.poll.rule is Rule.HELD
 
 
 def is_watched(observation: Observation) -> bool:
     """Whether the voters must be observed because a deployment has just ended."""
     state = observation.state
-    if observation.missing or state.has_open_deployment:
+    if observation.missing_services or state.has_open_deployment:
         return False
-    return bool(state.watch and state.watch.is_on(observation.at))
+    return bool(state.watch and state.watch.is_active(observation.at))
 
 
 def replace_due_nodes(context: LoopContext) -> DutyResult | None:
@@ -271,9 +282,9 @@ def replace_due_nodes(context: LoopContext) -> DutyResult | None:
     blocks it. If a hung node blocks an urgent replacement, restart that node first."""
     observation = context.observation
     if (
-        not context.invocation.maintains
-        or context.notes.no_cluster
-        or observation.missing
+        not context.invocation.checks_maintenance
+        or context.notes.no_cluster_reason
+        or observation.missing_services
         or observation.unlock
     ):
         return None
@@ -282,7 +293,7 @@ def replace_due_nodes(context: LoopContext) -> DutyResult | None:
         return None
     actions: list[Action] = []
     if plan.rule is None:
-        request_metadata = plan.description(names_of(labels_of(observation, {})))
+        request_metadata = plan.build_request_fields(names_of(build_labels(observation, {})))
         request = {**request_metadata, **_build_restart_request(plan, context)}
         actions.append(
             StartExecution(
@@ -299,8 +310,8 @@ def replace_due_nodes(context: LoopContext) -> DutyResult | None:
         and (restart := _plan_hung_node_restart(context, last_execution))
     ):
         actions.append(restart)
-    elif cause := plan.cause_to_report():
-        actions.append(NodesDue(f"{due_text(plan.nodes)} {plan.why}", once=cause))
+    elif cause := plan.build_alert_key():
+        actions.append(NodesDue(f"{describe_due_voters(plan.nodes)} {plan.why}", once=cause))
     return DutyResult(context, [*actions, Append(Journal.DUE, plan)])
 
 
@@ -313,7 +324,7 @@ def _plan_hung_node_restart(
     together. If the node only missed a reply, the restart still replaces one node at a time.
     """
     observation = context.observation
-    nodes = find_hung_nodes(observation, context.limits)
+    nodes = find_hung_nodes(observation, context.settings)
     if len(nodes) != 1:
         return None
     task = str(nodes[0].task)
@@ -335,10 +346,10 @@ def _build_restart_request(plan: DuePlan, context: LoopContext) -> dict[str, obj
     """Build the request that restarts the first due node's service. It skips the bake if AWS would
     stop nodes before the bake ended, unless new tasks are known to be failing."""
     request: dict[str, object] = {
-        RESTART: plan.first[0].service,
-        DUE: {node.task: node.due for node in plan.first},
+        RESTART: plan.next_nodes[0].service,
+        DUE: {node.task: node.due for node in plan.next_nodes},
     }
-    has_time = plan.has_time(context.limits.bake_seconds, _TASK_REPLACEMENT_SECONDS)
+    has_time = plan.has_time(context.settings.bake_seconds, _TASK_REPLACEMENT_SECONDS)
     if not (has_time or context.observation.state.has_failed_late):
         request[SKIP_BAKE] = True
     return request
@@ -346,20 +357,20 @@ def _build_restart_request(plan: DuePlan, context: LoopContext) -> dict[str, obj
 
 def store_log_position(context: LoopContext) -> DutyResult | None:
     """Store a healthy cluster's identity, which includes its current log position."""
-    identity = identity_of(context.observation.facts)
+    identity = identity_of(context.observation.analysis)
     return DutyResult(context, [Append(Journal.IDENTITY, identity)]) if identity else None
 
 
 def finish_replacement(context: LoopContext) -> DutyResult | None:
     """Clean up after ``quorumshift replace``, once its node has left or it has timed out."""
-    cluster = context.observation.facts.observation
+    cluster = context.observation.analysis.observation
     if cluster.replacement is None:
         return None
-    progress = progress_of(cluster.replacement, cluster, context.policy)
+    progress = assess_replacement(cluster.replacement, cluster, context.policy)
     if progress is ReplacementProgress.MOVING:
         return None
     why = "The node has left the cluster."
     if progress is ReplacementProgress.LATE:
-        why = notice.replacement_given_up(cluster)
+        why = notice.describe_replacement_timeout(cluster)
         context = context.with_news(why)
     return DutyResult(context, [FinishReplacement(cluster, node=cluster.replacement.task, why=why)])

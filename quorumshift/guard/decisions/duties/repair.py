@@ -19,16 +19,16 @@ from quorumshift.guard.decisions.duties.reconciler import (
     needs_repair,
 )
 from quorumshift.guard.decisions.duties.reports import (
-    is_coming_back,
-    lost_quorum_messages,
-    outage_messages,
+    is_scaling_up_from_zero,
+    plan_lost_quorum_alert,
+    plan_outage_alerts,
 )
 from quorumshift.guard.decisions.duties.steps import store_members
 from quorumshift.guard.decisions.outage import OUTAGE_SECONDS
 from quorumshift.guard.decisions.watch import PAUSE_SECONDS
 from quorumshift.guard.model.actions import Action, Machine, StartExecution
 from quorumshift.guard.model.duty_result import DutyResult, LoopControl
-from quorumshift.guard.model.events import Unwatched
+from quorumshift.guard.model.events import WatchEnded
 from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.state import WATCH_SECONDS
 
@@ -43,7 +43,7 @@ _SLOW_DOWN_AFTER_SECONDS = 600
 def _schedule_next_poll(context: LoopContext, delay_seconds: float) -> DutyResult:
     """End this invocation, and have the state machine start the next one after a delay."""
     return DutyResult(
-        context.with_notes(replace(context.notes, next_poll=int(delay_seconds))),
+        context.with_notes(replace(context.notes, next_poll_seconds=int(delay_seconds))),
         then=LoopControl.RETURN,
     )
 
@@ -61,12 +61,12 @@ def decide_or_end(context: LoopContext) -> DutyResult:
     """Make this round's decision, and end the loop if nothing needs repair or a deployment is
     running. Before ending, clear any outage that's over and store the current members."""
     observation = context.observation
-    context = replace(context, decision=decide(observation, context.poll, context.limits))
+    context = replace(context, decision=decide(observation, context.poll, context.settings))
     if needs_repair(context) and not observation.state.has_open_deployment:
         return DutyResult(replace(context, poll=context.decision.poll))
     actions: list[Action] = []
-    if context.poll.memory.down_since and not find_static_outage(observation, context.limits):
-        actions += outage_messages(context)
+    if context.poll.history.down_since and not find_static_outage(observation, context.settings):
+        actions += plan_outage_alerts(context)
     if not context.is_scaled_to_zero and (store_result := store_members(context)):
         actions += store_result.actions
     return DutyResult(context, actions, then=LoopControl.RETURN)
@@ -75,7 +75,7 @@ def decide_or_end(context: LoopContext) -> DutyResult:
 def _seconds_without_step(context: LoopContext) -> float:
     """Return the time since the last step, or since the loop began if it hasn't taken one."""
     poll = context.poll
-    return context.now - (poll.steps[-1].at if poll.steps else poll.memory.began)
+    return context.now - (poll.steps[-1].at if poll.steps else poll.history.began)
 
 
 def _is_stuck(context: LoopContext) -> bool:
@@ -87,16 +87,20 @@ def report_lasting_outage(context: LoopContext) -> DutyResult:
     """Report a lost quorum after the settle deadline, or an outage of static nodes after
     ``OUTAGE_SECONDS``. Also track when that outage began."""
     observation = context.observation
-    history = context.poll.memory
-    actions = lost_quorum_messages(context) if _is_stuck(context) else []
+    history = context.poll.history
+    actions = plan_lost_quorum_alert(context) if _is_stuck(context) else []
     down_since = None
-    if find_static_outage(observation, context.limits):
+    if find_static_outage(observation, context.settings):
         down_since = history.down_since or observation.at
-    if down_since and observation.at - down_since >= OUTAGE_SECONDS and not is_coming_back(context):
-        actions += outage_messages(context)
+    if (
+        down_since
+        and observation.at - down_since >= OUTAGE_SECONDS
+        and not is_scaling_up_from_zero(context)
+    ):
+        actions += plan_outage_alerts(context)
     return DutyResult(
         replace(
-            context, poll=replace(context.poll, memory=replace(history, down_since=down_since))
+            context, poll=replace(context.poll, history=replace(history, down_since=down_since))
         ),
         actions,
     )
@@ -118,7 +122,7 @@ def repair_again_or_return(context: LoopContext) -> DutyResult:
     return _schedule_next_poll(context, 0 if expects_step else pacing.IDLE)
 
 
-def after_error(context: LoopContext, error: Exception) -> LoopContext | None:
+def recover_from_error(context: LoopContext, error: Exception) -> LoopContext | None:
     """Continue if a transient error prevented the observation. Return ``None`` for other errors,
     which are raised so that the state machine retries them."""
     return context if isinstance(error, Transient) and not context.has_decided else None
@@ -128,7 +132,7 @@ def end_watch(context: LoopContext) -> DutyResult | None:
     """End the watch after its last observation."""
     if context.invocation.polls * PAUSE_SECONDS < WATCH_SECONDS:
         return None
-    return DutyResult(context, change=Unwatched(), then=LoopControl.RETURN)
+    return DutyResult(context, change=WatchEnded(), then=LoopControl.RETURN)
 
 
 def watch_again(context: LoopContext) -> DutyResult | None:

@@ -17,7 +17,7 @@ import math
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from quorumshift.domain.cluster.health import alarms
+from quorumshift.domain.cluster.health import describe_server_alarms
 from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS, find_lost_quorum, fingerprint
 from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.messages.failure import LOOK_OUTSIDE
@@ -25,21 +25,21 @@ from quorumshift.domain.recovery.gaps import (
     MEMBERSHIP_UNKNOWN,
     QUORUM_LOST,
     ProtectionGap,
-    first_expiry,
+    find_first_lock_expiry,
 )
-from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions import reminders
-from quorumshift.guard.decisions.absences import crashing
-from quorumshift.guard.decisions.advice import next_step, what_to_do
+from quorumshift.guard.decisions.absences import list_crashing_services
+from quorumshift.guard.decisions.advice import advise_operator, next_step
 from quorumshift.guard.decisions.availability import find_static_outage
-from quorumshift.guard.decisions.gaps import gaps_of, gaps_of_hold
+from quorumshift.guard.decisions.gaps import find_guard_gaps, find_hold_gaps
 from quorumshift.guard.decisions.outage import lacks_quorum
-from quorumshift.guard.decisions.problem_nodes import unreachable_despite_quorum
+from quorumshift.guard.decisions.problem_nodes import list_unreachable_despite_quorum
 from quorumshift.guard.decisions.unblocking import RESTART_SECONDS, stays_unready
 from quorumshift.guard.model.actions import Action, Append, Rewrite
 from quorumshift.guard.model.duty_result import DutyResult, LoopControl
-from quorumshift.guard.model.journals import Journal, Reported
+from quorumshift.guard.model.journals import Journal, ReportedHealth
 from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.notifications import (
     FailedLate,
@@ -57,12 +57,12 @@ _MAX_CONFIRMATION_SECONDS = 30
 """Caps the pause between two observations. The policy's time may exceed the Lambda timeout."""
 
 
-def unlock_messages(state: GuardState, now: float) -> list[Action]:
+def plan_unlock_messages(state: GuardState, now: float) -> list[Action]:
     """Return the message that the operator has unlocked nodes, or that the unlock has ended. The
     ``once`` keys keep each from being sent twice."""
     if not (unlock := state.unlock):
         return []
-    if unlock.is_on(now):
+    if unlock.is_active(now):
         return [
             UnlockChanged(unlock, is_on=True, once=f"unlocked-{unlock.until:.0f}-{unlock.nodes}")
         ]
@@ -71,7 +71,7 @@ def unlock_messages(state: GuardState, now: float) -> list[Action]:
 
 def report_unlock(context: LoopContext) -> DutyResult:
     """Report that the operator has unlocked nodes, or that the unlock has ended."""
-    return DutyResult(context, unlock_messages(context.observation.state, context.now))
+    return DutyResult(context, plan_unlock_messages(context.observation.state, context.now))
 
 
 def report_late_failure(context: LoopContext) -> DutyResult | None:
@@ -81,23 +81,23 @@ def report_late_failure(context: LoopContext) -> DutyResult | None:
     if not (watch and watch.failure) or context.stored.has_failed_late:
         return None
     text = f"{watch.failure.rstrip('. ')}. {observation.health}"
-    advice = next_step(observation, context.limits) or LOOK_OUTSIDE
+    advice = next_step(observation, context.settings) or LOOK_OUTSIDE
     return DutyResult(
         context, [FailedLate(watch, text, advice, once=f"failed-late-{watch.deployment}")]
     )
 
 
-def outage_messages(context: LoopContext) -> list[Action]:
+def plan_outage_alerts(context: LoopContext) -> list[Action]:
     """Return the actions that report an outage of static nodes, if this set of nodes is new or due
     for a reminder. If there's no outage, clear the record of sent alerts."""
     observation = context.observation
     sent_alerts = context.reported_outages
-    if not (outage := find_static_outage(observation, context.limits)):
+    if not (outage := find_static_outage(observation, context.settings)):
         return [Rewrite(Journal.OUTAGES, ())] if sent_alerts else []
     cause = " ".join(sorted((*outage.mute, *outage.gone)))
-    if not reminders.due(sent_alerts, [cause], context.now):
+    if not reminders.list_due_causes(sent_alerts, [cause], context.now):
         return []
-    advice = what_to_do(observation, context.limits)
+    advice = advise_operator(observation, context.settings)
     return [
         NodesDown(f"{outage.text(observation.services)} Next: {advice}.", outage.leaderless),
         Rewrite(
@@ -109,54 +109,55 @@ def outage_messages(context: LoopContext) -> list[Action]:
 def report_no_ready_node(context: LoopContext) -> DutyResult | None:
     """Report a declared cluster that has had no ready node for longer than a restart takes."""
     poll = context.poll
-    key = f"none ready {poll.memory.none_ready_since}"
-    if not stays_unready(poll.memory, poll.at):
+    key = f"none ready {poll.history.none_ready_since}"
+    if not stays_unready(poll.history, poll.at):
         return None
-    advice = next_step(context.observation, context.limits) or poll.unblock
+    advice = next_step(context.observation, context.settings) or poll.unblock
     text = f"No node has been ready for {RESTART_SECONDS / 60:.0f} minutes. Next: {advice}."
     return reminders.send_once(context, key, NodesDown(text, leaderless=False))
 
 
-def lost_quorum_messages(context: LoopContext) -> list[Action]:
+def plan_lost_quorum_alert(context: LoopContext) -> list[Action]:
     """Return the daily message about managed members that have lost their quorum."""
-    cluster = context.observation.facts.observation
-    if not (context.limits.managed and (lost := find_lost_quorum(cluster))):
+    cluster = context.observation.analysis.observation
+    if not (context.settings.managed and (lost := find_lost_quorum(cluster))):
         return []
     return [QuorumLost(lost, once=f"lost-quorum-{fingerprint(cluster, SAME_PROBLEM_SECONDS)}")]
 
 
-def is_coming_back(context: LoopContext) -> bool:
+def is_scaling_up_from_zero(context: LoopContext) -> bool:
     """Whether the nodes may still be starting after the cluster was scaled to zero. The allowance
     includes one reconciler interval, because the cluster may have last been seen empty that long
     before it was scaled up."""
-    if not context.limits.may_scale_to_zero or (context.identity and context.identity.members):
+    if not context.settings.may_scale_to_zero or (context.identity and context.identity.members):
         return False
     seconds_since_empty = context.observation.at - (context.emptied_at or 0.0)
-    return seconds_since_empty < EVERY_SECONDS + context.limits.node_seconds
+    return seconds_since_empty < RECONCILER_INTERVAL_SECONDS + context.settings.node_seconds
 
 
 # On the schedule
 
 
-def confirm_troubles(context: LoopContext) -> DutyResult:
+def confirm_problems(context: LoopContext) -> DutyResult:
     """If there's a gap or an outage, pause and discard the observation so that it's read again. An
     ordinary election can look like either problem.
 
     Raises ``MissingResource`` while a new stack has yet to create its service.
     """
-    if is_coming_back(context):
+    if is_scaling_up_from_zero(context):
         return DutyResult(context, then=LoopControl.RETURN)
     observation = context.observation
     if not (observation.services or context.identity):
         raise MissingResource("the service does not exist yet")
     context = context.with_notes(replace(context.notes, first_observation=observation))
     if not (
-        any(gaps_of(observation, context.limits)) or find_static_outage(observation, context.limits)
+        any(find_guard_gaps(observation, context.settings))
+        or find_static_outage(observation, context.settings)
     ):
         return DutyResult(context)
     seconds = min(context.policy.stabilisation_seconds, _MAX_CONFIRMATION_SECONDS)
     return DutyResult(
-        context.without(LoopContext.stored, LoopContext.state, LoopContext.observation),
+        context.without_inputs(LoopContext.stored, LoopContext.state, LoopContext.observation),
         sleep=seconds,
     )
 
@@ -166,12 +167,14 @@ def report_gaps(context: LoopContext) -> DutyResult:
     action."""
     observation = context.observation
     first_observation = context.notes.first_observation or observation
-    first_codes = {gap.code for gap in gaps_of(first_observation, context.limits)}
-    gaps = [gap for gap in gaps_of(observation, context.limits) if gap.code in first_codes]
-    gaps += gaps_of_hold(observation, context.limits)
+    first_codes = {gap.code for gap in find_guard_gaps(first_observation, context.settings)}
+    gaps = [
+        gap for gap in find_guard_gaps(observation, context.settings) if gap.code in first_codes
+    ]
+    gaps += find_hold_gaps(observation, context.settings)
     if context.notes.failed:
         cause = f"A guard action failed: {context.notes.failed[0].rstrip('. ')}"
-        expiry = first_expiry(observation.facts.observation)
+        expiry = find_first_lock_expiry(observation.analysis.observation)
         gaps.append(ProtectionGap("lock-failed", cause, "run `quorumshift doctor`", expiry))
     actions, covered_codes = _plan_quorum_alerts(context, first_observation, gaps)
     actions += _plan_gap_alerts(
@@ -186,16 +189,16 @@ def _plan_quorum_alerts(
     """Return the alerts for an outage or a lost quorum, and the codes of the gaps that need no
     separate alert because those alerts or the bootstrap's own message cover them."""
     quorum_codes = {QUORUM_LOST, MEMBERSHIP_UNKNOWN}
-    if context.notes.no_cluster:
+    if context.notes.no_cluster_reason:
         return [], quorum_codes
-    if context.limits.managed:
+    if context.settings.managed:
         is_lost = any(gap.code == QUORUM_LOST for gap in gaps)
-        return lost_quorum_messages(context) if is_lost else [], {QUORUM_LOST}
-    if not find_static_outage(context.observation, context.limits):
-        return outage_messages(context), set()  # clears any earlier outage from the journal
-    if not find_static_outage(first_observation, context.limits):
+        return plan_lost_quorum_alert(context) if is_lost else [], {QUORUM_LOST}
+    if not find_static_outage(context.observation, context.settings):
+        return plan_outage_alerts(context), set()  # clears any earlier outage from the journal
+    if not find_static_outage(first_observation, context.settings):
         return [], set()  # only the second observation shows the outage
-    return outage_messages(context), quorum_codes
+    return plan_outage_alerts(context), quorum_codes
 
 
 def _plan_gap_alerts(context: LoopContext, gaps: Mapping[str, ProtectionGap]) -> list[Action]:
@@ -205,7 +208,7 @@ def _plan_gap_alerts(context: LoopContext, gaps: Mapping[str, ProtectionGap]) ->
     actions: list[Action] = []
     if sent_alerts != context.reported_gaps:
         actions.append(Rewrite(Journal.GAPS, sent_alerts))
-    if due_codes := reminders.due(sent_alerts, gaps, context.now):
+    if due_codes := reminders.list_due_causes(sent_alerts, gaps, context.now):
         actions.append(NotGuarded(tuple(gaps[code] for code in due_codes)))
         actions.append(
             Rewrite(
@@ -225,41 +228,51 @@ def report_health(context: LoopContext) -> DutyResult | None:
     nodes can fail, or the server has raised an alarm.
     """
     observation = context.observation
-    cluster = observation.facts.observation
-    can_report = observation.facts.known or unreachable_despite_quorum(observation, context.limits)
-    if not can_report or cluster.unsupported or find_static_outage(observation, context.limits):
+    cluster = observation.analysis.observation
+    can_report = observation.analysis.is_plannable or list_unreachable_despite_quorum(
+        observation, context.settings
+    )
+    if not can_report or cluster.unsupported or find_static_outage(observation, context.settings):
         return None  # the gap and outage alerts cover these cases
-    previous = context.reported_health or Reported()
+    previous = context.reported_health or ReportedHealth()
     healthy = tuple(sorted(observation.healthy_tasks))
     expected_count = max(len(cluster.voters), cluster.desired_voters)
-    crashing_services = crashing(observation)
+    crashing_services = list_crashing_services(observation)
     steady_count = min(len(healthy), expected_count - len(crashing_services))
-    is_well = steady_count >= expected_count and not alarms(cluster)
+    is_well = steady_count >= expected_count and not describe_server_alarms(cluster)
     count_to_report = None if is_well else steady_count
-    is_confirmed = is_well or healthy == previous.healthy or observation.held or crashing_services
-    needs_reminder = not is_well and observation.at - previous.told_at >= reminders.interval(
+    is_confirmed = (
+        is_well or healthy == previous.healthy or observation.held_record or crashing_services
+    )
+    needs_reminder = not is_well and observation.at - previous.reported_at >= reminders.interval(
         previous.times
     )
     is_first_failure = (
-        previous.told is None and steady_count == expected_count - 1 and not alarms(cluster)
+        previous.reported_count is None
+        and steady_count == expected_count - 1
+        and not describe_server_alarms(cluster)
     )
     is_deferred = is_first_failure and _deployment_handles_failure(context, set(healthy))
-    if is_deferred or not (is_confirmed and (count_to_report != previous.told or needs_reminder)):
+    if is_deferred or not (
+        is_confirmed and (count_to_report != previous.reported_count or needs_reminder)
+    ):
         if healthy == previous.healthy:
             return DutyResult(context, [])
         return DutyResult(context, [Append(Journal.HEALTH, replace(previous, healthy=healthy))])
-    text = " ".join((observation.health, *alarms(cluster)))
+    text = " ".join((observation.health, *describe_server_alarms(cluster)))
     if crashing_services:
         text = f"Tasks keep failing in {and_list(crashing_services)}. {text}"
-    reported = Reported(
+    reported = ReportedHealth(
         healthy,
         count_to_report,
         observation.at,
-        previous.times + 1 if count_to_report == previous.told else 1,
+        previous.times + 1 if count_to_report == previous.reported_count else 1,
     )
-    can_wait = (observation.tolerance or 0) > len(healthy) - steady_count and not alarms(cluster)
+    can_wait = (observation.tolerance or 0) > len(
+        healthy
+    ) - steady_count and not describe_server_alarms(cluster)
     message = HealthChanged(
-        text, what_to_do(observation, context.limits), is_well, can_wait=can_wait
+        text, advise_operator(observation, context.settings), is_well, can_wait=can_wait
     )
     return DutyResult(context, [message, Append(Journal.HEALTH, reported)])
 
@@ -277,11 +290,11 @@ def _deployment_handles_failure(context: LoopContext, healthy: set[str]) -> bool
     # The unhealthy node is in the service that is short of healthy tasks.
     service = min(observation.services, key=lambda service: _count_spare_tasks(service, healthy))
     unhealthy = [task for task in service.tasks if task.arn not in healthy]
-    if any(task.wanted and task.created < record.since for task in unhealthy):
+    if any(task.wanted and task.created < record.new_tasks_since for task in unhealthy):
         return False  # an old task has failed, and a rollback won't fix that
-    new_tasks = record.suspect_tasks(service)
+    new_tasks = record.find_suspect_tasks(service)
     ages = [observation.at - task.created for task in unhealthy if task.arn in new_tasks]
-    return max(ages, default=math.inf) < 2 * context.limits.node_seconds
+    return max(ages, default=math.inf) < 2 * context.settings.node_seconds
 
 
 def _count_spare_tasks(service: ServiceState, healthy: set[str]) -> int:
@@ -292,5 +305,5 @@ def _count_spare_tasks(service: ServiceState, healthy: set[str]) -> int:
 def measure_tolerance(context: LoopContext) -> DutyResult:
     """Note how many more nodes may fail, for the tolerance metric. It's -1 without a quorum."""
     observation = context.observation
-    tolerance = -1 if lacks_quorum(observation.facts.observation) else observation.tolerance
+    tolerance = -1 if lacks_quorum(observation.analysis.observation) else observation.tolerance
     return DutyResult(context.with_notes(replace(context.notes, tolerance=tolerance)))

@@ -11,14 +11,14 @@ import math
 from dataclasses import replace
 
 from quorumshift.domain.cluster.naming import replace_addresses_with_names
-from quorumshift.domain.handover.locks import locked_votes, our_locks
+from quorumshift.domain.handover.locks import list_locked_voters, list_nodes_with_our_lock
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.recovery.periodic import RENEW_BELOW
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions import pacing
 from quorumshift.guard.decisions.decision import decide
 from quorumshift.guard.decisions.identity import identity_of
-from quorumshift.guard.decisions.labels import labels_of, names_of
+from quorumshift.guard.decisions.labels import build_labels, names_of
 from quorumshift.guard.model.actions import Append, CompareCopies, RenewLocks, TakeStep
 from quorumshift.guard.model.duty_result import DutyResult, LoopControl
 from quorumshift.guard.model.journals import Identity, Journal
@@ -28,15 +28,17 @@ from quorumshift.guard.model.poll_state import PollState
 _RENEWAL_REASON = "The lock is due for renewal."
 
 
-def step_action(step: Step, context: LoopContext) -> TakeStep:
+def build_step_action(step: Step, context: LoopContext) -> TakeStep:
     """Build the action for a step. It expires when the observation goes stale, except for a lock,
     which is always harmless."""
     observation = context.observation
-    names = names_of(context.poll.labels or labels_of(observation, {}))
+    names = names_of(context.poll.labels or build_labels(observation, {}))
     return TakeStep(
         step,
-        observation.facts.observation,
-        expires=math.inf if step.kind is StepKind.LOCK else observation.at + pacing.FRESH,
+        observation.analysis.observation,
+        expires=math.inf
+        if step.kind is StepKind.LOCK
+        else observation.at + pacing.MAX_OBSERVATION_AGE_SECONDS,
         node=names.get(step.address, step.address),
         why=replace_addresses_with_names(step.reason, names),
         may_fail=True,
@@ -49,20 +51,22 @@ def take_step(context: LoopContext) -> DutyResult | None:
     if not (step := context.decision.move.step):
         return None
     if not _removes_last_known_member(step, context):
-        return DutyResult(context, [step_action(step, context)])
-    analysis = context.observation.facts
+        return DutyResult(context, [build_step_action(step, context)])
+    analysis = context.observation.analysis
     members = tuple(sorted(str(node.raft_id) for node in analysis.observation.voters))
     identity = identity_of(analysis) or replace(context.identity or Identity(), members=members)
-    return DutyResult(context, [Append(Journal.IDENTITY, identity), step_action(step, context)])
+    return DutyResult(
+        context, [Append(Journal.IDENTITY, identity), build_step_action(step, context)]
+    )
 
 
 def _removes_last_known_member(step: Step, context: LoopContext) -> bool:
     """Whether the step removes or releases the last voter that's in the stored identity. That only
     matters for a cluster without an ID, which is recognised by its members."""
-    removes_member = step.kind in (StepKind.REMOVE, StepKind.RELEASE) and context.limits.managed
+    removes_member = step.kind in (StepKind.REMOVE, StepKind.RELEASE) and context.settings.managed
     if not (removes_member and context.identity) or context.identity.cluster:
         return False
-    cluster = context.observation.facts.observation
+    cluster = context.observation.analysis.observation
     remaining_addresses = [
         node.address for node in cluster.voters if node.raft_id in context.identity.members
     ]
@@ -73,7 +77,7 @@ def take_shared_steps(context: LoopContext) -> DutyResult:
     """Take the steps that are safe alongside any other actor (*shared* steps). The duty repeats
     with a fresh observation after each step, and tries no step twice."""
     observation = context.observation
-    decision = decide(observation, PollState.without_execution(observation.at), context.limits)
+    decision = decide(observation, PollState.without_execution(observation.at), context.settings)
     context = replace(context, decision=decision, poll=decision.poll, next_round_seconds=None)
     notes = context.notes
     step = decision.move.step if decision.move.shared else None
@@ -81,8 +85,8 @@ def take_shared_steps(context: LoopContext) -> DutyResult:
         return DutyResult(context)
     next_context = context.with_notes(replace(notes, tried_steps=(*notes.tried_steps, step)))
     return DutyResult(
-        next_context.without(LoopContext.observation),
-        [step_action(step, context)],
+        next_context.without_inputs(LoopContext.observation),
+        [build_step_action(step, context)],
         then=LoopControl.SAME_DUTY,
     )
 
@@ -117,9 +121,9 @@ def renew_locks(context: LoopContext) -> DutyResult | None:
     )
     if has_stepped or context.notes.has_renewed:
         return None
-    cluster = context.observation.facts.observation
+    cluster = context.observation.analysis.observation
     expiry_cutoff = cluster.at + context.policy.lock_minutes * 60 * RENEW_BELOW
-    locked = (*our_locks(cluster), *locked_votes(cluster))
+    locked = (*list_nodes_with_our_lock(cluster), *list_locked_voters(cluster))
     tasks = {str(node.task) for node in locked if (node.locked_until or 0) <= expiry_cutoff}
     if not tasks:
         return None
@@ -133,21 +137,21 @@ def compare_copies(context: LoopContext) -> DutyResult | None:
     """Compare the members' copies of the data, if the decision is waiting for that."""
     if not context.decision.move.compare:
         return None
-    return DutyResult(context, [CompareCopies(context.observation.facts.observation)])
+    return DutyResult(context, [CompareCopies(context.observation.analysis.observation)])
 
 
 def store_members(context: LoopContext) -> DutyResult | None:
     """Store the cluster's identity if its members have changed, unless this round has taken a step
     or DynamoDB is unavailable."""
-    if context.next_round_seconds is not None or not table_answers(context):
+    if context.next_round_seconds is not None or not is_table_available(context):
         return None
-    identity = identity_of(context.observation.facts)
+    identity = identity_of(context.observation.analysis)
     if not identity or identity.members == (context.identity or Identity()).members:
         return None
     return DutyResult(context, [Append(Journal.IDENTITY, identity, may_fail=True)])
 
 
-def table_answers(context: LoopContext) -> bool:
+def is_table_available(context: LoopContext) -> bool:
     """Whether to attempt an optional DynamoDB write. After a failure, an execution leaves the table
     alone until ``cache.read_at``."""
     return not context.poll.cache or context.now >= context.poll.cache.read_at

@@ -27,7 +27,12 @@ from quorumshift.guard.model.duty_result import DutyResult
 from quorumshift.guard.model.events import Event, Expiring, FailureDetected, Orphaned
 from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.observation import Observation
-from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord, RecordStatus, id_for
+from quorumshift.guard.model.record import (
+    ECS_LAG_SECONDS,
+    DeploymentRecord,
+    RecordStatus,
+    derive_record_id,
+)
 from quorumshift.guard.model.services import Services
 
 _FOLLOW_REQUEST = {FOLLOW: True, "description": "started outside quorumshift"}
@@ -36,11 +41,13 @@ _FOLLOW_REQUEST = {FOLLOW: True, "description": "started outside quorumshift"}
 def _is_unfollowed(context: LoopContext) -> bool:
     """Whether there's a new, held or open deployment that no execution is following."""
     observation = context.observation
-    if context.notes.is_followed or observation.missing:
+    if context.notes.is_followed or observation.missing_services:
         return False
     state = observation.state
     return bool(
-        state.changed(observation.services) or observation.held or state.has_open_deployment
+        state.find_deployments_to_follow(observation.services)
+        or observation.held_record
+        or state.has_open_deployment
     )
 
 
@@ -50,9 +57,9 @@ def _is_unfollowed(context: LoopContext) -> bool:
 def _find_active_hold(observation: Observation) -> DeploymentRecord | None:
     """Return the held deployment, unless it only waited for a freeze that has ended."""
     record = observation.record
-    if not (record and record.holds(observation.services)):
+    if not (record and record.is_still_held(observation.services)):
         return None
-    return None if record.frozen and not observation.frozen else record
+    return None if record.frozen and not observation.freeze_reason else record
 
 
 def _find_hold_to_review(context: LoopContext) -> DeploymentRecord | None:
@@ -65,8 +72,8 @@ def _find_hold_to_review(context: LoopContext) -> DeploymentRecord | None:
 def _seems_to_fail(record: DeploymentRecord, context: LoopContext) -> bool:
     """Whether the first observation shows a failure in a version that was held for another
     reason."""
-    return record.only_waits and bool(
-        why_held_version_fails(context.observation, record, context.limits)
+    return record.is_held_without_failure and bool(
+        why_held_version_fails(context.observation, record, context.settings)
     )
 
 
@@ -85,12 +92,12 @@ def end_hold(context: LoopContext) -> DutyResult | None:
     if not (record := _find_hold_to_review(context)):
         return None
     if _seems_to_fail(record, context):
-        why = why_held_version_fails(context.second_observation, record, context.limits)
+        why = why_held_version_fails(context.second_observation, record, context.settings)
         if why:
             notes = replace(context.notes, hold_ends_because=why)
             return DutyResult(context.with_notes(notes), change=FailureDetected(record.id, why))
     event = _find_event_ending_hold(record, context)
-    if event is None or context.limits.roll_back_others is False:
+    if event is None or context.settings.roll_back_others is False:
         return None
     if record.rolls_back:  # a held rollback only needs a new execution
         return DutyResult(_note_hold_rollback(context, record, event.why))
@@ -119,10 +126,12 @@ def _find_event_ending_hold(
 def _would_change_services(event: Event, context: LoopContext) -> bool:
     """Whether the event would lead to a rollback or a withdrawal."""
     state = context.observation.state
-    transition_context = context.limits.situation(context.observation.services, context.now)
-    outcome = transitions.advance(state, event, transition_context)
+    transition_context = context.settings.build_transition_context(
+        context.observation.services, context.now
+    )
+    outcome = transitions.apply_event(state, event, transition_context)
     if outcome.rolls_back:  # only now check the registry, in case the old image is gone
-        outcome = transitions.advance(
+        outcome = transitions.apply_event(
             state, event, replace(transition_context, image_gone=context.image_gone)
         )
     return outcome.rolls_back or bool(outcome.withdraws)
@@ -153,7 +162,7 @@ def report_end_of_hold(context: LoopContext) -> DutyResult | None:
 
 def _note_hold_rollback(context: LoopContext, record: DeploymentRecord, why: str) -> LoopContext:
     """Note that the held deployment needs an execution for its rollback, and tell the operator."""
-    context = context.with_notes(replace(context.notes, hold_goes_back=True))
+    context = context.with_notes(replace(context.notes, hold_rolls_back=True))
     return context.with_news(
         f"Deployment {record.id} was held, and is now rolling back because {why}."
     )
@@ -175,7 +184,7 @@ def _may_start_execution(context: LoopContext) -> bool:
     isn't enough, because a refused or skipped one may be newer than one that's still running."""
     if not _is_unfollowed(context):
         return False
-    if _find_active_hold(context.observation) and not context.notes.hold_goes_back:
+    if _find_active_hold(context.observation) and not context.notes.hold_rolls_back:
         return False
     return not (context.last_deploy.running or context.running_deploy.running)
 
@@ -209,7 +218,7 @@ def report_orphan(context: LoopContext) -> DutyResult | None:
         context = context.with_news(_describe_hold(record))
     if record.status is RecordStatus.ROLLING_BACK:
         context = context.with_news(
-            f"Deployment {record.id} is rolling back because {transitions.ORPHANED}."
+            f"Deployment {record.id} is rolling back because {transitions.ORPHANED_REASON}."
         )
     return DutyResult(context)
 
@@ -224,14 +233,14 @@ def start_following(context: LoopContext) -> DutyResult | None:
     if was_open and record and record.status is RecordStatus.HELD:
         return None
     # Ending an orphan or a hold may have started a rollback since the observation.
-    must_reread = was_open or context.notes.hold_goes_back
+    must_reread = was_open or context.notes.hold_rolls_back
     services = context.services if must_reread else context.observation.services
     last_execution = context.last_deploy
     may_repeat = (
         context.invocation.is_scheduled
-        and context.now - (last_execution.stopped or 0.0) >= LAG_SECONDS
+        and context.now - (last_execution.stopped or 0.0) >= ECS_LAG_SECONDS
     )
-    changed = context.state.changed(services)
+    changed = context.state.find_deployments_to_follow(services)
     if not changed or (_has_followed(last_execution, record, services) and not may_repeat):
         return None
     why = f"ECS is deploying {and_list([*changed])}."
@@ -248,7 +257,7 @@ def _has_followed(
     be that execution's target or, in a service without a target, predate the execution."""
     if not last_execution.name.startswith(f"{FOLLOW}-"):
         return False
-    targets = record.targets if record and record.id == id_for(last_execution.arn) else {}
+    targets = record.targets if record and record.id == derive_record_id(last_execution.arn) else {}
     return all(
         service.primary.id == targets[service.name].id
         if service.name in targets

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.health import alarms
+from quorumshift.domain.cluster.health import describe_server_alarms
 from quorumshift.domain.deployment.approval import ApprovalPoint
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.handover.steps import StepKind
@@ -19,10 +19,10 @@ from quorumshift.guard.decisions.advice import WITHOUT_SNAPSHOT, next_step
 from quorumshift.guard.decisions.availability import (
     find_static_outage,
     is_start_overdue,
-    may_end_soon,
+    may_outage_end_soon,
 )
 from quorumshift.guard.decisions.outage import OUTAGE_SECONDS
-from quorumshift.guard.decisions.rules import place_of
+from quorumshift.guard.decisions.rules import describe_approval_point
 from quorumshift.guard.decisions.verdict import FROZEN, awaits_spare, is_late, is_loading
 from quorumshift.guard.model.actions import AddEvidence
 from quorumshift.guard.model.duty_result import DutyResult, LoopControl
@@ -61,10 +61,13 @@ def _notify_once(
 def ask_for_approval(context: LoopContext) -> DutyResult | None:
     """If an approval is due, store the request with the deployment's checks and notify the
     operator."""
-    if not (approval := context.decision.ask) or context.next_round_seconds is not None:
+    if (
+        not (approval := context.decision.approval_to_request)
+        or context.next_round_seconds is not None
+    ):
         return None
-    text = f"Waiting for your approval {place_of(approval)}."
-    request = HookResult(f"Pause {approval.name}", True, text, {approval.asks: ""})
+    text = f"Waiting for your approval {describe_approval_point(approval)}."
+    request = HookResult(f"Pause {approval.name}", True, text, {approval.request_key: ""})
     poll = replace(context.poll, checks=(*context.poll.checks, request))
     result = _notify_once(
         replace(context, poll=poll),
@@ -87,11 +90,14 @@ def warn_of_gate(context: LoopContext) -> DutyResult | None:
             context,
             FROZEN,
             Headline(Event.DELAYED, "paused"),
-            f"{context.observation.frozen}. The deployment will continue when the freeze ends.",
+            f"{context.observation.freeze_reason}. "
+            "The deployment will continue when the freeze ends.",
         )
     snapshot = context.invocation.snapshot
     is_first_try = (
-        snapshot and not snapshot.error and context.invocation.first.rule is not Rule.SNAPSHOT
+        snapshot
+        and not snapshot.error
+        and context.invocation.initial_poll.rule is not Rule.SNAPSHOT
     )
     if context.poll.rule is Rule.SNAPSHOT and not is_first_try:
         text = f"{record.lacks_snapshot.rstrip('. ')}. Next: {WITHOUT_SNAPSHOT}."
@@ -107,7 +113,7 @@ def warn_of_tool_timeout(context: LoopContext) -> DutyResult | None:
     poll = context.poll
     record = context.decision.state.record
     if (
-        not (record and record.started_externally and poll.memory.left)
+        not (record and record.started_externally and poll.history.outdated_count)
         or record.rolls_back
         or context.next_round_seconds is not None
     ):
@@ -116,13 +122,15 @@ def warn_of_tool_timeout(context: LoopContext) -> DutyResult | None:
         (target.at for target in record.own_targets.values()), default=record.began
     )
     expected = max(
-        _estimate_total_seconds(poll, elapsed, context.limits), elapsed / _WARN_AT_TIMEOUT_FRACTION
+        _estimate_total_seconds(poll, elapsed, context.settings),
+        elapsed / _WARN_AT_TIMEOUT_FRACTION,
     )
     for tool, minutes in _TOOL_TIMEOUT_MINUTES:
-        if expected >= minutes * 60 > elapsed and tool not in poll.memory.notified:
+        if expected >= minutes * 60 > elapsed and tool not in poll.history.notified:
             text = (
                 f"If you deployed with {tool}, it may time out in {minutes - elapsed / 60:.0f} "
-                f"minutes, and {nodes_are(poll.memory.left)} still waiting to be replaced. The "
+                f"minutes, and {nodes_are(poll.history.outdated_count)} still "
+                "waiting to be replaced. The "
                 "guard will keep protecting the cluster, even during a rollback."
             )
             return replace(
@@ -136,11 +144,11 @@ def _estimate_total_seconds(poll: PollState, elapsed: float, settings: GuardSett
     """Estimate the deployment's total duration from the average time per node replaced so far
     (``history.checked``). The bake isn't repeated for each node, so it's left out of the average.
     """
-    history = poll.memory
+    history = poll.history
     if not history.checked:
         return elapsed
     bake_seconds = min(settings.bake_seconds, poll.at - history.bake.since) if history.bake else 0
-    return elapsed + (elapsed - bake_seconds) * history.left / len(history.checked)
+    return elapsed + (elapsed - bake_seconds) * history.outdated_count / len(history.checked)
 
 
 def warn_of_outage(context: LoopContext) -> DutyResult | None:
@@ -149,17 +157,19 @@ def warn_of_outage(context: LoopContext) -> DutyResult | None:
     poll = context.poll
     observation = context.observation
     if (
-        poll.memory.down_since is None
+        poll.history.down_since is None
         or observation.unlock
         or context.next_round_seconds is not None
     ):
         return None
     release_times = (step.at for step in poll.steps if step.kind is StepKind.RELEASE)
-    if observation.at - max((poll.memory.down_since, *release_times)) < OUTAGE_SECONDS:
+    if observation.at - max((poll.history.down_since, *release_times)) < OUTAGE_SECONDS:
         return None
-    outage = find_static_outage(observation, context.limits)
-    awaits_new_tasks = not poll.memory.left and (not outage or may_end_soon(observation))
-    if awaits_new_tasks or not (advice := next_step(observation, context.limits)):
+    outage = find_static_outage(observation, context.settings)
+    awaits_new_tasks = not poll.history.outdated_count and (
+        not outage or may_outage_end_soon(observation)
+    )
+    if awaits_new_tasks or not (advice := next_step(observation, context.settings)):
         return None
     key = f"down {outage.waiting if outage else ()}"
     if is_start_overdue(observation):  # the advice changes, so send a new message
@@ -172,7 +182,7 @@ def warn_of_outage(context: LoopContext) -> DutyResult | None:
         else "Too few voters are responding to form a quorum."
     )
     text = f"{summary} The guard cannot safely unlock any node. Next: {advice}."
-    if context.limits.managed:
+    if context.settings.managed:
         text += f" {_LAST_RESORT}"
     headline = Headline(Event.OUTAGE, "waits for nodes that are unreachable or not ready")
     return _notify_once(context, key, headline, text)
@@ -181,7 +191,10 @@ def warn_of_outage(context: LoopContext) -> DutyResult | None:
 def warn_of_blocked_fix(context: LoopContext) -> DutyResult | None:
     """Report a rule that delays the deployment while the cluster rejects writes."""
     poll = context.poll
-    if not (poll.unblock and (causes := alarms(context.observation.facts.observation))):
+    if not (
+        poll.unblock
+        and (causes := describe_server_alarms(context.observation.analysis.observation))
+    ):
         return None
     text = f"{causes[0]} {poll.waits_for.rstrip('. ')}. Next: {poll.unblock}."
     return _notify_once(context, poll.unblock, Headline(Event.WAITS, "waits"), text)
@@ -191,12 +204,12 @@ def warn_of_delay(context: LoopContext) -> DutyResult | None:
     """Report a deployment that has made no progress for ``deployment.node_minutes`` although its
     version hasn't failed: a node is still loading its data, or a rule is blocking the next step."""
     poll = context.poll
-    history = poll.memory
+    history = poll.history
     has_moved_on = context.next_round_seconds == 0
-    if has_moved_on or not is_late(history, poll.at, context.limits):
+    if has_moved_on or not is_late(history, poll.at, context.settings):
         return None
-    minutes = context.limits.node_seconds // 60
-    is_slow = poll.at - (history.awaited_since or poll.at) >= context.limits.node_seconds
+    minutes = context.settings.node_seconds // 60
+    is_slow = poll.at - (history.awaited_since or poll.at) >= context.settings.node_seconds
     if history.loading and is_loading(history, poll.at) and is_slow:
         text = (
             f"{history.loading.address} is still loading its data after {minutes} minutes. The "
@@ -211,7 +224,7 @@ def warn_of_delay(context: LoopContext) -> DutyResult | None:
     title = "can spare no node" if awaits_spare(poll, context.observation) else "waits"
     rule = f" by the {poll.rule} rule" if poll.rule else ""
     advice = (
-        next_step(context.observation, context.limits)
+        next_step(context.observation, context.settings)
         or "fix the problem that is blocking the deployment"
     )
     text = (
@@ -219,4 +232,6 @@ def warn_of_delay(context: LoopContext) -> DutyResult | None:
         "minutes. It will continue automatically once unblocked, or be held if it times out. "
         f"Next: {advice}."
     )
-    return _notify_once(context, f"{title} {history.left}", Headline(Event.WAITS, title), text)
+    return _notify_once(
+        context, f"{title} {history.outdated_count}", Headline(Event.WAITS, title), text
+    )

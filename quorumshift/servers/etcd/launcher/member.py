@@ -47,12 +47,12 @@ from quorumshift.launcher.task import (
     LaunchError,
     Task,
     check_ports,
-    ending,
-    issue,
-    output,
+    describe_exit,
+    issue_certificate,
     read_task,
+    run_tool,
     spawn,
-    stop,
+    stop_process,
 )
 from quorumshift.servers.etcd.launcher.client import (
     USER,
@@ -64,7 +64,7 @@ from quorumshift.servers.etcd.launcher.client import (
 )
 from quorumshift.servers.etcd.launcher.proxy import Proxy
 
-OLDEST = (3, 5)
+MIN_VERSION = (3, 5)
 """The first version in which a quorum confirms the member list."""
 _STOP_SECONDS = 1.0
 """The time allowed for etcd to transfer its leadership on shutdown, which takes a tenth of this."""
@@ -85,7 +85,7 @@ _STOP_RESERVE_SECONDS = 3.0
 
 
 @dataclass(frozen=True, slots=True)
-class Start:
+class InitialCluster:
     """The cluster that etcd creates or joins when it starts without data."""
 
     members: Mapping[str, str]
@@ -101,13 +101,15 @@ def member_name(address: str, node: str) -> str:
     return f"{address.replace('.', '-')}-{node}"
 
 
-def version_of(text: str) -> tuple[int, ...]:
+def parse_version_output(text: str) -> tuple[int, ...]:
     """Parse the output of ``etcd --version``. Return an empty tuple if it contains no version."""
     match = re.search(r"etcd Version: (\d+)\.(\d+)\.(\d+)", text)
     return tuple(map(int, match.groups())) if match else ()
 
 
-async def check(options: Sequence[str], environment: Mapping[str, str] = os.environ) -> str:
+async def check_etcd_setup(
+    options: Sequence[str], environment: Mapping[str, str] = os.environ
+) -> str:
     """Check the etcd binary and the user's settings, and return etcd's version.
 
     Raises :class:`LaunchError` if etcd can't run or is too old, or if the user sets an option that
@@ -126,9 +128,9 @@ async def check(options: Sequence[str], environment: Mapping[str, str] = os.envi
                 "container's settings"
             )
     # This validates the options too: etcd rejects unknown ones before it prints its version.
-    version = version_of(await output("etcd", *options, "--version"))
+    version = parse_version_output(await run_tool("etcd", *options, "--version"))
     version_text = ".".join(map(str, version)) or "(unknown version)"
-    if version < OLDEST:
+    if version < MIN_VERSION:
         raise LaunchError(
             f"etcd {version_text} is too old. Use the latest 3.5 release in the image"
         )
@@ -154,7 +156,7 @@ class Etcd:
         self._process: asyncio.subprocess.Process | None = None
 
     @property
-    def runs(self) -> bool:
+    def is_running(self) -> bool:
         """Whether etcd was started and has not exited."""
         return self._process is not None and self._process.returncode is None
 
@@ -163,7 +165,7 @@ class Etcd:
         """Whether etcd has written a log, so that it may have voted or acknowledged a write."""
         return (self._directory / "member" / "wal").exists()
 
-    async def run(self, start: Start, *, alone: bool = False) -> int:
+    async def run(self, start: InitialCluster, *, alone: bool = False) -> int:
         """Run etcd until it exits, and return its exit code, which is negative for a signal.
 
         etcd ignores ``start`` if it already has data. With ``alone``, it drops every other member.
@@ -176,15 +178,15 @@ class Etcd:
         self._process = await spawn([*self._program, *flags, *forced, *self._user_options])
         return await self._process.wait()
 
-    async def restore(self, snapshot: Path, start: Start) -> None:
+    async def restore(self, snapshot: Path, start: InitialCluster) -> None:
         """Write the data directory from a snapshot. Raises :class:`LaunchError`."""
         self.wipe()
         tool = ("etcdutl", "snapshot", "restore")
         flags = _format_flags(self._build_identity_options(start))
         try:
-            if "--bump-revision" in await output(*tool, "--help"):
+            if "--bump-revision" in await run_tool(*tool, "--help"):
                 flags += [f"--bump-revision={_REVISIONS_AHEAD}", "--mark-compacted"]
-            await output(*tool, str(snapshot), *flags)
+            await run_tool(*tool, str(snapshot), *flags)
         except LaunchError:
             self.wipe()
             raise
@@ -193,19 +195,19 @@ class Etcd:
         """Delete the data."""
         shutil.rmtree(self._directory, ignore_errors=True)
 
-    async def ended(self) -> None:
+    async def wait_for_exit(self) -> None:
         if self._process is not None:
             await self._process.wait()
 
     async def stop(self, seconds: float = _STOP_SECONDS) -> None:
         """Stop etcd, with SIGKILL after ``seconds``."""
         if self._process is not None:
-            await stop(self._process, seconds)
+            await stop_process(self._process, seconds)
 
     def _build_url(self, address: str, port: int) -> str:
         return f"{'https' if self._certificate else 'http'}://{address}:{port}"
 
-    def _build_identity_options(self, start: Start) -> dict[str, object]:
+    def _build_identity_options(self, start: InitialCluster) -> dict[str, object]:
         """Build the options that identify the member and its cluster, for both etcd and etcdutl."""
         task = self._task
         peers = (
@@ -220,7 +222,7 @@ class Etcd:
             **({"initial-cluster-token": start.token} if start.token else {}),
         }
 
-    def _build_server_options(self, start: Start) -> dict[str, object]:
+    def _build_server_options(self, start: InitialCluster) -> dict[str, object]:
         """Build the options that only the server takes: the cluster state, listeners and TLS."""
         task = self._task
         flags: dict[str, object] = {
@@ -250,9 +252,9 @@ def _format_flags(options: Mapping[str, object]) -> list[str]:
     return [f"--{name}={value}" for name, value in options.items()]
 
 
-def admission(
+def find_admission(
     address: str, name: str, members: Sequence[Member], removed: Collection[str] = ()
-) -> Start | None:
+) -> InitialCluster | None:
     """Return the cluster to join as ``name`` if ``members`` has a new learner at ``address``.
 
     A voter at this address, or a learner that has started (and so has a name), belongs to an
@@ -263,7 +265,7 @@ def admission(
     if own_entry is None or not own_entry.learner or own_entry.name or own_entry.raft_id in removed:
         return None
     names = {member.address: member.name or member.raft_id for member in members}
-    return Start(names | {address: name}, raft_id=own_entry.raft_id)
+    return InitialCluster(names | {address: name}, raft_id=own_entry.raft_id)
 
 
 class Membership:
@@ -278,7 +280,7 @@ class Membership:
         self._task = task
         self._gateway = gateway
         self._view = view
-        self._start: Start | None = None
+        self._start: InitialCluster | None = None
         self._removed: set[str] = set()
         self._alone = False
         self._restoring = False
@@ -293,7 +295,7 @@ class Membership:
         """Whether this task has never been a member, nor seen a cluster."""
         return not (self.has_data or self._view.has_seen_a_cluster)
 
-    async def live(self) -> None:
+    async def supervise(self) -> None:
         """Wait to become a member, run etcd until the member is removed, and repeat until
         cancelled.
 
@@ -313,23 +315,25 @@ class Membership:
             failures = 0 if exit_code is None else failures + 1
             # Only a join is retried: etcd exits if the peer that it asks has a stale member list.
             if exit_code is not None and (start.token or failures == _MAX_CONSECUTIVE_FAILURES):
-                raise LaunchError(f"etcd {ending(exit_code)} during startup. See its log above")
+                raise LaunchError(
+                    f"etcd {describe_exit(exit_code)} during startup. See its log above"
+                )
             await asyncio.sleep(WATCHFUL_SECONDS * failures)
 
-    async def _wait_for_start(self) -> Start:
+    async def _wait_for_start(self) -> InitialCluster:
         """Wait until this task is admitted as a learner, or a bootstrap or restore sets ``_start``.
         Meanwhile, ``watchful`` makes the view refresh the member list more often."""
         log.info("waiting to be added to the cluster or selected as a bootstrap node")
         self._view.watchful = True
         while self._start is None:
             members = () if self._restoring else self._view.members
-            self._start = admission(self._task.address, self.etcd.name, members, self._removed)
+            self._start = find_admission(self._task.address, self.etcd.name, members, self._removed)
             if self._start is None:
                 await asyncio.sleep(WATCHFUL_SECONDS / 4)
         self._view.watchful = False
         return self._start
 
-    async def _run_until_removed(self, start: Start) -> int | None:
+    async def _run_until_removed(self, start: InitialCluster) -> int | None:
         """Run etcd, and restart it after each crash.
 
         Once a quorum confirms the member's removal, wipe the data and return ``None``. If etcd
@@ -347,7 +351,7 @@ class Membership:
                 continue
             if not self.etcd.has_data:
                 return exit_code
-            members = await self.confirmed_members()
+            members = await self.fetch_confirmed_members()
             if members is not None and not self._is_listed(start, members):
                 self._removed.add(start.raft_id)
                 self.etcd.wipe()
@@ -359,19 +363,20 @@ class Membership:
             failures = 1 if clock() - started_at > _STEADY_SECONDS else failures + 1
             if members is not None and failures >= _MAX_CONSECUTIVE_FAILURES:
                 raise LaunchError(
-                    f"etcd {ending(exit_code)} ({failures} failures in a row). See its log above. "
+                    f"etcd {describe_exit(exit_code)} ({failures} failures in a row). "
+                    "See its log above. "
                     "Stopping this task, because the other members have a quorum"
                 )
             # Without a quorum the task never exits: its disk may hold the last copy.
-            log.warning("etcd %s. Restarting it with its existing data", ending(exit_code))
+            log.warning("etcd %s. Restarting it with its existing data", describe_exit(exit_code))
 
-    def _is_listed(self, start: Start, members: Sequence[Member]) -> bool:
+    def _is_listed(self, start: InitialCluster, members: Sequence[Member]) -> bool:
         """Whether ``members`` includes this task's member, by name or by ID."""
         return any(
             member.name == self.etcd.name or member.raft_id == start.raft_id for member in members
         )
 
-    async def confirmed_members(self) -> tuple[Member, ...] | None:
+    async def fetch_confirmed_members(self) -> tuple[Member, ...] | None:
         """Fetch a quorum-confirmed member list from the leader, or return ``None`` on timeout."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_QUERY_TIMEOUT_SECONDS):
@@ -391,12 +396,12 @@ class Membership:
         ``record``."""
         log.info("this task is a bootstrap node for cluster %s", record.cluster)
         names = {address: member_name(address, node) for address, node in record.nodes.items()}
-        self._start = Start(names, record.cluster)
+        self._start = InitialCluster(names, record.cluster)
 
     async def restart_alone(self, raft_id: str) -> None:
         """Restart member ``raft_id`` as a single-member cluster. Raises ``Conflict`` if this task
         doesn't run that member, or if the cluster still has a quorum."""
-        if await self.confirmed_members() is not None:
+        if await self.fetch_confirmed_members() is not None:
             raise Conflict(
                 "cannot restart as a single-member cluster, because the cluster still has a quorum"
             )
@@ -419,13 +424,13 @@ class Membership:
             raise Conflict("this task already has cluster data")
         task = self._task
         self._restoring = True
-        start = Start({task.address: self.etcd.name}, f"restored-{task.node}")
+        start = InitialCluster({task.address: self.etcd.name}, f"restored-{task.node}")
         file = task.directory / "snapshot.db"
         try:
             with file.open("wb") as stream:
                 async for chunk in snapshot:
                     stream.write(chunk)
-            if await self.confirmed_members() is not None:
+            if await self.fetch_confirmed_members() is not None:
                 raise Conflict("cannot restore a snapshot, because the cluster still has a quorum")
             await self.etcd.restore(file, start)
             self._start = start
@@ -442,20 +447,20 @@ def launch(options: Sequence[str], health_socket: str) -> int:
     error."""
     logging.basicConfig(stream=sys.stdout, level=logging.INFO, format="launcher: %(message)s")
     try:
-        asyncio.run(_run(read_task(), options, health_socket))
+        asyncio.run(_run_launcher(read_task(), options, health_socket))
     except LaunchError as error:
         log.error("%s", error)
         return 1
     return 0
 
 
-async def _run(task: Task, options: Sequence[str], health_socket: str) -> None:
+async def _run_launcher(task: Task, options: Sequence[str], health_socket: str) -> None:
     """Validate the setup, open the proxy, control port and health socket, and supervise etcd until
     a stop signal arrives or a background job fails."""
     stopping = asyncio.Event()
     for signal_number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(signal_number, stopping.set)
-    version = await check(options)
+    version = await check_etcd_setup(options)
     ports = {
         "service.port": task.service_port,
         "raft.port": task.raft_port,
@@ -465,9 +470,9 @@ async def _run(task: Task, options: Sequence[str], health_socket: str) -> None:
     check_ports(task.address, ports)
     if not os.access(task.directory, os.W_OK):
         raise LaunchError(f"cannot write to {task.directory}, where etcd stores its data")
-    certificate = await issue(task)
+    certificate = await issue_certificate(task)
     etcd = Etcd(task, options, certificate)
-    tls_context = certificate.client() if certificate else None
+    tls_context = certificate.build_client_context() if certificate else None
     gateway = Gateway(task.raft_port, tls_context, os.environ.get(USER, ""))
     view = View(gateway, task.peers)
     membership = Membership(task, etcd, gateway, view)
@@ -485,10 +490,12 @@ async def _run(task: Task, options: Sequence[str], health_socket: str) -> None:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(task.stop_seconds - _STOP_RESERVE_SECONDS):
                 await proxy.drain()
-                await etcd.ended()
+                await etcd.wait_for_exit()
                 await proxy.drain()  # of requests that came meanwhile
 
-    jobs = [asyncio.create_task(job) for job in (shut_down(), membership.live(), view.follow())]
+    jobs = [
+        asyncio.create_task(job) for job in (shut_down(), membership.supervise(), view.follow())
+    ]
     finished, _ = await asyncio.wait(jobs, return_when=asyncio.FIRST_COMPLETED)
     for job in jobs:
         job.cancel()

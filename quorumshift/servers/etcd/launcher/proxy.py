@@ -78,7 +78,7 @@ class Proxy:
         self._task = task
         self._view = view
         self._tls, tls2 = (
-            certificate.client(protocol, anonymous=True) if certificate else None
+            certificate.build_client_context(protocol, anonymous=True) if certificate else None
             for protocol in ("http/1.1", "h2")
         )
         self._raw = wire.Connections(task.raft_port)

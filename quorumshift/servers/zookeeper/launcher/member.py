@@ -24,11 +24,11 @@ from quorumshift.launcher.task import (
     LaunchError,
     Task,
     check_ports,
-    ending,
-    issue,
+    describe_exit,
+    issue_certificate,
     read_task,
     spawn,
-    stop,
+    stop_process,
 )
 
 ELECTION_PORT = 3888
@@ -63,13 +63,13 @@ log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
-class Listing:
+class MemberList:
     """A committed member list. ``servers`` maps each ID to the value of its ``server.ID`` line."""
 
     version: int
     servers: Mapping[str, str]
 
-    def at(self, address: str) -> str:
+    def find_id(self, address: str) -> str:
         """Return the ID of the member at this address, or an empty string."""
         ids = (
             server_id for server_id, line in self.servers.items() if line.startswith(f"{address}:")
@@ -79,7 +79,7 @@ class Listing:
     def admits(self, address: str) -> bool:
         """Whether a new server may start at this address. A participant there belongs to an earlier
         task, whose votes and log a new one would not have."""
-        return ":observer" in self.servers.get(self.at(address), "")
+        return ":observer" in self.servers.get(self.find_id(address), "")
 
 
 def read_options(arguments: Sequence[str], environment: Mapping[str, str]) -> dict[str, str]:
@@ -106,13 +106,13 @@ def read_options(arguments: Sequence[str], environment: Mapping[str, str]) -> di
 
 class Member:
     """Starts the server once it is a member, and keeps it running (implements
-    ``control.Controlled``). ``options``: the user's part of ``zoo.cfg``."""
+    ``control.ControlledMember``). ``options``: the user's part of ``zoo.cfg``."""
 
     def __init__(self, task: Task, options: Mapping[str, str], tls: Certificate | None) -> None:
         self._task, self._options, self._tls = task, options, tls
-        self._context = tls.client() if tls else None
+        self._context = tls.build_client_context() if tls else None
         self._directory = task.directory / "zookeeper"
-        self._newest: Listing | None = None
+        self._newest: MemberList | None = None
 
     @property
     def has_data(self) -> bool:
@@ -134,7 +134,9 @@ class Member:
         lines = (
             f"{address}:{peer_ports_and_role};{address}:{port}" for address in sorted(record.nodes)
         )
-        self._write_config(Listing(0, {str(number): line for number, line in enumerate(lines, 1)}))
+        self._write_config(
+            MemberList(0, {str(number): line for number, line in enumerate(lines, 1)})
+        )
         (self._directory / "initialize").touch()  # it may vote on an empty disk, this once
 
     async def restart_alone(self, raft_id: str) -> None:
@@ -188,14 +190,14 @@ class Member:
             server = await spawn([_PROGRAM, "start-foreground", str(self._directory / "zoo.cfg")])
             try:
                 while server.returncode is None:
-                    if members := await self._ask([address]):
+                    if members := await self._fetch_newest_list([address]):
                         has_served = True
-                        if members.at(address) != myid:
+                        if members.find_id(address) != myid:
                             return
                     await asyncio.sleep(_POLL_SECONDS * (4 if has_served else 1))
             finally:
-                await stop(server, _STOP_SECONDS)
-            exit_message = f"ZooKeeper {ending(server.returncode)}"
+                await stop_process(server, _STOP_SECONDS)
+            exit_message = f"ZooKeeper {describe_exit(server.returncode)}"
             failures = 1 if clock() - started_at > _STEADY_SECONDS else failures + 1
             others_serve = await self._fetch_list_from_peers() is not None
             if others_serve and (failures >= _MAX_CONSECUTIVE_FAILURES or not has_served):
@@ -205,11 +207,11 @@ class Member:
                 raise LaunchError(f"{exit_message} before storing any data. See its log above")
             log.warning("%s. Restarting it with its existing data", exit_message)
 
-    def _write_config(self, members: Listing) -> None:
+    def _write_config(self, members: MemberList) -> None:
         """Write ``myid`` and ``zoo.cfg``. From then on the server keeps that file up to date."""
         task = self._task
         self._directory.mkdir(mode=0o700)
-        (self._directory / "myid").write_text(members.at(task.address))
+        (self._directory / "myid").write_text(members.find_id(task.address))
         options = {
             "admin.serverAddress": task.address,
             **self._prepare_tls(),
@@ -245,13 +247,13 @@ class Member:
             options[f"{prefix}.trustStore.location"] = self._tls.authority
         return options
 
-    async def _fetch_list_from_peers(self) -> Listing | None:
+    async def _fetch_list_from_peers(self) -> MemberList | None:
         """Fetch the newest member list from the other tasks and the last known members."""
         member_lines = self._newest.servers.values() if self._newest else ()
         peers = await self._task.peers() | {line.partition(":")[0] for line in member_lines}
-        return await self._ask(peers - {self._task.address})
+        return await self._fetch_newest_list(peers - {self._task.address})
 
-    async def _ask(self, addresses: Iterable[str]) -> Listing | None:
+    async def _fetch_newest_list(self, addresses: Iterable[str]) -> MemberList | None:
         """Fetch and remember these servers' newest member list. Return ``None`` if none is
         serving."""
         answers = await asyncio.gather(*map(self._fetch_member_list, addresses))
@@ -259,7 +261,7 @@ class Member:
         self._newest = newest or self._newest
         return newest
 
-    async def _fetch_member_list(self, address: str) -> Listing | None:
+    async def _fetch_member_list(self, address: str) -> MemberList | None:
         """Read a server's member list with ``conf``. Return ``None`` if the server isn't
         serving."""
         try:
@@ -273,7 +275,7 @@ class Member:
             return None
         version = re.search(r"^version=([0-9a-f]+)$", response, re.M)
         servers = dict(re.findall(r"^server\.(\d+)=(\S+)$", response, re.M))
-        return Listing(int(version[1], 16), servers) if version else None
+        return MemberList(int(version[1], 16), servers) if version else None
 
 
 def launch(options: Sequence[str], health_socket: str) -> int:
@@ -301,7 +303,7 @@ async def _run(task: Task, options: Mapping[str, str], health_socket: str) -> No
         "elections": ELECTION_PORT,
     }
     check_ports(task.address, ports)
-    member = Member(task, options, await issue(task))
+    member = Member(task, options, await issue_certificate(task))
     member_task = asyncio.create_task(member.live())
     for signal_number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(signal_number, member_task.cancel)

@@ -17,7 +17,7 @@ from quorumshift.domain.deployment.scaling_suspension import (
     SUSPENSIONS,
     TAG,
     Suspension,
-    read_suspensions,
+    parse_suspensions,
 )
 from quorumshift.domain.errors import ChangeRefused
 from tests.adapters.aws.ecs.one_target import OneTarget
@@ -141,7 +141,7 @@ def test_a_suspension_that_arrives_while_it_is_restored_is_undone(
 ) -> None:
     """AWS was slow to carry it out, and the function that asked for it is gone."""
     target = OneTarget(*before)
-    target.tags = {f"{TAG}d-1": Suspension("d-1", frozenset(before)).text()}
+    target.tags = {f"{TAG}d-1": Suspension("d-1", frozenset(before)).format_tag_value()}
     interrupt(target, at, lambda: setattr(target, "suspended", set(ALL)))
     assert scaling(target).resume("d-1")
     assert (target.suspended, target.tags) == (before, {})
@@ -232,4 +232,6 @@ def test_a_new_field_of_a_record_is_skipped() -> None:
 @pytest.mark.parametrize("before", STATES)
 def test_a_record_survives_the_way_through_a_tag(before: set[str]) -> None:
     record = Suspension("d-ABC123DEF", frozenset(before))
-    assert read_suspensions({record.key(): record.text()}) == {"d-ABC123DEF": record}
+    assert parse_suspensions({record.format_tag_key(): record.format_tag_value()}) == {
+        "d-ABC123DEF": record
+    }

@@ -10,7 +10,7 @@ from moto import mock_aws
 
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
-from quorumshift.domain.deployment.serving import Deployed
+from quorumshift.domain.deployment.serving import SuccessfulDeployment
 from quorumshift.domain.errors import InvalidRequest, MissingResource
 from tests.adapters.aws.api import Api
 from tests.adapters.aws.loopback import session
@@ -55,7 +55,7 @@ def register(ecs: Any, image: str = "sample:v1") -> str:
     return str(arn)
 
 
-def definitions(ecs: Any, live: str, *deployed: Deployed) -> EcsTaskDefinitions:
+def definitions(ecs: Any, live: str, *deployed: SuccessfulDeployment) -> EcsTaskDefinitions:
     return EcsTaskDefinitions(ecs, FAMILY, "app", lambda: live, lambda: deployed)
 
 
@@ -126,7 +126,9 @@ def test_what_an_earlier_try_registered_is_found_again(client: Any) -> None:
 def test_names_are_resolved_within_the_family(client: Any) -> None:
     ecs = client("ecs")
     oldest, older, live = (register(ecs, f"sample:v{n}") for n in (1, 2, 3))
-    ours = definitions(ecs, live, Deployed(3, 1), Deployed(1))  # the second was rolled back
+    ours = definitions(
+        ecs, live, SuccessfulDeployment(3, 1), SuccessfulDeployment(1)
+    )  # the second was rolled back
     assert ours.resolve("current") == live
     assert ours.resolve("previous") == oldest
     assert ours.resolve("sample:1") == oldest
@@ -162,10 +164,10 @@ def test_a_revision_from_before_an_irreversible_deployment_must_not_serve_again(
 ) -> None:
     ecs = client("ecs")
     old, live = register(ecs, "sample:v1"), register(ecs, "sample:v2")
-    known = definitions(ecs, live, Deployed(2, 1, irreversible=True))
-    assert "sample:1 may not be able to read the current data" in known.why_not_back(old)
-    assert known.why_not_back(live) == ""
-    assert definitions(ecs, live, Deployed(2, 1)).why_not_back(old) == ""
+    known = definitions(ecs, live, SuccessfulDeployment(2, 1, irreversible=True))
+    assert "sample:1 may not be able to read the current data" in known.why_rollback_is_unsafe(old)
+    assert known.why_rollback_is_unsafe(live) == ""
+    assert definitions(ecs, live, SuccessfulDeployment(2, 1)).why_rollback_is_unsafe(old) == ""
 
 
 def test_a_live_revision_that_was_deregistered_is_copied_and_never_deployed(client: Any) -> None:

@@ -12,7 +12,7 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.recovery.rollback import ATTEMPTS, ReverseHandovers
+from quorumshift.domain.recovery.rollback import MAX_REVERSE_HANDOVERS, ReverseHandovers
 from tests.adapters.aws.api import Api, refusal
 
 STATES = "arn:aws:states:us-east-1:123456789012:"
@@ -94,13 +94,13 @@ def test_a_handover_that_ended_a_moment_ago_is_still_the_watchdog_s() -> None:
     machine = Machine()
     assert machine.ours.start("d-1", "hook-1", Colour.GREEN)
     ended = datetime(2026, 12, 1, 12, tzinfo=UTC)
-    assert machine.ours.unanswered("d-1", ended.timestamp() + 999) == ""
+    assert machine.ours.find_unanswered_hook("d-1", ended.timestamp() + 999) == ""
     machine.executions[GREEN] |= {"status": "ABORTED", "stopDate": ended}
-    assert machine.ours.unanswered("d-1", ended.timestamp() - 1) == ""
-    assert machine.ours.unanswered("d-1", ended.timestamp()) == "hook-1"
+    assert machine.ours.find_unanswered_hook("d-1", ended.timestamp() - 1) == ""
+    assert machine.ours.find_unanswered_hook("d-1", ended.timestamp()) == "hook-1"
     machine.executions[GREEN] |= {"status": "SUCCEEDED"}
-    assert machine.ours.unanswered("d-1", ended.timestamp()) == ""
-    assert machine.ours.unanswered("d-2", ended.timestamp()) == ""
+    assert machine.ours.find_unanswered_hook("d-1", ended.timestamp()) == ""
+    assert machine.ours.find_unanswered_hook("d-2", ended.timestamp()) == ""
 
 
 def test_the_same_question_twice_is_one_handover() -> None:
@@ -135,14 +135,16 @@ def test_votes_are_called_home_once_at_a_time_and_a_few_times_at_most() -> None:
     assert machine.ours.state("d-1") == ReverseHandovers(running=True)
     machine.end(GREEN, "FAILED", "blocked")
     assert machine.ours.state("d-1") == ReverseHandovers(running=False)
-    for attempt in range(1, ATTEMPTS + 1):
+    for attempt in range(1, MAX_REVERSE_HANDOVERS + 1):
         machine.ours.hand_back("d-1")
         machine.ours.hand_back("d-1")
         assert machine.ours.state("d-1").running
         machine.end(f"{BACK}{attempt}", "FAILED", f"why {attempt}")
     machine.ours.hand_back("d-1")
-    assert machine.ours.state("d-1") == ReverseHandovers(False, ATTEMPTS, f"why {ATTEMPTS}")
-    assert len(machine.executions) == 1 + ATTEMPTS
+    assert machine.ours.state("d-1") == ReverseHandovers(
+        False, MAX_REVERSE_HANDOVERS, f"why {MAX_REVERSE_HANDOVERS}"
+    )
+    assert len(machine.executions) == 1 + MAX_REVERSE_HANDOVERS
 
 
 def test_a_stopped_handover_is_resumed_once() -> None:
@@ -200,7 +202,7 @@ def test_calling_the_votes_home_resumes_what_was_stopped_before_it_starts_anothe
     machine.ours.hand_back("d-1")
     assert machine.running() == [GREEN]
     machine.end(GREEN, "ABORTED")
-    for attempt in range(1, ATTEMPTS + 1):
+    for attempt in range(1, MAX_REVERSE_HANDOVERS + 1):
         machine.ours.hand_back("d-1")
         assert machine.running() == [f"{BACK}{attempt}"]
         machine.end(f"{BACK}{attempt}", "ABORTED", "by hand")

@@ -8,7 +8,11 @@ from typing import Any
 import pytest
 
 from quorumshift.adapters.aws.stepfunctions.executions import HandoverHistories
-from quorumshift.adapters.aws.stepfunctions.history import read_event, read_execution, seconds
+from quorumshift.adapters.aws.stepfunctions.history import (
+    read_event,
+    read_execution,
+    to_epoch_seconds,
+)
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.messages.execution import Event, EventType
 from tests.adapters.aws.api import Api, refusal
@@ -25,7 +29,7 @@ from tests.adapters.aws.api import Api, refusal
     ],
 )
 def test_times_are_read_as_an_sdk_and_any_aws_cli_write_them(written: Any) -> None:
-    assert seconds(written) == 1795416299.25
+    assert to_epoch_seconds(written) == 1795416299.25
 
 
 def event(kind: str, **details: Any) -> Event | None:
@@ -112,16 +116,16 @@ def test_an_event_that_was_read_before_an_error_is_told_after_it() -> None:
     api = Api("stepfunctions", get_execution_history=failing)
     histories = HandoverHistories(api, MACHINE)
     with pytest.raises(Transient):
-        histories.news("d-1")
+        histories.read_new_events("d-1")
     api.answers["get_execution_history"] = history
-    assert len(histories.news("d-1")) == 2
-    assert histories.news("d-1") == []
+    assert len(histories.read_new_events("d-1")) == 2
+    assert histories.read_new_events("d-1") == []
 
 
 def test_each_look_asks_for_no_more_than_there_may_be() -> None:
     """A page looks several times a second, and AWS counts the calls."""
     api = Api("stepfunctions", get_execution_history=history)
-    HandoverHistories(api, MACHINE).news("d-1")
+    HandoverHistories(api, MACHINE).read_new_events("d-1")
     asked = [
         str(call["executionArn"]).rpartition(":")[2] for call in api.asked("get_execution_history")
     ]

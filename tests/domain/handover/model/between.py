@@ -16,13 +16,13 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from quorumshift.domain.cluster.matching import wait_after_scale_in
+from quorumshift.domain.cluster.matching import delay_votes_after_scale_in
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.between_deployments import with_votes_locked
-from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.goal import goal_for
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.steps import Plan, PlanDecision, Step, StepKind
 from tests.domain.handover.model.worlds import (
     BLUE,
@@ -70,7 +70,7 @@ class Between:
     """What the team requires."""
     dialect: Capabilities = ETCD
     """What the Raft can do."""
-    planner: Planner = plan
+    planner: Planner = plan_handover
     """The planner under check."""
     locked: bool = True
     """Whether votes are locked between deployments."""
@@ -105,7 +105,7 @@ class Between:
             goal = goal_for(seen, Colour.BLUE)
             found = self.planner(seen, goal, self.dialect, self.policy, frozenset())
             self.plans[key] = (
-                with_votes_locked(derive_facts(seen, self.dialect, self.policy), found)
+                with_votes_locked(analyse_cluster(seen, self.dialect, self.policy), found)
                 if self.locked
                 else found
             )
@@ -114,7 +114,7 @@ class Between:
     def _seen(self, here: Moment) -> ClusterObservation:
         seen = observe(here.nodes, here.desired)
         seen = replace(seen, wanted_voters=self.policy.wanted_voters(here.desired))
-        return wait_after_scale_in(seen, seen.at if self.restless else None, self.policy)
+        return delay_votes_after_scale_in(seen, seen.at if self.restless else None, self.policy)
 
     def _calm(self, here: Moment) -> tuple[Moment, ...]:
         """What follows without an event: our step, and what AWS and the Raft do by themselves."""

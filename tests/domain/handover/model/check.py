@@ -27,9 +27,9 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
-from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.goal import goal_for, last_resort_goal, last_resort_policy
-from quorumshift.domain.handover.planner import fallback_goal, plan
+from quorumshift.domain.handover.planner import choose_fallback_goal, plan_handover
 from quorumshift.domain.handover.steps import Plan, PlanDecision, RefusedSteps, Step, StepKind
 from tests.domain.handover.model.properties import Properties, silent_tasks, silent_votes
 from tests.domain.handover.model.worlds import (
@@ -64,7 +64,7 @@ LACKS_A_SLOT = "reverse handovers that lack a slot"
 class Check(Properties):
     """Visits every world that can be reached, and checks each step that leads there."""
 
-    planner: Planner = plan
+    planner: Planner = plan_handover
     """The planner under check."""
     plans: dict[tuple[Nodes, str, bool], Plan] = field(default_factory=dict)
     """Its plans, by what it sees, the goal, and whether this is the last resort."""
@@ -281,7 +281,9 @@ class Check(Properties):
             green = goal_for(seen, Colour.GREEN)
             rules = self.rules
             self.turns[key] = (
-                fallback_goal(derive_facts(seen, rules.dialect, rules.policy), green, stuck=stuck)
+                choose_fallback_goal(
+                    analyse_cluster(seen, rules.dialect, rules.policy), green, stuck=stuck
+                )
                 != green
             )
         if self.turns[key]:

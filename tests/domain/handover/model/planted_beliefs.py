@@ -10,7 +10,7 @@ from quorumshift.domain.cluster.observation import (
     NodeCapabilities,
     RaftRole,
 )
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.planner import plan_handover
 from tests.domain.handover.model.planting import (
     Patch,
     believing,
@@ -78,6 +78,6 @@ def takes_every_node_for_able(_: Patch) -> Planner:
 @bug("too many learners")
 def admits_as_many_as_it_likes(_: Patch) -> Planner:
     def planner(seen, goal, dialect, policy, refused):
-        return plan(seen, goal, replace(dialect, learners_at_a_time=9), policy, refused)
+        return plan_handover(seen, goal, replace(dialect, learners_at_a_time=9), policy, refused)
 
     return planner

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.search.problem import Tally, Votes
 from tests.domain.handover.model import check as model_check
 from tests.domain.handover.model.planting import (
@@ -32,13 +32,13 @@ def _quorum_alone(policy: Policy, *, unreachable: bool = True) -> Policy:
 @bug("fewer voters are left than the minimum|the promised tolerance", world=LATE)
 def asks_for_the_quorum_alone_in_the_end(patch: Patch) -> Planner:
     patch.setattr(model_check, "last_resort_policy", _quorum_alone)
-    return plan
+    return plan_handover
 
 
 @bug("fewer voters are left than the minimum|the promised tolerance", world=CUT)
 def asks_for_the_quorum_alone_where_a_voter_is_cut_off(patch: Patch) -> Planner:
     patch.setattr(model_check, "last_resort_policy", _quorum_alone)
-    return plan
+    return plan_handover
 
 
 @bug("while a vote could be locked", world=LATE)
@@ -46,7 +46,7 @@ def takes_the_tasks_there_are_for_all(_: Patch) -> Planner:
     def planner(seen, goal, dialect, policy, refused):
         size = len(goal.voters)
         less = replace(policy, minimum_voters=min(size, policy.minimum_voters), tolerance=0)
-        return plan(replace(seen, desired=size), goal, dialect, less, refused)
+        return plan_handover(replace(seen, desired=size), goal, dialect, less, refused)
 
     return planner
 

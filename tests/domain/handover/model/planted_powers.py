@@ -12,7 +12,7 @@ from quorumshift.domain.cluster.observation import (
     Node,
     RaftRole,
 )
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.steps import Goal, Plan, PlanDecision, StepKind
 from tests.domain.handover.model.planting import Patch, believing, bug, do, each, instead
 from tests.domain.handover.model.worlds import LAST, TERM, Planner
@@ -65,7 +65,7 @@ def _told(change: dict[StepKind, StepKind | None]) -> Planner:
     def planner(seen, goal, dialect, policy, refused):
         kinds = ((change.get(kind, kind), address) for kind, address in refused)
         known = frozenset((kind, address) for kind, address in kinds if kind is not None)
-        return plan(seen, goal, dialect, policy, known)
+        return plan_handover(seen, goal, dialect, policy, known)
 
     return planner
 
@@ -83,7 +83,7 @@ def takes_a_refusal_to_lead_for_one_to_leave(_: Patch) -> Planner:
 @bug("done with leftovers|done without", world=REFUSED)
 def takes_what_was_refused_for_done(_: Patch) -> Planner:
     def planner(seen, goal, dialect, policy, refused):
-        found = plan(seen, goal, dialect, policy, refused)
+        found = plan_handover(seen, goal, dialect, policy, refused)
         again = found.step and (found.step.kind, found.step.address) in refused
         return replace(found, decision=PlanDecision.DONE, step=None) if again else found
 
@@ -94,7 +94,7 @@ def takes_what_was_refused_for_done(_: Patch) -> Planner:
 def does_without_locks_once_anything_is_refused(_: Patch) -> Planner:
     def planner(seen, goal, dialect, policy, refused):
         lax = replace(policy, allow_unlocked=True) if refused else policy
-        return plan(
+        return plan_handover(
             seen, goal, dialect, lax, refused | {(StepKind.LOCK, "")} if refused else refused
         )
 
@@ -104,7 +104,7 @@ def does_without_locks_once_anything_is_refused(_: Patch) -> Planner:
 @bug("the leader was removed|tolerance|minimum|quorum", world=REFUSED)
 def takes_out_who_does_not_let_go_of_the_lead(_: Patch) -> Planner:
     def planner(seen, goal, dialect, policy, refused):
-        found = plan(seen, goal, dialect, policy, refused)
+        found = plan_handover(seen, goal, dialect, policy, refused)
         leaders = [n for n in seen.voters if n.report and n.report.leader == n.raft_id]
         stays = any(kind is StepKind.TRANSFER for kind, _ in refused) and leaders
         return do(StepKind.REMOVE, leaders, found) if stays else found

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.search import problem as handover_votes
 from quorumshift.domain.handover.search import space as handover_search
 from quorumshift.domain.handover.search.problem import Problem, Votes
@@ -25,8 +25,8 @@ def takes_half_for_a_majority(patch: Patch) -> Planner:
 
 @bug("while a vote could be locked")
 def searches_without_locks(patch: Patch) -> Planner:
-    patch.setattr(Space, "uncovered", lambda self, state: 0)
-    patch.setattr(Space, "missing", lambda self, state: 0)
+    patch.setattr(Space, "measure_shortfall", lambda self, state: 0)
+    patch.setattr(Space, "count_missing_locks", lambda self, state: 0)
     return searching(patch)
 
 
@@ -42,7 +42,7 @@ def searches_as_if_any_leader_could_remove(patch: Patch) -> Planner:
 
 @bug("the promised tolerance is broken|fewer voters are left than the minimum")
 def spends_the_last_spare_vote(patch: Patch) -> Planner:
-    rule = Space._enter
+    rule = Space._compute_entry_cost
 
     def enter(self: Space, voters: int, before: Votes, weakest: int) -> int | None:
         kept: Problem = self.problem
@@ -52,7 +52,7 @@ def spends_the_last_spare_vote(patch: Patch) -> Planner:
         finally:
             self.problem = kept
 
-    patch.setattr(Space, "_enter", enter)
+    patch.setattr(Space, "_compute_entry_cost", enter)
     patch.setattr(
         handover_search, "range", lambda best, stop, by: iter(range(0, -1, -1)), raising=False
     )
@@ -61,16 +61,18 @@ def spends_the_last_spare_vote(patch: Patch) -> Planner:
 
 @bug("while a vote could be locked")
 def changes_before_the_votes_are_locked(patch: Patch) -> Planner:
-    patch.setattr(Space, "missing", lambda self, state: 0)
-    rule = Space.uncovered
-    patch.setattr(Space, "uncovered", lambda self, state: min(1, rule(self, state)))
+    patch.setattr(Space, "count_missing_locks", lambda self, state: 0)
+    rule = Space.measure_shortfall
+    patch.setattr(Space, "measure_shortfall", lambda self, state: min(1, rule(self, state)))
     return searching(patch)
 
 
 @bug("fewer voters are left than the minimum|done below tolerance")
 def counts_no_minimum(patch: Patch) -> Planner:
     def planner(seen, goal, dialect, policy, refused):
-        return plan(seen, goal, dialect, replace(policy, minimum_voters=1, tolerance=0), refused)
+        return plan_handover(
+            seen, goal, dialect, replace(policy, minimum_voters=1, tolerance=0), refused
+        )
 
     return planner
 
@@ -79,6 +81,6 @@ def counts_no_minimum(patch: Patch) -> Planner:
 def admits_beside_a_voter_that_is_not_connected(_: Patch) -> Planner:
     def planner(seen, goal, dialect, policy, refused):
         lax = replace(dialect, joins_need_every_voter=False)
-        return plan(seen, goal, lax, policy, refused)
+        return plan_handover(seen, goal, lax, policy, refused)
 
     return planner

@@ -14,7 +14,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Node
 from quorumshift.domain.handover import planner as handover
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.search import space as handover_search
 from quorumshift.domain.handover.search.space import Space
 from quorumshift.domain.handover.steps import Goal, Plan, PlanDecision, Step, StepKind
@@ -59,7 +59,7 @@ def bug(flaw: str, *, limited: bool = False, world: str = "") -> Callable[[Maker
 
 def believing(lie: Callable[[ClusterObservation], ClusterObservation]) -> Planner:
     def planner(seen, goal, dialect, policy, refused):
-        return plan(lie(seen), goal, dialect, policy, refused)
+        return plan_handover(lie(seen), goal, dialect, policy, refused)
 
     return planner
 
@@ -70,7 +70,7 @@ def each(lie: Callable[[Node], Node]) -> Planner:
 
 def instead(change: Callable[[Plan, ClusterObservation, Goal], Plan]) -> Planner:
     def planner(seen, goal, dialect, policy, refused):
-        return change(plan(seen, goal, dialect, policy, refused), seen, goal)
+        return change(plan_handover(seen, goal, dialect, policy, refused), seen, goal)
 
     return planner
 
@@ -87,5 +87,7 @@ def is_step(found: Plan, kind: StepKind) -> bool:
 
 
 def searching(patch: Patch) -> Planner:
-    patch.setattr(handover_search, "_space", Space)  # nothing of the bug stays in the cache
-    return handover.plan
+    patch.setattr(
+        handover_search, "_get_cached_space", Space
+    )  # nothing of the bug stays in the cache
+    return handover.plan_handover

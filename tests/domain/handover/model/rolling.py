@@ -25,7 +25,7 @@ from typing import NamedTuple
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.rules import Gate, Rule
 from quorumshift.guard.decisions.nodes import next_move
@@ -154,7 +154,7 @@ class Rolling:
                         may_retire=gate != BAD,
                     )
                 )
-            facts = derive_facts(self._observe(here), self.dialect, Policy())
+            facts = analyse_cluster(self._observe(here), self.dialect, Policy())
             given = OPEN if gate == BAD else gate
             self._moves[key] = self.decide(facts, each, given, managed=not self.shape.static)
         return self._moves[key]

@@ -9,8 +9,8 @@ import pytest
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover import degraded
-from quorumshift.domain.handover.cluster_analysis import derive_facts
-from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.cluster_analysis import analyse_cluster
+from quorumshift.domain.handover.planner import plan_handover
 from tests.domain.handover.model.check import Check, report
 from tests.domain.handover.model.starts import ordinary
 from tests.domain.handover.model.worlds import (
@@ -50,8 +50,10 @@ SETS = {
 
 def plan_with_override(seen, goal, capabilities, policy, refused):
     if all(seen.node(address).colour is Colour.BLUE for address in goal.voters):
-        policy = degraded.relax_for_rollback(derive_facts(seen, capabilities, policy), goal, policy)
-    return plan(seen, goal, capabilities, policy, refused)
+        policy = degraded.relax_for_rollback(
+            analyse_cluster(seen, capabilities, policy), goal, policy
+        )
+    return plan_handover(seen, goal, capabilities, policy, refused)
 
 
 def count_blue_votes(world):
@@ -109,6 +111,6 @@ def test_the_check_finds_a_rollback_that_waits_for_a_third_blue_voter():
 
 @pytest.mark.slow
 def test_the_check_finds_a_rollback_to_a_single_copy(monkeypatch):
-    monkeypatch.setattr(degraded, "_FEWEST_COPIES", 1)
+    monkeypatch.setattr(degraded, "_MIN_DATA_COPIES", 1)
     with pytest.raises(Flaw, match=r"tolerance is broken|fewer voters"):
         DegradedCheck(THREE, planner=plan_with_override).run(start(2, 3))

@@ -35,7 +35,7 @@ def test_the_floor_is_what_the_best_locks_leave_open(blue: int, green: int) -> N
             min(blue + locks.count("g"), green + locks.count("b"))
             for locks in combinations(voters, budget)
         )
-        assert count_votes(groups, budget).floors == {
+        assert count_votes(groups, budget).min_shortfall == {
             LockCover.QUORUM: max(0, needed - budget),
             LockCover.EITHER: max(0, needed - left),
             LockCover.NONE: 0,
@@ -60,7 +60,7 @@ def test_votes_are_mixed_if_no_colour_may_vanish(
 def test_two_locks_of_others_take_places_and_count_only_on_votes(
     budget: int, pinned_voters: int, unlockable: int
 ) -> None:
-    groups = [(replace(GREEN, pinned=True), pinned_voters), (BLUE, 3 - pinned_voters)]
+    groups = [(replace(GREEN, externally_protected=True), pinned_voters), (BLUE, 3 - pinned_voters)]
     assert count_votes(groups, budget).unlockable == unlockable
 
 
@@ -69,7 +69,7 @@ def test_one_dead_voter_is_noticed_among_silent_ones_that_stay() -> None:
     dead = (replace(BLUE, healthy=False, colour=Colour.NONE), 1)
     for groups in ([silent], *permutations([silent, dead])):
         votes = count_votes(groups, 3)
-        assert votes.gone is votes.unhealthy_leaving is (dead in groups)
+        assert votes.has_stopped_voter is votes.unhealthy_leaving is (dead in groups)
 
 
 # The votes in the middle of an operation.
@@ -97,7 +97,7 @@ BLUE = NodeGroup(
     leads=True,
     fully_capable=True,
     refused=(),
-    pinned=False,
+    externally_protected=False,
     size=1,
 )
 GREEN = NodeGroup(
@@ -108,19 +108,19 @@ GREEN = NodeGroup(
     leads=False,
     fully_capable=True,
     refused=(),
-    pinned=False,
+    externally_protected=False,
     size=2,
 )
 PROBLEM = Problem(
     groups=(BLUE, GREEN),
-    budget=3,
+    lock_budget=3,
     tolerance=0,
     minimum_voters=1,
     learners=1,
-    leftover=0,
+    unwanted_learners=0,
     transfer=True,
     removal=True,
-    strict=False,
+    joins_need_every_voter=False,
     cover=LockCover.QUORUM,
 )
 B1_AND_G1_VOTE = [Counts(voters=1, locked=1, others=0), Counts(voters=1, locked=1, others=1)]
@@ -143,5 +143,5 @@ def test_the_example_is_packed_as_the_table_says() -> None:
 
 def test_the_promotion_in_the_example_leads_to_the_second_column() -> None:
     before, after = columns()
-    reached = {operation: state for operation, state, _ in Space(PROBLEM).edges(before, 0)}
+    reached = {operation: state for operation, state, _ in Space(PROBLEM).list_edges(before, 0)}
     assert reached[Operation(Move.PROMOTE, 1, locked=True)] == after

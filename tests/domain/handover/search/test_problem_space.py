@@ -50,13 +50,19 @@ def space_of(puzzle: Puzzle, cover: LockCover = LockCover.QUORUM) -> Space:
     )
     asked = replace(
         PROBLEM,
-        budget=puzzle.budget,
+        lock_budget=puzzle.budget,
         tolerance=puzzle.tolerance,
         minimum_voters=puzzle.minimum,
         locks_green=puzzle.locks_green,
     )
     return Space(
-        replace(asked, groups=groups, strict=True, released_tasks_stop=puzzle.ending, cover=cover)
+        replace(
+            asked,
+            groups=groups,
+            joins_need_every_voter=True,
+            released_tasks_stop=puzzle.ending,
+            cover=cover,
+        )
     )
 
 
@@ -96,7 +102,7 @@ def compare(puzzle: Puzzle, starts: list[State]) -> None:
     space, nodes = space_of(puzzle), sorted(puzzle.nodes)
     for state in starts:
         kept = state.locked & puzzle.goal if len(state.locked) < puzzle.budget else frozenset()
-        edges = space.edges(packed(space, state, nodes), puzzle.weakest)
+        edges = space.list_edges(packed(space, state, nodes), puzzle.weakest)
         assert {after: price for _, after, price in edges} == {
             packed(space, after, nodes): int.from_bytes(puzzle.price(state, after))
             for after in puzzle.moves(state)
@@ -117,7 +123,9 @@ def test_the_lesser_cover_lacks_what_the_end_of_one_colour_would_take(voters: st
     for state in states(voters):
         fit = state.voters & BACK.fit
         left = min(sum(at in state.locked or at[0] != ends for at in fit) for ends in "bg")
-        assert space.uncovered(packed(space, state)) == max(0, BACK.need(state) - left), state
+        assert space.measure_shortfall(packed(space, state)) == max(0, BACK.need(state) - left), (
+            state
+        )
 
 
 @pytest.mark.parametrize(
@@ -130,4 +138,4 @@ def test_when_the_goal_votes_only_locks_on_healthy_votes_remain(
     space = space_of(replace(FORWARD, budget=budget, fit=FORWARD.fit - {"g3"}, locks_green=False))
     state = packed(space, State(FORWARD.goal, names(locked), "g1"))
     assert space.is_goal(state) is (missing == 0)
-    assert space.remaining(state, 0) == missing * (OPERATION + UNLOCKED_QUORUM)
+    assert space.estimate_remaining_cost(state, 0) == missing * (OPERATION + UNLOCKED_QUORUM)

@@ -16,7 +16,7 @@ from awsstage.core.world import World
 from quorumshift.domain.errors import InvalidConfiguration, MissingResource, Transient
 from quorumshift.servers.snaketron import postgres as session
 from quorumshift.servers.snaketron.registry import PostgresRegistry
-from quorumshift.servers.snaketron.view import Registered, Server
+from quorumshift.servers.snaketron.view import RegisteredServers, Server
 from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.database.server import Database
 from tests.servers.snaketron.postgres.bench import (
@@ -87,7 +87,7 @@ def test_who_is_alive(table: Table) -> None:
     table.add("10.0.0.6", status="offline")
     draining = table.add("10.0.0.7", status="draining")
     quiet = table.add("10.0.0.8", status=None)
-    assert registry(table.credentials).servers() == Registered(
+    assert registry(table.credentials).servers() == RegisteredServers(
         (
             Server(young, "10.0.0.1", "active"),
             Server(draining, "10.0.0.7", "draining"),
@@ -135,7 +135,7 @@ def test_addresses_and_times_as_other_types(table: Table, columns: str, zone: st
             found = registry(table.credentials).servers()
     finally:
         table.run(f"ALTER ROLE {user} RESET timezone")
-    assert found == Registered(
+    assert found == RegisteredServers(
         (Server(young, "10.0.0.1", "active"), Server(six, "2001:db8::5", "active"))
     )
 
@@ -157,7 +157,7 @@ def test_a_network_is_no_address(table: Table) -> None:
 
 
 def test_nobody_is_alive(table: Table) -> None:
-    assert registry(table.credentials).servers() == Registered(())
+    assert registry(table.credentials).servers() == RegisteredServers(())
 
 
 def test_what_cannot_be_believed_is_told(table: Table) -> None:
@@ -209,7 +209,7 @@ def test_the_region_is_a_value_whatever_it_holds(table: Table) -> None:
     for number, region in enumerate(("us-east-1", "x' OR 'a'='a", "'; DROP TABLE servers; --"), 1):
         (server,) = registry(table.credentials, region=region).servers().servers
         assert server.address == f"10.0.0.{number}"
-    assert registry(table.credentials, region="' OR ''='").servers() == Registered(())
+    assert registry(table.credentials, region="' OR ''='").servers() == RegisteredServers(())
     assert len(registry(table.credentials, region="").servers().servers) == 3
 
 
@@ -306,7 +306,7 @@ def test_what_a_person_must_mend(table: Table, broken: str, mended: str, said: s
             registry(table.credentials).servers()
     finally:
         table.run(mended)
-    assert registry(table.credentials).servers() == Registered(())
+    assert registry(table.credentials).servers() == RegisteredServers(())
 
 
 def test_another_database(table: Table) -> None:
@@ -327,8 +327,10 @@ def test_a_slow_statement_is_ended_by_the_server(
     table: Table, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The server gets a hundredth of its part, so that our own deadline can be far away."""
-    assert 0 < session._SERVERS_PART < 1
-    monkeypatch.setattr(session, "_SERVERS_PART", session._SERVERS_PART / 100)
+    assert 0 < session._STATEMENT_TIMEOUT_FRACTION < 1
+    monkeypatch.setattr(
+        session, "_STATEMENT_TIMEOUT_FRACTION", session._STATEMENT_TIMEOUT_FRACTION / 100
+    )
     table.run("BEGIN; LOCK servers")
     try:
         with pytest.raises(Transient, match="statement timeout, 57014"):

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.servers.snaketron.registry import Row, registered
-from quorumshift.servers.snaketron.view import Registered, Server
+from quorumshift.servers.snaketron.registry import Row, collect_live_servers
+from quorumshift.servers.snaketron.view import RegisteredServers, Server
 
 PORT = 50051
 
@@ -30,9 +30,9 @@ def row(id: int, ip: str, grpc: str | None = None, port: int | None = PORT) -> R
     ],
 )
 def test_an_address_and_what_agrees_with_it(ip: str, grpc: str | None) -> None:
-    found = registered([row(7, ip, grpc)], PORT)
+    found = collect_live_servers([row(7, ip, grpc)], PORT)
     address = "10.0.1.5" if "." in ip else "2001:db8::5"
-    assert found == Registered((Server("7", address, "active"),))
+    assert found == RegisteredServers((Server("7", address, "active"),))
 
 
 @pytest.mark.parametrize(
@@ -59,7 +59,7 @@ def test_an_address_and_what_agrees_with_it(ip: str, grpc: str | None) -> None:
     ],
 )
 def test_a_row_that_contradicts_itself_is_told_and_not_used(given: Row, said: str) -> None:
-    found = registered([given, row(8, "10.0.1.8")], PORT)
+    found = collect_live_servers([given, row(8, "10.0.1.8")], PORT)
     assert found.servers == (Server("8", "10.0.1.8", "active"),)
     (sentence,) = found.unknown
     assert sentence.startswith("server 7 ")
@@ -67,7 +67,9 @@ def test_a_row_that_contradicts_itself_is_told_and_not_used(given: Row, said: st
 
 
 def test_the_newest_of_those_at_one_address_counts() -> None:
-    found = registered([row(12, "10.0.1.5"), row(3, "10.0.1.5"), row(9, "10.0.1.5")], PORT)
+    found = collect_live_servers(
+        [row(12, "10.0.1.5"), row(3, "10.0.1.5"), row(9, "10.0.1.5")], PORT
+    )
     assert found.servers == (Server("12", "10.0.1.5", "active"),)
     first, second = found.unknown
     assert first.startswith("the servers table lists both 3 and 9 as alive at 10.0.1.5")
@@ -75,5 +77,5 @@ def test_the_newest_of_those_at_one_address_counts() -> None:
 
 
 def test_a_row_without_a_status_is_a_server() -> None:
-    found = registered([Row(1, "10.0.1.5", PORT, None, None)], PORT)
+    found = collect_live_servers([Row(1, "10.0.1.5", PORT, None, None)], PORT)
     assert found.servers == (Server("1", "10.0.1.5", ""),)

@@ -12,7 +12,7 @@ import pytest
 
 from awsstage.core.block import take_block
 from quorumshift.domain.errors import MissingResource, Transient
-from quorumshift.servers.snaketron.postgres import Credentials, translated
+from quorumshift.servers.snaketron.postgres import Credentials, translate_database_error
 from tests.servers.snaketron.postgres.bench import instead, message, refusal, registry, saying
 
 pytestmark = pytest.mark.extended
@@ -153,10 +153,10 @@ def test_nobody_listens(address: str) -> None:
 
 
 def test_a_host_that_does_not_exist() -> None:
-    error = translated(
+    error = translate_database_error(
         socket.gaierror(socket.EAI_NONAME, "Name or service not known"), CREDENTIALS, 2
     )
     assert isinstance(error, MissingResource)
     assert "host not found. Fix host in the secret" in str(error)
-    error = translated(socket.gaierror(socket.EAI_AGAIN, "Try again"), CREDENTIALS, 2)
+    error = translate_database_error(socket.gaierror(socket.EAI_AGAIN, "Try again"), CREDENTIALS, 2)
     assert isinstance(error, Transient)
