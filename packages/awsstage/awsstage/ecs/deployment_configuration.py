@@ -1,4 +1,4 @@
-"""How a service is deployed: its ``deploymentConfiguration``, read and checked.
+"""Parses and validates a service's ``deploymentConfiguration``.
 
 https://docs.aws.amazon.com/AmazonECS/latest/APIReference/API_DeploymentConfiguration.html
 """
@@ -23,8 +23,8 @@ ROLLING_DEFAULTS = {
 }
 MOST_BAKE_MINUTES = 1440
 BLUE_GREEN, LINEAR, CANARY = "BLUE_GREEN", "LINEAR", "CANARY"
-_OWN = {LINEAR: "linearConfiguration", CANARY: "canaryConfiguration"}
-"""Settings that one strategy alone has."""
+_STRATEGY_KEYS = {LINEAR: "linearConfiguration", CANARY: "canaryConfiguration"}
+"""The configuration keys that are valid for only one strategy."""
 
 LAMBDA, PAUSE = "AWS_LAMBDA", "PAUSE"
 HOOK_STAGES = (
@@ -38,17 +38,20 @@ HOOK_STAGES = (
     "POST_PRODUCTION_TRAFFIC_SHIFT",
 )
 MOST_HOOKS = 10
-"""Of each kind."""
 MOST_HOOK_MINUTES = {LAMBDA: 1440, PAUSE: 20160}
 DEFAULT_HOOK_MINUTES = 1440
-_NO_PAUSE = {"TEST_TRAFFIC_SHIFT", "PRODUCTION_TRAFFIC_SHIFT"}
+_STAGES_WITHOUT_PAUSE = {"TEST_TRAFFIC_SHIFT", "PRODUCTION_TRAFFIC_SHIFT"}
 
 
 @dataclass(frozen=True, slots=True)
 class Hook:
-    """``kind``: a function, or a pause that somebody ends; only the first has a ``function``, a
-    ``role`` and ``details``, which it is given along. ``minutes``: that it has for its answer.
-    ``on_timeout``: ROLLBACK or CONTINUE."""
+    """A lifecycle hook.
+
+    ``kind``: AWS_LAMBDA or PAUSE. Only a Lambda hook has a ``function``, a ``role`` and
+    ``details``, which are passed to the function.
+    ``minutes``: the hook's timeout.
+    ``on_timeout``: ROLLBACK or CONTINUE.
+    """
 
     kind: str
     stages: tuple[str, ...]
@@ -60,13 +63,13 @@ class Hook:
 
     @property
     def name(self) -> str:
-        """For the operator."""
+        """The hook's name in status messages."""
         return f"Lifecycle hook target {self.function}" if self.function else "Pause hook"
 
 
 @dataclass(frozen=True, slots=True)
 class Alarms:
-    """None by default. ``rollback``: otherwise a deployment stops where it is."""
+    """The alarms that fail a deployment. Without ``rollback``, the deployment only stops."""
 
     names: tuple[str, ...] = ()
     rollback: bool = False
@@ -74,8 +77,8 @@ class Alarms:
 
 @dataclass(frozen=True, slots=True)
 class Breaker:
-    """The circuit breaker. ``kind`` and ``value``: of its threshold. ``resets``: a healthy task
-    sets the count back."""
+    """The circuit breaker's settings. ``kind`` and ``value`` define the threshold. With ``resets``,
+    a healthy task resets the failure count."""
 
     enabled: bool = False
     rollback: bool = False
@@ -94,8 +97,8 @@ class Percentages:
 
 @dataclass(frozen=True, slots=True)
 class EarlySuccess:
-    """A rolling deployment succeeds when ``percent`` of its tasks are healthy. ``deferred``: even
-    while old tasks run."""
+    """Lets a rolling deployment succeed once ``percent`` of its tasks are healthy. With
+    ``deferred``, the deployment doesn't wait for the old tasks to stop."""
 
     percent: int
     deferred: bool
@@ -103,8 +106,13 @@ class EarlySuccess:
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
-    """``steps``: percent of the production traffic that green gets, and minutes until the next
-    step. ``bake``: minutes in which blue goes on running without traffic."""
+    """A parsed ``deploymentConfiguration``.
+
+    ``steps``: for each traffic shift, green's percentage of the production traffic and the minutes
+    until the next shift.
+    ``bake``: the minutes for which blue keeps running without traffic.
+    ``rolls``: whether the strategy is ROLLING.
+    """
 
     steps: tuple[tuple[float, float], ...]
     bake: float
@@ -116,118 +124,132 @@ class Configuration:
 
 
 def strategy(configuration: Mapping[str, Any] | None) -> str:
-    """Its strategy; ``ROLLING`` by default."""
+    """Return the deployment strategy, which is ``ROLLING`` by default."""
     return str((configuration or {}).get("strategy") or ROLLING)
 
 
 def percentages(configuration: Mapping[str, Any] | None) -> Percentages:
-    """Its limits on the number of tasks. Raises ``InvalidParameterException``."""
-    given: dict[str, Any] = {**ROLLING_DEFAULTS, **(configuration or {})}
-    least, most = int(given["minimumHealthyPercent"]), int(given["maximumPercent"])
-    if not 0 <= least <= 100 <= most:
+    """Return the limits on the number of tasks. Raises ``InvalidParameterException``."""
+    settings: dict[str, Any] = {**ROLLING_DEFAULTS, **(configuration or {})}
+    minimum, maximum = int(settings["minimumHealthyPercent"]), int(settings["maximumPercent"])
+    if not 0 <= minimum <= 100 <= maximum:
         raise invalid(
-            f"minimumHealthyPercent must be 0 to 100 and maximumPercent at least 100, not {least}"
-            f" and {most}."
+            f"minimumHealthyPercent must be 0 to 100 and maximumPercent at least 100, not {minimum}"
+            f" and {maximum}."
         )
-    return Percentages(least, most)
+    return Percentages(minimum, maximum)
 
 
-def updated(before: Mapping[str, Any] | None, given: Mapping[str, Any] | None) -> Mapping[str, Any]:
-    """The configuration of a service of the ECS controller after a call that gives this one. Under
-    ``ROLLING``, what is left out keeps its value or gets its default."""
-    after = given or before or {}
+def updated(
+    before: Mapping[str, Any] | None, requested: Mapping[str, Any] | None
+) -> Mapping[str, Any]:
+    """Return the configuration of a service with the ECS controller after a create or update
+    request. Under ``ROLLING``, an omitted setting keeps its value or gets its default."""
+    after = requested or before or {}
     if strategy(after) != ROLLING:
         return after
-    kept = before if before and strategy(before) == ROLLING else {}
-    return {**ROLLING_DEFAULTS, **kept, **after}
+    inherited = before if before and strategy(before) == ROLLING else {}
+    return {**ROLLING_DEFAULTS, **inherited, **after}
 
 
 def read(configuration: Mapping[str, Any]) -> Configuration:
-    """Read and check it. Raises ``InvalidParameterException``."""
-    name = strategy(configuration)
-    if name not in (ROLLING, BLUE_GREEN, LINEAR, CANARY):
-        raise invalid(f"There is no deployment strategy {name}.")
-    for other, key in _OWN.items():
-        if other != name and configuration.get(key):
-            raise invalid(f"{key} is for the strategy {other}, not for {name}.")
-    default = None if name == BLUE_GREEN else 0
-    bake = _minutes(configuration, "bakeTimeInMinutes", default)
-    hooks = tuple(_hook(raw) for raw in configuration.get("lifecycleHooks") or [])
+    """Parse a ``deploymentConfiguration``. Raises ``InvalidParameterException`` if it's invalid."""
+    strategy_name = strategy(configuration)
+    if strategy_name not in (ROLLING, BLUE_GREEN, LINEAR, CANARY):
+        raise invalid(f"There is no deployment strategy {strategy_name}.")
+    for key_strategy, key in _STRATEGY_KEYS.items():
+        if key_strategy != strategy_name and configuration.get(key):
+            raise invalid(f"{key} is for the strategy {key_strategy}, not for {strategy_name}.")
+    default_bake = None if strategy_name == BLUE_GREEN else 0
+    bake = _parse_bake_minutes(configuration, "bakeTimeInMinutes", default_bake)
+    hooks = tuple(_parse_hook(raw) for raw in configuration.get("lifecycleHooks") or [])
     if max(Counter(hook.kind for hook in hooks).values(), default=0) > MOST_HOOKS:
         raise invalid(f"A service has at most {MOST_HOOKS} lifecycle hooks of one kind.")
     alarms = configuration.get("alarms") or {}
-    watched = tuple(alarms.get("alarmNames") or ()) if alarms.get("enable") else ()
+    alarm_names = tuple(alarms.get("alarmNames") or ()) if alarms.get("enable") else ()
     return Configuration(
-        _steps(name, configuration),
+        _parse_traffic_steps(strategy_name, configuration),
         bake,
         hooks,
-        Alarms(watched, bool(alarms.get("rollback"))),
-        _breaker(configuration.get("deploymentCircuitBreaker") or {}),
-        name == ROLLING,
-        _early_success(configuration) if name == ROLLING else None,
+        Alarms(alarm_names, bool(alarms.get("rollback"))),
+        _parse_breaker(configuration.get("deploymentCircuitBreaker") or {}),
+        strategy_name == ROLLING,
+        _parse_early_success(configuration) if strategy_name == ROLLING else None,
     )
 
 
-def _early_success(configuration: Mapping[str, Any]) -> EarlySuccess | None:
-    least, raw = percentages(configuration).least, configuration.get("earlySuccessCriteria") or {}
-    if not raw.get("enable"):
+def _parse_early_success(configuration: Mapping[str, Any]) -> EarlySuccess | None:
+    minimum, criteria = (
+        percentages(configuration).least,
+        configuration.get("earlySuccessCriteria") or {},
+    )
+    if not criteria.get("enable"):
         return None
-    percent, clean_up = raw.get("healthyPercent", -1), raw.get("sourceServiceRevisionCleanup")
-    if not least <= percent <= 100 or clean_up not in ("BLOCKING", "DEFERRED"):
+    percent, clean_up = (
+        criteria.get("healthyPercent", -1),
+        criteria.get("sourceServiceRevisionCleanup"),
+    )
+    if not minimum <= percent <= 100 or clean_up not in ("BLOCKING", "DEFERRED"):
         raise invalid(
-            f"earlySuccessCriteria needs a healthyPercent from {least} to 100, and a"
+            f"earlySuccessCriteria needs a healthyPercent from {minimum} to 100, and a"
             " sourceServiceRevisionCleanup of BLOCKING or DEFERRED."
         )
     return EarlySuccess(percent, clean_up == "DEFERRED")
 
 
-def _steps(name: str, configuration: Mapping[str, Any]) -> tuple[tuple[float, float], ...]:
-    whole = (100.0, 0.0)
-    own = configuration.get(_OWN.get(name, "")) or {}
-    if name == LINEAR:
-        percent = _percent(own, "stepPercent", 10.0, 3.0)
-        minutes = _minutes(own, "stepBakeTimeInMinutes", 6)
-        between = range(1, math.ceil(100 / percent))
-        return (*((round(percent * step, 1), minutes) for step in between), whole)
-    if name == CANARY:
-        percent = _percent(own, "canaryPercent", 5.0, 0.1)
-        return ((percent, _minutes(own, "canaryBakeTimeInMinutes", 10)), whole)
-    return (whole,)
+def _parse_traffic_steps(
+    strategy_name: str, configuration: Mapping[str, Any]
+) -> tuple[tuple[float, float], ...]:
+    """Return green's traffic percentage and the minutes to wait for each traffic shift."""
+    final_step = (100.0, 0.0)
+    settings = configuration.get(_STRATEGY_KEYS.get(strategy_name, "")) or {}
+    if strategy_name == LINEAR:
+        percent = _parse_percent(settings, "stepPercent", 10.0, 3.0)
+        minutes = _parse_bake_minutes(settings, "stepBakeTimeInMinutes", 6)
+        partial_steps = range(1, math.ceil(100 / percent))
+        return (*((round(percent * step, 1), minutes) for step in partial_steps), final_step)
+    if strategy_name == CANARY:
+        percent = _parse_percent(settings, "canaryPercent", 5.0, 0.1)
+        return ((percent, _parse_bake_minutes(settings, "canaryBakeTimeInMinutes", 10)), final_step)
+    return (final_step,)
 
 
-def _percent(own: Mapping[str, Any], name: str, default: float, least: float) -> float:
-    value = float(own.get(name, default))
-    if not least <= value <= 100 or round(value, 1) != value:
-        raise invalid(f"{name} must be a multiple of 0.1 from {least} to 100.0, not {value}")
+def _parse_percent(settings: Mapping[str, Any], name: str, default: float, minimum: float) -> float:
+    value = float(settings.get(name, default))
+    if not minimum <= value <= 100 or round(value, 1) != value:
+        raise invalid(f"{name} must be a multiple of 0.1 from {minimum} to 100.0, not {value}")
     return value
 
 
-def _breaker(raw: Mapping[str, Any]) -> Breaker:
-    limit = raw.get("thresholdConfiguration") or {"type": "BOUNDED_PERCENT", "value": 50}
+def _parse_breaker(raw: Mapping[str, Any]) -> Breaker:
+    threshold = raw.get("thresholdConfiguration") or {"type": "BOUNDED_PERCENT", "value": 50}
     return Breaker(
         bool(raw.get("enable")),
         bool(raw.get("rollback")),
         bool(raw.get("resetOnHealthyTask", True)),
-        str(limit["type"]),
-        int(limit["value"]),
+        str(threshold["type"]),
+        int(threshold["value"]),
     )
 
 
-def _hook(raw: Mapping[str, Any]) -> Hook:
+def _parse_hook(raw: Mapping[str, Any]) -> Hook:
     kind = raw.get("targetType") or LAMBDA
     if kind not in MOST_HOOK_MINUTES:
         raise invalid(f"Invalid targetType. Valid values are: {', '.join(MOST_HOOK_MINUTES)}")
     stages = tuple(raw.get("lifecycleStages") or ())
     if not stages or not set(stages) <= set(HOOK_STAGES):
         raise invalid(f"lifecycleStages: one or more of {', '.join(HOOK_STAGES)}")
-    if kind == PAUSE and _NO_PAUSE & set(stages):
+    if kind == PAUSE and _STAGES_WITHOUT_PAUSE & set(stages):
         raise invalid("Invalid lifecycle stage provided for Pause Hook")
     if kind == LAMBDA and not (raw.get("hookTargetArn") and raw.get("roleArn")):
         raise invalid(f"A lifecycle hook of the kind {LAMBDA} has a hookTargetArn and a roleArn.")
     timeout = raw.get("timeoutConfiguration") or {}
-    minutes, most = timeout.get("timeoutInMinutes", DEFAULT_HOOK_MINUTES), MOST_HOOK_MINUTES[kind]
-    if not 1 <= minutes <= most:
-        raise invalid(f"timeoutInMinutes must be between 1 and {most}, not {minutes}")
+    minutes, max_minutes = (
+        timeout.get("timeoutInMinutes", DEFAULT_HOOK_MINUTES),
+        MOST_HOOK_MINUTES[kind],
+    )
+    if not 1 <= minutes <= max_minutes:
+        raise invalid(f"timeoutInMinutes must be between 1 and {max_minutes}, not {minutes}")
     return Hook(
         kind,
         stages,
@@ -239,13 +261,14 @@ def _hook(raw: Mapping[str, Any]) -> Hook:
     )
 
 
-def _minutes(own: Mapping[str, Any], name: str, default: int | None) -> float:
-    value = own.get(name, default)
+def _parse_bake_minutes(settings: Mapping[str, Any], name: str, default: int | None) -> float:
+    """Return the bake time called ``name``, which is required if ``default`` is ``None``."""
+    value = settings.get(name, default)
     if value is None or not 0 <= value <= MOST_BAKE_MINUTES:
         raise invalid(f"{name} must be between 0 and {MOST_BAKE_MINUTES}, not {value}")
     return float(value)
 
 
 def invalid(message: str) -> ECSException:
-    """A request that ECS refuses."""
+    """Return the error with which ECS rejects an invalid request."""
     return ECSException("InvalidParameterException", message)

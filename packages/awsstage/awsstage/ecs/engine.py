@@ -35,8 +35,8 @@ from awsstage.vpc.network import Interface
 
 
 def _resolve_families_to_active_revisions() -> None:
-    """A family's name means its latest ACTIVE revision (ECS API Reference, DescribeTaskDefinition),
-    but moto also counts deregistered ones."""
+    """Patch moto to resolve a family name to its latest ACTIVE revision (ECS API Reference,
+    DescribeTaskDefinition). moto would also consider deregistered revisions."""
 
     def describe(self: Any, task_definition_str: str) -> Any:
         if revisions := self.task_definitions.get(task_definition_str):
@@ -53,14 +53,15 @@ class EcsEngine(Scheduler):
     """Answers ECS's API from the scheduler, and injects faults."""
 
     def install(self) -> None:
-        """Answer ECS's operations from here; before the server starts."""
+        """Route ECS API calls to this engine. Call this before the server starts."""
         (self.world.directory / "tasks").mkdir(exist_ok=True)
         Responses.scheduler = self
         urls.url_paths["{0}/$"] = Responses.dispatch  # ty: ignore[invalid-assignment] # as moto does
         _resolve_families_to_active_revisions()
 
     def interfaces(self) -> Iterator[tuple[str, Interface]]:
-        """The address of each task that has not stopped, and where it is in the VPC."""
+        """Yield the address and interface of each task that has security groups and hasn't
+        stopped."""
         for task in self.tasks():
             if task.last_status != STOPPED and task.groups:
                 yield task.address, Interface(task.place.subnet, task.groups)
@@ -70,7 +71,8 @@ class EcsEngine(Scheduler):
         os.kill(self._pid(task_arn), how)
 
     def signal_server(self, task_arn: str, how: signal.Signals) -> None:
-        """As :meth:`kill`, but where the task's process supervises others, these get the signal."""
+        """Like :meth:`kill`, but if the task's process is a supervisor, signal the processes at the
+        leaves of its process tree instead."""
         for pid in innermost(self._pid(task_arn)):
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, how)
@@ -82,28 +84,33 @@ class EcsEngine(Scheduler):
         return pid
 
     def interrupt(self, task_arn: str) -> None:
-        """AWS takes the Spot capacity of a task back. Raises ``LookupError``, and ``ValueError``
-        for a task that is not on Fargate Spot."""
+        """Simulate a Spot interruption. Raises ``LookupError`` if the task isn't running, and
+        ``ValueError`` if it isn't on Fargate Spot."""
         interrupt(self.world, self._running(task_arn))
 
     def retire(self, task_arn: str, notice: float) -> None:
-        """AWS Health announces that a task is retired, and after ``notice`` AWS's seconds ECS
-        replaces it. Raises ``LookupError``."""
+        """Announce the task's retirement through AWS Health, and have ECS replace it after
+        ``notice`` simulated seconds. Raises ``LookupError`` if the task isn't running."""
         retire(self.world, self._running(task_arn), notice)
 
     def add_instance(self, cluster: str, subnet: str, *groups: str) -> Instance:
-        """Launch a container instance. UpdateContainerInstancesState drains it."""
+        """Launch a container instance with these security groups. To drain it, call
+        UpdateContainerInstancesState."""
         return self.add_instances(cluster, [subnet], *groups)[0]
 
     def add_instances(self, cluster: str, subnets: Iterable[str], *groups: str) -> list[Instance]:
-        """One in each subnet. They join together, so a waiting service spreads over all."""
-        address = self.world.block.task
-        made = [self.hosts.launch(cluster, one, groups, address(self.next())) for one in subnets]
-        self.hosts.add(made)
-        return made
+        """Launch a container instance in each subnet. They become available together, so that a
+        service that's waiting for capacity spreads over all of them."""
+        address_for = self.world.block.task
+        instances = [
+            self.hosts.launch(cluster, subnet, groups, address_for(self.next()))
+            for subnet in subnets
+        ]
+        self.hosts.add(instances)
+        return instances
 
     def terminate(self, instance: Instance) -> None:
-        """The instance ends, and with it its tasks, whatever protects them."""
+        """Terminate a container instance and kill its tasks, including protected ones."""
         self.world.events.say("fault", f"instance {instance.id} was terminated")
         self.hosts.remove(instance)
         for task in self.tasks():
@@ -112,12 +119,12 @@ class EcsEngine(Scheduler):
                 lose(task)
 
     def impair(self, task_arn: str) -> None:
-        """ECS stops a task for the health of its infrastructure. Raises ``LookupError``."""
+        """Stop a task as if its infrastructure were unhealthy. Raises ``LookupError``."""
         impair(self.world, self._running(task_arn))
 
     def lose_zone(self, zone: str) -> None:
-        """All tasks of the zone (``us-east-1a``) end at once, without a signal that they could
-        answer, and none starts there until :meth:`restore_zone`."""
+        """Kill all tasks in a zone, such as ``us-east-1a``, without a graceful shutdown. No task
+        starts there until :meth:`restore_zone`."""
         self.lacking.add(zone)
         lost = [task for task in self.tasks() if task.wanted and task.place.zone == zone]
         self.world.events.say(
@@ -127,7 +134,7 @@ class EcsEngine(Scheduler):
             lose(task)
 
     def restore_zone(self, zone: str) -> None:
-        """The zone takes tasks again."""
+        """Let tasks start in the zone again."""
         self.lacking.discard(zone)
         self.world.events.say("fault", f"Availability Zone {zone} has recovered", zone=zone)
 
@@ -138,8 +145,8 @@ class EcsEngine(Scheduler):
         raise LookupError(f"{task_arn} is not running")
 
 
-# AWS takes tasks away for reasons of its own. Protection holds against none of this: it is for
-# scale-in and deployments.
+# Faults in which AWS stops a task. Task protection prevents none of them, because it applies only
+# to scale-in and deployments.
 #
 # https://docs.aws.amazon.com/AmazonECS/latest/developerguide/fargate-capacity-providers.html
 # https://docs.aws.amazon.com/AmazonECS/latest/developerguide/task-maintenance.html
@@ -151,45 +158,45 @@ _RETIREMENT = "AWS_ECS_TASK_PATCHING_RETIREMENT"
 
 
 def interrupt(world: World, task: TaskRecord) -> None:
-    """AWS needs the capacity back: the task has two minutes at most. Raises ``ValueError`` for one
-    that is not on Fargate Spot, which AWS never interrupts."""
+    """Stop a task with a Spot interruption, which gives it at most two minutes. Raises
+    ``ValueError`` unless the task is on Fargate Spot, because AWS interrupts no others."""
     if task.provider != SPOT:
         raise ValueError(
             f"{task.arn} runs on {task.provider or 'the launch type FARGATE'}, but only {SPOT} "
             "tasks can be interrupted. Add it to the service's capacity provider strategy"
         )
-    said = f"task {task.number} ({task.address}) received a Spot interruption"
-    world.events.say("fault", said, task=task.arn)
+    message = f"task {task.number} ({task.address}) received a Spot interruption"
+    world.events.say("fault", message, task=task.arn)
     task.end(INTERRUPTED, SPOT_INTERRUPTION)
 
 
 def retire(world: World, task: TaskRecord, notice: float) -> None:
-    """AWS Health announces now that the task's platform is retired; ``notice`` AWS's seconds later
-    ECS replaces the task, and its successor runs before it ends."""
-    said = f"task {task.number} ({task.address}) is scheduled for retirement in {notice:.0f} s"
-    world.events.say("fault", said, task=task.arn)
+    """Send the AWS Health event for a task's retirement, and schedule its replacement in ``notice``
+    simulated seconds. ECS starts the new task before it stops the old one."""
+    message = f"task {task.number} ({task.address}) is scheduled for retirement in {notice:.0f} s"
+    world.events.say("fault", message, task=task.arn)
     task.leave(time.monotonic() + world.real(notice), MAINTENANCE, even_protected=True)
     cluster = task.cluster_arn.rpartition("/")[2]
-    begins = now() + timedelta(seconds=notice)
+    start_time = now() + timedelta(seconds=notice)
     emit(
         world,
         "aws.health",
         "AWS Health Event",
-        _told(task, begins),
+        _told(task, start_time),
         [f"{cluster}|{task.service}"],
     )
 
 
 def impair(world: World, task: TaskRecord) -> None:
-    """ECS stops the task, because what it runs on is unhealthy."""
-    said = f"task {task.number} ({task.address}) is running on impaired infrastructure"
-    world.events.say("fault", said, task=task.arn)
+    """Stop a task with the stop code for unhealthy infrastructure."""
+    message = f"task {task.number} ({task.address}) is running on impaired infrastructure"
+    world.events.say("fault", message, task=task.arn)
     task.end("The infrastructure of the task is impaired", INFRASTRUCTURE_HEALTH)
 
 
 def lose(task: TaskRecord) -> None:
-    """What it ran on is gone. AWS does not say how ECS describes that: here as a container that was
-    killed."""
+    """End a task whose host has disappeared. AWS doesn't document how ECS reports this, so the
+    simulator reports a killed container."""
     pid = task.pid
     if pid is None:
         task.end("The infrastructure of the task is gone", FAILED_TO_START)
@@ -198,26 +205,26 @@ def lose(task: TaskRecord) -> None:
             os.kill(pid, signal.SIGKILL)
 
 
-def _told(task: TaskRecord, begins: datetime) -> dict[str, Any]:
-    """In the words of the guide's sample, its long description shortened."""
-    said = f"Tasks of the service {task.service} will be replaced from {_http(begins)} on."
+def _told(task: TaskRecord, start_time: datetime) -> dict[str, Any]:
+    """Return the AWS Health event's detail, as in the guide's sample but with a shorter text."""
+    message = f"Tasks of the service {task.service} will be replaced from {_format_http_date(start_time)} on."
     name = f"{_RETIREMENT}_{uuid.uuid4().hex}"
     return {
         "eventArn": f"arn:aws:health:{REGION}::event/ECS/{_RETIREMENT}/{name}",
         "service": "ECS",
         "eventScopeCode": "ACCOUNT_SPECIFIC",
         "communicationId": uuid.uuid4().hex,
-        "lastUpdatedTime": _http(now()),
+        "lastUpdatedTime": _format_http_date(now()),
         "eventRegion": REGION,
         "eventTypeCode": _RETIREMENT,
         "eventTypeCategory": "scheduledChange",
-        "startTime": _http(begins),
-        "endTime": _http(begins + timedelta(days=2)),
-        "eventDescription": [{"language": "en_US", "latestDescription": said}],
+        "startTime": _format_http_date(start_time),
+        "endTime": _format_http_date(start_time + timedelta(days=2)),
+        "eventDescription": [{"language": "en_US", "latestDescription": message}],
         "affectedEntities": [{"entityValue": task.arn}],
     }
 
 
-def _http(time: datetime) -> str:
-    """``Wed, 16 Aug 2023 23:18:51 GMT``."""
+def _format_http_date(time: datetime) -> str:
+    """Format a time like ``Wed, 16 Aug 2023 23:18:51 GMT``."""
     return format_datetime(time, usegmt=True)

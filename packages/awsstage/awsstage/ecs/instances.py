@@ -1,4 +1,4 @@
-"""The file that lists which tasks of a service run where, replaced atomically."""
+"""Writes the ``AWSSTAGE_INSTANCES`` file, from which a service's tasks can discover each other."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from awsstage.ecs.tasks.record import TaskRecord
 
 
 class Instances:
-    """``{"instances": [{"address", "sequence", "task", "digest"}]}``: the tasks whose process
-    runs."""
+    """A JSON file that lists the tasks with a running process, as ``{"instances": [{"address",
+    "sequence", "task", "digest"}]}``."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -21,8 +21,8 @@ class Instances:
         self._written = ""
 
     def write(self, tasks: Iterable[TaskRecord]) -> None:
-        """Write the file if it would change. ``tasks`` is read under the lock, so that the last
-        writer has seen the latest."""
+        """Replace the file atomically if its contents have changed. ``tasks`` is consumed under the
+        lock, so that the last writer sees the latest state."""
         with self._lock:
             text = json.dumps(
                 {

@@ -1,4 +1,4 @@
-"""Where a task starts and which one ends first: ECS keeps a service spread over its zones.
+"""Chooses where tasks start and which ones stop first, to keep a service spread over its zones.
 
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/update-service-parameters.html
 """
@@ -14,7 +14,7 @@ from awsstage.ecs.tasks.record import RUNNING, Place, TaskRecord
 
 
 def places(world: World, network: Mapping[str, Any]) -> tuple[Place, ...]:
-    """The subnets of a ``networkConfiguration``, in its order, with their zones."""
+    """Return the subnets of a ``networkConfiguration`` with their zones, in the same order."""
     subnets = network.get("awsvpcConfiguration", {}).get("subnets", [])
     if not subnets:
         return ()
@@ -23,29 +23,34 @@ def places(world: World, network: Mapping[str, Any]) -> tuple[Place, ...]:
     return tuple(Place(subnet, zones[subnet]) for subnet in subnets)
 
 
-def emptiest(among: Sequence[Place], tasks: Iterable[TaskRecord]) -> Place:
-    """The place for one more task: in the zone where fewest of ``tasks``, the service's, are."""
-    taken = [task.place for task in tasks]
-    zones, subnets = Counter(place.zone for place in taken), Counter(taken)
-    return min(among, key=lambda place: (zones[place.zone], subnets[place]))
+def emptiest(candidates: Sequence[Place], tasks: Iterable[TaskRecord]) -> Place:
+    """Choose the zone, and then the subnet, that has the fewest of the service's ``tasks``."""
+    occupied = [task.place for task in tasks]
+    zone_counts, subnet_counts = Counter(place.zone for place in occupied), Counter(occupied)
+    return min(candidates, key=lambda place: (zone_counts[place.zone], subnet_counts[place]))
 
 
 def first_to_end(
     candidates: Iterable[TaskRecord], tasks: Iterable[TaskRecord], count: int
 ) -> list[TaskRecord]:
-    """The ``count`` of ``candidates`` that a scale-in ends.
+    """Choose up to ``count`` of the ``candidates`` for a scale-in to stop, in order.
 
-    Tasks that do not run yet go first. Then each is taken from the zone where most of ``tasks``,
-    the service's, are. Within a zone AWS does not say which: here the oldest, the one that a
-    cluster is most likely to need.
+    Tasks that aren't running yet come first, then tasks in the zone that has the most of the
+    service's ``tasks``. AWS doesn't document the order within a zone. The simulator picks the
+    oldest task, which a cluster is most likely to need.
     """
-    left, zones = list(candidates), Counter(task.place.zone for task in tasks)
+    remaining, zone_counts = list(candidates), Counter(task.place.zone for task in tasks)
     chosen: list[TaskRecord] = []
-    while left and len(chosen) < count:
+    while remaining and len(chosen) < count:
         task = min(
-            left, key=lambda one: (one.last_status == RUNNING, -zones[one.place.zone], one.number)
+            remaining,
+            key=lambda task: (
+                task.last_status == RUNNING,
+                -zone_counts[task.place.zone],
+                task.number,
+            ),
         )
-        left.remove(task)
-        zones[task.place.zone] -= 1
+        remaining.remove(task)
+        zone_counts[task.place.zone] -= 1
         chosen.append(task)
     return chosen

@@ -1,4 +1,4 @@
-"""ECS's scheduler: services have tasks, and tasks are processes."""
+"""The ECS service scheduler, which runs every service's tasks as local processes."""
 
 from __future__ import annotations
 
@@ -24,18 +24,18 @@ from awsstage.ecs.uncertain import Uncertain
 TURN = 0.05
 """Real seconds between two passes over all services."""
 LAST_GRACE = 4.0
-"""Real seconds that all tasks have to end when the stage does."""
+"""Real seconds to wait for each task to stop when the simulator shuts down."""
 
 
 class Scheduler:
-    """Starts, watches, replaces and stops tasks. Clusters and task definitions are moto's.
+    """Starts, monitors, replaces and stops tasks. moto stores the clusters and task definitions.
 
-    ``lacking``: zones and capacity providers (``us-east-1a``, ``FARGATE_SPOT``) where no task
-    starts, because AWS has no capacity there. Put names in and take them out.
-    ``deployments``: those that ECS itself makes.
-    ``stage_variables``: tasks get ``AWSSTAGE_TASK_ADDRESS`` and the like, which AWS does not give.
-    Set it to ``False``, and tasks that start from then on must do with what Fargate offers.
-    ``least_start_seconds``: real seconds that no task starts sooner than, whatever the speed.
+    ``lacking``: the zones and capacity providers (``us-east-1a``, ``FARGATE_SPOT``) that have no
+    capacity for new tasks. Callers may add and remove names.
+    ``deployments``: the deployments of the ECS controller.
+    ``stage_variables``: whether new tasks get ``AWSSTAGE_TASK_ADDRESS`` and the other variables
+    that don't exist on AWS.
+    ``least_start_seconds``: the minimum real time that a task takes to start, at any speed.
     """
 
     def __init__(self, world: World) -> None:
@@ -59,11 +59,11 @@ class Scheduler:
 
     @property
     def uncertain(self) -> Uncertain:
-        """How ECS behaves where that is not documented."""
+        """The settings for ECS behaviour that AWS doesn't document."""
         return self.deployments.uncertain
 
     def start(self) -> None:
-        """Start to manage the services."""
+        """Start the task metadata server and the scheduler's thread."""
         self.agent.start()
         self._thread = threading.Thread(target=self._run, name="ecs", daemon=True)
         self._thread.start()
@@ -90,34 +90,34 @@ class Scheduler:
         return self.cloud_map.resolve(name)
 
     def instances_path(self, service: str) -> Path:
-        """The file that tells the service's tasks of each other (see :class:`Instances`)."""
+        """Return the path of the file that lists the service's running tasks."""
         return self._instances_of(service).path
 
     def tasks(self) -> list[TaskRecord]:
-        """All tasks of all services, the stopped ones as long as they are remembered."""
+        """Return every service's tasks, including recently stopped ones."""
         return [task for service in self.services() for task in service.tasks()]
 
     def task_at(self, address: str) -> str:
-        """ARN of the task that runs at this address. Raises ``LookupError``."""
+        """Return the ARN of the task that's running at this address. Raises ``LookupError``."""
         for task in self.tasks():
             if task.address == address and task.pid is not None:
                 return task.arn
         raise LookupError(f"no task is running at {address}")
 
     def next(self) -> int:
-        """The number of the next task ever started, from 0."""
+        """Allocate the next task number, starting from 0. The number determines the IP address."""
         with self._lock:
             self._started += 1
             return self._started - 1
 
     @contextlib.contextmanager
     def paused(self) -> Iterator[None]:
-        """A service that is made inside is not taken up before the end."""
+        """Keep the scheduler from picking up a new service until the ``with`` block ends."""
         with self._lock:
             yield
 
     def services(self) -> list[Service]:
-        """The services that moto knows and this engine moves; new ones are taken up here."""
+        """Return all services, after picking up any new ones from moto."""
         from moto.ecs.models import ecs_backends
 
         with self._lock:
@@ -129,15 +129,15 @@ class Scheduler:
             return list(self._services.values())
 
     def service(self, cluster: str, name: str) -> Service:
-        """By name or ARN. Raises ``ServiceNotFoundException``."""
+        """Return a service by name or ARN. Raises ``ServiceNotFoundException``."""
         for service in reversed(self.services()):  # a deleted one may have had the name
-            named = service.name == name.rpartition("/")[2]
-            if named and service.cluster == cluster.rpartition("/")[2]:
+            name_matches = service.name == name.rpartition("/")[2]
+            if name_matches and service.cluster == cluster.rpartition("/")[2]:
                 return service
         raise ECSException("ServiceNotFoundException", "Service not found.")
 
     def find_task(self, cluster: str, name: str) -> TaskRecord | None:
-        """By id or ARN."""
+        """Return the cluster's task with this ID or ARN, if any."""
         for service in self.services():
             if service.cluster == cluster.rpartition("/")[2]:
                 for task in service.tasks():
@@ -147,13 +147,14 @@ class Scheduler:
         return next((task for task in standalone if task.id == name.rpartition("/")[2]), None)
 
     def blocked(self, task: TaskRecord) -> str:
-        """Why the task's service refuses to protect it; empty: it does not."""
+        """Return why the task can't be protected, or an empty string if it can."""
         for service in self.services():
             if task in service.tasks():
                 return service.blocked(task)
         return "The task belongs to no service."
 
     def _instances_of(self, service: str) -> Instances:
+        """Return the file that lists the service's tasks. The first service gets the short name."""
         with self._lock:
             if service not in self._instances:
                 name = f"instances-{service}.json" if self._instances else "instances.json"
@@ -161,25 +162,28 @@ class Scheduler:
             return self._instances[service]
 
     def _run(self) -> None:
+        """Reconcile every service repeatedly, until the scheduler stops."""
         while not self._stop.wait(TURN):
             for service in self._refresh():
                 try:
                     service.reconcile()
-                except Exception as error:  # noqa: BLE001 # one broken pass must not end them all
+                except Exception as error:  # noqa: BLE001 # a failed pass mustn't stop the loop
                     if not self._stop.is_set() and not self.world.stopping.is_set():
                         self._broke(f"service {service.name}", error)
 
     def _refresh(self) -> list[Service]:
+        """Apply changes to Cloud Map and container instances, and return the services to
+        reconcile."""
         try:
-            self.cloud_map.publish()  # of namespaces and instances that came by the API
+            self.cloud_map.publish()  # picks up namespaces and instances created through the API
             self.hosts.drain(self.tasks, spares_protected=self.uncertain.protects_draining)
             return self.services()
         except Exception as error:  # noqa: BLE001 # as above: reported, and retried in the next pass
             self._broke("services", error)
             return []
 
-    def _broke(self, what: str, error: Exception) -> None:
-        said = f"ECS, {what}: {type(error).__name__}: {error}"
-        if said != self._said:  # not twenty times a second
-            self._said = said
-            self.world.events.say("error", said)
+    def _broke(self, subject: str, error: Exception) -> None:
+        message = f"ECS, {subject}: {type(error).__name__}: {error}"
+        if message != self._said:  # or it would repeat twenty times a second
+            self._said = message
+            self.world.events.say("error", message)

@@ -1,4 +1,4 @@
-"""What ECS reports about a service: in the events that DescribeServices lists, and to EventBridge.
+"""Records the service events that DescribeServices lists, and sends service actions to EventBridge.
 
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/service-event-messages-list.html
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/ecs_service_events.html
@@ -23,83 +23,92 @@ NO_CAPACITY = (
 
 
 class ServiceEvents:
-    """Those of one service, the newest 100. ``record``: moto's."""
+    """One service's latest events. ``record`` is moto's service, and ``task_set`` is always an
+    ID."""
 
     def __init__(self, world: World, record: Any) -> None:
         self._world = world
         self._record = record
         self._events: list[dict[str, Any]] = []
-        self._standing: dict[str, str] = {}
+        self._last_text_by_topic: dict[str, str] = {}
 
     def all(self) -> list[dict[str, Any]]:
-        """As DescribeServices answers them, the newest first."""
+        """Return the events for DescribeServices, newest first."""
         return list(self._events)
 
     def tell(self, text: str, name: str = "", kind: str = "INFO", **detail: Any) -> None:
-        """Add one. ``name``: of the service action that EventBridge hears of, if it does."""
+        """Add an event. If it has a ``name``, also send it to EventBridge as a service action."""
         self._events.insert(0, {"id": str(uuid.uuid4()), "createdAt": now(), "message": text})
         del self._events[MOST_EVENTS:]
         if name:
-            told = {
+            event_detail = {
                 "eventType": kind,
                 "eventName": name,
                 "clusterArn": self._record.cluster_arn,
                 "createdAt": iso(now()),
                 **detail,
             }
-            emit(self._world, "aws.ecs", "ECS Service Action", told, [self._record.arn])
+            emit(self._world, "aws.ecs", "ECS Service Action", event_detail, [self._record.arn])
 
-    def stands(self, about: str, text: str, *action: str, **detail: Any) -> None:
-        """How ``about`` stands now: reported once, until it has changed. Empty: nothing to
-        report."""
-        if self._standing.get(about, "") != text:
-            self._standing[about] = text
+    def stands(self, topic: str, text: str, *action: str, **detail: Any) -> None:
+        """Add an event about an ongoing condition, unless it repeats the last text for ``topic``.
+
+        An empty ``text`` means that the condition has ended, and adds no event. ``action`` is the
+        name and kind to pass to :meth:`add_event`.
+        """
+        if self._last_text_by_topic.get(topic, "") != text:
+            self._last_text_by_topic[topic] = text
             if text:
                 self.tell(text, *action, **detail)
 
     def started(self, task_set: str, task: TaskRecord, *, rebalancing: bool) -> None:
-        """A task starts."""
-        due = f" in {task.place.zone} to AZ Rebalance" if rebalancing else ""
-        text = f"{self._of(task_set)} has started 1 tasks{due}: {_listed([task])}."
+        """Report that the scheduler has started a task."""
+        suffix = f" in {task.place.zone} to AZ Rebalance" if rebalancing else ""
+        text = f"{self._format_subject(task_set)} has started 1 tasks{suffix}: {_format_tasks([task])}."
         self.tell(text, "TASKS_STARTED" if rebalancing else "")
 
     def stopped(self, task_set: str, tasks: Sequence[TaskRecord], *, rebalancing: bool) -> None:
-        """The scheduler ends these, which run."""
-        due = f" in {tasks[0].place.zone} due to AZ rebalancing" if rebalancing else ""
+        """Report that the scheduler is stopping these tasks."""
+        suffix = f" in {tasks[0].place.zone} due to AZ rebalancing" if rebalancing else ""
         count = f"{len(tasks)} running tasks"
-        text = f"{self._of(task_set)} has stopped {count}{due}: {_listed(tasks)}."
+        text = (
+            f"{self._format_subject(task_set)} has stopped {count}{suffix}: {_format_tasks(tasks)}."
+        )
         self.tell(text, "TASKS_STOPPED")
 
     def held(self, task_set: str, protected: int) -> None:
-        """So many protected tasks keep a scale-in from ending all it should; 0: none does."""
+        """Report once that this many protected tasks block a scale-in. Pass 0 when none does."""
         text = (
-            f"{self._of()} was unable to reach steady state because (taskSet {task_set}) was unable"
+            f"{self._format_subject()} was unable to reach steady state because (taskSet {task_set}) was unable"
             f" to scale in due to (reason {protected} tasks under protection)"
         )
         name = "TASKSET_SCALE_IN_FAILURE_BY_TASK_PROTECTION"
         self.stands(f"protected {task_set}", text if protected else "", name)
 
     def blocked(self, is_blocked: bool) -> None:
-        """Whether the two percentages leave a rolling deployment no step."""
+        """Report once that the task limits keep a rolling deployment from making progress."""
         text = (
-            f"{self._of()} was unable to stop or start tasks during a deployment because of the"
+            f"{self._format_subject()} was unable to stop or start tasks during a deployment because of the"
             " service deployment configuration. Update the minimumHealthyPercent or maximumPercent"
             " value and try again."
         )
         self.stands("blocked", text if is_blocked else "")
 
     def steady(self, task_set: str, is_steady: bool) -> None:
-        """Whether a task set is; empty: the whole service."""
+        """Report once that a task set, or the service if ``task_set`` is empty, has become
+        steady."""
         if task_set and not self._has_task_sets:
             return
-        text = f"{self._of(task_set)} has reached a steady state." if is_steady else ""
+        text = f"{self._format_subject(task_set)} has reached a steady state." if is_steady else ""
         name = "TASKSET_STEADY_STATE" if task_set else "SERVICE_STEADY_STATE"
         self.stands(f"steady {task_set}", text, name)
 
     def placed(self, task_set: str, provider: str, *, is_placed: bool) -> None:
-        """Whether there was capacity for one more task."""
+        """Report once that there's no capacity for a task. A successful placement resets this."""
         text = (
-            "" if is_placed else f"{self._of()} was unable to place a task. Reason: {NO_CAPACITY}"
+            ""
+            if is_placed
+            else f"{self._format_subject()} was unable to place a task. Reason: {NO_CAPACITY}"
         )
         detail: dict[str, Any] = {"reason": "RESOURCE:FARGATE"}
         if provider:
@@ -109,23 +118,24 @@ class ServiceEvents:
         self.stands(f"placed {task_set}", "" if is_placed else text, name, "ERROR", **detail)
 
     def impaired(self, task_set: str, is_impaired: bool) -> None:
-        """Whether tasks fail to start again and again."""
-        text = f"{self._of()} is unable to consistently start tasks successfully."
+        """Report once that tasks repeatedly fail to start."""
+        text = f"{self._format_subject()} is unable to consistently start tasks successfully."
         name = "SERVICE_TASK_START_IMPAIRED"
         self.stands(f"impaired {task_set}", text if is_impaired else "", name, "WARN")
 
     def deleted(self, task_set: str) -> None:
-        """A task set is gone."""
-        self.tell(f"{self._of(task_set)} has been deleted.")
+        """Report that a task set has been deleted."""
+        self.tell(f"{self._format_subject(task_set)} has been deleted.")
 
     @property
     def _has_task_sets(self) -> bool:
+        """Whether the API shows the service's task sets, which the ECS controller doesn't."""
         return bool(self._record.deployment_controller["type"] != "ECS")
 
-    def _of(self, task_set: str = "") -> str:
-        which = f", taskSet {task_set}" if task_set and self._has_task_sets else ""
-        return f"(service {self._record.name}{which})"
+    def _format_subject(self, task_set: str = "") -> str:
+        suffix = f", taskSet {task_set}" if task_set and self._has_task_sets else ""
+        return f"(service {self._record.name}{suffix})"
 
 
-def _listed(tasks: Sequence[TaskRecord]) -> str:
+def _format_tasks(tasks: Sequence[TaskRecord]) -> str:
     return " ".join(f"(task {task.id})" for task in tasks)

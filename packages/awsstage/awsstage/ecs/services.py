@@ -1,5 +1,9 @@
-"""One ECS service: its task sets and their tasks. Under the ECS controller the API calls them
-deployments."""
+"""Simulates one ECS service, with its task sets and their tasks.
+
+Every service has task sets here. Under the ECS controller, the API calls them *deployments*. A
+*place* is a subnet with its zone. A task is *wanted* while its desired status is RUNNING, and
+*leaving* when it's due to be replaced. ``uncertain`` selects behaviour that AWS doesn't document.
+"""
 
 from __future__ import annotations
 
@@ -36,28 +40,29 @@ from awsstage.ecs.tasks.record import (
 from awsstage.ecs.uncertain import Uncertain
 
 REMEMBERED_SECONDS = 3600.0
+"""The simulated time for which a stopped task can still be described."""
 LEAST_REMEMBERED = 60.0
-"""A stopped task stays describable for an hour; in real seconds at least for so many."""
 
 MOST_PERCENT = 200.0
 MOST_DEPLOYMENTS = 5
 
 
 class Fargate(Host, Protocol):
-    """What tasks run on. ``lacking``: zones and capacity providers without capacity for more."""
+    """The scheduler's resources that a service needs to run tasks on Fargate or EC2. ``lacking``
+    holds the zones and capacity providers that have no capacity for new tasks."""
 
     lacking: set[str]
     hosts: Hosts
 
     @property
     def uncertain(self) -> Uncertain:
-        """How ECS behaves where that is not documented."""
+        """The settings for ECS behaviour that AWS doesn't document."""
 
     def next(self) -> int:
-        """The number of the next task ever started: 0, 1, 2, …"""
+        """Allocate the next task number, starting from 0."""
 
     def tasks(self) -> list[TaskRecord]:
-        """Those of all services."""
+        """Return every service's tasks."""
 
 
 class Deployment(Protocol):
@@ -65,20 +70,25 @@ class Deployment(Protocol):
 
     @property
     def arn(self) -> str:
-        """Its name."""
+        """The service deployment's ARN."""
 
     @property
     def active(self) -> bool:
-        """It has not ended."""
+        """Whether the deployment has yet to reach a final status."""
 
 
 class Service:
-    """``record`` is moto's: it keeps name, desired count, task definition, network and the like;
-    everything that moves is here. ``deployment``: the newest that ECS itself has made of it.
-    ``lock``: held by a pass of the rolling scheduler, and by whoever changes what it works
-    towards; taken before any lock of a deployment."""
+    """The runtime state of a service.
 
-    def __init__(self, world: World, record: Any, instances: Instances, fargate: Fargate) -> None:
+    ``record``: moto's record, with the name, desired count, task definition, network and so on.
+    ``record.kept`` holds further request parameters, under their API names.
+    ``deployment``: the latest deployment by the ECS controller.
+    ``started``: the number of tasks started so far.
+    ``lock``: held during a rolling scheduler pass, and while changing the state that the scheduler
+    works towards. Acquire it before any of a deployment's locks.
+    """
+
+    def __init__(self, world: World, record: Any, instances: Instances, platform: Fargate) -> None:
         self.record = record
         self.instances = instances
         self.task_sets: list[TaskSet] = []
@@ -88,7 +98,7 @@ class Service:
         self.started = 0
         self.initial_count = self._last_desired = self.desired
         self._world = world
-        self._fargate = fargate
+        self._fargate = platform
         self._ended: list[TaskLife] = []
         self._registering = threading.Lock()
         self.events = ServiceEvents(world, record)
@@ -116,18 +126,19 @@ class Service:
 
     @property
     def has_task_sets(self) -> bool:
-        """Another than ECS itself deploys it."""
+        """Whether a controller other than ECS deploys the service, so the API shows its task
+        sets."""
         return bool(self.record.deployment_controller["type"] != "ECS")
 
     @property
     def rolls(self) -> bool:
-        """ECS itself deploys it, task by task."""
-        chosen = strategy(self.record.kept["deploymentConfiguration"])
-        return not self.has_task_sets and chosen == ROLLING
+        """Whether the service uses the ECS controller with the ROLLING strategy."""
+        strategy_name = strategy(self.record.kept["deploymentConfiguration"])
+        return not self.has_task_sets and strategy_name == ROLLING
 
     @property
     def desired(self) -> int:
-        """The desired count; none when it was deleted."""
+        """The desired count, or 0 once the service is deleted."""
         return int(self.record.desired_count) if self.record.status == "ACTIVE" else 0
 
     @property
@@ -137,7 +148,8 @@ class Service:
         return float(configuration.get("maximumPercent") or MOST_PERCENT)
 
     def launch(self) -> dict[str, Any]:
-        """How the service's tasks are launched, in the API's words."""
+        """Return the API's launch type or capacity provider fields, and Fargate's platform
+        version."""
         if self.record.launch.get("launchType") == EC2:
             return dict(self.record.launch)
         return {**self.record.launch, "platformVersion": self.record.platform_version or "1.4.0"}
@@ -153,14 +165,14 @@ class Service:
         external_id: str = "",
         started_by: str = "",
     ) -> TaskSet:
-        """Add one; its tasks start in the next pass. Raises ``InvalidParameterException`` without a
-        subnet, or if a load balancer names a port that its container does not map."""
-        identity = new_id()
+        """Add a task set, whose tasks start in the next pass. Raises ``InvalidParameterException``
+        if ``awsvpc`` mode has no subnet, or a load balancer uses an unmapped container port."""
+        task_set_id = new_id()
         places = placement.places(self._world, network or {})
-        described = self._world.client("ecs").describe_task_definition(
+        response = self._world.client("ecs").describe_task_definition(
             taskDefinition=task_definition
         )
-        mode = mode_of(described["taskDefinition"]) if launch.get("launchType") == EC2 else AWSVPC
+        mode = mode_of(response["taskDefinition"]) if launch.get("launchType") == EC2 else AWSVPC
         if mode == AWSVPC and not places:
             raise ECSException(
                 "InvalidParameterException",
@@ -168,14 +180,14 @@ class Service:
             )
         if mode != AWSVPC and (balancers or self.record.service_registries):
             raise NotStaged(f"load balancers and SRV records with the network mode {mode}")
-        _check_containers(described["taskDefinition"], balancers)
+        _validate_balancer_ports(response["taskDefinition"], balancers)
         task_set = TaskSet(
             world=self._world,
-            arn=f"arn:aws:ecs:{REGION}:{ACCOUNT}:task-set/{self.cluster}/{self.name}/{identity}",
-            id=identity,
+            arn=f"arn:aws:ecs:{REGION}:{ACCOUNT}:task-set/{self.cluster}/{self.name}/{task_set_id}",
+            id=task_set_id,
             service_arn=self.record.arn,
             cluster_arn=self.record.cluster_arn,
-            task_definition=described["taskDefinition"],
+            task_definition=response["taskDefinition"],
             balancers=list(balancers),
             network=network,
             launch=launch,
@@ -191,7 +203,7 @@ class Service:
         return task_set
 
     def task_set(self, name: str) -> TaskSet:
-        """By id or ARN. Raises ``TaskSetNotFoundException``."""
+        """Return a task set by ID or ARN. Raises ``TaskSetNotFoundException``."""
         for task_set in self.task_sets:
             if name in (task_set.arn, task_set.id):
                 return task_set
@@ -201,7 +213,8 @@ class Service:
         )
 
     def make_primary(self, name: str) -> TaskSet:
-        """What it serves with becomes the service's own."""
+        """Make a task set primary, and copy its task definition to the service. Its load balancers
+        are copied too, except under the ECS controller."""
         primary = self.task_set(name)
         for task_set in self.task_sets:
             if task_set.status == PRIMARY:
@@ -213,15 +226,18 @@ class Service:
         return primary
 
     def roll_to(self, task_set: TaskSet) -> None:
-        """Let the rolling scheduler replace all other tasks with this task set's. One that was
-        dropped comes back."""
+        """Make this task set primary, so that the rolling scheduler replaces all other tasks.
+
+        The previous primary is capped at its current size. A task set that has already been
+        dropped, as in a rollback, is added again.
+        """
         for other in self.task_sets:
             if other is not task_set and other.status == PRIMARY:
                 complete = other.rollout[0] == "COMPLETED"
                 other.cap = self._last_desired if complete else len(other.present())
                 other.superseded = other.rollout[0] == "IN_PROGRESS"
         if not any(other is task_set for other in self.task_sets):
-            task_set.lives = []  # they are among the ended ones
+            task_set.lives = []  # they moved to ``_ended`` when the task set was dropped
             self.task_sets.append(task_set)
         task_set.rolls, task_set.cap, task_set.superseded = True, None, False
         task_set.scale_to(100)
@@ -234,36 +250,39 @@ class Service:
         return self.rolls and len(self.task_sets) >= MOST_DEPLOYMENTS
 
     def blocked(self, task: TaskRecord) -> str:
-        """Why protecting the task fails with ``DEPLOYMENT_BLOCKED``; empty: it does not."""
+        """Return why protecting the task fails with ``DEPLOYMENT_BLOCKED``, or an empty string."""
         if (count := self._protected()) + (not task.protected) > self.desired:
             return (
                 f"{count} tasks of the service are protected, its desired count is {self.desired}."
             )
-        outdated = any(one.status != PRIMARY and task in one.tasks for one in list(self.task_sets))
+        outdated = any(
+            task_set.status != PRIMARY and task in task_set.tasks
+            for task_set in list(self.task_sets)
+        )
         if outdated and self.rolls and not self._fargate.uncertain.protects_outdated:
             return "A deployment is waiting to replace the task."
         return ""
 
     def _protected(self) -> int:
-        """The tasks that count towards ``DEPLOYMENT_BLOCKED``."""
-        stopping = self.rolls and self._fargate.uncertain.counts_stopping
+        """Return how many protected tasks count towards ``DEPLOYMENT_BLOCKED``."""
+        counts_stopping = self.rolls and self._fargate.uncertain.counts_stopping
         return sum(
-            task.protected and (task.wanted or (stopping and task.last_status != STOPPED))
+            task.protected and (task.wanted or (counts_stopping and task.last_status != STOPPED))
             for task in self.tasks()
         )
 
     def lives(self) -> Iterator[TaskLife]:
-        """All its tasks, the stopped ones as long as they are remembered."""
+        """Yield the runner of each task, including recently stopped tasks."""
         yield from self._ended
         for task_set in list(self.task_sets):
             yield from list(task_set.lives)
 
     def tasks(self) -> list[TaskRecord]:
-        """The same, as records."""
+        """Return the service's tasks, including recently stopped ones."""
         return [life.task for life in self.lives()]
 
     def reconcile(self) -> None:
-        """One pass over every task set."""
+        """Run one scheduler pass, which starts and stops tasks. A deleted service is drained."""
         task_sets = list(self.task_sets)
         if self.rolls and self.record.status == "ACTIVE":
             self._roll()
@@ -276,6 +295,8 @@ class Service:
         self._conclude()
 
     def _roll(self) -> None:
+        """Refresh target health, then run the rolling scheduler while neither the deployment nor
+        task protection can change."""
         for task_set in list(self.task_sets):
             task_set.poll_targets()
         with self.lock, protection.CHANGING:
@@ -286,7 +307,8 @@ class Service:
                 self._conclude()
 
     def _conclude(self) -> None:
-        """Drop the task sets that are gone, and report a steady state."""
+        """Drop drained task sets, report a steady state, rebalance, and forget long-stopped
+        tasks."""
         self._last_desired = self.desired
         for task_set in list(self.task_sets):
             if task_set.gone:
@@ -294,7 +316,9 @@ class Service:
                 self.task_sets.remove(task_set)
                 if self.has_task_sets:
                     self.events.deleted(task_set.id)
-        steady = bool(self.task_sets) and all(s.stability == STEADY for s in self.task_sets)
+        steady = bool(self.task_sets) and all(
+            task_set.stability == STEADY for task_set in self.task_sets
+        )
         steady = steady and not (self.rolls and len(self.task_sets) > 1)
         self.events.steady("", steady)
         if steady and len(self.task_sets) == 1:
@@ -302,41 +326,42 @@ class Service:
         self._forget()
 
     def _rebalance(self, task_set: TaskSet) -> None:
-        """Not while it is deployed: then it has two task sets, or is not steady."""
+        """Rebalance the zones, if enabled. This isn't called during a deployment, because the
+        service then has two task sets or isn't steady."""
         places = self._open(task_set, "")
         if places and self.record.kept["availabilityZoneRebalancing"] == "ENABLED":
             self._balance.reconcile(task_set, places)
 
     def _open(self, task_set: TaskSet, provider: str) -> list[Place]:
-        """Where there is capacity for a task more."""
+        """Return the task set's places in which both the zone and ``provider`` have capacity."""
         lacking = self._fargate.lacking
-        return [p for p in task_set.places if not lacking & {p.zone, provider}]
+        return [place for place in task_set.places if not lacking & {place.zone, provider}]
 
     @property
     def over(self) -> bool:
-        """It was deleted, and nothing of it is left."""
+        """Whether the service has been deleted and has no task sets left."""
         return self.record.status != "ACTIVE" and not self.task_sets
 
     def describe(self) -> dict[str, Any]:
-        """The service as DescribeServices answers it."""
+        """Return the service's entry in a DescribeServices response."""
         with self.lock:
-            return _describe(self, self.events.all())
+            return _describe_service(self, self.events.all())
 
     def stopped(self, task_set: TaskSet, tasks: list[TaskRecord]) -> None:
-        """Report that the scheduler ends these."""
-        moved = tasks[0].stopped_reason.startswith(REASON)
-        self.events.stopped(task_set.id, tasks, rebalancing=moved)
+        """Report that the scheduler is stopping these tasks."""
+        is_rebalancing = tasks[0].stopped_reason.startswith(REASON)
+        self.events.stopped(task_set.id, tasks, rebalancing=is_rebalancing)
 
     def held(self, task_set: TaskSet, protected: int) -> None:
-        """Report it once, until it has changed."""
+        """Report once that this many protected tasks block a scale-in. Pass 0 when none does."""
         self.events.held(task_set.id, protected)
 
     def impaired(self, task_set: TaskSet, is_impaired: bool) -> None:
-        """Report it once, until they start again."""
+        """Report once that the task set's tasks repeatedly fail to start."""
         self.events.impaired(task_set.id, is_impaired)
 
     def spawn(self, task_set: TaskSet) -> TaskLife | None:
-        """Start one task, where the service has fewest; ``None`` where there is no capacity."""
+        """Start a task in the service's emptiest zone. Return ``None`` if there's no capacity."""
         on_ec2 = task_set.launch.get("launchType") == EC2
         task = self._on_instance(task_set) if on_ec2 else self._on_fargate(task_set)
         if task is None:
@@ -349,6 +374,11 @@ class Service:
         return life
 
     def _on_instance(self, task_set: TaskSet) -> TaskRecord | None:
+        """Return a new task's record on a container instance, or ``None`` if none has room.
+
+        Except in ``awsvpc`` mode, the task takes the instance's address and security groups. In
+        ``bridge`` mode, its container keeps the allocated address, behind the bridge.
+        """
         hosts, definition = self._fargate.hosts, task_set.task_definition
         instance = hosts.choose(self.record, definition, task_set.places, self._fargate.tasks())
         self.events.placed(task_set.id, "", is_placed=instance is not None)
@@ -362,19 +392,24 @@ class Service:
         return task
 
     def _on_fargate(self, task_set: TaskSet) -> TaskRecord | None:
+        """Return a new Fargate task's record, or ``None`` if there's no capacity."""
         strategy = task_set.launch.get("capacityProviderStrategy")
         staying = [task for task in self.tasks() if task.wanted and not task.leaving]
-        own = [task for task in staying if task.task_set == task_set.id]
-        provider = next_provider(strategy, own) if strategy else ""
+        same_task_set = [task for task in staying if task.task_set == task_set.id]
+        provider = next_provider(strategy, same_task_set) if strategy else ""
         places = self._open(task_set, provider)
         self.events.placed(task_set.id, provider, is_placed=bool(places))
         if not places:
             return None
-        if self.rolls:  # of equally full zones, one where this deployment has fewest
-            places.sort(key=lambda place: sum(task.place.zone == place.zone for task in own))
+        if (
+            self.rolls
+        ):  # break ties in favour of the zone with the fewest of this deployment's tasks
+            places.sort(
+                key=lambda place: sum(task.place.zone == place.zone for task in same_task_set)
+            )
         # Each capacity provider spreads its own tasks (developer guide, service rebalancing).
-        alike = [task for task in staying if task.provider == provider]
-        return self._record(task_set, provider, placement.emptiest(places, alike))
+        same_provider = [task for task in staying if task.provider == provider]
+        return self._record(task_set, provider, placement.emptiest(places, same_provider))
 
     def _record(self, task_set: TaskSet, provider: str, place: Place) -> TaskRecord:
         number = self._fargate.next()
@@ -397,25 +432,27 @@ class Service:
         )
 
     def _changed(self, task: TaskRecord) -> None:
+        """Update the instances file and Cloud Map. If the task's state differs from the one last
+        reported, also report it to EventBridge and the simulator's event log."""
         self.instances.write(other for other in self.tasks() if other.wanted or other.pid)
-        with self._registering:  # a task's two threads call, and the last must see the latest
+        with self._registering:  # the later of a task's two threads must see the latest state
             discovery.update(self._fargate.cloud_map, self.record.service_registries or [], task)
-        noticed = (task.last_status, task.desired_status, task.health)
-        if task.noticed != noticed:
-            task.noticed = noticed
+        event_state = (task.last_status, task.desired_status, task.health)
+        if task.noticed != event_state:
+            task.noticed = event_state
             if not self._world.stopping.is_set() and not _is_about_to_deactivate(task):
                 notices.notify(self._world, task)
-        told = (task.last_status, task.health)
-        if task.told != told:
-            task.told = told
+        log_state = (task.last_status, task.health)
+        if task.told != log_state:
+            task.told = log_state
             self._say(task)
 
     def _say(self, task: TaskRecord) -> None:
-        why = f": {task.stopped_reason}" if task.last_status == STOPPED else ""
+        reason = f": {task.stopped_reason}" if task.last_status == STOPPED else ""
         health = f", {task.health}" if task.last_status == RUNNING and task.wanted else ""
         self._world.events.say(
             "task",
-            f"task {task.number} of {self.name} ({task.address}): {task.last_status}{health}{why}",
+            f"task {task.number} of {self.name} ({task.address}): {task.last_status}{health}{reason}",
             task=task.arn,
             service=self.name,
             task_set=task.task_set,
@@ -427,21 +464,24 @@ class Service:
         )
 
     def _forget(self) -> None:
-        keep = max(LEAST_REMEMBERED, self._world.real(REMEMBERED_SECONDS))
+        retention_seconds = max(LEAST_REMEMBERED, self._world.real(REMEMBERED_SECONDS))
 
-        def remembered(life: TaskLife) -> bool:
+        def is_retained(life: TaskLife) -> bool:
             task = life.task
             if task.last_status != STOPPED:
                 return True
-            return time.time() - task.times["stoppedAt"].timestamp() < keep
+            return time.time() - task.times["stoppedAt"].timestamp() < retention_seconds
 
-        self._ended[:] = filter(remembered, self._ended)
+        self._ended[:] = filter(is_retained, self._ended)
         for task_set in self.task_sets:
-            task_set.lives[:] = filter(remembered, task_set.lives)
+            task_set.lives[:] = filter(is_retained, task_set.lives)
 
 
-def _check_containers(definition: Mapping[str, Any], balancers: list[Mapping[str, Any]]) -> None:
-    """Amazon ECS API Reference, LoadBalancer, ``containerPort``."""
+def _validate_balancer_ports(
+    definition: Mapping[str, Any], balancers: list[Mapping[str, Any]]
+) -> None:
+    """Reject a load balancer whose container port isn't in the task definition (Amazon ECS API
+    Reference, LoadBalancer, ``containerPort``)."""
     mapped = {
         (container["name"], mapping.get("containerPort"))
         for container in definition["containerDefinitions"]
@@ -457,20 +497,24 @@ def _check_containers(definition: Mapping[str, Any], balancers: list[Mapping[str
 
 
 def _is_about_to_deactivate(task: TaskRecord) -> bool:
-    """ECS reports this moment only for an interrupted Spot task."""
+    """Return whether the task has been told to stop but is still RUNNING, a state for which ECS
+    sends no event. An interrupted Spot task is excluded, because it does get that event."""
     return task.last_status == RUNNING and not task.wanted and task.stop_code != SPOT_INTERRUPTION
 
 
 # How DescribeServices returns a service.
 
 
-def _describe(service: Service, events: list[dict[str, Any]]) -> dict[str, Any]:
-    """``events``: the newest first."""
+def _describe_service(service: Service, events: list[dict[str, Any]]) -> dict[str, Any]:
+    """Return the service's entry in a DescribeServices response. ``events`` is newest first."""
     record = service.record
     task_sets = list(service.task_sets)
-    sets = [task_set.describe(service.desired) for task_set in task_sets]
+    descriptions = [task_set.describe(service.desired) for task_set in task_sets]
     if service.rolls:
-        sets = [each | _rollout(one) for each, one in zip(sets, task_sets, strict=True)]
+        descriptions = [
+            description | _describe_rollout(task_set)
+            for description, task_set in zip(descriptions, task_sets, strict=True)
+        ]
     return {
         "serviceArn": record.arn,
         "serviceName": service.name,
@@ -482,12 +526,16 @@ def _describe(service: Service, events: list[dict[str, Any]]) -> dict[str, Any]:
         if not service.task_sets or record.status == "ACTIVE"
         else "DRAINING",
         "desiredCount": service.desired,
-        "runningCount": sum(s["runningCount"] for s in sets),
-        "pendingCount": sum(s["pendingCount"] for s in sets),
+        "runningCount": sum(description["runningCount"] for description in descriptions),
+        "pendingCount": sum(description["pendingCount"] for description in descriptions),
         "taskDefinition": record.task_definition,
         "deploymentController": record.deployment_controller,
-        **({"deployments": []} if service.has_task_sets else _deployments(service, sets)),
-        "taskSets": sets if service.has_task_sets else [],
+        **(
+            {"deployments": []}
+            if service.has_task_sets
+            else _describe_deployments(service, descriptions)
+        ),
+        "taskSets": descriptions if service.has_task_sets else [],
         "events": events,
         **{name: value for name, value in record.kept.items() if value is not None},
         "networkConfiguration": record.network_configuration,
@@ -498,15 +546,17 @@ def _describe(service: Service, events: list[dict[str, Any]]) -> dict[str, Any]:
     }
 
 
-def _deployments(service: Service, sets: list[dict[str, Any]]) -> dict[str, Any]:
-    """What ECS's own controller shows: the newest revision first."""
+def _describe_deployments(service: Service, descriptions: list[dict[str, Any]]) -> dict[str, Any]:
+    """Return the fields that are specific to the ECS controller, given the task sets'
+    descriptions."""
     current = service.deployment
-    busy = current is not None and current.active
-    shown = sorted(
-        sets[::-1] if service.rolls else sets, key=lambda each: each["status"] != PRIMARY
+    is_deploying = current is not None and current.active
+    primary_first = sorted(
+        descriptions[::-1] if service.rolls else descriptions,
+        key=lambda description: description["status"] != PRIMARY,
     )
     return {
-        "deployments": [_deployment(each, busy) for each in shown],
+        "deployments": [_deployment(description, is_deploying) for description in primary_first],
         "currentServiceRevisions": [
             {
                 "arn": task_set.revision_arn,
@@ -520,19 +570,21 @@ def _deployments(service: Service, sets: list[dict[str, Any]]) -> dict[str, Any]
     }
 
 
-def _rollout(task_set: TaskSet) -> dict[str, Any]:
+def _describe_rollout(task_set: TaskSet) -> dict[str, Any]:
     state, reason = task_set.rollout
-    usual = f"ECS deployment {task_set.id} {state.lower().replace('_', ' ')}."
+    default_reason = f"ECS deployment {task_set.id} {state.lower().replace('_', ' ')}."
     return {
         "rolloutState": state,
-        "rolloutStateReason": reason or usual,
+        "rolloutStateReason": reason or default_reason,
         "failedTasks": task_set.failed_tasks(),
     }
 
 
-def _deployment(task_set: dict[str, Any], busy: bool) -> dict[str, Any]:
-    steady = task_set["stabilityStatus"] == STEADY and not busy
-    same = (
+def _deployment(task_set: dict[str, Any], is_deploying: bool) -> dict[str, Any]:
+    """Convert a task set's description to an entry of ``deployments``. If the description has its
+    own ``rolloutState``, that overrides the computed one."""
+    steady = task_set["stabilityStatus"] == STEADY and not is_deploying
+    copied_keys = (
         "id",
         "taskDefinition",
         "pendingCount",
@@ -550,7 +602,7 @@ def _deployment(task_set: dict[str, Any], busy: bool) -> dict[str, Any]:
     )
     return {
         "rolloutState": "COMPLETED" if steady else "IN_PROGRESS",
-        **{key: task_set[key] for key in same if key in task_set},
+        **{key: task_set[key] for key in copied_keys if key in task_set},
         "status": PRIMARY if task_set["status"] == PRIMARY else ACTIVE,
         "desiredCount": task_set["computedDesiredCount"],
     }
@@ -562,23 +614,23 @@ def _deployment(task_set: dict[str, Any], busy: bool) -> dict[str, Any]:
 
 
 REASON = "Availability-zone rebalancing initiated by"
-_PROTECTED = "TASKSET_SCALE_IN_FAILURE_BY_TASK_PROTECTION"
+_BLOCKED_BY_PROTECTION = "TASKSET_SCALE_IN_FAILURE_BY_TASK_PROTECTION"
 
 
 def crowd(places: Sequence[Place], tasks: Sequence[TaskRecord]) -> list[TaskRecord]:
-    """The tasks of the fullest zones, if another zone has at least two fewer; else none. Each
-    capacity provider's tasks are counted by themselves, because each is spread by itself."""
+    """Return the tasks in the fullest zones, if another zone has at least two fewer. Each capacity
+    provider's tasks are counted separately, because ECS spreads them separately."""
     for provider in sorted({task.provider for task in tasks}):
-        alike = [task for task in tasks if task.provider == provider]
-        zones = _count(places, alike)
-        most = max(zones.values())
-        if most - min(zones.values()) > 1:
-            return [task for task in alike if zones.get(task.place.zone) == most]
+        same_provider = [task for task in tasks if task.provider == provider]
+        zone_counts = _count_by_zone(places, same_provider)
+        max_count = max(zone_counts.values())
+        if max_count - min(zone_counts.values()) > 1:
+            return [task for task in same_provider if zone_counts.get(task.place.zone) == max_count]
     return []
 
 
 class Rebalancing:
-    """That of one service. ``busy``: a task is being moved."""
+    """Rebalances one service. ``busy`` is true while a task is being moved."""
 
     def __init__(self, service: str, events: ServiceEvents) -> None:
         self.busy = False
@@ -587,44 +639,50 @@ class Rebalancing:
         self._events = events
 
     def reconcile(self, task_set: TaskSet, places: Sequence[Place]) -> None:
-        """At a service that is steady: let one task leave where there are too many of them. ECS
-        replaces it like any that leaves, and the successor starts where there are fewest.
-        ``places``: those that take tasks."""
+        """Schedule one unprotected task in an overfull zone for replacement, and report progress.
+
+        The scheduler then starts the replacement in the emptiest zone. The service must be steady,
+        and ``places`` are those that have capacity.
+        """
         tasks = task_set.present()
-        if self._moved in tasks:  # it was protected meanwhile, and another one went
+        if self._moved in tasks:  # it was protected meanwhile, so another task was stopped
             self._moved.stay()
         self._moved = None
         crowded = crowd(places, tasks)
-        free = [task for task in crowded if not task.protected]
+        movable = [task for task in crowded if not task.protected]
         name = f"(service {self._service})"
-        blocked = (
+        blocked_message = (
             f"{name} was unable to AZ Rebalance because {task_set.id} was unable"
             f" to scale in due to (reason {len(crowded)} tasks under protection)"
         )
-        self._events.stands("rebalancing", blocked if crowded and not free else "", _PROTECTED)
-        if free and not self.busy:
-            spread = _spread(places, tasks)
-            told = f"is not AZ balanced with {spread}. AZ Rebalancing in progress."
-            self._events.tell(f"{name} {told}", "SERVICE_REBALANCING_STARTED")
+        self._events.stands(
+            "rebalancing",
+            blocked_message if crowded and not movable else "",
+            _BLOCKED_BY_PROTECTION,
+        )
+        if movable and not self.busy:
+            spread = _format_zone_counts(places, tasks)
+            message = f"is not AZ balanced with {spread}. AZ Rebalancing in progress."
+            self._events.tell(f"{name} {message}", "SERVICE_REBALANCING_STARTED")
         if self.busy and not crowded:
-            spread = _spread(places, tasks)
+            spread = _format_zone_counts(places, tasks)
             self._events.tell(
                 f"{name} is AZ balanced with {spread}.", "SERVICE_REBALANCING_COMPLETED"
             )
-        if self.busy and crowded and not free:
+        if self.busy and crowded and not movable:
             self._events.tell(f"{name} stopped AZ Rebalancing.", "SERVICE_REBALANCING_STOPPED")
-        self.busy = bool(free)
-        for task in placement.first_to_end(free, tasks, 1):
+        self.busy = bool(movable)
+        for task in placement.first_to_end(movable, tasks, 1):
             reason = f"{REASON} (deployment {task_set.id})"
             task.leave(time.monotonic(), reason, even_protected=False)
             self._moved = task
 
 
-def _count(places: Sequence[Place], tasks: Sequence[TaskRecord]) -> dict[str, int]:
-    taken = Counter(task.place.zone for task in tasks)
-    return {place.zone: taken[place.zone] for place in places}
+def _count_by_zone(places: Sequence[Place], tasks: Sequence[TaskRecord]) -> dict[str, int]:
+    counts = Counter(task.place.zone for task in tasks)
+    return {place.zone: counts[place.zone] for place in places}
 
 
-def _spread(places: Sequence[Place], tasks: Sequence[TaskRecord]) -> str:
-    zones = _count(places, tasks)
+def _format_zone_counts(places: Sequence[Place], tasks: Sequence[TaskRecord]) -> str:
+    zones = _count_by_zone(places, tasks)
     return ", ".join(f"{count} tasks in {zone}" for zone, count in zones.items())

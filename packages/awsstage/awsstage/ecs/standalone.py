@@ -19,14 +19,15 @@ from awsstage.ecs.tasks.record import TaskRecord
 if TYPE_CHECKING:
     from awsstage.ecs.scheduler import Scheduler
 
-_SUPPORTED = {
+_SUPPORTED_PARAMETERS = {
     *("clientToken", "cluster", "launchType", "networkConfiguration"),
     *("platformVersion", "startedBy", "tags", "taskDefinition"),
 }
 
 
 class StandaloneTasks:
-    """``lives``: every task that RunTask has started, oldest first."""
+    """Handles RunTask. ``lives`` holds the runner of every task that it has started, oldest
+    first."""
 
     def __init__(self, scheduler: Scheduler) -> None:
         self.lives: list[TaskLife] = []
@@ -43,7 +44,7 @@ class StandaloneTasks:
     def run(self, cluster_arn: str, request: Mapping[str, Any]) -> TaskRecord:
         """Start a task, or return the one that has the same client token (API reference, "Ensuring
         idempotency")."""
-        if unsupported := request.keys() - _SUPPORTED:
+        if unsupported := request.keys() - _SUPPORTED_PARAMETERS:
             raise NotStaged(f"RunTask with {', '.join(sorted(unsupported))}")
         if request.get("launchType") != "FARGATE":
             raise NotStaged("RunTask without the FARGATE launch type")
@@ -57,6 +58,7 @@ class StandaloneTasks:
         return task
 
     def _start(self, cluster_arn: str, request: Mapping[str, Any]) -> TaskRecord:
+        """Start a task in the request's first subnet."""
         world = self._world
         network = request.get("networkConfiguration") or {}
         places = placement.places(world, network)

@@ -1,4 +1,8 @@
-"""A task set: so many tasks of one task definition behind one target group, kept alive."""
+"""Keeps a task set at its desired size. Its tasks share a task definition and a target group.
+
+A task is *wanted* while its desired status is RUNNING, *leaving* when it's due to be replaced, and
+*proved* once it has started successfully. Durations are simulated time unless they say *real*.
+"""
 
 from __future__ import annotations
 
@@ -35,25 +39,26 @@ STABILIZING = "STABILIZING"
 
 FIRST_BACK_OFF = 10.0
 LONGEST_BACK_OFF = 27 * 60.0
-"""AWS's seconds between failing starts; doubled each time (service throttle logic)."""
+"""The delay after a failed start doubles each time, up to this limit (service throttle logic)."""
 LEAST_BACK_OFF = 0.2
 LEAST_GRACE = 10.0
-"""Real seconds after a task's start in which the load balancer's verdict on it does not count.
-A task that has never been healthy has :data:`REAL_START`: seven nodes that start at once, and
-compile their libraries, need more than ten."""
+"""How long failed load balancer health checks are ignored after a task starts. A task that has
+never been healthy gets :data:`REAL_START`, because seven nodes that start at once and compile their
+libraries need more than ten seconds."""
 WARM_UP = 40.0
-"""AWS's seconds until the rolling scheduler counts a task without any health check as healthy
-(API reference, ``minimumHealthyPercent``)."""
+"""How long a task without any health check must run before the rolling scheduler counts it as
+healthy (API reference, ``minimumHealthyPercent``)."""
 LEAST_WARM_UP = 1.0
 
 
 def back_off(failures: int) -> float:
-    """AWS's seconds from so many failed starts in a row, at least one, to the next."""
+    """Return the simulated seconds to wait after this many consecutive failed starts (at least
+    1)."""
     return min(LONGEST_BACK_OFF, FIRST_BACK_OFF * 2 ** (failures - 1))
 
 
 def new_id() -> str:
-    """``ecs-svc/`` and 19 digits."""
+    """Return ``ecs-svc/`` followed by 19 random digits."""
     return f"ecs-svc/{uuid.uuid4().int % 10**19:019d}"
 
 
@@ -61,19 +66,19 @@ class Owner(Protocol):
     """The service that a task set belongs to."""
 
     def spawn(self, task_set: TaskSet) -> TaskLife | None:
-        """Make and start one task; ``None`` where there is no capacity for it."""
+        """Start one task. Return ``None`` if there's no capacity."""
 
     def tasks(self) -> list[TaskRecord]:
-        """Those of all its task sets."""
+        """Return the tasks of all the service's task sets."""
 
     def stopped(self, task_set: TaskSet, tasks: list[TaskRecord]) -> None:
-        """ECS's scheduler is ending these."""
+        """Report that the scheduler is stopping these tasks."""
 
     def held(self, task_set: TaskSet, protected: int) -> None:
-        """So many protected tasks keep a scale-in from ending all it should; 0: none does."""
+        """Report that this many protected tasks block a scale-in. Pass 0 when none does."""
 
     def impaired(self, task_set: TaskSet, is_impaired: bool) -> None:
-        """Whether its tasks fail to start again and again."""
+        """Report whether the task set's tasks repeatedly fail to start."""
 
     @property
     def most_percent(self) -> float:
@@ -82,15 +87,20 @@ class Owner(Protocol):
 
 @dataclass
 class TaskSet:
-    """``scale``: percent of the service's desired count. ``grace``: AWS's seconds in which the load
-    balancer's verdict does not end a task. ``places``: where its tasks may run.
-    ``of_codedeploy``: it was made before ECS took the service over from CodeDeploy.
+    """A task set or, under the ECS controller, one of a service's ``deployments``.
 
-    Under the rolling scheduler, which sets ``rolls``: ``rollout`` is its ``rolloutState`` and the
-    reason. ``cap``: the desired count of one that is being replaced. ``launches``: it may start
-    tasks. ``superseded``: another deployment began before it had completed.
+    ``scale``: its size, as a percentage of the service's desired count.
+    ``grace``: the load balancer health check grace period, in seconds.
+    ``places``: the subnets in which its tasks may run.
+    ``of_codedeploy``: whether it was created before ECS took the service over from CodeDeploy.
+    ``digests``: by container, the digest that the first task pulled (ECS controller only).
+    ``rolls``: whether the rolling scheduler manages it. That scheduler uses these fields:
 
-    ``digests``: container → what its first task has pulled, under ECS's own controller."""
+    ``rollout``: the ``rolloutState`` and its reason.
+    ``cap``: the limit on its desired count while it's being replaced.
+    ``launches``: whether it may start tasks.
+    ``superseded``: whether another deployment began before this one had completed.
+    """
 
     world: World
     arn: str
@@ -120,51 +130,55 @@ class TaskSet:
     stability_at: datetime = field(default_factory=now)
     lives: list[TaskLife] = field(default_factory=list)
     digests: dict[str, str] = field(default_factory=dict)
-    _failures: int = 0
+    _consecutive_failures: int = 0
     _attempt: int = 0
-    _attempts: dict[str, int] = field(default_factory=dict)
-    _not_before: float = 0.0
+    _attempt_by_task: dict[str, int] = field(default_factory=dict)
+    """For each task that's still starting, by ARN, the value of ``_attempt`` when it was
+    launched."""
+    _back_off_until: float = 0.0
     _looked: float = 0.0
-    _well: set[str] = field(default_factory=set)
+    """The monotonic time of the last target health poll."""
+    _healthy_addresses: set[str] = field(default_factory=set)
     _start_limits: dict[str, Limit] = field(default_factory=dict)
-    _once_well: set[str] = field(default_factory=set)
-    _unhealthy_in: dict[str, str] = field(default_factory=dict)
-    _forced: bool = False
+    _ever_healthy_addresses: set[str] = field(default_factory=set)
+    _unhealthy_group_by_task: dict[str, str] = field(default_factory=dict)
+    _ignores_protection: bool = False
 
     @property
     def tasks(self) -> list[TaskRecord]:
-        """All its tasks, the stopped ones as long as they are remembered."""
+        """The task set's tasks, including recently stopped ones."""
         return [life.task for life in self.lives]
 
     def desired(self, service_desired: int) -> int:
-        """``computedDesiredCount``: rounded up, as documented."""
+        """Return the ``computedDesiredCount``, which is rounded up, as AWS documents."""
         if self.status == DRAINING:
             return 0
         share = math.ceil(service_desired * self.scale / 100)
         return share if self.cap is None else min(share, self.cap)
 
     def present(self) -> list[TaskRecord]:
-        """Those that run or are on their way up."""
+        """Return the starting and running tasks that haven't been told to stop."""
         return [task for task in self.tasks if task.wanted]
 
     def running(self) -> int:
-        """Tasks that run, those that are to end as well."""
+        """Count the RUNNING tasks, including those that have been told to stop."""
         return sum(1 for task in self.tasks if task.last_status == RUNNING)
 
     def settled(self, service_desired: int) -> bool:
-        """It has what it should have, and all of it is well."""
+        """Return whether exactly the desired number of tasks are running, and all are healthy."""
         return self.stability == STEADY and self.running() == self.desired(service_desired)
 
     def pending(self) -> int:
-        """Tasks on their way up."""
+        """Count the tasks that are still starting."""
         return sum(1 for task in self.present() if task.last_status != RUNNING)
 
     def healthy(self) -> int:
-        """Tasks that pass all their health checks."""
+        """Count the tasks that pass all their health checks."""
         return sum(map(self.is_healthy, self.tasks))
 
     def failed_tasks(self, *, resets: bool = True) -> int:
-        """Tasks that failed to start. ``resets``: since the last one that became healthy."""
+        """Count the tasks that failed to start. With ``resets``, count only those launched after
+        the last task that became healthy."""
         count = 0
         for task in self.tasks:
             if task.failed:
@@ -180,141 +194,151 @@ class TaskSet:
 
     @property
     def revision_arn(self) -> str:
-        """The service revision that its tasks are, where ECS itself deploys the service."""
+        """The ARN of the corresponding service revision, under the ECS controller."""
         number = self.id.rpartition("/")[2]
         return f"{self.service_arn.replace(':service/', ':service-revision/')}/{number}"
 
     @property
     def gone(self) -> bool:
-        """It was deleted, and none of its tasks is left."""
-        return self.status == DRAINING and all(t.last_status == STOPPED for t in self.tasks)
+        """Whether the task set has been deleted and all its tasks have stopped."""
+        return self.status == DRAINING and all(task.last_status == STOPPED for task in self.tasks)
 
     def scale_to(self, percent: float, *, even_protected: bool = False) -> None:
-        """Have so many per cent of the service's tasks from now on."""
-        self.scale, self._forced, self.stability = percent, even_protected, STABILIZING
+        """Set the size to a percentage of the service's desired count. With ``even_protected``, a
+        scale-in also stops protected tasks."""
+        self.scale, self._ignores_protection, self.stability = percent, even_protected, STABILIZING
 
     def drain(self, *, even_protected: bool = False) -> None:
-        """Stop its tasks and forget it; protected ones when their protection ends."""
+        """Mark the task set as deleted, so that its tasks are stopped. Protected tasks run until
+        their protection ends, unless ``even_protected`` is set."""
         self.status = DRAINING
-        self._forced = even_protected
+        self._ignores_protection = even_protected
 
     def reconcile(self, service_desired: int) -> None:
-        """One pass: replace what ended, stop what is ill or too much, note whether it is steady."""
-        self._stop_ill()
+        """Run one scheduler pass: stop unhealthy and surplus tasks, start missing ones, replace
+        leaving ones, and update the stability status."""
+        self._stop_unhealthy()
         desired = self.desired(service_desired)
         wanted = self.present()
-        self.note_failed_starts()  # of all that are not in ``wanted`` any more
+        self.note_failed_starts()  # afterwards, to cover every task missing from ``wanted``
         leaving = [task for task in wanted if task.leaving]
-        room = math.floor(desired * self.owner.most_percent / 100) - desired
-        missing = desired + min(len(leaving), room) - len(wanted)
+        max_surge = math.floor(desired * self.owner.most_percent / 100) - desired
+        missing = desired + min(len(leaving), max_surge) - len(wanted)
         self.start(missing)
         self._scale_in(wanted, max(0, -missing))
-        self._let_go(leaving, sum(map(self.is_healthy, wanted)) - desired + (room < 1))
+        self._stop_leaving(leaving, sum(map(self.is_healthy, wanted)) - desired + (max_surge < 1))
         self.note_stability(desired)
 
     def start(self, count: int) -> None:
-        """Start so many tasks, unless failed starts call for a pause or capacity is lacking."""
-        for _ in range(count if time.monotonic() >= self._not_before else 0):
+        """Start up to ``count`` tasks, unless a back-off is in effect or there's no capacity."""
+        for _ in range(count if time.monotonic() >= self._back_off_until else 0):
             if (life := self.owner.spawn(self)) is None:
                 break
             self.lives.append(life)
-            self._attempts[life.task.arn] = self._attempt
+            self._attempt_by_task[life.task.arn] = self._attempt
 
-    def _let_go(self, leaving: list[TaskRecord], count: int) -> None:
-        """End so many of the tasks that are replaced: their successors are there, or
+    def _stop_leaving(self, leaving: list[TaskRecord], count: int) -> None:
+        """Stop up to ``count`` leaving tasks, because their replacements are healthy or
         ``maximumPercent`` leaves no room for one (developer guide, task maintenance)."""
-        gone = [task for task in leaving[: max(0, count)] if task.end(task.leaving, SCHEDULER)]
-        if gone:
-            self.owner.stopped(self, gone)
+        stopped = [task for task in leaving[: max(0, count)] if task.end(task.leaving, SCHEDULER)]
+        if stopped:
+            self.owner.stopped(self, stopped)
 
     def _scale_in(self, wanted: list[TaskRecord], surplus: int) -> None:
-        """Protected tasks stay, and are too many until their protection ends."""
-        may_end = [task for task in wanted if self._forced or not task.protected]
+        """Stop up to ``surplus`` tasks, and report any protected tasks that prevent that."""
+        stoppable = [task for task in wanted if self._ignores_protection or not task.protected]
         peers = [task for task in self.owner.tasks() if task.wanted] if surplus else []
-        chosen = placement.first_to_end(may_end, peers, surplus)
-        ended = [task for task in chosen if task.end(self.scaling_reason, SCHEDULER)]
-        if ended:
-            self.owner.stopped(self, ended)
-        self.owner.held(self, len(wanted) - len(may_end) if len(chosen) < surplus else 0)
+        chosen = placement.first_to_end(stoppable, peers, surplus)
+        stopped = [task for task in chosen if task.end(self.scaling_reason, SCHEDULER)]
+        if stopped:
+            self.owner.stopped(self, stopped)
+        self.owner.held(self, len(wanted) - len(stoppable) if len(chosen) < surplus else 0)
 
-    def _stop_ill(self) -> None:
+    def _stop_unhealthy(self) -> None:
         self.poll_targets()
         for task in self.present():
             if reason := self.failed_check(task):
                 task.end(reason, SCHEDULER)
 
     def failed_check(self, task: TaskRecord) -> str:
-        """Why the task is unhealthy, as a ``stoppedReason``; empty if it is not."""
+        """Return the ``stoppedReason`` for an unhealthy task, or an empty string for any other."""
         if task.health == UNHEALTHY:
             return "Task failed container health checks"
-        group = self._unhealthy_in.get(task.arn)
+        group = self._unhealthy_group_by_task.get(task.arn)
         return f"Task failed ELB health checks in (target-group {group})" if group else ""
 
     def poll_targets(self) -> None:
-        """Target health, not at every turn."""
+        """Record which tasks pass the load balancer's health checks, and which fail them after
+        their grace period. Polls are rate-limited, more so in a steady state."""
         if time.monotonic() < self._looked + (0.5 if self.stability == STEADY else 0.15):
             return
         self._looked = time.monotonic()
         running = [task for task in self.present() if task.last_status == RUNNING]
-        groups = targets.states(self.balancers) if running else []
-        self._well = {
+        states_per_group = targets.states(self.balancers) if running else []
+        self._healthy_addresses = {
             task.address
             for task in running
-            if all(states.get(task.address) in ("healthy", "unused") for states in groups)
+            if all(states.get(task.address) in ("healthy", "unused") for states in states_per_group)
         }
-        self._once_well |= self._well
-        self._unhealthy_in = {}
-        for balancer, states in zip(self.balancers, groups, strict=False):
+        self._ever_healthy_addresses |= self._healthy_addresses
+        self._unhealthy_group_by_task = {}
+        for balancer, states in zip(self.balancers, states_per_group, strict=False):
             for task in running:
                 age = (now() - task.times["startedAt"]).total_seconds()
-                start = self._start_limits.setdefault(task.arn, Limit(REAL_START))
-                if task.address not in self._once_well and not start.is_over():
+                start_limit = self._start_limits.setdefault(task.arn, Limit(REAL_START))
+                if task.address not in self._ever_healthy_addresses and not start_limit.is_over():
                     continue
                 grace = max(LEAST_GRACE, self.world.real(self.grace))
                 if states.get(task.address) == "unhealthy" and age > grace:
-                    self._unhealthy_in[task.arn] = balancer["targetGroupArn"]
+                    self._unhealthy_group_by_task[task.arn] = balancer["targetGroupArn"]
 
     def note_failed_starts(self) -> None:
-        """Tasks that ended before they ever were well make the next start wait longer; tasks that
-        start together count once."""
+        """Update the back-off. A task that failed to start lengthens it, and a task that started
+        successfully resets it. Tasks that were launched in the same attempt count as one failure.
+        """
         for task in self.tasks:
-            attempt = self._attempts.get(task.arn)
+            attempt = self._attempt_by_task.get(task.arn)
             if attempt is None:
                 continue
             if task.proved:
-                self._failures = 0
-                del self._attempts[task.arn]
+                self._consecutive_failures = 0
+                del self._attempt_by_task[task.arn]
             elif not task.wanted:
-                del self._attempts[task.arn]
+                del self._attempt_by_task[task.arn]
                 if attempt == self._attempt and task.failed:
                     self._attempt += 1
-                    self._failures += 1
-                    pause = max(LEAST_BACK_OFF, self.world.real(back_off(self._failures)))
-                    self._not_before = time.monotonic() + pause
-        self.owner.impaired(self, self._failures > 1)
+                    self._consecutive_failures += 1
+                    delay = max(
+                        LEAST_BACK_OFF, self.world.real(back_off(self._consecutive_failures))
+                    )
+                    self._back_off_until = time.monotonic() + delay
+        self.owner.impaired(self, self._consecutive_failures > 1)
 
     def was_healthy(self, task: TaskRecord) -> bool:
-        """It has started well, also in the eyes of the load balancer."""
-        return task.proved and (not self.balancers or task.address in self._once_well)
+        """Return whether the task started successfully and has ever passed the load balancer's
+        health checks, if there are any."""
+        return task.proved and (not self.balancers or task.address in self._ever_healthy_addresses)
 
     def is_healthy(self, task: TaskRecord) -> bool:
-        """It runs, and its health checks and those of the load balancer say that it is well."""
-        checked = bool(task.container.get("healthCheck"))
+        """Return whether the task is running and passes its container and load balancer checks."""
+        has_health_check = bool(task.container.get("healthCheck"))
         return (
             task.wanted
             and task.last_status == RUNNING
-            and task.address in self._well
-            and (task.health == HEALTHY if checked else self._is_warm(task))
+            and task.address in self._healthy_addresses
+            and (task.health == HEALTHY if has_health_check else self._is_warm(task))
         )
 
     def _is_warm(self, task: TaskRecord) -> bool:
+        """Return whether a task without a container health check has run long enough to count as
+        healthy. Only a rolling service without a load balancer has to wait."""
         if self.balancers or not self.rolls:
             return True
         age = (now() - task.times["startedAt"]).total_seconds()
         return age >= max(LEAST_WARM_UP, self.world.real(WARM_UP))
 
     def note_stability(self, desired: int) -> None:
-        """Note whether it has so many tasks, all of them healthy."""
+        """Update ``stability``, which is steady with exactly ``desired`` tasks, all healthy."""
         wanted = self.present()
         steady = len(wanted) == desired and all(map(self.is_healthy, wanted))
         stability = STEADY if steady else STABILIZING
@@ -323,7 +347,7 @@ class TaskSet:
             self.stability_at = now()
 
     def describe(self, service_desired: int) -> dict[str, Any]:
-        """The task set as DescribeTaskSets answers it."""
+        """Return the task set's entry in a DescribeTaskSets response."""
         return {
             "id": self.id,
             "taskSetArn": self.arn,

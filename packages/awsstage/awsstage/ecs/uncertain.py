@@ -1,5 +1,6 @@
-"""What AWS does not document, or in two ways. A program that must be right on AWS is right under
-every one of these settings; a test can change them at any time.
+"""Settings for ECS behaviour that AWS doesn't document, or documents inconsistently.
+
+To be safe on AWS, a program must work under every setting. A test can change them at any time.
 """
 
 from __future__ import annotations
@@ -16,96 +17,97 @@ RollingHooks = Literal["none", "pre-scale-up", "all"]
 
 @dataclass
 class Uncertain:
-    """The first of each two is the default.
+    """Selects how the simulator behaves in each uncertain case.
 
-    ``protected``: tasks under scale-in protection when their revision ends. The deployment waits
-    for them, or succeeds and leaves them until their protection ends, or ends them.
+    ``protected``: what a deployment does with protected tasks when it removes their revision. It
+    waits for them (``wait``), succeeds and leaves them running until their protection ends
+    (``leave``), or stops them (``end``).
 
-    ``rollback``: the order in which a rollback asks the hooks, moves the traffic, and ends the
-    tasks of the revision that failed.
+    ``rollback``: the order in which a rollback invokes the hooks (``ask``), shifts the traffic
+    (``move``) and stops the failed revision's tasks (``end``).
 
-    ``guards_rollback``: a rollback asks the hooks of TEST_TRAFFIC_SHIFT too, or only those of
-    PRODUCTION_TRAFFIC_SHIFT.
+    ``guards_rollback``: whether a rollback invokes the TEST_TRAFFIC_SHIFT hooks as well as the
+    PRODUCTION_TRAFFIC_SHIFT hooks.
 
-    ``protects_in_rollback``: ``protected`` holds for the tasks that a rollback ends too, or they
-    are ended whatever it says.
+    ``protects_in_rollback``: whether ``protected`` also applies in a rollback. If not, a rollback
+    always stops protected tasks.
 
-    ``codedeploy_protects``: protected tasks of the newest task set stay when it is deleted, as in a
-    rollback by CodeDeploy, or they are ended.
+    ``codedeploy_protects``: whether the newest task set's protected tasks keep running when the
+    task set is deleted, as in a CodeDeploy rollback.
 
-    ``survivor``: if a deployment begins during another one, the revision that is left to go back to
-    is the one that has most of the production traffic, or the last that was deployed successfully.
+    ``survivor``: the revision that's kept for a rollback when a deployment begins during another.
+    It's the one with the most production traffic (``serving``), or the last one that was deployed
+    successfully (``completed``).
 
-    ``asks_before_shift``: at a traffic shift, hooks are asked before the weights move, or after.
+    ``asks_before_shift``: whether a traffic shift's hooks run before the weights change, not after.
 
-    ``stops_in_clean_up``: StopServiceDeployment is refused once the old tasks end, or rolls back
-    even then, with new tasks.
+    ``stops_in_clean_up``: whether StopServiceDeployment still rolls back, using new tasks, once the
+    old tasks are being stopped. If not, the call is rejected.
 
-    ``asks_lambda_again``: while Lambda itself is unavailable, a hook fails, or is asked again until
-    its time is over.
+    ``asks_lambda_again``: whether a hook is retried until its timeout while the Lambda service is
+    unavailable. If not, the hook fails.
 
-    ``alarms_wait_for_hooks``: an alarm rolls back at once, or only when no hook is being asked.
+    ``alarms_wait_for_hooks``: whether an alarm's rollback waits until no hook is running.
 
-    ``breaks_circuit``: the circuit breaker works for these deployments too, or for rolling ones
-    alone.
+    ``breaks_circuit``: whether the circuit breaker also applies to strategies other than ROLLING.
 
-    ``bakes_for_alarms``: a bake time of 0 minutes is none, or with alarms on it is one that ECS
-    computes from them.
+    ``bakes_for_alarms``: whether ECS computes a bake time from the alarms if the configured one is
+    0 minutes.
 
-    ``limits_clean_up``: the old tasks have as long as their protection lasts, or a deployment that
-    is still waiting for them after 24 hours rolls back.
+    ``limits_clean_up``: whether a deployment rolls back after waiting 24 hours for the old tasks to
+    stop. If not, it waits for as long as they're protected.
 
-    ``takes_abort``: the stop type ABORT is refused, or leaves everything as it is.
+    ``takes_abort``: whether ECS accepts the ABORT stop type, which leaves everything as it is.
 
-    ``names_deployment``: CreateService and UpdateService answer with ``currentServiceDeployment``,
-    or without.
+    ``names_deployment``: whether CreateService and UpdateService return
+    ``currentServiceDeployment``.
 
-    ``shows_hook_details``: what is described has the ``hookDetails`` that were given, or not.
+    ``shows_hook_details``: whether API responses include the configured ``hookDetails``.
 
-    ``keeps_execution_id``: a hook that returned IN_PROGRESS is asked again with the same
-    ``executionId``, or with another one.
+    ``keeps_execution_id``: whether a hook that returned IN_PROGRESS is invoked again with the same
+    ``executionId``.
 
-    ``shows_pre_production``: ``lifecycleStage`` can be PRE_PRODUCTION_TRAFFIC_SHIFT, or says
-    PRODUCTION_TRAFFIC_SHIFT then, because its documented values lack the other.
+    ``shows_pre_production``: whether ``lifecycleStage`` can be PRE_PRODUCTION_TRAFFIC_SHIFT, which
+    isn't among its documented values. If not, that stage appears as PRODUCTION_TRAFFIC_SHIFT.
 
-    ``revises_task_sets``: CodeDeploy's task set becomes a service revision when ECS takes the
-    service over. Or it stays a task set, the deployment that replaces it names no revision before
-    it, and while the service is CodeDeploy's, ECS refuses to list deployments.
+    ``revises_task_sets``: whether CodeDeploy's task set becomes a service revision when ECS takes
+    the service over. If not, the deployment that replaces it lists no source revision, and ECS
+    refuses to list a service's deployments while CodeDeploy controls it.
 
-    ``tells_failed_hooks``: EventBridge hears of a function that returned FAILED, or not.
+    ``tells_failed_hooks``: whether EventBridge gets an event when a hook's function returns FAILED.
 
-    ``resets_weights``: a deployment that rolls back shows the weights as they are, or still those
-    that it had asked for before.
+    ``resets_weights``: whether a deployment that rolls back reports the current traffic weights. If
+    not, it keeps reporting those that it had requested before the rollback.
 
-    ``protects_draining``: a protected task stays on a draining instance, as the guide says of
-    Managed Instances alone. Or it is replaced like any other.
+    ``protects_draining``: whether a protected task stays on a draining instance, which the guide
+    states only for Managed Instances. If not, it's replaced like any other task.
 
-    ``protects_deleted``: deleting a service stops its protected tasks too. Or the service stays
-    DRAINING until their protection ends.
+    ``protects_deleted``: whether a deleted service stays DRAINING until its tasks' protection ends.
+    If not, deleting the service stops them.
 
-    The rest are for the strategy ROLLING alone.
+    The remaining settings apply only to the ROLLING strategy.
 
-    ``stops_released``: the scheduler stops a surplus task as soon as its protection ends, or five
-    minutes later.
+    ``stops_released``: the scheduler stops a surplus task as soon as its protection ends
+    (``at-once``), or five minutes later (``late``).
 
-    ``counts_stopping``: a stopping task that is still protected counts towards
-    ``DEPLOYMENT_BLOCKED`` until it has stopped, or not.
+    ``counts_stopping``: whether a stopping task that's still protected counts towards
+    ``DEPLOYMENT_BLOCKED`` until it has stopped.
 
-    ``protects_outdated``: a task that a deployment is to replace can be protected, also for longer.
-    Or ECS refuses both with ``DEPLOYMENT_BLOCKED``, and its protection runs out. The guide names
-    that error where it speaks of protected tasks that hold a deployment up. In
+    ``protects_outdated``: whether protection can be set or renewed on a task that a deployment is
+    waiting to replace. If not, both fail with ``DEPLOYMENT_BLOCKED`` and the protection expires.
+    The guide mentions that error where it describes protected tasks that delay a deployment. In
     https://github.com/vals-ai/Valkyrie/pull/833 a busy task's protection expired in a deployment.
 
-    ``rolling_hooks``: no lifecycle hook is invoked; or those of PRE_SCALE_UP, before the first new
-    task; or also those of the later stages, after the last old task.
+    ``rolling_hooks``: which lifecycle hooks run. The choices are ``none``, ``pre-scale-up`` (before
+    the first new task starts) and ``all`` (also the later stages, after the last old task stops).
 
-    ``superseded``: the protected tasks of an unfinished deployment that a second one supersedes.
-    The second succeeds and leaves them until their protection ends, or waits for them, or (against
-    the guide) stops them like any other. While they run they count towards ``maximumPercent``.
+    ``superseded``: what a deployment does with the protected tasks of an unfinished deployment that
+    it supersedes. The choices are those of ``protected``, though ``end`` contradicts the guide.
+    While the tasks run, they count towards ``maximumPercent``.
 
-    ``rollback_keeps_tasks``: the old deployment is PRIMARY again, and keeps its tasks and digests
-    (AWS's account in aws/copilot-cli issue 4838). Or a rollback is a new deployment, which resolves
-    the tags anew, and replaces the old revision's tasks too.
+    ``rollback_keeps_tasks``: whether a rollback makes the old deployment PRIMARY again, with its
+    tasks and digests (as AWS describes in aws/copilot-cli issue 4838). If not, a rollback is a new
+    deployment, which resolves the image tags again and replaces the old revision's tasks too.
     """
 
     protected: Protected = "wait"

@@ -1,6 +1,6 @@
-"""The CloudWatch alarms of a service deployment: one that fires is a failure.
+"""Monitors the CloudWatch alarms that can fail a service deployment.
 
-An alarm that is in ALARM already when the deployment starts switches the watch off.
+If any alarm is already in the ALARM state when the deployment starts, none is monitored.
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/deployment-alarm-failure.html
 """
 
@@ -16,51 +16,50 @@ from awsstage.core.world import World
 from awsstage.ecs.deployment_configuration import Alarms
 
 EVERY = 0.3
-"""Real seconds between two polls."""
 
 
 class AlarmWatch:
-    """That of one deployment."""
+    """Polls one deployment's alarms in a background thread."""
 
     def __init__(self, world: World, alarms: Alarms) -> None:
         self._world = world
         self._alarms = alarms
         self._triggered: list[str] = []
         self._status = "DISABLED"
-        self._over = threading.Event()
+        self._stopped = threading.Event()
 
-    def start(self, fires: Callable[[list[str]], bool]) -> None:
-        """Poll from now on. ``fires(names)`` says whether it could make use of that; if not, it is
-        called again."""
-        if self._alarms.names and not self._in_alarm():
+    def start(self, on_alarm: Callable[[list[str]], bool]) -> None:
+        """Start polling, unless an alarm is already firing. ``on_alarm`` gets the names of the
+        firing alarms on each poll, until it returns true to say that it has acted on them."""
+        if self._alarms.names and not self._fetch_firing_alarms():
             self._status = "MONITORING"
             name = "deployment-alarms"
-            threading.Thread(target=self._run, args=(fires,), name=name, daemon=True).start()
+            threading.Thread(target=self._run, args=(on_alarm,), name=name, daemon=True).start()
 
     def stop(self) -> None:
         """Stop polling."""
-        self._over.set()
+        self._stopped.set()
         if self._status == "MONITORING":
             self._status = "MONITORING_COMPLETE"
 
     def describe(self) -> dict[str, Any]:
-        """As DescribeServiceDeployments answers it."""
+        """Return the ``alarms`` field of a DescribeServiceDeployments response."""
         triggered = {"triggeredAlarmNames": self._triggered} if self._triggered else {}
         return {"status": self._status, "alarmNames": list(self._alarms.names), **triggered}
 
-    def _run(self, fires: Callable[[list[str]], bool]) -> None:
-        while not self._over.wait(EVERY) and not self._world.stopping.is_set():
-            ringing = self._in_alarm()
-            if ringing and fires(ringing):
-                self._status, self._triggered = "TRIGGERED", ringing
+    def _run(self, on_alarm: Callable[[list[str]], bool]) -> None:
+        while not self._stopped.wait(EVERY) and not self._world.stopping.is_set():
+            firing = self._fetch_firing_alarms()
+            if firing and on_alarm(firing):
+                self._status, self._triggered = "TRIGGERED", firing
                 return
 
-    def _in_alarm(self) -> list[str]:
+    def _fetch_firing_alarms(self) -> list[str]:
         try:
-            found = self._world.client("cloudwatch").describe_alarms(
+            response = self._world.client("cloudwatch").describe_alarms(
                 AlarmNames=list(self._alarms.names), AlarmTypes=["MetricAlarm", "CompositeAlarm"]
             )
         except botocore.exceptions.BotoCoreError:
-            return []  # the stage ends, or is too busy; the next poll retries
-        alarms = [*found.get("MetricAlarms", []), *found.get("CompositeAlarms", [])]
-        return sorted(one["AlarmName"] for one in alarms if one["StateValue"] == "ALARM")
+            return []  # the simulator is stopping or too busy; the next poll retries
+        alarms = [*response.get("MetricAlarms", []), *response.get("CompositeAlarms", [])]
+        return sorted(alarm["AlarmName"] for alarm in alarms if alarm["StateValue"] == "ALARM")

@@ -1,4 +1,4 @@
-"""All service deployments and service revisions of the stage."""
+"""Stores all service deployments and service revisions, and runs each deployment in a thread."""
 
 from __future__ import annotations
 
@@ -33,9 +33,9 @@ from awsstage.elb import forwarding
 
 
 class Deployments:
-    """Those that ECS itself makes. CodeDeploy's are CodeDeploy's.
+    """The deployments of the ECS controller. CodeDeploy's are simulated separately.
 
-    ``uncertain``: how AWS behaves where nobody knows.
+    ``uncertain``: the settings for behaviour that AWS doesn't document.
     """
 
     def __init__(self, world: World) -> None:
@@ -47,34 +47,47 @@ class Deployments:
         self._lock = threading.RLock()
 
     def join(self) -> None:
-        """Wait until the threads have ended; the world is stopping."""
+        """Wait for the deployments' threads when the simulator shuts down."""
         for thread in self._threads.values():
             thread.join(5)
 
     def begin(self, service: Service, source: Revision | None) -> ServiceDeployment:
-        """Deploy the service as its record says now. ``source``: what it was. Deployments that
-        have not ended make way."""
-        asked = dict(service.record.kept["deploymentConfiguration"])
-        configuration = read(asked)
+        """Start a deployment from ``source`` to the settings that are now in the service's record.
+        The service's unfinished deployments are stopped first."""
+        raw_configuration = dict(service.record.kept["deploymentConfiguration"])
+        configuration = read(raw_configuration)
         watch = AlarmWatch(self._world, configuration.alarms)
         with service.lock, self._lock:
-            earlier = [one for one in self.of(service) if one.active]
+            superseded = [earlier for earlier in self.of(service) if earlier.active]
             deployment = service.deployment = ServiceDeployment(
-                self._new(service), source, configuration, asked, watch, self.uncertain
+                self._create_revision(service),
+                source,
+                configuration,
+                raw_configuration,
+                watch,
+                self.uncertain,
             )
             if configuration.rolls:
-                known = [self._revisions.get(one.revision_arn) for one in service.task_sets]
-                replacing = (source, deployment.target)
-                deployment.others = [one for one in known if one and one not in replacing]
+                revisions = [
+                    self._revisions.get(task_set.revision_arn) for task_set in service.task_sets
+                ]
+                source_and_target = (source, deployment.target)
+                deployment.others = [
+                    revision
+                    for revision in revisions
+                    if revision and revision not in source_and_target
+                ]
             self._deployments[deployment.arn] = deployment
-            for one in earlier:
-                with one.changed:
-                    if one.active:
-                        one.turn(STOP_REQUESTED)
-                        one.overrule(Stopped("Service deployment stopped by a newer deployment."))
+            for earlier in superseded:
+                with earlier.changed:
+                    if earlier.active:
+                        earlier.turn(STOP_REQUESTED)
+                        earlier.overrule(
+                            Stopped("Service deployment stopped by a newer deployment.")
+                        )
             thread = threading.Thread(
-                target=self._act,
-                args=(deployment, [self._threads[one.arn] for one in earlier]),
+                target=self._run_deployment,
+                args=(deployment, [self._threads[earlier.arn] for earlier in superseded]),
                 name=f"deployment-{deployment.id}",
                 daemon=True,
             )
@@ -83,76 +96,86 @@ class Deployments:
         return deployment
 
     def current(self, service: Service) -> Revision | None:
-        """What the service is now; ``None`` while it is nothing yet."""
+        """Return the revision of the service's primary task set, or ``None`` if there's no such
+        task set. A task set that has no revision yet, such as CodeDeploy's, gets a completed one.
+        """
         with self._lock:
             for task_set in service.task_sets:
                 if task_set.status == "PRIMARY":
-                    made = Revision(service, task_set, revised(service.record), completed=True)
-                    return self._revisions.setdefault(task_set.revision_arn, made)
+                    revision = Revision(service, task_set, revised(service.record), completed=True)
+                    return self._revisions.setdefault(task_set.revision_arn, revision)
         return None
 
     def of(self, service: Service) -> list[ServiceDeployment]:
-        """The service's, the newest first."""
+        """Return the service's deployments, newest first."""
         with self._lock:
-            mine = [one for one in self._deployments.values() if one.target.service is service]
-            return mine[::-1]
+            oldest_first = [
+                deployment
+                for deployment in self._deployments.values()
+                if deployment.target.service is service
+            ]
+            return oldest_first[::-1]
 
     def get(self, arn: str) -> ServiceDeployment | None:
-        """By ARN."""
+        """Return the service deployment with this ARN, if any."""
         return self._deployments.get(arn)
 
     def revision(self, arn: str) -> Revision | None:
-        """By ARN."""
+        """Return the service revision with this ARN, if any."""
         return self._revisions.get(arn)
 
-    def stop(self, deployment: ServiceDeployment, kind: str) -> None:
-        """StopServiceDeployment, ``kind``: ROLLBACK or ABORT."""
-        if kind == "ABORT" and not self.uncertain.takes_abort:
+    def stop(self, deployment: ServiceDeployment, stop_type: str) -> None:
+        """Handle StopServiceDeployment. ``stop_type`` is ROLLBACK or ABORT."""
+        if stop_type == "ABORT" and not self.uncertain.takes_abort:
             raise invalid("Invalid stopType. Valid values are: ROLLBACK")
         with deployment.changed:
-            stopping = deployment.active and deployment.status not in (PENDING, IN_PROGRESS)
-            if stopping:
-                return  # it goes on with that
-            cleans = deployment.stage == CLEAN_UP and not self.uncertain.stops_in_clean_up
-            if cleans or not deployment.active:
+            already_stopping = deployment.active and deployment.status not in (PENDING, IN_PROGRESS)
+            if already_stopping:
+                return  # the stop or rollback that's under way continues
+            too_late = deployment.stage == CLEAN_UP and not self.uncertain.stops_in_clean_up
+            if too_late or not deployment.active:
                 raise ECSException(
                     "ConflictException",
                     f"The service deployment is {deployment.status}, and its stage is"
                     f" {deployment.stage}: it can no longer be stopped.",
                 )
-            if kind == "ABORT":
+            if stop_type == "ABORT":
                 deployment.turn(STOP_REQUESTED)
                 deployment.overrule(Stopped("Service deployment stopped by user request."))
             else:
                 deployment.turn(ROLLBACK_REQUESTED)
                 deployment.interrupt(Failed("Service deployment rolled back by user."))
 
-    def proceed(self, deployment: ServiceDeployment, hook: str, action: str) -> None:
-        """ContinueServiceDeployment, ``action``: CONTINUE or ROLLBACK."""
+    def proceed(self, deployment: ServiceDeployment, hook_id: str, action: str) -> None:
+        """Handle ContinueServiceDeployment for a pause hook. ``action`` is CONTINUE or ROLLBACK."""
         with deployment.changed:
-            paused = [one for one in deployment.hooks if one.id == hook and one.is_open]
+            paused = [
+                hook_run
+                for hook_run in deployment.hooks
+                if hook_run.id == hook_id and hook_run.is_open
+            ]
             if not paused or paused[0].status != AWAITING_ACTION:
-                raise invalid(f"The service deployment does not wait for the hook {hook}.")
+                raise invalid(f"The service deployment does not wait for the hook {hook_id}.")
             if action == "CONTINUE":
                 paused[0].settle(SUCCEEDED)
             else:
-                paused[0].settle(FAILED, f"Pause hook {hook} was rolled back by user request.")
+                paused[0].settle(FAILED, f"Pause hook {hook_id} was rolled back by user request.")
 
     def forget(self, service: Service) -> None:
-        """A service takes its deployments with it."""
+        """Remove a deleted service's deployments, and interrupt any that are running."""
         with self._lock:
-            gone = self.of(service)
-            for deployment in gone:
+            deployments = self.of(service)
+            for deployment in deployments:
                 del self._deployments[deployment.arn]
-        for deployment in gone:
+        for deployment in deployments:
             deployment.overrule(Deleted())
 
-    def _new(self, service: Service) -> Revision:
-        """The service as its record says, without tasks."""
+    def _create_revision(self, service: Service) -> Revision:
+        """Create a primary revision from the service's record. It doesn't launch any tasks yet."""
         record = service.record
         task_set = service.add_task_set(
             record.task_definition,
-            balancers=_rolling_balancers(service) if service.rolls else [],
+            balancers=_choose_rolling_balancers(service) if service.rolls else [],
             network=record.network_configuration,
             launch=service.launch(),
             scale=0.0,
@@ -167,49 +190,65 @@ class Deployments:
             self._revisions[revision.arn] = revision
         return revision
 
-    def _last_completed(self, service: Service) -> Revision | None:
+    def _find_last_completed(self, service: Service) -> Revision | None:
         with self._lock:
-            newest = reversed(self._revisions.values())
-            return next((one for one in newest if one.service is service and one.completed), None)
+            newest_first = reversed(self._revisions.values())
+            return next(
+                (
+                    revision
+                    for revision in newest_first
+                    if revision.service is service and revision.completed
+                ),
+                None,
+            )
 
-    def _act(self, deployment: ServiceDeployment, earlier: Sequence[threading.Thread]) -> None:
-        """What a deployment's thread does."""
-        for thread in earlier:
+    def _run_deployment(
+        self, deployment: ServiceDeployment, superseded_threads: Sequence[threading.Thread]
+    ) -> None:
+        """Wait for the superseded deployments to end, then run this deployment to its end."""
+        for thread in superseded_threads:
             thread.join()
         service = deployment.target.service
         if deployment.configuration.rolls:
-            completed = self._last_completed(service)
-            RollingLifecycle(self._world, deployment, completed, self._new).run()
+            completed = self._find_last_completed(service)
+            RollingLifecycle(self._world, deployment, completed, self._create_revision).run()
             return
-        standing = self._standing(deployment)
-        how = self.uncertain.survivor
-        deployment.source = choose_survivor(self._world, standing, self.of(service), how)
-        deployment.others = [one for one in standing if one is not deployment.source]
+        live_revisions = self._collect_live_revisions(deployment)
+        policy = self.uncertain.survivor
+        deployment.source = choose_survivor(self._world, live_revisions, self.of(service), policy)
+        deployment.others = [
+            revision for revision in live_revisions if revision is not deployment.source
+        ]
         Lifecycle(self._world, deployment).run()
 
-    def _standing(self, deployment: ServiceDeployment) -> list[Revision]:
-        """The revisions with tasks before this one. One that never got any is over."""
-        standing = []
+    def _collect_live_revisions(self, deployment: ServiceDeployment) -> list[Revision]:
+        """Return the service's other revisions that have tasks or are scaled up to get some. Drain
+        the empty ones."""
+        live_revisions = []
         for task_set in list(deployment.target.service.task_sets):
             revision = self._revisions.get(task_set.revision_arn)
             if revision is None or revision is deployment.target or task_set.status == "DRAINING":
                 continue
             if task_set.scale or task_set.present():
-                standing.append(revision)
+                live_revisions.append(revision)
             else:
                 task_set.drain()
-        return standing
+        return live_revisions
 
 
-def _rolling_balancers(service: Service) -> list[Mapping[str, Any]]:
-    """The service's. If blue/green deployments have left the traffic in the alternate target group,
-    new tasks join that one."""
-    primary = [one for one in service.task_sets if one.status == "PRIMARY"]
-    serving = {each["targetGroupArn"] for one in primary for each in one.balancers}
+def _choose_rolling_balancers(service: Service) -> list[Mapping[str, Any]]:
+    """Return the ``loadBalancers`` for a rolling deployment's tasks. If a blue/green deployment has
+    left the traffic on the alternate target group, the new tasks join that group."""
+    primary = [task_set for task_set in service.task_sets if task_set.status == "PRIMARY"]
+    serving_groups = {
+        entry["targetGroupArn"] for task_set in primary for entry in task_set.balancers
+    }
     balancers = []
     for balancer in service.record.load_balancers:
         alternate = (balancer.get("advancedConfiguration") or {}).get("alternateTargetGroupArn")
-        balancers.append(balancer | ({"targetGroupArn": alternate} if alternate in serving else {}))
+        balancers.append(
+            balancer | ({"targetGroupArn": alternate} if alternate in serving_groups else {})
+        )
     return balancers
 
 
@@ -217,30 +256,49 @@ def _rolling_balancers(service: Service) -> list[Mapping[str, Any]]:
 
 
 def choose_survivor(
-    world: World, standing: Sequence[Revision], earlier: Sequence[ServiceDeployment], how: Survivor
+    world: World,
+    live_revisions: Sequence[Revision],
+    deployments: Sequence[ServiceDeployment],
+    policy: Survivor,
 ) -> Revision | None:
-    """``standing``: the revisions that have tasks. ``earlier``: the service's deployments, the
-    newest first."""
-    if how == "completed":
-        chosen = [one for one in map(_completed, earlier) if one in standing]
+    """Choose the revision that a new blue/green deployment keeps as its source.
+
+    ``policy`` prefers either the most recently completed revision or the one with the most
+    production traffic. The fallback is the first of ``live_revisions``, the revisions that have
+    tasks. ``deployments`` are the service's, newest first.
+    """
+    if policy == "completed":
+        preferred = [
+            revision
+            for revision in map(_get_resulting_revision, deployments)
+            if revision in live_revisions
+        ]
     else:
-        groups = _by_traffic(world, standing)
-        chosen = [one for group in groups for one in standing[::-1] if one.group == group]
-    return next(iter([*chosen, *standing]), None)
+        groups = _rank_target_groups(world, live_revisions)
+        preferred = [
+            revision
+            for group in groups
+            for revision in live_revisions[::-1]
+            if revision.group == group
+        ]
+    return next(iter([*preferred, *live_revisions]), None)
 
 
-def _completed(deployment: ServiceDeployment) -> Revision | None:
-    """What the service was when it ended."""
-    ends = {SUCCESSFUL: deployment.target, ROLLBACK_SUCCESSFUL: deployment.source}
-    return ends.get(deployment.status)
+def _get_resulting_revision(deployment: ServiceDeployment) -> Revision | None:
+    """Return the revision that a successful deployment or rollback left in place, else ``None``."""
+    revision_by_status = {SUCCESSFUL: deployment.target, ROLLBACK_SUCCESSFUL: deployment.source}
+    return revision_by_status.get(deployment.status)
 
 
-def _by_traffic(world: World, standing: Sequence[Revision]) -> list[str]:
-    """The target groups, that with most of the production traffic first."""
-    rules = {one.routes.production for one in standing if one.routes is not None}
+def _rank_target_groups(world: World, live_revisions: Sequence[Revision]) -> list[str]:
+    """Return the target groups' ARNs, starting with the one that has the most production
+    traffic."""
+    rules = {
+        revision.routes.production for revision in live_revisions if revision.routes is not None
+    }
     try:
         weights = [forwarding.weights(world, rule) for rule in rules]
     except (botocore.exceptions.ClientError, forwarding.ForwardsNothing):
-        return []  # the deployment itself will say what is wrong with the rule
-    shares = {group: share for each in weights for group, share in each.items()}
+        return []  # the deployment itself will report the invalid rule
+    shares = {group: share for rule_weights in weights for group, share in rule_weights.items()}
     return sorted(shares, key=lambda group: -shares[group])

@@ -1,4 +1,4 @@
-"""The deployment circuit breaker: so many tasks in a row that fail to start are a failure.
+"""The deployment circuit breaker, which fails a deployment if too many tasks fail to start.
 
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/deployment-circuit-breaker.html
 """
@@ -11,28 +11,33 @@ from typing import Any
 from awsstage.ecs.deployment_configuration import Breaker
 from awsstage.ecs.deployments.revisions import Revision
 
-LEAST, MOST = 3, 200
-"""Of a threshold that is a bounded part of the desired count."""
+MIN_THRESHOLD, MAX_THRESHOLD = 3, 200
+"""The bounds of a BOUNDED_PERCENT threshold, in failed tasks."""
 
 
 def threshold(breaker: Breaker, desired: int) -> int:
-    """How many failed tasks break it."""
+    """Return the number of failed tasks that triggers the breaker, given the desired count."""
     if breaker.kind == "COUNT":
         return breaker.value
-    part = math.ceil(desired * breaker.value / 100)
-    return part if breaker.kind == "UNBOUNDED_PERCENT" else min(MOST, max(LEAST, part))
+    count = math.ceil(desired * breaker.value / 100)
+    return (
+        count
+        if breaker.kind == "UNBOUNDED_PERCENT"
+        else min(MAX_THRESHOLD, max(MIN_THRESHOLD, count))
+    )
 
 
 def failures(breaker: Breaker, revision: Revision) -> int:
-    """Of the revision's tasks, so far."""
+    """Return how many of the revision's tasks count towards the threshold."""
     return revision.task_set.failed_tasks(resets=breaker.resets)
 
 
 def describe(breaker: Breaker, revision: Revision, *, active: bool) -> dict[str, Any]:
-    """As DescribeServiceDeployments answers it. ``active``: the deployment has not ended."""
+    """Return the ``deploymentCircuitBreaker`` field of a DescribeServiceDeployments response.
+    ``active`` is true until the deployment has ended."""
     if not breaker.enabled:
         return {"status": "DISABLED", "failureCount": 0, "threshold": 0}
-    count, most = failures(breaker, revision), threshold(breaker, revision.service.desired)
+    count, limit = failures(breaker, revision), threshold(breaker, revision.service.desired)
     status = "MONITORING" if active else "MONITORING_COMPLETE"
-    status = "TRIGGERED" if count >= most else status
-    return {"status": status, "failureCount": count, "threshold": most}
+    status = "TRIGGERED" if count >= limit else status
+    return {"status": status, "failureCount": count, "threshold": limit}

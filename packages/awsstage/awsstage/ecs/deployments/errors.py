@@ -1,4 +1,4 @@
-"""How a service deployment comes to an end before its time."""
+"""The exceptions that end a service deployment early."""
 
 from __future__ import annotations
 
@@ -6,19 +6,19 @@ ROLLED_BACK = "Service deployment rolled back because"
 
 
 class Failed(Exception):
-    """It must not go on, and is rolled back. The message becomes its ``statusReason``."""
+    """The deployment must roll back. The message becomes its ``statusReason``."""
 
 
 class Stopped(Exception):
-    """It ends where it is, and nothing is undone."""
+    """The deployment must stop without undoing anything."""
 
 
 class Deleted(Exception):
-    """Its service is deleted, and the deployment with it."""
+    """The deployment's service was deleted, which also deletes the deployment."""
 
 
 def failure(reason: str, *, rollback: bool) -> Failed | Stopped:
-    """What the failure detection finds; without ``rollback`` the deployment ends where it is."""
+    """Return the exception that ends a deployment when an alarm or the circuit breaker triggers."""
     if rollback:
         return Failed(f"{ROLLED_BACK} {reason}")
     return Stopped(f"Service deployment stopped because {reason}")

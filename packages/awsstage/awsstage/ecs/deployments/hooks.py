@@ -1,5 +1,5 @@
-"""Lifecycle hooks: functions that are asked at a stage and answer by what they return, and pauses
-that last until somebody calls ContinueServiceDeployment.
+"""Runs lifecycle hooks. A Lambda hook's result is its function's return value, and a pause hook
+waits for a call to ContinueServiceDeployment.
 
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/lambda-lifecycle-hooks.html
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/pause-lifecycle-hooks.html
@@ -32,24 +32,30 @@ TIMED_OUT = "TIMED_OUT"
 AWAITING_ACTION = "AWAITING_ACTION"
 
 DELAY = 30.0
-"""AWS's seconds until a hook that returned IN_PROGRESS is asked again, unless it says when."""
+"""Simulated seconds until a hook is invoked again after IN_PROGRESS without ``callBackDelay``."""
 LEAST_DELAY = 0.1
 LEAST_TIMEOUT = 240.0
-"""Real seconds, at any speed: what a hook waits for takes its real time."""
+"""Hooks wait for real processes, which don't speed up with the simulated clock."""
 
 
 class Unanswered(Exception):
-    """The function could not be asked, or gave no answer."""
+    """The hook's function couldn't be invoked, or returned no valid status."""
 
 
 class Unavailable(Unanswered):
-    """It is Lambda itself that fails."""
+    """The invocation failed because the Lambda service is unavailable."""
 
 
 @dataclass(eq=False)
 class Asked:
-    """One hook at one stage. ``details``: what its function is given along, and may add to.
-    ``changed``: of its deployment. ``why``: it failed."""
+    """One run of a hook, at one lifecycle stage.
+
+    ``details``: the ``hookDetails`` that the function receives, and may add to.
+    ``changed``: the deployment's condition, which is notified when there's a result.
+    ``limit``: the timeout that's enforced. ``expires`` is the one that the API reports.
+    ``why``: the reason for a failure or timeout.
+    ``over``: set once the run has a result, or the deployment has stopped waiting for one.
+    """
 
     hook: Hook
     details: dict[str, Any]
@@ -65,28 +71,28 @@ class Asked:
     def now(
         cls, world: World, hook: Hook, details: dict[str, Any], changed: threading.Condition
     ) -> Asked:
-        """Its time begins."""
+        """Create a run whose timeout starts now."""
         seconds = max(LEAST_TIMEOUT, world.real(hook.minutes * 60))
         expires = now() + timedelta(minutes=hook.minutes)
-        pauses = hook.kind == PAUSE
+        is_pause = hook.kind == PAUSE
         return cls(
             hook,
             details,
             changed,
             Limit(seconds),
             expires,
-            f"ecs-{'pause' if pauses else 'lambda'}-{secrets.token_urlsafe(32)}",
-            AWAITING_ACTION if pauses else IN_PROGRESS,
+            f"ecs-{'pause' if is_pause else 'lambda'}-{secrets.token_urlsafe(32)}",
+            AWAITING_ACTION if is_pause else IN_PROGRESS,
         )
 
     @property
     def refuses(self) -> bool:
-        """The deployment must not go on."""
-        late = self.status == TIMED_OUT and self.hook.on_timeout == "ROLLBACK"
-        return late or self.status == FAILED
+        """Whether the hook failed, or timed out with the ROLLBACK action."""
+        timeout_rolls_back = self.status == TIMED_OUT and self.hook.on_timeout == "ROLLBACK"
+        return timeout_rolls_back or self.status == FAILED
 
     def settle(self, status: str, why: str = "") -> None:
-        """The first answer counts."""
+        """Record the hook's result and wake the deployment, unless the run is already over."""
         with self.changed:
             if not self.over.is_set():
                 self.status, self.why = status, why
@@ -95,18 +101,18 @@ class Asked:
 
     @property
     def is_open(self) -> bool:
-        """Nobody has answered yet."""
+        """Whether the deployment is still waiting for the result."""
         return not self.over.is_set()
 
     def is_over(self) -> bool:
-        """Answered, or out of time."""
+        """Mark the hook as TIMED_OUT if its time is up, and return whether the run has ended."""
         if self.limit.is_over():
             minutes = f"{self.hook.minutes:.0f} minutes"
             self.settle(TIMED_OUT, f"{self.hook.name} did not complete within {minutes}.")
         return self.over.is_set()
 
     def describe(self) -> dict[str, Any]:
-        """As ``lifecycleHookDetails`` lists it."""
+        """Return this run's entry in ``lifecycleHookDetails``."""
         return {
             "hookId": self.id,
             "targetType": self.hook.kind,
@@ -117,51 +123,60 @@ class Asked:
         }
 
 
-def ask(world: World, asked: Asked, event: Mapping[str, Any], uncertain: Uncertain) -> None:
-    """Ask its function until it passes or fails; in a thread of its own."""
-    hook, details, execution = asked.hook, asked.details, str(uuid.uuid4())
-    while not asked.over.is_set() and not world.stopping.is_set():
-        told = {"executionId": execution, **event, **({"hookDetails": details} if details else {})}
+def ask(world: World, hook_run: Asked, event: Mapping[str, Any], uncertain: Uncertain) -> None:
+    """Invoke the hook's function until it succeeds or fails, and record the result in ``hook_run``.
+    Each hook runs in its own thread."""
+    hook, details, execution_id = hook_run.hook, hook_run.details, str(uuid.uuid4())
+    while not hook_run.over.is_set() and not world.stopping.is_set():
+        payload = {
+            "executionId": execution_id,
+            **event,
+            **({"hookDetails": details} if details else {}),
+        }
         try:
-            answer = _answer(world, hook, told)
-        except Unanswered as why:
-            if isinstance(why, Unavailable) and uncertain.asks_lambda_again:
-                asked.over.wait(max(LEAST_DELAY, world.real(DELAY)))
+            result = _invoke_function(world, hook, payload)
+        except Unanswered as error:
+            if isinstance(error, Unavailable) and uncertain.asks_lambda_again:
+                hook_run.over.wait(max(LEAST_DELAY, world.real(DELAY)))
                 continue
-            asked.settle(FAILED, str(why))
+            hook_run.settle(FAILED, str(error))
             return
-        status = answer["hookStatus"]
+        status = result["hookStatus"]
         if status != IN_PROGRESS:
-            said = f"Lifecycle hook target {hook.function} returned FAILED status."
-            asked.settle(status, said if status == FAILED else "")
+            message = f"Lifecycle hook target {hook.function} returned FAILED status."
+            hook_run.settle(status, message if status == FAILED else "")
             return
-        details |= answer.get("hookDetails") or {}
+        details |= result.get("hookDetails") or {}
         if not uncertain.keeps_execution_id:
-            execution = str(uuid.uuid4())
-        delay = answer.get("callBackDelay")
-        asked.over.wait(max(LEAST_DELAY, world.real(float(DELAY if delay is None else delay))))
+            execution_id = str(uuid.uuid4())
+        delay = result.get("callBackDelay")
+        hook_run.over.wait(max(LEAST_DELAY, world.real(float(DELAY if delay is None else delay))))
 
 
-def _answer(world: World, hook: Hook, event: Mapping[str, Any]) -> dict[str, Any]:
-    """What the function returns. Raises :class:`Unanswered`, as ECS says it."""
-    if why := denial(hook.role, "ECS-Lambda-Execution", "lambda:InvokeFunction"):
-        raise Unanswered(f"ECS was unable to invoke hook target {hook.function} due to {why}")
+def _invoke_function(world: World, hook: Hook, event: Mapping[str, Any]) -> dict[str, Any]:
+    """Invoke the function once and return its result. Raises :class:`Unanswered` with ECS's message
+    if the invocation fails or the result has no valid ``hookStatus``."""
+    if denial_reason := denial(hook.role, "ECS-Lambda-Execution", "lambda:InvokeFunction"):
+        raise Unanswered(
+            f"ECS was unable to invoke hook target {hook.function} due to {denial_reason}"
+        )
     try:
-        invoked = world.client("lambda").invoke(
+        response = world.client("lambda").invoke(
             FunctionName=hook.function, Payload=json.dumps(event).encode()
         )
     except (botocore.exceptions.ClientError, botocore.exceptions.BotoCoreError) as error:
-        said = f"ECS was unable to invoke hook target {hook.function} due to {error}"
-        raise (Unavailable if _is_lambdas(error) else Unanswered)(said) from error
-    answer = json.loads(invoked["Payload"].read() or "null")
-    status = answer.get("hookStatus") if isinstance(answer, dict) else None
-    if "FunctionError" in invoked or status not in (SUCCEEDED, FAILED, IN_PROGRESS):
-        said = f"ECS was unable to parse the response from {hook.function} due to: HookStatus must"
-        raise Unanswered(f"{said} not be null")
-    return dict(answer)
+        message = f"ECS was unable to invoke hook target {hook.function} due to {error}"
+        raise (Unavailable if _is_server_error(error) else Unanswered)(message) from error
+    result = json.loads(response["Payload"].read() or "null")
+    status = result.get("hookStatus") if isinstance(result, dict) else None
+    if "FunctionError" in response or status not in (SUCCEEDED, FAILED, IN_PROGRESS):
+        message = (
+            f"ECS was unable to parse the response from {hook.function} due to: HookStatus must"
+        )
+        raise Unanswered(f"{message} not be null")
+    return dict(result)
 
 
-def _is_lambdas(error: Exception) -> bool:
-    """Its fault: status 500 and above."""
+def _is_server_error(error: Exception) -> bool:
     response = getattr(error, "response", {})
     return int(response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0)) >= 500

@@ -1,4 +1,7 @@
-"""The life of one service deployment, in a thread of its own: the stages, in ECS's order.
+"""Takes a blue/green, linear or canary service deployment through its stages, in ECS's order.
+
+The *source* is the old (blue) revision and the *target* is the new (green) one. Traffic
+percentages are the target's share. ``uncertain`` selects behaviour that AWS doesn't document.
 
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/blue-green-deployment-how-it-works.html
 """
@@ -26,29 +29,29 @@ from awsstage.ecs.uncertain import Protected
 
 
 class Lifecycle(Run):
-    """From PENDING to the end, whatever happens."""
+    """Runs one deployment, from PENDING to a final status."""
 
     def run(self) -> None:
-        """What its thread does."""
+        """Deploy, and roll back on failure. This is the body of the deployment's thread."""
         deployment = self.deployment
         try:
             try:
                 self._forward()
-                ended = [deployment.source] if deployment.source else []
-                self.finish(SUCCESSFUL, deployment.target, *ended)
-            except Failed as why:
+                replaced = [deployment.source] if deployment.source else []
+                self.finish(SUCCESSFUL, deployment.target, *replaced)
+            except Failed as cause:
                 deployment.watch.stop()
-                self._roll_back(why)
-        except Stopped as why:
-            self._stopped(why)
+                self._roll_back(cause)
+        except Stopped as cause:
+            self._stopped(cause)
         except (Deleted, StageEnds):
             return
-        except Exception as error:  # noqa: BLE001 # a broken engine is a failed deployment, and reported
+        except Exception as error:  # noqa: BLE001 # report a simulator bug as a failed deployment
             if self.world.stopping.is_set():
                 return
-            said = f"internal error in the ECS simulator: {type(error).__name__}: {error}"
-            self.world.events.say("error", f"{deployment.id}: {said}", deployment=deployment.arn)
-            deployment.turn(ROLLBACK_FAILED, said)
+            message = f"internal error in the ECS simulator: {type(error).__name__}: {error}"
+            self.world.events.say("error", f"{deployment.id}: {message}", deployment=deployment.arn)
+            deployment.turn(ROLLBACK_FAILED, message)
         finally:
             deployment.watch.stop()
         self.say(f"{deployment.status}{f': {deployment.reason}' if deployment.reason else ''}")
@@ -61,6 +64,7 @@ class Lifecycle(Run):
         notices.notify_state(self.world, self.deployment.target, "FAILED", str(why))
 
     def _start(self) -> None:
+        """Move the deployment to IN_PROGRESS and report that, unless it was interrupted."""
         deployment = self.deployment
         with deployment.changed:
             self.go_on()
@@ -69,6 +73,7 @@ class Lifecycle(Run):
         self.notify_begin(deployment.target)
 
     def _forward(self) -> None:
+        """Run every stage up to the clean-up. Raises if the deployment fails or is interrupted."""
         deployment = self.deployment
         self._start()
         if deployment.others and deployment.source is not None:
@@ -92,20 +97,23 @@ class Lifecycle(Run):
         self.enter(CLEAN_UP)
         deployment.watch.stop()
         if deployment.source is not None:
-            limited = deployment.uncertain.limits_clean_up
-            self.end(deployment.source, STAGE_LIMIT if limited else float("inf"))
+            has_timeout = deployment.uncertain.limits_clean_up
+            self.end(deployment.source, STAGE_LIMIT if has_timeout else float("inf"))
 
     def _fires(self, alarms: list[str]) -> bool:
+        """Fail the deployment because these alarms are firing. Return whether it was
+        interrupted."""
         deployment = self.deployment
-        asking = any(one.is_open for one in deployment.hooks)
-        if asking and deployment.uncertain.alarms_wait_for_hooks:
+        hook_is_running = any(hook_run.is_open for hook_run in deployment.hooks)
+        if hook_is_running and deployment.uncertain.alarms_wait_for_hooks:
             return False
         reason = f"of alarms in ALARM: {', '.join(alarms)}."
         rollback = deployment.configuration.alarms.rollback
         return deployment.fail(failure(reason, rollback=rollback))
 
     def _reconcile(self, source: Revision) -> None:
-        """An earlier deployment was stopped half-way: one revision stays, the others end."""
+        """Run the RECONCILE_SERVICE stage, which cleans up after a deployment that was stopped
+        halfway: send all traffic to ``source``, and stop the leftover revisions."""
         deployment = self.deployment
         balancers = deployment.target.made_of["load_balancers"]
         deployment.routes = routes.between(balancers, source.group)
@@ -118,23 +126,24 @@ class Lifecycle(Run):
             self.forget(deployment.others.pop(0))
 
     def _hooked(self, stage: str) -> None:
-        """A stage that is for its hooks alone."""
+        """Run a stage that does nothing except run its hooks."""
         self.enter(stage)
         self.ask()
 
     def _start_tasks(self) -> None:
-        """All of the target's, until they are well or the circuit breaker has had enough."""
-        target, rules = self.deployment.target, self.deployment.breaker
-        most = breaker.threshold(rules, target.service.desired)
+        """Start the target's tasks, and wait until they're healthy or the circuit breaker
+        triggers."""
+        target, settings = self.deployment.target, self.deployment.breaker
+        threshold = breaker.threshold(settings, target.service.desired)
         target.task_set.scale_to(100)
 
-        def well() -> bool:
-            if rules.enabled and breaker.failures(rules, target) >= most:
+        def check_steady() -> bool:
+            if settings.enabled and breaker.failures(settings, target) >= threshold:
                 reason = "the deployment circuit breaker was triggered: tasks failed to start."
-                raise failure(reason, rollback=rules.rollback)
+                raise failure(reason, rollback=settings.rollback)
             return target.is_steady()
 
-        self.await_health(well)
+        self.await_health(check_steady)
 
     def _shift_test(self) -> None:
         self.enter(TEST)
@@ -144,23 +153,29 @@ class Lifecycle(Run):
         self.enter(PRODUCTION)
         self._in_order(lambda: self.ask(production=percent), lambda: self.shift_production(percent))
 
-    def _in_order(self, ask: Callable[[], None], shift: Callable[[], None]) -> None:
-        for act in (ask, shift) if self.deployment.uncertain.asks_before_shift else (shift, ask):
-            act()
+    def _in_order(self, run_hooks: Callable[[], None], shift: Callable[[], None]) -> None:
+        """Run both steps in the configured order, since AWS doesn't document which comes first."""
+        for step in (
+            (run_hooks, shift)
+            if self.deployment.uncertain.asks_before_shift
+            else (shift, run_hooks)
+        ):
+            step()
 
     def _find_routes(self) -> None:
+        """Look up the listener rules, and assign the idle target group to the target's tasks."""
         target = self.deployment.target
-        found = routes.find(self.world, target.made_of["load_balancers"])
-        self.deployment.routes = target.routes = found
-        if found is not None:
+        new_routes = routes.find(self.world, target.made_of["load_balancers"])
+        self.deployment.routes = target.routes = new_routes
+        if new_routes is not None:
             (balancer,) = target.made_of["load_balancers"]
-            place = {key: balancer[key] for key in ("containerName", "containerPort")}
-            target.task_set.balancers = [{"targetGroupArn": found.target, **place}]
+            container = {key: balancer[key] for key in ("containerName", "containerPort")}
+            target.task_set.balancers = [{"targetGroupArn": new_routes.target, **container}]
 
 
-# The rollback: the same service deployment gives the traffic to its source again.
+# The rollback: the same service deployment shifts the traffic back to its source.
 #
-# There is no stage of its own for it (developer guide, Lambda hooks, "during rollback").
+# A rollback has no stages of its own (developer guide, Lambda hooks, "during rollback").
 
 
 NO_CANDIDATE = "No rollback candidate was found to run the rollback."
@@ -171,11 +186,11 @@ class Rollback(Run):
 
     @property
     def protected(self) -> Protected:
-        """See :class:`Uncertain`."""
+        """How the rollback treats protected tasks. ``end`` stops them despite their protection."""
         return super().protected if self.deployment.uncertain.protects_in_rollback else "end"
 
     def run(self, why: Failed) -> None:
-        """To the end of the deployment."""
+        """Roll back, and end the deployment as ROLLBACK_SUCCESSFUL or ROLLBACK_FAILED."""
         deployment, source = self.deployment, self.deployment.source
         self.begin_rollback(why)
         notices.notify_state(self.world, deployment.target, "FAILED", str(why))
@@ -196,6 +211,9 @@ class Rollback(Run):
             deployment.turn(ROLLBACK_FAILED, str(error))
 
     def _back(self, source: Revision) -> None:
+        """Restore ``source``, then run the hooks (*ask*), shift the traffic back (*move*) and stop
+        the target's tasks (*end*), in the order that ``uncertain.rollback`` names. Repeating a
+        shift or a stop is harmless."""
         source.restore()
         self.revive(source)
         order = self.deployment.uncertain.rollback

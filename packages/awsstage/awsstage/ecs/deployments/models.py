@@ -1,4 +1,4 @@
-"""What ECS knows of one service deployment, and how its API returns it.
+"""The state of one service deployment, and its description in API responses.
 
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/service-deployment.html
 """
@@ -35,7 +35,7 @@ ENDED = (SUCCESSFUL, STOPPED, ROLLBACK_SUCCESSFUL, ROLLBACK_FAILED)
 
 
 ALARM_BAKE = 30.0
-"""Minutes that :class:`Uncertain` may add. AWS does not say how it computes them."""
+"""The bake time in minutes under ``bakes_for_alarms``. AWS doesn't say how it computes this."""
 PRE_PRODUCTION = "PRE_PRODUCTION_TRAFFIC_SHIFT"
 PRODUCTION = "PRODUCTION_TRAFFIC_SHIFT"
 TEST = "TEST_TRAFFIC_SHIFT"
@@ -43,7 +43,8 @@ CLEAN_UP = "CLEAN_UP"
 
 
 def shown(configuration: dict[str, Any], uncertain: Uncertain) -> dict[str, Any]:
-    """A deployment configuration as it is described."""
+    """Return a deployment configuration for an API response, without ``hookDetails`` if the
+    simulator is set to hide them."""
     if uncertain.shows_hook_details or not configuration.get("lifecycleHooks"):
         return configuration
     hooks = [
@@ -55,11 +56,14 @@ def shown(configuration: dict[str, Any], uncertain: Uncertain) -> dict[str, Any]
 
 @dataclass(eq=False)
 class ServiceDeployment(Acted):
-    """``asked``: the deployment configuration as it was given. ``source``: none when the service is
-    new. ``others``: revisions that an earlier deployment has left besides.
-    ``production``, ``test``: percent of that traffic that the target has been given.
-    ``reached``: both of them when its rollback began.
-    ``hooks``: those that are or were asked at the present stage."""
+    """A deployment from the ``source`` revision (``None`` for a new service) to ``target``.
+
+    ``raw_configuration``: the deployment configuration in the API's format.
+    ``others``: further revisions that earlier deployments have left behind.
+    ``production``, ``test``: the target's percentage of each kind of traffic.
+    ``weights_before_rollback``: both percentages when the rollback began.
+    ``hooks``: the hook runs of the current stage.
+    """
 
     target: Revision
     source: Revision | None
@@ -95,50 +99,53 @@ class ServiceDeployment(Acted):
 
     @property
     def active(self) -> bool:
-        """It has not ended."""
+        """Whether the deployment has yet to reach a final status."""
         return self.status not in ENDED
 
     @property
     def breaker(self) -> Breaker:
-        """The circuit breaker that works for it."""
-        works = self.configuration.rolls or self.uncertain.breaks_circuit
-        return self.configuration.breaker if works else Breaker()
+        """The circuit breaker's settings, or a disabled breaker if the strategy ignores them."""
+        applies = self.configuration.rolls or self.uncertain.breaks_circuit
+        return self.configuration.breaker if applies else Breaker()
 
     @property
     def bake(self) -> float:
-        """The minutes of its bake time."""
-        asked, alarms = self.configuration.bake, self.configuration.alarms.names
-        return ALARM_BAKE if alarms and not asked and self.uncertain.bakes_for_alarms else asked
+        """The bake time in minutes. Under ``bakes_for_alarms``, alarms lengthen a bake time of
+        0."""
+        minutes, alarms = self.configuration.bake, self.configuration.alarms.names
+        return ALARM_BAKE if alarms and not minutes and self.uncertain.bakes_for_alarms else minutes
 
     def start(self) -> None:
-        """It is no longer PENDING."""
+        """Move from PENDING to IN_PROGRESS."""
         self.started = now()
         self.turn(IN_PROGRESS)
 
     def enter(self, stage: str) -> None:
-        """The next stage of its life cycle begins."""
+        """Begin a lifecycle stage, and clear the previous stage's hook runs."""
         self.stage, self.updated, self.hooks = stage, now(), []
 
     def details_of(self, hook: Hook) -> dict[str, Any]:
-        """A hook's ``hookDetails``: those given, and what it has added in this deployment."""
+        """Return a hook's mutable ``hookDetails``, with whatever it has added in this
+        deployment."""
         return self._details.setdefault(id(hook), dict(hook.details))
 
     def fail(self, why: Failed | Stopped) -> bool:
-        """Something speaks against it; not if it is rolling back, or its old tasks end."""
+        """Interrupt the deployment with a failure. Return false if it's too late, because the
+        deployment is already interrupted, rolling back, cleaning up or over."""
         with self.changed:
             if self.status not in (PENDING, IN_PROGRESS) or self.stage == CLEAN_UP:
                 return False
             return self.interrupt(why)
 
     def overrule(self, why: Exception) -> None:
-        """Interrupt it, whatever else did before; nothing is stronger than the service's end."""
+        """Interrupt the deployment, replacing any earlier interruption except a deletion."""
         with self.changed:
             if not isinstance(self.interruption, Deleted):
                 self.interruption = why
                 self.changed.notify_all()
 
     def turn(self, status: str, reason: str = "") -> None:
-        """Another status. The task counts of one that has ended stay as they are then."""
+        """Change the status. A final status freezes the description, including its task counts."""
         with self.changed:
             self.reason = reason or self.reason
             self.updated = now()
@@ -152,9 +159,9 @@ class ServiceDeployment(Acted):
             self.changed.notify_all()
 
     def brief(self) -> dict[str, Any]:
-        """As ListServiceDeployments answers it."""
+        """Return the deployment's entry in a ListServiceDeployments response."""
         service = self.target.service.record
-        told = {
+        description = {
             "serviceDeploymentArn": self.arn,
             "serviceArn": service.arn,
             "clusterArn": service.cluster_arn,
@@ -165,17 +172,17 @@ class ServiceDeployment(Acted):
             "status": self.status,
             "statusReason": self.reason or None,
         }
-        return {key: value for key, value in told.items() if value is not None}
+        return {key: value for key, value in description.items() if value is not None}
 
     def describe(self) -> dict[str, Any]:
-        """As DescribeServiceDeployments answers it."""
+        """Return the deployment's entry in a DescribeServiceDeployments response."""
         if self._last is not None:
             return self._last
-        told = self.brief()
-        del told["targetServiceRevisionArn"]
-        stale = None if self.uncertain.resets_weights else self.reached
-        production, test = stale or (self.production, self.test)
-        told |= {
+        description = self.brief()
+        del description["targetServiceRevisionArn"]
+        stale_weights = None if self.uncertain.resets_weights else self.reached
+        production, test = stale_weights or (self.production, self.test)
+        description |= {
             "updatedAt": self.updated,
             "sourceServiceRevisions": [
                 {**self.source.summary(), **self._weights(100.0 - production, 100 - test)}
@@ -192,18 +199,19 @@ class ServiceDeployment(Acted):
             "deploymentCircuitBreaker": breaker.describe(
                 self.breaker, self.target, active=self.active
             ),
-            "lifecycleHookDetails": [asked.describe() for asked in self.hooks],
+            "lifecycleHookDetails": [hook_run.describe() for hook_run in self.hooks],
         }
         if self.stage:
             hidden = self.stage == PRE_PRODUCTION and not self.uncertain.shows_pre_production
-            told["lifecycleStage"] = PRODUCTION if hidden else self.stage
+            description["lifecycleStage"] = PRODUCTION if hidden else self.stage
         if self.stopped:
-            told["stoppedAt"] = self.stopped
+            description["stoppedAt"] = self.stopped
         if self.rollback:
-            told["rollback"] = self.rollback
-        return told
+            description["rollback"] = self.rollback
+        return description
 
     def _names(self, source: Revision) -> bool:
+        """Return whether to list the source revision. ECS may omit one that CodeDeploy created."""
         return self.uncertain.revises_task_sets or not source.task_set.of_codedeploy
 
     def _weights(self, production: float, test: float) -> dict[str, float]:

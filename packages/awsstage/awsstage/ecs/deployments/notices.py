@@ -1,4 +1,4 @@
-"""What ECS sends to EventBridge about a service deployment and of its hooks.
+"""Sends ECS's EventBridge events about a service deployment and its hooks.
 
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/ecs_service_deployment_events.html
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/ecs_hook_state_change_events.html
@@ -15,7 +15,8 @@ from awsstage.eventbridge.events import emit, iso
 
 
 def notify_state(world: World, revision: Revision, state: str, reason: str) -> None:
-    """``state``: IN_PROGRESS, COMPLETED or FAILED. A rollback tells them of its source."""
+    """Send a deployment state change event: IN_PROGRESS, COMPLETED or FAILED. A rollback sends
+    these for the revision that it restores."""
     detail = {
         "eventType": "ERROR" if state == "FAILED" else "INFO",
         "eventName": f"SERVICE_DEPLOYMENT_{state}",
@@ -27,15 +28,15 @@ def notify_state(world: World, revision: Revision, state: str, reason: str) -> N
     emit(world, "aws.ecs", "ECS Deployment State Change", detail, [arn])
 
 
-def notify_hook(world: World, deployment: ServiceDeployment, asked: Asked) -> None:
-    """How the hook stands now."""
+def notify_hook(world: World, deployment: ServiceDeployment, hook_run: Asked) -> None:
+    """Send a hook state change event with the hook's current status."""
     service = deployment.target.service.record
     detail = {
         "eventType": "INFO",
-        "eventName": f"HOOK_{asked.status}",
-        "hookId": asked.id,
-        "hookType": asked.hook.kind,
-        "expiresAt": iso(asked.expires),
+        "eventName": f"HOOK_{hook_run.status}",
+        "hookId": hook_run.id,
+        "hookType": hook_run.hook.kind,
+        "expiresAt": iso(hook_run.expires),
         "lifecycleStage": deployment.stage,
         "clusterArn": service.cluster_arn,
         "serviceArn": service.arn,

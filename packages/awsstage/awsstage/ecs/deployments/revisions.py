@@ -1,4 +1,4 @@
-"""A service revision: what a service was at one time, and the tasks that are it.
+"""A service revision: a snapshot of a service's settings, and the tasks that run with them.
 
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/service-revision.html
 """
@@ -12,25 +12,29 @@ from awsstage.ecs.deployments.routes import Routes
 from awsstage.ecs.services import Service
 from awsstage.ecs.task_sets import TaskSet
 
-_REVISED = (
+_REVISION_ATTRIBUTES = (
     "task_definition",
     "load_balancers",
     "network_configuration",
     "platform_version",
     "launch",
 )
-"""Of moto's record: a change of one of these is a new revision."""
+"""Changing any of these attributes of moto's service record creates a new revision."""
 
 
 def revised(record: Any) -> dict[str, Any]:
-    """What of the service makes a revision, now."""
-    return {name: getattr(record, name) for name in _REVISED}
+    """Return the settings in moto's service record that define a revision."""
+    return {name: getattr(record, name) for name in _REVISION_ATTRIBUTES}
 
 
 @dataclass(eq=False)
 class Revision:
-    """``made_of``: see :func:`revised`. ``routes``: since its deployment knows them.
-    ``completed``: it was deployed successfully."""
+    """One revision of a service.
+
+    ``service_settings``: the snapshot from :func:`get_revision_settings`.
+    ``routes``: the target groups and listener rules, once the deployment has looked them up.
+    ``completed``: whether the revision was deployed successfully.
+    """
 
     service: Service
     task_set: TaskSet
@@ -46,26 +50,26 @@ class Revision:
 
     @property
     def group(self) -> str:
-        """ARN of the target group that its tasks are in; empty without a load balancer."""
+        """The ARN of the tasks' target group, or an empty string without a load balancer."""
         balancers = self.task_set.balancers
         return str(balancers[0]["targetGroupArn"]) if balancers else ""
 
     def restore(self) -> None:
-        """Let the service be this again."""
+        """Restore this revision's settings, and make its task set the primary one."""
         self.restore_record()
         self.service.make_primary(self.task_set.id)
 
     def restore_record(self) -> None:
-        """Let the service's record say this again."""
+        """Write this revision's settings back to moto's service record."""
         for name, value in self.made_of.items():
             setattr(self.service.record, name, value)
 
     def is_steady(self) -> bool:
-        """All tasks that it should have run, and are well."""
+        """Return whether the desired number of tasks are running and healthy."""
         return self.task_set.settled(self.service.desired)
 
     def summary(self) -> dict[str, Any]:
-        """Its tasks, as a service deployment counts them."""
+        """Return the revision's task counts, as DescribeServiceDeployments reports them."""
         return {
             "arn": self.arn,
             "requestedTaskCount": self.task_set.desired(self.service.desired),
@@ -74,9 +78,9 @@ class Revision:
         }
 
     def describe(self) -> dict[str, Any]:
-        """As DescribeServiceRevisions answers it."""
+        """Return the revision's entry in a DescribeServiceRevisions response."""
         record, task_set = self.service.record, self.task_set
-        told = {
+        description = {
             "serviceRevisionArn": self.arn,
             "serviceArn": record.arn,
             "clusterArn": record.cluster_arn,
@@ -87,7 +91,7 @@ class Revision:
             "serviceRegistries": record.service_registries,
             "networkConfiguration": task_set.network,
             "containerImages": [
-                _image(container, task_set.digests)
+                _describe_image(container, task_set.digests)
                 for container in task_set.task_definition["containerDefinitions"]
             ],
             "guardDutyEnabled": False,
@@ -96,12 +100,12 @@ class Revision:
         if self.routes is not None:
             group, rule = self.routes.target, self.routes.production
             resolved = {"targetGroupArn": group, "productionListenerRule": rule}
-            told["resolvedConfiguration"] = {"loadBalancers": [resolved]}
-        return told
+            description["resolvedConfiguration"] = {"loadBalancers": [resolved]}
+        return description
 
 
-def _image(container: dict[str, Any], pinned: dict[str, str]) -> dict[str, str]:
-    digest = container["image"].partition("@")[2] or pinned.get(container["name"])
+def _describe_image(container: dict[str, Any], pinned_digests: dict[str, str]) -> dict[str, str]:
+    digest = container["image"].partition("@")[2] or pinned_digests.get(container["name"])
     return {
         "containerName": container["name"],
         "image": container["image"],

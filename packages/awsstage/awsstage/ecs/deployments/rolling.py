@@ -1,4 +1,4 @@
-"""The life of a rolling service deployment. The scheduler replaces the tasks
+"""Runs a rolling service deployment. The scheduler replaces the tasks
 (:mod:`awsstage.ecs.rolling`); this thread detects the success or failure, and rolls back.
 
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/deployment-circuit-breaker.html
@@ -26,16 +26,19 @@ from awsstage.ecs.services import Service
 from awsstage.ecs.task_sets import STEADY
 
 ALARM_BAKE = 5.0
-"""Minutes in which alarms still count after the last old task, unless a bake time is given. ECS
-computes them from the alarms, and does not say how."""
+"""How long alarms are monitored after the last old task stops, unless a bake time is set. ECS
+computes this from the alarms, and doesn't say how."""
 _FAILED_TO_START = "tasks failed to start."
-_BEFORE = "PRE_SCALE_UP"
-_AFTER = HOOK_STAGES[HOOK_STAGES.index(_BEFORE) + 1 :]
+_PRE_SCALE_UP = "PRE_SCALE_UP"
+_LATER_STAGES = HOOK_STAGES[HOOK_STAGES.index(_PRE_SCALE_UP) + 1 :]
 
 
 class RollingLifecycle(Lifecycle):
-    """From PENDING to the end. ``completed``: the last revision that was deployed successfully.
-    ``revise``: makes a new primary revision of the service as its record says."""
+    """Runs one rolling deployment, from PENDING to a final status.
+
+    ``completed``: the last revision that was deployed successfully, which a rollback restores.
+    ``revise``: creates a new primary revision from the service's record.
+    """
 
     def __init__(
         self,
@@ -49,63 +52,73 @@ class RollingLifecycle(Lifecycle):
         self._revise = revise
         self._service = deployment.target.service
         self._primary = deployment.target
-        self._detector = "ECS deployment"
+        self._detector = "ECS deployment"  # what detected a failure, as a prefix for its reason
 
     def forget(self, *revisions: Revision) -> None:
-        """Nothing: the scheduler drops an old deployment after its last task."""
+        """Do nothing, because the scheduler drops an old deployment after its last task stops."""
 
     def _forward(self) -> None:
+        """Let the scheduler launch the new tasks, wait until they've replaced the old ones, and
+        bake. AWS doesn't document which hooks run, so ``rolling_hooks`` decides."""
         deployment, configuration = self.deployment, self.deployment.configuration
         self._start()
         deployment.watch.start(self._fires)
-        hooks = deployment.uncertain.rolling_hooks
-        self._invoke(*([] if hooks == "none" else [_BEFORE]))
+        hook_mode = deployment.uncertain.rolling_hooks
+        self._invoke(*([] if hook_mode == "none" else [_PRE_SCALE_UP]))
         with self._service.lock:
             self.go_on()
             deployment.target.task_set.launches = True
         self.poll(lambda: self._succeeded(configuration.early_success))
-        self._invoke(*(_AFTER if hooks == "all" else ()))
+        self._invoke(*(_LATER_STAGES if hook_mode == "all" else ()))
         minutes = configuration.bake or (ALARM_BAKE if configuration.alarms.names else 0.0)
         self.wait(lambda: False, minutes * 60)
 
     def _invoke(self, *stages: str) -> None:
+        """Run the hooks of these stages, then clear the deployment's ``lifecycleStage``."""
         for stage in stages:
             self._hooked(stage)
         self.deployment.enter("")
 
-    def _succeeded(self, early: EarlySuccess | None) -> bool:
-        """Whether the primary revision has replaced the others. Raises what the circuit breaker
-        finds."""
+    def _succeeded(self, early_success: EarlySuccess | None) -> bool:
+        """Return whether the primary revision has replaced the others, or meets the early success
+        criteria. Raises if the circuit breaker triggers or the deployment is interrupted.
+
+        Under ``superseded="leave"``, a superseded deployment's protected tasks aren't waited for.
+        """
         deployment, service, task_set = self.deployment, self._service, self._primary.task_set
-        rules = deployment.configuration.breaker
-        leaves = deployment.uncertain.superseded == "leave"
+        settings = deployment.configuration.breaker
+        leaves_protected = deployment.uncertain.superseded == "leave"
         with service.lock:
             self.go_on()
-            most = breaker.threshold(rules, service.desired)
-            if rules.enabled and breaker.failures(rules, self._primary) >= most:
+            threshold = breaker.threshold(settings, service.desired)
+            if settings.enabled and breaker.failures(settings, self._primary) >= threshold:
                 self._detector = "ECS deployment circuit breaker"
                 reason = f"the deployment circuit breaker was triggered: {_FAILED_TO_START}"
-                raise failure(reason, rollback=rules.rollback)
-            remaining = any(
-                task.last_status != STOPPED and not (leaves and one.superseded and task.protected)
-                for one in service.task_sets
-                if one is not task_set
-                for task in one.tasks
+                raise failure(reason, rollback=settings.rollback)
+            has_old_tasks = any(
+                task.last_status != STOPPED
+                and not (leaves_protected and other.superseded and task.protected)
+                for other in service.task_sets
+                if other is not task_set
+                for task in other.tasks
             )
-            if early is None:
-                return not remaining and task_set.stability == STEADY
-            enough = task_set.healthy() >= math.ceil(service.desired * early.percent / 100)
-            return enough and (early.deferred or not remaining)
+            if early_success is None:
+                return not has_old_tasks and task_set.stability == STEADY
+            enough_healthy = task_set.healthy() >= math.ceil(
+                service.desired * early_success.percent / 100
+            )
+            return enough_healthy and (early_success.deferred or not has_old_tasks)
 
     def _stopped(self, why: Stopped) -> None:
-        """A superseded deployment has not failed."""
+        """End the deployment as STOPPED. Report a failure unless a newer deployment superseded
+        it."""
         with self._service.lock:
             if self._service.deployment is self.deployment:
                 self._fail(why)
         self.deployment.turn(STOPPED, str(why))
 
     def _fail(self, why: Exception) -> None:
-        """The primary revision launches no more tasks."""
+        """Stop the primary revision from launching tasks, and report its rollout as FAILED."""
         task_set = self._primary.task_set
         cause = _FAILED_TO_START if str(why).endswith(_FAILED_TO_START) else str(why)
         task_set.launches = False
@@ -115,13 +128,15 @@ class RollingLifecycle(Lifecycle):
         )
 
     def _announce(self, state: str, reason: str) -> None:
+        """Set the primary revision's ``rolloutState``, and send the change to EventBridge."""
         self._primary.task_set.rollout = state, reason
         notices.notify_state(self.world, self._primary, state, reason)
 
     def _roll_back(self, why: Failed) -> None:
+        """Restore the last completed revision, and wait until it has replaced the failed one."""
         deployment = self.deployment
         try:
-            with self._service.lock:  # a newer deployment comes before all of this, or after
+            with self._service.lock:  # so that a newer deployment can't start partway through
                 self.begin_rollback(why)
                 self.go_on()
                 self._fail(why)
@@ -137,6 +152,8 @@ class RollingLifecycle(Lifecycle):
             deployment.turn(ROLLBACK_FAILED, str(error))
 
     def _restore(self, completed: Revision) -> None:
+        """Make ``completed`` primary again or, without ``rollback_keeps_tasks``, deploy a new
+        revision with the same settings."""
         service = self._service
         if self.deployment.uncertain.rollback_keeps_tasks:
             service.roll_to(completed.task_set)
@@ -147,6 +164,8 @@ class RollingLifecycle(Lifecycle):
             self._primary = self._revise(service)
         self._primary.task_set.launches = True
         self.deployment.rollback["serviceRevisionArn"] = self._primary.arn
-        back = completed.task_set.id
-        self._announce("IN_PROGRESS", f"{self._detector}: rolling back to deploymentId {back}.")
-        service.events.tell(f"(service {service.name}) rolling back to deployment {back}.")
+        deployment_id = completed.task_set.id
+        self._announce(
+            "IN_PROGRESS", f"{self._detector}: rolling back to deploymentId {deployment_id}."
+        )
+        service.events.tell(f"(service {service.name}) rolling back to deployment {deployment_id}.")

@@ -1,4 +1,8 @@
-"""What a service deployment and its rollback have in common."""
+"""The steps that a service deployment and its rollback share.
+
+The *source* is the old (blue) revision and the *target* is the new (green) one. ``uncertain``
+selects behaviour that AWS doesn't document.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +22,11 @@ from awsstage.ecs.tasks.record import STOPPED, now
 from awsstage.ecs.uncertain import Protected
 
 STAGE_LIMIT = 24 * 3600.0
-"""AWS's seconds that a stage may last (developer guide, blue/green workflow)."""
+"""A lifecycle stage's timeout in simulated time (developer guide, blue/green workflow)."""
 
 
 class Run(Actor):
-    """The steps are those of its kinds."""
+    """The base class of deployments and rollbacks. Subclasses put the steps in order."""
 
     def __init__(self, world: World, deployment: ServiceDeployment) -> None:
         super().__init__(world, deployment)
@@ -30,51 +34,53 @@ class Run(Actor):
 
     @property
     def protected(self) -> Protected:
-        """What becomes of protected tasks that should end."""
+        """How to treat protected tasks that should stop: ``wait`` for them, ``leave`` them running,
+        or ``end`` them despite their protection."""
         return self.deployment.uncertain.protected
 
     def notify_begin(self, revision: Revision) -> None:
-        """Report that this one is being deployed."""
-        said = f"ECS deployment {revision.task_set.id} in progress."
-        notices.notify_state(self.world, revision, "IN_PROGRESS", said)
+        """Send the event that this revision's deployment is in progress."""
+        message = f"ECS deployment {revision.task_set.id} in progress."
+        notices.notify_state(self.world, revision, "IN_PROGRESS", message)
 
-    def finish(self, status: str, revision: Revision, *ended: Revision) -> None:
-        """The service is this revision now, and those that have :meth:`end`-ed are gone; unless
-        somebody has interrupted at the last moment."""
+    def finish(self, status: str, revision: Revision, *replaced: Revision) -> None:
+        """End the deployment with ``status``, mark ``revision`` as completed, and drop the
+        ``replaced`` revisions. Raises if the deployment was interrupted at the last moment."""
         with self.deployment.changed:
             self.go_on()
-            self.forget(*ended)
+            self.forget(*replaced)
             revision.completed, revision.task_set.rollout = True, ("COMPLETED", "")
             self.deployment.turn(status)
-        said = f"ECS deployment {revision.task_set.id} completed."
-        notices.notify_state(self.world, revision, "COMPLETED", said)
+        message = f"ECS deployment {revision.task_set.id} completed."
+        notices.notify_state(self.world, revision, "COMPLETED", message)
         revision.service.events.tell(
             f"(service {revision.service.name}) (deployment {revision.task_set.id}) deployment"
             " completed."
         )
 
     def begin_rollback(self, why: Failed) -> None:
-        """The deployment has failed, and is rolled back from now on."""
+        """Record the failure, and move the deployment to ROLLBACK_IN_PROGRESS."""
         deployment = self.deployment
         deployment.rollback = {"reason": str(why), "startedAt": now()}
         deployment.reached = deployment.production, deployment.test
         with deployment.changed:
             deployment.turn(ROLLBACK_IN_PROGRESS, str(why))
             if isinstance(deployment.interruption, Failed):
-                deployment.interruption = None  # it has had its effect
+                deployment.interruption = None  # or it would interrupt the rollback too
         self.say(str(why))
 
     def enter(self, stage: str) -> None:
-        """The next stage begins, unless the deployment was interrupted."""
+        """Begin a lifecycle stage. Raises if the deployment was interrupted."""
         with self.deployment.changed:
             self.go_on()
             self.deployment.enter(stage)
         self.say(f"{stage} started")
 
     def ask(self, production: float | None = None, test: float | None = None) -> None:
-        """Ask the hooks of the stage, all at once, and wait for their answers. ``production``,
-        ``test``: the target's percent of that traffic, as the hooks get it. Raises
-        :class:`Failed`."""
+        """Run the current stage's hooks in parallel, and raise :class:`Failed` if any fails.
+
+        ``production`` and ``test`` are the target's traffic percentages to report to the hooks.
+        """
         deployment, stage = self.deployment, self.deployment.stage
         hooks = [hook for hook in deployment.configuration.hooks if stage in hook.stages]
         event = {
@@ -87,42 +93,43 @@ class Run(Actor):
                 "productionTrafficWeights": self._told(production),
             },
         }
-        asked = [
+        hook_runs = [
             Asked.now(self.world, hook, deployment.details_of(hook), deployment.changed)
             for hook in hooks
         ]
-        deployment.hooks += asked
-        for one in asked:
-            self._begin(one, event)
+        deployment.hooks += hook_runs
+        for hook_run in hook_runs:
+            self._begin(hook_run, event)
         try:
-            self.wait(lambda: _over(asked), float("inf"))
+            self.wait(lambda: _is_outcome_known(hook_runs), float("inf"))
         finally:
-            for one in asked:
-                one.over.set()
-                self._report(one)
-        if refused := [one.why for one in asked if one.refuses]:
-            said = f"{ROLLED_BACK} {stage} lifecycle hook(s) failed."
-            raise Failed(" ".join([said, *refused]))
+            for hook_run in hook_runs:
+                hook_run.over.set()
+                self._report(hook_run)
+        if reasons := [hook_run.why for hook_run in hook_runs if hook_run.refuses]:
+            message = f"{ROLLED_BACK} {stage} lifecycle hook(s) failed."
+            raise Failed(" ".join([message, *reasons]))
 
-    def _begin(self, asked: Asked, event: dict[str, Any]) -> None:
-        notices.notify_hook(self.world, self.deployment, asked)
-        if asked.hook.kind == PAUSE:
-            return  # until somebody ends it
+    def _begin(self, hook_run: Asked, event: dict[str, Any]) -> None:
+        notices.notify_hook(self.world, self.deployment, hook_run)
+        if hook_run.hook.kind == PAUSE:
+            return  # it waits for ContinueServiceDeployment
         threading.Thread(
             target=ask,
-            args=(self.world, asked, event, self.deployment.uncertain),
-            name=f"hook-{asked.id}",
+            args=(self.world, hook_run, event, self.deployment.uncertain),
+            name=f"hook-{hook_run.id}",
             daemon=True,
         ).start()
 
-    def _report(self, asked: Asked) -> None:
-        self.say(f"{self.deployment.stage}: {asked.hook.name} {asked.status}")
-        silent = asked.status == FAILED and not self.deployment.uncertain.tells_failed_hooks
-        if asked.status in (SUCCEEDED, FAILED, TIMED_OUT) and not silent:
-            notices.notify_hook(self.world, self.deployment, asked)
+    def _report(self, hook_run: Asked) -> None:
+        self.say(f"{self.deployment.stage}: {hook_run.hook.name} {hook_run.status}")
+        silent = hook_run.status == FAILED and not self.deployment.uncertain.tells_failed_hooks
+        if hook_run.status in (SUCCEEDED, FAILED, TIMED_OUT) and not silent:
+            notices.notify_hook(self.world, self.deployment, hook_run)
 
     def _told(self, percent: float | None) -> dict[str, float]:
-        """Service revision → percent, or nothing."""
+        """Return each revision's traffic percentage by ARN for a hook's event, given the target's.
+        Whole numbers are sent as integers."""
         if percent is None:
             return {}
         source, target = self.deployment.source, self.deployment.target
@@ -130,7 +137,7 @@ class Run(Actor):
         return {arn: int(share) if share == int(share) else share for arn, share in weights.items()}
 
     def say(self, text: str) -> None:
-        """Add to the stage's event log."""
+        """Add a message about the deployment to the simulator's event log."""
         deployment = self.deployment
         self.world.events.say(
             "deployment",
@@ -141,7 +148,7 @@ class Run(Actor):
         )
 
     def shift_production(self, percent: float) -> None:
-        """So much of the production traffic to the target."""
+        """Send ``percent`` of the production traffic to the target, if there's a load balancer."""
         if (routes := self.deployment.routes) is None:
             return
         routes.shift(self.world, routes.production, percent)
@@ -156,46 +163,47 @@ class Run(Actor):
         )
 
     def shift_test(self, percent: float) -> None:
-        """So much of the test traffic to the target."""
+        """Send ``percent`` of the test traffic to the target, if there's a test listener rule."""
         if (routes := self.deployment.routes) is not None and routes.test:
             routes.shift(self.world, routes.test, percent)
             self.deployment.test = percent
 
     def revive(self, revision: Revision) -> None:
-        """Give it back the tasks that a clean-up has begun to end."""
+        """If a clean-up has scaled the revision down, scale it back up and wait until it's
+        healthy."""
         if revision.task_set.scale < 100:
             revision.task_set.scale_to(100)
             self.await_health(revision.is_steady)
 
-    def await_health(self, holds: Callable[[], bool]) -> None:
-        """Raises :class:`Failed` after the longest time that a stage may last."""
-        if not self.wait(holds, STAGE_LIMIT):
+    def await_health(self, is_healthy: Callable[[], bool]) -> None:
+        """Wait until ``is_healthy()``. Raises :class:`Failed` if the stage times out."""
+        if not self.wait(is_healthy, STAGE_LIMIT):
             hours = f"{STAGE_LIMIT / 3600:.0f} hours"
             raise Failed(f"{ROLLED_BACK} its tasks did not become healthy within {hours}.")
 
-    def end(self, revision: Revision, limit: float = float("inf")) -> None:
-        """End its tasks; of protected ones see :class:`Uncertain`. Raises :class:`Failed` after
-        ``limit`` of AWS's seconds."""
-        protected, task_set = self.protected, revision.task_set
-        task_set.scale_to(0, even_protected=protected == "end")
+    def end(self, revision: Revision, timeout: float = float("inf")) -> None:
+        """Scale the revision to zero and wait for its tasks to stop, treating protected tasks as
+        :attr:`protected` says. Raises :class:`Failed` after ``timeout`` simulated seconds."""
+        policy, task_set = self.protected, revision.task_set
+        task_set.scale_to(0, even_protected=policy == "end")
         ended = self.poll(
             lambda: all(
-                task.last_status == STOPPED or (protected == "leave" and task.protected)
+                task.last_status == STOPPED or (policy == "leave" and task.protected)
                 for task in task_set.tasks
             ),
-            limit,
+            timeout,
         )
         if not ended:
             raise Failed(f"{ROLLED_BACK} its old tasks did not end in time.")
 
     def forget(self, *revisions: Revision) -> None:
-        """These cannot be rolled back to."""
+        """Delete these revisions' task sets. The service can no longer roll back to them."""
         for revision in revisions:
             forced = self.protected == "end"
             revision.task_set.drain(even_protected=forced)
 
 
-def _over(asked: Sequence[Asked]) -> bool:
-    """All have answered, or one is against it."""
-    open_ones = [one for one in asked if not one.is_over()]
-    return not open_ones or any(one.refuses for one in asked)
+def _is_outcome_known(hook_runs: Sequence[Asked]) -> bool:
+    """Return whether every hook has finished, or any hook has failed the deployment."""
+    pending = [hook_run for hook_run in hook_runs if not hook_run.is_over()]
+    return not pending or any(hook_run.refuses for hook_run in hook_runs)

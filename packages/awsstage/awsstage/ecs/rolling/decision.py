@@ -14,8 +14,12 @@ from enum import Enum, auto
 
 
 class State(Enum):
-    """A task's state. ``STARTING``: neither healthy nor unhealthy yet. ``RETIRING``: healthy, but
-    replaced for maintenance or rebalancing. ``STOPPING``: it takes room until it has stopped."""
+    """A task's state, as the scheduler sees it.
+
+    ``STARTING``: neither healthy nor unhealthy yet.
+    ``RETIRING``: healthy, but due to be replaced for maintenance or rebalancing.
+    ``STOPPING``: counts towards the maximum number of tasks until it has stopped.
+    """
 
     STARTING = auto()
     HEALTHY = auto()
@@ -40,8 +44,8 @@ class Task:
 
 @dataclass(frozen=True, slots=True)
 class Deployment:
-    """One of a service's ``deployments``. ``count``: its desired count. ``launches``: false once it
-    has failed, and before it begins."""
+    """One of a service's ``deployments``, with its desired ``count``. ``launches`` says whether it
+    may start tasks, and is false before it begins and after it fails."""
 
     id: str
     count: int
@@ -50,9 +54,13 @@ class Deployment:
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """``start``: a deployment's id for each task. ``old_count``: the most tasks that an old
-    deployment keeps from now on. ``held``: the protected tasks that keep a deployment from scaling
-    in. ``blocked``: the two percentages allow no step."""
+    """The result of one scheduler pass.
+
+    ``start``: the deployment ID of each task to start.
+    ``old_count``: the most tasks that an old deployment keeps from now on.
+    ``held``: the protected tasks that keep a deployment from scaling in.
+    ``blocked``: whether the task limits allow neither starting nor stopping a task.
+    """
 
     start: tuple[str, ...]
     stop: tuple[Task, ...]
@@ -61,72 +69,102 @@ class Decision:
     blocked: bool
 
 
-def limits(desired: int, least_percent: int, most_percent: int) -> tuple[int, int]:
-    """The fewest healthy tasks, rounded up, and the most tasks, rounded down."""
-    return -(-desired * least_percent // 100), desired * most_percent // 100
+def limits(desired: int, min_percent: int, max_percent: int) -> tuple[int, int]:
+    """Return the minimum healthy task count (rounded up) and the maximum total (rounded down)."""
+    return -(-desired * min_percent // 100), desired * max_percent // 100
 
 
 def decide(
-    primary: Deployment, old: Sequence[Deployment], tasks: Sequence[Task], least: int, most: int
+    primary: Deployment,
+    old: Sequence[Deployment],
+    tasks: Sequence[Task],
+    min_healthy: int,
+    max_tasks: int,
 ) -> Decision:
-    """One pass. ``tasks``: in the order in which ECS prefers to stop them. ``least``, ``most``:
-    see :func:`limits`."""
-    new = [task for task in tasks if task.deployment == primary.id]
-    others = [task for task in tasks if task.deployment != primary.id]
-    needed = max(0, least - len(_having(new, *_SERVING)))
-    old_count = min(needed, sum(one.count for one in old))
-    missing = _replacements(old, others, old_count)
+    """Decide which tasks to start and stop to move the service towards the ``primary`` deployment,
+    within its task limits. ``tasks`` is in the order in which ECS prefers to stop them."""
+    new_tasks = [task for task in tasks if task.deployment == primary.id]
+    old_tasks = [task for task in tasks if task.deployment != primary.id]
+    # Old tasks are needed only to make up the minimum that the new tasks don't cover yet.
+    needed = max(0, min_healthy - len(_in_state(new_tasks, *_SERVING)))
+    old_count = min(needed, sum(deployment.count for deployment in old))
+    to_start = _plan_old_replacements(old, old_tasks, old_count)
     if primary.launches:
-        missing += [primary.id] * (primary.count - len(_having(new, *_STAYING)))
+        to_start += [primary.id] * (primary.count - len(_in_state(new_tasks, *_STAYING)))
 
-    stop = _replaced(new, primary.count) + _replaced(others, old_count)
+    # Stop the tasks that have been replaced, then surplus new tasks, then unneeded old ones.
+    stop = _find_replaced(new_tasks, primary.count) + _find_replaced(old_tasks, old_count)
     if not primary.launches:
-        stop += [task for task in _having(new, State.UNHEALTHY) if task not in stop]
-    staying = _having(new, State.STARTING) + _having(new, State.HEALTHY)
-    surplus, held = _scale_in(staying, len(staying) - primary.count)
+        stop += [task for task in _in_state(new_tasks, State.UNHEALTHY) if task not in stop]
+    staying = _in_state(new_tasks, State.STARTING) + _in_state(new_tasks, State.HEALTHY)
+    surplus, held = _plan_scale_in(staying, len(staying) - primary.count)
     stop += surplus
     if primary.launches:
-        excess = len(_having(others, *_STAYING)) - old_count
-        stop += _scale_in(_having(others, State.STARTING), excess)[0]
-        serving = [task for task in _having(tasks, *_SERVING) if task not in stop]
-        surplus, spared = _scale_in([t for t in serving if t in others], len(serving) - least)
+        excess = len(_in_state(old_tasks, *_STAYING)) - old_count
+        stop += _plan_scale_in(_in_state(old_tasks, State.STARTING), excess)[0]
+        serving = [task for task in _in_state(tasks, *_SERVING) if task not in stop]
+        surplus, held_old = _plan_scale_in(
+            [task for task in serving if task in old_tasks], len(serving) - min_healthy
+        )
         stop += surplus
-        held += spared
+        held += held_old
 
-    room = max(0, most - len(tasks))
-    if missing and not room and not stop and not _having(tasks, State.STOPPING):
-        stop = _preempted(tasks, can_surge=most > primary.count)
-    blocked = bool(missing and others and not room and not stop) and most <= least
-    return Decision(tuple(missing[:room]), tuple(stop), old_count, tuple(held), blocked)
+    free_slots = max(0, max_tasks - len(tasks))
+    if to_start and not free_slots and not stop and not _in_state(tasks, State.STOPPING):
+        stop = _choose_task_to_preempt(tasks, can_surge=max_tasks > primary.count)
+    blocked = (
+        bool(to_start and old_tasks and not free_slots and not stop) and max_tasks <= min_healthy
+    )
+    return Decision(tuple(to_start[:free_slots]), tuple(stop), old_count, tuple(held), blocked)
 
 
-def _having(tasks: Sequence[Task], *states: State) -> list[Task]:
+def _in_state(tasks: Sequence[Task], *states: State) -> list[Task]:
     return [task for task in tasks if task.state in states]
 
 
-def _replacements(old: Sequence[Deployment], tasks: Sequence[Task], count: int) -> list[str]:
-    """An old task that fails while the minimum needs it is replaced from its own revision."""
-    staying = Counter(task.deployment for task in _having(tasks, *_STAYING))
-    gaps = [one.id for one in old if one.launches for _ in range(one.count - staying[one.id])]
+def _plan_old_replacements(
+    old: Sequence[Deployment], tasks: Sequence[Task], count: int
+) -> list[str]:
+    """Return a deployment ID for each task to start so that the old deployments have ``count``
+    tasks. An old task that fails while the minimum needs it is replaced from its own revision."""
+    staying = Counter(task.deployment for task in _in_state(tasks, *_STAYING))
+    gaps = [
+        deployment.id
+        for deployment in old
+        if deployment.launches
+        for _ in range(deployment.count - staying[deployment.id])
+    ]
     return gaps[: max(0, count - staying.total())]
 
 
-def _replaced(tasks: Sequence[Task], count: int) -> list[Task]:
-    """An unhealthy task stops when its successor is healthy or unhealthy too, a retiring one when
-    it is healthy. Protection is against scale-in and deployments, so it holds neither."""
-    unhealthy, retiring = _having(tasks, State.UNHEALTHY), _having(tasks, State.RETIRING)
-    excess = len(_having(tasks, *_SERVING)) - count
+def _find_replaced(tasks: Sequence[Task], desired: int) -> list[Task]:
+    """Return the unhealthy and retiring tasks that can stop because they've been replaced.
+
+    An unhealthy task stops once its replacement is healthy or unhealthy too, and a retiring task
+    once its replacement is healthy. Task protection saves neither, because it applies only to
+    scale-in and deployments.
+    """
+    unhealthy, retiring = _in_state(tasks, State.UNHEALTHY), _in_state(tasks, State.RETIRING)
+    excess = len(_in_state(tasks, *_SERVING)) - desired
     return unhealthy[: max(0, excess + len(unhealthy))] + retiring[: max(0, excess)]
 
 
-def _scale_in(tasks: Sequence[Task], count: int) -> tuple[list[Task], list[Task]]:
-    """Up to ``count`` tasks to stop and, if those are too few, the protected ones."""
-    free = [task for task in tasks if not task.protected]
-    held = [task for task in tasks if task.protected] if len(free) < count else []
-    return free[: max(0, count)], held
+def _plan_scale_in(tasks: Sequence[Task], count: int) -> tuple[list[Task], list[Task]]:
+    """Return up to ``count`` unprotected tasks to stop and, if there are too few, the protected
+    tasks that block the scale-in."""
+    unprotected = [task for task in tasks if not task.protected]
+    held = [task for task in tasks if task.protected] if len(unprotected) < count else []
+    return unprotected[: max(0, count)], held
 
 
-def _preempted(tasks: Sequence[Task], *, can_surge: bool) -> list[Task]:
-    """Without room for a successor, one task at a time stops first."""
-    waits = can_surge or _having(tasks, State.STARTING)
-    return (_having(tasks, State.UNHEALTHY) + ([] if waits else _having(tasks, State.RETIRING)))[:1]
+def _choose_task_to_preempt(tasks: Sequence[Task], *, can_surge: bool) -> list[Task]:
+    """Choose at most one task to stop before its replacement starts, when there's no room for both.
+
+    Unhealthy tasks come first. A retiring task is chosen only if no task is starting, and the
+    service may never exceed its desired count (``can_surge`` is false).
+    """
+    retiring_must_wait = can_surge or _in_state(tasks, State.STARTING)
+    return (
+        _in_state(tasks, State.UNHEALTHY)
+        + ([] if retiring_must_wait else _in_state(tasks, State.RETIRING))
+    )[:1]

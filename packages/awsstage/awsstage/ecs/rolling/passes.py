@@ -18,7 +18,7 @@ from awsstage.ecs.tasks.record import SCHEDULER, STOPPED, TaskRecord
 from awsstage.ecs.uncertain import Uncertain
 
 LATE_SECONDS = 300.0
-"""AWS's seconds from the end of a protection to the stop, where that is ``late``."""
+"""Simulated seconds between a task's release and its stop, under ``stops_released="late"``."""
 
 
 def run(
@@ -28,22 +28,23 @@ def run(
     uncertain: Uncertain,
     events: ServiceEvents,
 ) -> None:
-    """One pass. ``task_sets``: the oldest first; one of them is the primary."""
-    (primary,) = [one for one in task_sets if one.status == PRIMARY]
-    old = [one for one in task_sets if one is not primary]
+    """Start and stop tasks as :func:`decide` says, and drop the empty old task sets once the
+    primary one is healthy. ``task_sets`` is oldest first, and includes the primary one."""
+    (primary,) = [task_set for task_set in task_sets if task_set.status == PRIMARY]
+    old = [task_set for task_set in task_sets if task_set is not primary]
     tasks = _observe(primary, old, uncertain)
     for task_set in task_sets:
-        task_set.note_failed_starts()  # after the observation, so that no pause is skipped
+        task_set.note_failed_starts()  # after the observation, so that no back-off is skipped
     decision = decide(
         _deployment(primary, desired),
-        [_deployment(one, desired) for one in old],
+        [_deployment(task_set, desired) for task_set in old],
         tasks,
         *limits(desired, percentages.least, percentages.most),
     )
     for task_set in old:
         task_set.cap = min(task_set.desired(desired), decision.old_count)
     for task_set in task_sets:
-        _act(task_set, decision)
+        _apply_decision(task_set, decision)
         task_set.note_stability(task_set.desired(desired))
     events.blocked(decision.blocked)
     for task_set in old:
@@ -57,19 +58,25 @@ def _deployment(task_set: TaskSet, desired: int) -> Deployment:
 
 
 def _observe(primary: TaskSet, old: Sequence[TaskSet], uncertain: Uncertain) -> list[Task]:
-    """The tasks in the order in which they are stopped: of the newest deployment first, and in
-    each so that the zones stay balanced."""
-    late = primary.world.real(LATE_SECONDS) if uncertain.stops_released == "late" else 0.0
-    wanted = [task for one in (primary, *old) for task in one.present()]
+    """Return the tasks that haven't stopped, in the order in which ECS would stop them: the newest
+    deployment's first and, within a deployment, so that the zones stay balanced."""
+    release_delay = primary.world.real(LATE_SECONDS) if uncertain.stops_released == "late" else 0.0
+    wanted = [task for task_set in (primary, *old) for task in task_set.present()]
     observed = []
     for task_set in (primary, *reversed(old)):
-        overridden = task_set.superseded and uncertain.superseded == "end"
+        ignores_protection = task_set.superseded and uncertain.superseded == "end"
         tasks = [task for task in task_set.tasks if task.last_status != STOPPED]
-        free = [task for task in tasks if overridden or time.time() >= task.protected_until + late]
-        first = placement.first_to_end([task for task in free if task.wanted], wanted, len(free))
+        unprotected = [
+            task
+            for task in tasks
+            if ignores_protection or time.time() >= task.protected_until + release_delay
+        ]
+        stop_order = placement.first_to_end(
+            [task for task in unprotected if task.wanted], wanted, len(unprotected)
+        )
         observed += [
-            Task(task.id, task_set.id, _state(task_set, task), task not in free)
-            for task in first + [task for task in tasks if task not in first]
+            Task(task.id, task_set.id, _state(task_set, task), task not in unprotected)
+            for task in stop_order + [task for task in tasks if task not in stop_order]
         ]
     return observed
 
@@ -84,10 +91,11 @@ def _state(task_set: TaskSet, task: TaskRecord) -> State:
     return State.RETIRING if task.leaving else State.HEALTHY
 
 
-def _act(task_set: TaskSet, decision: Decision) -> None:
-    chosen = {task.id for task in decision.stop}
+def _apply_decision(task_set: TaskSet, decision: Decision) -> None:
+    """Stop and start this task set's share of the decision's tasks, and report service events."""
+    ids_to_stop = {task.id for task in decision.stop}
     scaled_in = []
-    for task in [task for task in task_set.tasks if task.id in chosen]:
+    for task in [task for task in task_set.tasks if task.id in ids_to_stop]:
         if reason := task_set.failed_check(task):
             task.rejected = not task_set.was_healthy(task)
             task.end(reason, SCHEDULER)

@@ -1,4 +1,4 @@
-"""What Fargate's agent serves to a task: its metadata (version 4) and its role's credentials.
+"""Simulates the Fargate agent, which serves task metadata (version 4) and task role credentials.
 
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/task-metadata-endpoint-v4-fargate.html
 """
@@ -21,7 +21,7 @@ CREDENTIALS_LAST = timedelta(hours=6)
 
 
 class Agent:
-    """An HTTP server on the stage's own address."""
+    """One HTTP server for all tasks, on the same address as the simulated AWS API."""
 
     def __init__(self, world: World) -> None:
         self._world = world
@@ -29,13 +29,13 @@ class Agent:
         self._server: socketserver.ThreadingTCPServer | None = None
 
     def start(self) -> None:
-        """Listen, on a free port."""
-        answer = self._answer
+        """Start serving on a free port, in a background thread."""
+        handle_get = self._handle_get
 
         class Handler(BaseHTTPRequestHandler):
             def do_GET(self) -> None:
-                status, document = answer(self.path)
-                body = json.dumps(document, default=_timestamp).encode()
+                status, document = handle_get(self.path)
+                body = json.dumps(document, default=_format_timestamp).encode()
                 self.send_response(status)
                 self.send_header("Content-Type", "application/json")
                 self.send_header("Content-Length", str(len(body)))
@@ -43,7 +43,7 @@ class Agent:
                 self.wfile.write(body)
 
             def log_message(self, format: str, *args: object) -> None:
-                """Quiet."""
+                """Suppress the request log."""
 
         self._server = _Server((self._world.block.aws, 0), Handler)
         serve = self._server.serve_forever
@@ -56,8 +56,8 @@ class Agent:
             self._server.server_close()
 
     def admit(self, task: TaskRecord) -> dict[str, str]:
-        """Serve this task from now on, and return the variables that lead it here. Without a task
-        role it gets no credentials."""
+        """Register a task, and return the environment variables that point it at this server. A
+        task without a task role gets no credentials."""
         assert self._server is not None
         self._tasks[task.id] = task
         url = f"http://{self._world.block.aws}:{self._server.server_address[1]}"
@@ -66,17 +66,19 @@ class Agent:
             variables["AWS_CONTAINER_CREDENTIALS_FULL_URI"] = f"{url}/v2/credentials/{task.id}"
         return variables
 
-    def _answer(self, path: str) -> tuple[int, dict[str, Any]]:
+    def _handle_get(self, path: str) -> tuple[int, dict[str, Any]]:
+        """Return the HTTP status and JSON document for a request path."""
         match path.strip("/").split("/"):
-            case ["v4", name] if task := self._tasks.get(name):
+            case ["v4", task_id] if task := self._tasks.get(task_id):
                 return 200, _container(task)
-            case ["v4", name, "task"] if task := self._tasks.get(name):
+            case ["v4", task_id, "task"] if task := self._tasks.get(task_id):
                 return 200, _task(task)
-            case ["v2", "credentials", name] if task := self._tasks.get(name):
-                return 200, self._credentials(task)
+            case ["v2", "credentials", task_id] if task := self._tasks.get(task_id):
+                return 200, self._issue_credentials(task)
         return 404, {"error": f"{path}: the stage serves ${task_metadata.VARIABLE} and its /task"}
 
-    def _credentials(self, task: TaskRecord) -> dict[str, Any]:
+    def _issue_credentials(self, task: TaskRecord) -> dict[str, Any]:
+        """Return fake credentials, and record which role and task their access key belongs to."""
         key, role = f"ASIA{task.id[:16].upper()}", task.task_definition.get("taskRoleArn", "")
         self._world.task_roles[key] = (role, task.id)
         return {
@@ -89,23 +91,23 @@ class Agent:
 
 
 class _Server(socketserver.ThreadingTCPServer):
-    """Not ``http.server``'s own, which looks its address up in DNS."""
+    """Used instead of ``HTTPServer``, which looks up its own address in DNS."""
 
     daemon_threads = True
     request_queue_size = 128
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """A task may be killed in the middle of a request."""
+        """Ignore the error, because a task may be killed in the middle of a request."""
 
 
-def _timestamp(time: datetime) -> str:
+def _format_timestamp(time: datetime) -> str:
     return time.strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 
 def _task(task: TaskRecord) -> dict[str, Any]:
     definition = task.task_definition
     cpu, memory = definition.get("cpu", ""), definition.get("memory", "")
-    in_units = cpu.isdigit() and memory.isdigit()  # and not "1 vCPU"
+    is_numeric = cpu.isdigit() and memory.isdigit()  # and not "1 vCPU"
     return {
         "Cluster": task.cluster_arn,
         "TaskARN": task.arn,
@@ -114,7 +116,7 @@ def _task(task: TaskRecord) -> dict[str, Any]:
         "ServiceName": task.service,
         "DesiredStatus": task.desired_status,
         "KnownStatus": RUNNING,
-        "Limits": {"CPU": int(cpu) / 1024, "Memory": int(memory)} if in_units else {},
+        "Limits": {"CPU": int(cpu) / 1024, "Memory": int(memory)} if is_numeric else {},
         "PullStartedAt": task.times.get("pullStartedAt"),
         "PullStoppedAt": task.times.get("pullStoppedAt"),
         "AvailabilityZone": task.place.zone,
@@ -147,7 +149,8 @@ def _container(task: TaskRecord) -> dict[str, Any]:
         "StartedAt": started,
         "Type": "NORMAL",
         "ContainerARN": described["containerArn"],
-        # With host networking AWS names no address. Here none may listen on all, so it needs one.
+        # AWS reports no address in host mode. A simulated task needs one, because it shares this
+        # machine with other tasks and so can't listen on all addresses.
         "Networks": [
             {"NetworkMode": mode, "IPv4Addresses": [task.own_address], "AttachmentIndex": 0}
         ],

@@ -1,4 +1,4 @@
-"""Docker's bridge: relays the ports of an instance to those of one container.
+"""Simulates Docker's bridge network by forwarding an instance's ports to one container.
 
 python -m awsstage.ecs.tasks.bridge INSTANCE CONTAINER HOST_PORT:CONTAINER_PORT…
 """
@@ -21,19 +21,21 @@ async def _copy(source: asyncio.StreamReader, target: asyncio.StreamWriter) -> N
 
 
 async def _relay(
-    to: tuple[str, int], reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    destination: tuple[str, int], reader: asyncio.StreamReader, writer: asyncio.StreamWriter
 ) -> None:
+    """Forward one connection to the container's address and port, in both directions."""
     with contextlib.closing(writer), contextlib.suppress(OSError):
-        inner_reader, inner_writer = await asyncio.open_connection(*to)
+        inner_reader, inner_writer = await asyncio.open_connection(*destination)
         with contextlib.closing(inner_writer):
             await asyncio.gather(_copy(reader, inner_writer), _copy(inner_reader, writer))
 
 
-async def _serve(instance: str, container: str, *pairs: str) -> None:
-    for outer, _, inner in (pair.partition(":") for pair in pairs):
-        relay = functools.partial(_relay, (container, int(inner)))
-        await asyncio.start_server(relay, instance, int(outer))
-    print(flush=True)  # the container may start
+async def _serve(instance_address: str, container_address: str, *pairs: str) -> None:
+    """Forward each ``HOST_PORT:CONTAINER_PORT`` pair until the process is killed."""
+    for host_port, _, container_port in (pair.partition(":") for pair in pairs):
+        relay = functools.partial(_relay, (container_address, int(container_port)))
+        await asyncio.start_server(relay, instance_address, int(host_port))
+    print(flush=True)  # tells the parent process that the ports are open
     await asyncio.Event().wait()
 
 

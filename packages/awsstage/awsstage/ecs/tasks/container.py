@@ -1,4 +1,4 @@
-"""A task's container: its main process, its health commands, and the end of all of them."""
+"""Runs a container's main process and health check commands as local processes."""
 
 from __future__ import annotations
 
@@ -29,24 +29,26 @@ class CannotRun(Exception):
 
 
 def volumes_of(world: World, task: TaskRecord) -> dict[str, Path]:
-    """Path in the container → the folder that stands for its EFS volume, and outlives the task.
-    Raises :class:`CannotRun` for a file system that does not exist."""
-    on_efs = {
+    """Create the local folders that back the task's EFS volumes, and return them by container path.
+    They outlive the task. Raises :class:`CannotRun` if a file system doesn't exist."""
+    efs_volumes = {
         volume["name"]: efs
         for volume in task.task_definition.get("volumes") or ()
         if (efs := volume.get("efsVolumeConfiguration"))
     }
-    found = {}
+    folders = {}
     for mount in task.container.get("mountPoints") or ():
-        if efs := on_efs.get(mount["sourceVolume"]):
+        if efs := efs_volumes.get(mount["sourceVolume"]):
             try:
                 world.client("efs").describe_file_systems(FileSystemId=efs["fileSystemId"])
             except ClientError as error:
                 raise CannotRun(f"cannot mount {efs['fileSystemId']}: {error}") from error
             root = os.path.normpath(f"/{efs.get('rootDirectory', '')}").lstrip("/")
-            found[mount["containerPath"]] = world.directory / "volumes" / efs["fileSystemId"] / root
-            found[mount["containerPath"]].mkdir(parents=True, exist_ok=True)
-    return found
+            folders[mount["containerPath"]] = (
+                world.directory / "volumes" / efs["fileSystemId"] / root
+            )
+            folders[mount["containerPath"]].mkdir(parents=True, exist_ok=True)
+    return folders
 
 
 def _is_host_path(variable: str) -> bool:
@@ -69,6 +71,7 @@ class Container:
         self._variables = variables
         self._disk = disk
         self._log = log
+        # This environment entry is unique to the task, so it identifies the processes to kill.
         self._mark = f"{task_metadata.VARIABLE}={variables[task_metadata.VARIABLE]}"
         self._session = 0
         self._ended = False
@@ -84,8 +87,11 @@ class Container:
     def start_program(
         self, command: Sequence[str], cloud_map: CloudMap, volumes: Mapping[str, Path]
     ) -> subprocess.Popen[bytes]:
-        """Start any program as the main process. ``volumes``: path in the container → folder.
-        Raises :class:`CannotRun`."""
+        """Start any program as the main process, with its volumes and Cloud Map's resolver files.
+
+        ``volumes`` maps container paths to local folders. If this machine doesn't allow mounts, the
+        program's paths are rewritten instead. Raises :class:`CannotRun`.
+        """
         self._reaper.watch(self._mark)
         if not volumes and not cloud_map.etc.exists():
             process = self._start(command, self._log)
@@ -98,9 +104,9 @@ class Container:
         return process
 
     def check(self, command: Sequence[str], timeout: float) -> bool:
-        """Run a health command; whether it exits with 0 within ``timeout`` real seconds.
+        """Run a health check command, and return whether it succeeds in ``timeout`` real seconds.
 
-        The output of the last run is beside the log, as ``.health``. Raises :class:`CannotRun`.
+        The latest output is kept in a ``.health`` file next to the log. Raises :class:`CannotRun`.
         """
         output = self._log.with_suffix(".health")
         with self._lock:
@@ -117,7 +123,7 @@ class Container:
             return False
 
     def end(self) -> None:
-        """Kill every process that is left."""
+        """Kill the container's remaining processes, and prevent further health checks."""
         with self._lock:
             self._ended = True
         processes.kill_rest(self._mark, self._session)
@@ -132,43 +138,49 @@ class Container:
     def _start_with_etc(
         self, command: Sequence[str], cloud_map: CloudMap, volumes: Mapping[str, Path]
     ) -> subprocess.Popen[bytes]:
-        """Start it by way of :mod:`private_etc`, so that it resolves Cloud Map's names."""
-        reading, writing = os.pipe()
+        """Start the program through the :mod:`private_etc` script, which mounts the volumes and
+        Cloud Map's resolver files.
+
+        The script reports a failure on a pipe, as ``mount ERRNO`` or ``exec ERRNO``. A failed mount
+        is fatal only if there are volumes.
+        """
+        read_fd, write_fd = os.pipe()
         script = [
             sys.executable,
             "-I",
             "-S",
             private_etc.__file__,
-            str(writing),
+            str(write_fd),
             str(cloud_map.etc),
             *(word for path, folder in volumes.items() for word in (str(folder), path)),
             "--",
         ]
-        with open(reading, encoding="ascii") as report:
+        with open(read_fd, encoding="ascii") as report:
             try:
                 process = self._world.processes.program(
-                    [*script, *command], self._variables, self._log, self._disk, [writing]
+                    [*script, *command], self._variables, self._log, self._disk, [write_fd]
                 )
             finally:
-                os.close(writing)
-            failed = {step: int(number) for step, number in map(str.split, report)}
-        if "mount" in failed and volumes:
+                os.close(write_fd)
+            errno_by_step = {step: int(number) for step, number in map(str.split, report)}
+        if "mount" in errno_by_step and volumes:
             process.wait()
             raise CannotRun(
-                f"cannot mount {', '.join(volumes)}: {os.strerror(failed['mount'])}; the folder "
+                f"cannot mount {', '.join(volumes)}: {os.strerror(errno_by_step['mount'])}; the folder "
                 "must exist on this machine"
             )
-        if "mount" in failed:
-            cloud_map.cannot_mount(os.strerror(failed["mount"]))
-        if "exec" in failed:
+        if "mount" in errno_by_step:
+            cloud_map.cannot_mount(os.strerror(errno_by_step["mount"]))
+        if "exec" in errno_by_step:
             process.wait()
-            raise self._cannot_run(command[0], failed["exec"])
+            raise self._cannot_run(command[0], errno_by_step["exec"])
         return process
 
     def _start_relocated(
         self, command: Sequence[str], cloud_map: CloudMap, volumes: Mapping[str, Path]
     ) -> subprocess.Popen[bytes]:
-        """Start the program without mounting anything; see :mod:`relocation`."""
+        """Start the program without mounts, by replacing the volumes' container paths with their
+        local folders in its arguments and variables (see :mod:`relocation`)."""
         program, *arguments = command
         # The stage's own variables, such as PATH and HOME, already hold paths on this machine.
         settings = {
@@ -188,17 +200,18 @@ class Container:
         self._variables = {**self._variables, **settings}
         return self._start([program, *map(relocate, arguments)], self._log)
 
-    def _cannot_run(self, program: str, number: int) -> CannotRun:
-        return CannotRun(f'exec: "{program}": {self._cause(program, number)}')
+    def _cannot_run(self, program: str, error_number: int) -> CannotRun:
+        return CannotRun(f'exec: "{program}": {self._cause(program, error_number)}')
 
-    def _cause(self, program: str, number: int) -> str:
+    def _cause(self, program: str, error_number: int) -> str:
+        """Return why the program couldn't be executed, and how to fix that."""
         path = self._variables.get("PATH", os.defpath)
-        if number == errno.EACCES:
+        if error_number == errno.EACCES:
             return "permission denied; it must be a file, and executable (chmod +x)"
-        if number == errno.ENOEXEC:
+        if error_number == errno.ENOEXEC:
             return "exec format error; build it for this machine, or begin a script with #!"
-        if number != errno.ENOENT:
-            return os.strerror(number)
+        if error_number != errno.ENOENT:
+            return os.strerror(error_number)
         if shutil.which(str(self._disk / program) if "/" in program else program, path=path):
             return "its interpreter is missing; check its #! line, or its dynamic loader"
         if program.startswith("/"):

@@ -1,4 +1,4 @@
-"""A task's registration in Cloud Map, which follows its state."""
+"""Keeps a task's Cloud Map registration in step with its state."""
 
 from __future__ import annotations
 
@@ -10,7 +10,8 @@ from awsstage.ecs.tasks.record import HEALTHY, RUNNING, TaskRecord
 
 
 def update(cloud_map: CloudMap, registries: Iterable[Mapping[str, str]], task: TaskRecord) -> None:
-    """Register the task while it runs and is wanted, with the attributes that ECS gives it."""
+    """Register a running task with the attributes that ECS sets. Deregister a task that isn't
+    running, or has been told to stop."""
     attributes = {
         ADDRESS: task.address,
         "AVAILABILITY_ZONE": task.place.zone,

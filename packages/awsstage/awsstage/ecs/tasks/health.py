@@ -1,8 +1,8 @@
-"""The container health check of a task definition.
+"""Runs a task definition's container health check.
 
-ECS runs the command in the container, and so does the stage; but for ``curl URL`` it makes the
-request itself. ``localhost`` in a URL means the task's own address. The interval is AWS's time and
-scaled; what a real process needs is not: its answer, and its start.
+Like ECS, the simulator runs the command in the container, but for ``curl URL`` it sends the request
+itself. ``localhost`` in a URL means the task's own address. The interval speeds up with the
+simulated clock. The time that a real process gets to start and to respond doesn't.
 """
 
 from __future__ import annotations
@@ -22,29 +22,32 @@ from awsstage.core.world import World
 from awsstage.elb.balancer.groups import REAL_START
 
 _URL = re.compile(r"""(?<=['"])https?://[^'"]+|https?://[^\s'"|;&]+""")
-"""Between quotes, or up to what the shell would not pass on."""
+"""Matches a quoted URL, or an unquoted one up to the next shell separator."""
 _CURL = re.compile(r"(?<![\w.-])curl(?![\w./-])")
 _LOCALHOST = re.compile(r"//(localhost|127\.0\.0\.1)(?![\w.-])")
 
 LEAST_INTERVAL = 0.25
 LEAST_COMMAND_INTERVAL = 0.5
 LEAST_HEALTHY_COMMAND_INTERVAL = 3.0
-"""Real seconds between two runs of a command, before and after its first success: each run costs
-a process."""
+"""These three intervals are real time. A command runs less often than an HTTP request, especially
+after its first success, because each run starts a process."""
 LEAST_START_PERIOD = 10.0
 """Real seconds that a node may need to find its cluster, unless the task definition grants less."""
 
 
 class CannotCheck(Exception):
-    """The command is not one that the stage understands."""
+    """The simulator doesn't support the health check's command."""
 
 
 @dataclass(frozen=True, slots=True)
 class HealthCheck:
-    """Real seconds. ``start_period``: failures in it do not count until the first success. It
-    begins when the process listens: until then, time passes that a container would not need.
-    ``command``: what is run, if no ``url`` is asked. ``unscaled_interval``: follows a timeout of a
-    healthy container, which so has as long to recover as on AWS."""
+    """A parsed health check, which has either a ``url`` or a ``command``. Times are real seconds.
+
+    ``start_period``: how long failures are ignored before the first success. It begins once the
+    process listens, because a real container wouldn't need the time before that.
+    ``unscaled_interval``: the wait after a healthy container's check times out, which gives the
+    container as long to recover as on AWS.
+    """
 
     url: str
     interval: float
@@ -61,27 +64,29 @@ def at_own_address(words: Sequence[str], address: str) -> list[str]:
 
 
 def health_check(world: World, check: Mapping[str, Any], address: str) -> HealthCheck:
-    """Read ``containerDefinitions[].healthCheck``. Raises :class:`CannotCheck`."""
+    """Parse a container's ``healthCheck``, converting its times to real seconds. Raises
+    :class:`CannotCheck`."""
     words = at_own_address(check.get("command", []), address)
-    url, command = _url_or_command(words)
-    least = LEAST_COMMAND_INTERVAL if command else LEAST_INTERVAL
-    granted = check.get("startPeriod", 0)
+    url, command = _parse_command(words)
+    min_interval = LEAST_COMMAND_INTERVAL if command else LEAST_INTERVAL
+    start_period = check.get("startPeriod", 0)
     return HealthCheck(
         url=url,
-        interval=max(least, world.real(check.get("interval", 30))),
+        interval=max(min_interval, world.real(check.get("interval", 30))),
         timeout=float(check.get("timeout", 5)),
         retries=int(check.get("retries", 3)),
-        start_period=max(world.real(granted), min(granted, LEAST_START_PERIOD)),
+        start_period=max(world.real(start_period), min(start_period, LEAST_START_PERIOD)),
         command=command,
         unscaled_interval=check.get("interval", 30),
     )
 
 
-def _url_or_command(words: list[str]) -> tuple[str, tuple[str, ...]]:
+def _parse_command(words: list[str]) -> tuple[str, tuple[str, ...]]:
+    """Return ``(url, ())`` for a curl command, and ``("", argv)`` for any other."""
     text = " ".join(words)
     if _CURL.search(text):
-        if found := _URL.search(text):
-            return found[0], ()
+        if url_match := _URL.search(text):
+            return url_match[0], ()
         raise CannotCheck(
             f"health check {text!r} contains no URL. Use the form `curl -f "
             "http://localhost:PORT/PATH || exit 1`"
@@ -95,9 +100,9 @@ def _url_or_command(words: list[str]) -> tuple[str, tuple[str, ...]]:
 
 
 def ask(url: str, timeout: float) -> bool:
-    """Whether ``curl -f`` would be content: an answer below 400 in time.
+    """Return whether the URL responds in time with a status below 400, as ``curl -f`` requires.
 
-    Raises ``ConnectionRefusedError`` when nobody listens.
+    Raises ``ConnectionRefusedError`` if nothing is listening.
     """
     parts = urlsplit(url)
     connection = http.client.HTTPConnection(parts.hostname or "", parts.port, timeout=timeout)
@@ -114,7 +119,7 @@ def ask(url: str, timeout: float) -> bool:
 
 
 def listens(address: str, ports: Sequence[int]) -> bool:
-    """Whether one of the ports accepts a connection."""
+    """Return whether any of the ports accepts a connection."""
     for port in ports:
         with socket.socket() as probe:
             probe.settimeout(1)
@@ -129,37 +134,39 @@ def watch(
     report: Callable[[bool], None],
     run: Callable[[HealthCheck], bool] = lambda check: ask(check.url, check.timeout),
 ) -> None:
-    """Ask until ``pause(seconds)`` says that the task has ended.
+    """Repeat a health check until the task ends or becomes unhealthy, when ECS replaces it.
 
-    ``report(healthy)`` is called for the first success, and when ``retries`` checks in a row have
-    failed; then the watch is over, because ECS replaces the task. ``run(check)`` checks once,
-    and raises ``ConnectionRefusedError`` for a failure while nobody listens.
+    ``pause(seconds)`` waits between checks, and returns true once the task has ended.
+    ``report(healthy)`` is called on the first success, and after ``retries`` consecutive failures.
+    ``run(check)`` checks once, and raises ``ConnectionRefusedError`` if nothing is listening.
+
+    There are two grace periods: one for the process to start listening, then the start period.
     """
     new_limit = functools.partial(Limit, interval=check.interval + check.timeout)
     grace = new_limit(REAL_START)
-    starting, succeeded = True, False
+    starting, has_succeeded = True, False
     failures = 0
     interval = check.interval
-    is_late = False
-    while not pause(check.unscaled_interval if is_late else interval):
-        now = time.monotonic()
+    timed_out = False
+    while not pause(check.unscaled_interval if timed_out else interval):
+        started_at = time.monotonic()
         try:
             healthy = run(check)
         except ConnectionRefusedError:
             if starting and not grace.is_over():
                 continue
             healthy = False
-        is_late = succeeded and not healthy and time.monotonic() - now >= check.timeout
+        timed_out = has_succeeded and not healthy and time.monotonic() - started_at >= check.timeout
         if starting:
             starting, grace = False, new_limit(check.start_period)
         if healthy:
             failures = 0
-            if not succeeded:
-                succeeded = True
+            if not has_succeeded:
+                has_succeeded = True
                 report(True)
                 if check.command:
                     interval = max(interval, LEAST_HEALTHY_COMMAND_INTERVAL)
-        elif succeeded or grace.is_over():
+        elif has_succeeded or grace.is_over():
             failures += 1
             if failures >= check.retries:
                 report(False)

@@ -1,4 +1,4 @@
-"""The life of one task, in a thread of its own: from PROVISIONING to STOPPED."""
+"""Takes one task from PROVISIONING to STOPPED, in its own thread."""
 
 from __future__ import annotations
 
@@ -32,26 +32,25 @@ from awsstage.ecs.tasks.sidecars import Sidecar
 
 PROVISIONING_SECONDS = 5.0
 PULLING_SECONDS = 5.0
-"""AWS's seconds; on Fargate it is often more."""
+"""Both durations are simulated time. Fargate often takes longer."""
 PROVED_SECONDS = 60.0
-"""A task without a health check has started well when it has run for so long."""
+"""Simulated seconds after which a task without a health check has started successfully."""
 NOTICE = 0.03
-"""Real seconds within which the end of a process is noticed."""
 STOP_TIMEOUT = 30
 MOST_STOP_TIMEOUT = 120
-"""Fargate's default, and its limit (developer guide, container timeouts)."""
-_OF_A_START = (images.CannotPull, CannotResolve, health.CannotCheck, CannotRun)
+"""Fargate's default and maximum ``stopTimeout`` (developer guide, container timeouts)."""
+_START_ERRORS = (images.CannotPull, CannotResolve, health.CannotCheck, CannotRun)
 
 
 class _CannotStart(Exception):
-    """The task ends before its container ran; the message is the stopped reason."""
+    """The task failed to start. The message becomes its ``stoppedReason``."""
 
 
 class TaskLife:
     """Runs ``task`` until it is STOPPED.
 
-    ``balancers``: the task set's ``loadBalancers``. ``instances``: the file that tells a task of
-    the others. ``changed(task)`` is called after each change, from the task's threads.
+    ``balancers``: the task set's ``loadBalancers``. ``instances``: the file that lists the
+    service's tasks. ``changed(task)`` is called after each change, from the task's threads.
     """
 
     def __init__(
@@ -68,56 +67,59 @@ class TaskLife:
         self._host = host
         self._balancers = balancers
         self._instances = instances
-        self._changed = changed
+        self._on_change = changed
         self._folder = world.directory / "tasks"
         self._disk = self._folder / task.id
         self._process: subprocess.Popen[bytes] | None = None
         self._bridge: subprocess.Popen[bytes] | None = None
         self._container: Container | None = None
         self._sidecars: list[Sidecar] = []
-        self._over = threading.Event()
+        self._finished = threading.Event()
         self._thread = threading.Thread(target=self._run, name=f"task-{task.number}", daemon=True)
 
     def start(self) -> None:
-        """Begin."""
+        """Start the task's thread."""
         self._thread.start()
 
     def join(self, seconds: float) -> None:
-        """Wait for the end."""
+        """Wait up to this many real seconds for the task to stop."""
         self._thread.join(seconds)
 
     @property
     def log(self) -> Path:
-        """Where the container's output goes."""
+        """The file that receives the container's output."""
         name = self.task.service or self.task.task_definition["family"]
         return self._folder / f"{self.task.number:03d}-{name}.log"
 
     def _run(self) -> None:
+        """Launch the task, wait until it exits or is told to stop, and clean up."""
         try:
-            self._begin()
+            self._launch()
             self._await_end()
             if self._process is not None and self._process.poll() is None:
-                self._changed(self.task)  # it must stop, and still runs
+                self._on_change(self.task)  # its desired status is now STOPPED
                 self._stop()
         except _CannotStart as error:
             self.task.end(str(error), FAILED_TO_START)
-        except Exception as error:  # noqa: BLE001 # a broken engine must not leave a silent task
-            said = (
+        except Exception as error:  # noqa: BLE001 # a simulator bug must stop the task visibly
+            message = (
                 f"task {self.task.id}: internal error in the simulator: {type(error).__name__}: "
                 f"{error}"
             )
-            self._world.events.say("error", said, task=self.task.arn)
-            self.task.end(said, FAILED_TO_START)
+            self._world.events.say("error", message, task=self.task.arn)
+            self.task.end(message, FAILED_TO_START)
         finally:
-            self._end()
+            self._clean_up()
 
-    def _begin(self) -> None:
+    def _launch(self) -> None:
+        """Take the task to RUNNING, register it with its target groups, and start its health check.
+        Return early if the task is told to stop before its container starts."""
         task, world = self.task, self._world
-        self._changed(task)
+        self._on_change(task)
         provisioning = max(world.real(PROVISIONING_SECONDS), self._host.least_start_seconds)
         if task.stopping.wait(provisioning):
             return
-        self._to("PENDING")
+        self._set_status("PENDING")
         task.times["pullStartedAt"] = now()
         image, variables, check = self._prepare()
         task.times["pullStoppedAt"] = now()
@@ -131,12 +133,12 @@ class TaskLife:
         task.pid = self._process.pid
         self._start_sidecars()
         task.times["startedAt"] = now()
-        self._to(RUNNING)
+        self._set_status(RUNNING)
         targets.register(world, self._balancers, task.address)
         if check is not None:
             threading.Thread(
                 target=health.watch,
-                args=(check, self._over.wait, self._report, self._check),
+                args=(check, self._finished.wait, self._set_health, self._run_health_check),
                 name=f"health-{task.number}",
                 daemon=True,
             ).start()
@@ -145,15 +147,19 @@ class TaskLife:
         task = self.task
         for definition in task.task_definition["containerDefinitions"][1:]:
             try:
-                one = Sidecar(self._world, self._host, task, definition, self._disk, self.log)
-            except _OF_A_START as error:
+                sidecar = Sidecar(self._world, self._host, task, definition, self._disk, self.log)
+            except _START_ERRORS as error:
                 raise _CannotStart(f"CannotStartContainerError: {error}") from error
-            self._sidecars.append(one)
-            one.watch(self._over, lambda: self._changed(task))
+            self._sidecars.append(sidecar)
+            sidecar.watch(self._finished, lambda: self._on_change(task))
 
     def _start_bridge(self) -> None:
+        """Start the process that forwards host ports to the container, and wait until it
+        listens."""
         task = self.task
-        pairs = (f"{port}:{own}" for own, port in task.ports.items())
+        pairs = (
+            f"{host_port}:{container_port}" for container_port, host_port in task.ports.items()
+        )
         self._bridge = self._world.processes.python(
             "awsstage.ecs.tasks.bridge",
             *(task.address, task.bridged, *pairs),
@@ -166,6 +172,8 @@ class TaskLife:
                 raise _CannotStart("CannotStartContainerError: a port of the instance is in use")
 
     def _start(self, container: Container, image: images.Image) -> subprocess.Popen[bytes]:
+        """Start the entry point or, if none applies, the Python module that the image stands
+        for."""
         definition = self.task.container
         arguments = definition.get("command", [])
         # In a service, a module also stands in for the container's own entry point.
@@ -180,8 +188,9 @@ class TaskLife:
             self.task.container_reason = f"CannotStartContainerError: {error}"
             raise _CannotStart(self.task.container_reason) from error
 
-    def _check(self, check: health.HealthCheck) -> bool:
-        """Run the health check once, as :func:`health.watch` asks."""
+    def _run_health_check(self, check: health.HealthCheck) -> bool:
+        """Run the health check once. If it fails before the process has begun to listen, raise
+        ``ConnectionRefusedError``, so that :func:`health.watch` allows more time."""
         if not check.command:
             return health.ask(check.url, check.timeout)
         assert self._container is not None
@@ -200,6 +209,7 @@ class TaskLife:
     def _prepare(
         self,
     ) -> tuple[images.Image, dict[str, str], health.HealthCheck | None]:
+        """Create the task's disk, and return its image, environment variables and health check."""
         world, task = self._world, self.task
         self._disk.mkdir(parents=True)
         try:
@@ -223,16 +233,19 @@ class TaskLife:
             raise _CannotStart(str(error)) from error
 
     def _await_end(self) -> None:
+        """Wait until an essential container exits or the task is told to stop. Meanwhile, mark a
+        task without a health check as successfully started (``proved``) once it has run for a
+        while."""
         process, task = self._process, self.task
         if process is None:
             return
-        proving = None if task.container.get("healthCheck") else PROVED_SECONDS
+        seconds_to_prove = None if task.container.get("healthCheck") else PROVED_SECONDS
         while process.poll() is None and not task.stopping.wait(NOTICE):
-            if any(one.ends_task for one in self._sidecars):
+            if any(sidecar.ends_task for sidecar in self._sidecars):
                 task.end("Essential container in task exited", CONTAINER_EXITED)
-            if proving is not None and not task.proved:
+            if seconds_to_prove is not None and not task.proved:
                 task.proved = (now() - task.times["startedAt"]).total_seconds() >= max(
-                    1.0, self._world.real(proving)
+                    1.0, self._world.real(seconds_to_prove)
                 )
         if process.poll() is not None:
             task.pid = None
@@ -240,80 +253,81 @@ class TaskLife:
             task.end("Essential container in task exited", CONTAINER_EXITED)
 
     def _stop(self) -> None:
-        """ECS's order: out of the target group, drained, SIGTERM, SIGKILL. An interrupted Spot task
-        gets its SIGTERM with the notice, so nothing is drained."""
+        """Stop the task in ECS's order: deregister, drain, SIGTERM, SIGKILL. An interrupted Spot
+        task gets SIGTERM together with the interruption notice, so it isn't drained."""
         assert self._process is not None
         world, task = self._world, self.task
         if not world.stopping.is_set():
-            self._to("DEACTIVATING")
+            self._set_status("DEACTIVATING")
             targets.deregister(world, self._balancers, task.address)
             if task.stop_code != SPOT_INTERRUPTION:
                 world.stopping.wait(targets.draining_seconds(world, self._balancers))
-            self._to("STOPPING")
+            self._set_status("STOPPING")
         timeout = min(MOST_STOP_TIMEOUT, task.container.get("stopTimeout", STOP_TIMEOUT))
-        grace = 0.0 if world.stopping.is_set() else world.real(timeout)  # nobody waits for the end
+        grace = 0.0 if world.stopping.is_set() else world.real(timeout)  # for a quick shutdown
         limit = Limit(max(processes.LEAST_STOP_TIMEOUT, grace))
         processes.terminate(self._process, limit.is_over)
         task.exit_code = processes.exit_code(self._process.returncode)
 
-    def _end(self) -> None:
+    def _clean_up(self) -> None:
+        """Kill leftover processes, deliver the logs, delete the disk, and mark the task STOPPED."""
         task, world = self.task, self._world
-        self._over.set()
+        self._finished.set()
         task.pid = None
         task.times["executionStoppedAt"] = now()
         if self._container is not None:
             self._container.end()
-        for one in self._sidecars:
-            one.end()
+        for sidecar in self._sidecars:
+            sidecar.end()
         if self._bridge is not None:
             self._bridge.kill()
             self._bridge.wait()
-        self._to("DEPROVISIONING")
+        self._set_status("DEPROVISIONING")
         if self._process is not None and not world.stopping.is_set():
             targets.deregister(world, self._balancers, task.address)
             deliver_logs(world, task, self.log)
         shutil.rmtree(self._disk, ignore_errors=True)
         task.times["stoppedAt"] = now()
-        self._to(STOPPED)
+        self._set_status(STOPPED)
 
-    def _report(self, healthy: bool) -> None:
+    def _set_health(self, healthy: bool) -> None:
         self.task.health = HEALTHY if healthy else UNHEALTHY
         self.task.proved = self.task.proved or healthy
-        self._changed(self.task)
+        self._on_change(self.task)
 
-    def _to(self, status: str) -> None:
+    def _set_status(self, status: str) -> None:
         self.task.last_status = status
-        self._changed(self.task)
+        self._on_change(self.task)
 
 
-# The log driver `awslogs`: what a container wrote, in CloudWatch Logs.
+# The `awslogs` log driver, which sends a container's output to CloudWatch Logs.
 #
-# On Fargate the lines come while the container runs; here they come when it has ended.
+# Fargate sends the lines while the container runs. The simulator sends them after it has exited.
 # https://docs.aws.amazon.com/AmazonECS/latest/developerguide/using_awslogs.html
 
 
 MOST_LINES = 200
-"""The last ones: a stage's tasks write more than anybody reads."""
+"""Only the last lines are delivered, because tasks write more than anybody reads."""
 
 
 def deliver_logs(world: World, task: TaskRecord, output: Path) -> None:
-    """Send what the container of ``task`` wrote, if its definition says so."""
-    configured: dict[str, Any] = task.container.get("logConfiguration") or {}
-    if configured.get("logDriver") != "awslogs" or not output.exists():
+    """Send the end of the container's output to CloudWatch Logs, if it uses the awslogs driver."""
+    configuration: dict[str, Any] = task.container.get("logConfiguration") or {}
+    if configuration.get("logDriver") != "awslogs" or not output.exists():
         return
-    options = configured["options"]
-    names = {
+    options = configuration["options"]
+    stream = {
         "logGroupName": options["awslogs-group"],
         "logStreamName": f"{options['awslogs-stream-prefix']}/{task.container['name']}/{task.id}",
     }
-    at = int(now().timestamp() * 1000)
+    timestamp = int(now().timestamp() * 1000)
     lines = output.read_text(encoding="utf-8", errors="replace").splitlines()[-MOST_LINES:]
-    events = [{"timestamp": at, "message": line} for line in lines if line]
+    events = [{"timestamp": timestamp, "message": line} for line in lines if line]
     logs = world.client("logs")
     try:
-        logs.create_log_stream(**names)
+        logs.create_log_stream(**stream)
         if events:
-            logs.put_log_events(**names, logEvents=events)
+            logs.put_log_events(**stream, logEvents=events)
     except ClientError as error:
-        said = f"task {task.id}: failed to deliver logs: {error}"
-        world.events.say("error", said, task=task.arn)
+        message = f"task {task.id}: failed to deliver logs: {error}"
+        world.events.say("error", message, task=task.arn)

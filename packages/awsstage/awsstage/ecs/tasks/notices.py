@@ -1,4 +1,4 @@
-"""ECS notifies EventBridge of each change of a task's status or health, as it describes the task.
+"""Sends a task's description to EventBridge when its status or health changes.
 
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/ecs_task_events.html
 """
@@ -16,23 +16,24 @@ DETAIL_TYPE = "ECS Task State Change"
 
 
 def notify(world: World, task: TaskRecord) -> None:
-    """A failure to notify never harms the task; it is logged."""
+    """Send a task state change event. Errors are only logged, so that they can't affect the
+    task."""
     try:
         emit(world, "aws.ecs", DETAIL_TYPE, _told(task.describe()), [task.arn])
     except Exception as error:  # noqa: BLE001 # as the docstring says
-        said = (
+        message = (
             f"task {task.id}: failed to send the state change event: {type(error).__name__}: "
             f"{error}"
         )
-        world.events.say("error", said, task=task.arn)
+        world.events.say("error", message, task=task.arn)
 
 
-def _told(described: dict[str, Any]) -> dict[str, Any]:
-    """What is not known is left out, and times are text."""
+def _told(description: dict[str, Any]) -> dict[str, Any]:
+    """Return a task's description without its ``None`` values, and with times in ISO 8601."""
     return {
         name: value.isoformat(timespec="milliseconds").replace("+00:00", "Z")
         if isinstance(value, datetime)
         else value
-        for name, value in described.items()
+        for name, value in description.items()
         if value is not None
     }

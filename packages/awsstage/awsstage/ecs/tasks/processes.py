@@ -1,6 +1,7 @@
-"""The process tree of a task: its end is the end of everything in it, as in a container.
+"""Kills all of a task's processes when the task ends, as a container runtime would.
 
-Run as a script, this is the reaper's process; so it imports only the standard library.
+A task's *mark* is an environment entry (``NAME=value``) that identifies its processes. This file
+also runs as the reaper's script, so it imports only the standard library.
 """
 
 from __future__ import annotations
@@ -15,13 +16,13 @@ from collections.abc import Callable
 from pathlib import Path
 
 LEAST_STOP_TIMEOUT = 2.0
-"""Real seconds between SIGTERM and SIGKILL: draining is real."""
+"""The minimum time between SIGTERM and SIGKILL. A graceful shutdown takes real time."""
 
 
-def terminate(process: subprocess.Popen[bytes], is_late: Callable[[], bool]) -> None:
-    """SIGTERM, then SIGKILL when it ``is_late()``; returns when the process has ended."""
+def terminate(process: subprocess.Popen[bytes], has_timed_out: Callable[[], bool]) -> None:
+    """Send SIGTERM, then SIGKILL once ``has_timed_out()``, and wait for the process to exit."""
     process.terminate()
-    while process.poll() is None and not is_late():
+    while process.poll() is None and not has_timed_out():
         with contextlib.suppress(subprocess.TimeoutExpired):
             process.wait(0.05)
     process.kill()
@@ -29,40 +30,39 @@ def terminate(process: subprocess.Popen[bytes], is_late: Callable[[], bool]) -> 
 
 
 def kill_rest(mark: str, session: int = 0) -> None:
-    """SIGKILL every process that has ``mark`` (``NAME=value``) in its environment, or is in the
-    session with this id.
+    """Send SIGKILL to every process that has ``mark`` in its environment or is in ``session``.
 
-    Children of a dead process have lost their parent. One may have a new environment, and another
-    a new session; what is left still tells whose it is.
+    Orphans can't be found through their parent. A process may also have replaced its environment or
+    started a new session, so either match is enough.
     """
-    seen = {os.getpid()}
-    while found := {pid for pid in _pids() - seen if _belongs(pid, mark, session)}:
-        seen |= found  # one of them may fork before the signal comes, hence the loop
-        for pid in found:
+    handled = {os.getpid()}
+    while pids := {pid for pid in _list_pids() - handled if _belongs_to_task(pid, mark, session)}:
+        handled |= pids  # one of them may fork before the signal comes, hence the loop
+        for pid in pids:
             with contextlib.suppress(OSError):
                 os.kill(pid, signal.SIGKILL)
 
 
 def innermost(pid: int) -> list[int]:
-    """The processes of the tree below ``pid`` that have no children; itself, if it has none."""
+    """Return the descendants of ``pid`` that have no children, or ``[pid]`` if it has none."""
     children: dict[int, list[int]] = {}
-    for one in _pids():
+    for child_pid in _list_pids():
         with contextlib.suppress(OSError):  # it has ended
             # After the program's name come its state and its parent (proc_pid_stat(5)).
-            parent = Path(f"/proc/{one}/stat").read_bytes().rpartition(b")")[2].split()[1]
-            children.setdefault(int(parent), []).append(one)
+            parent = Path(f"/proc/{child_pid}/stat").read_bytes().rpartition(b")")[2].split()[1]
+            children.setdefault(int(parent), []).append(child_pid)
 
-    def leaves(at: int) -> list[int]:
-        return [leaf for child in children.get(at, ()) for leaf in leaves(child)] or [at]
+    def leaves(root: int) -> list[int]:
+        return [leaf for child in children.get(root, ()) for leaf in leaves(child)] or [root]
 
     return leaves(pid)
 
 
-def _pids() -> set[int]:
+def _list_pids() -> set[int]:
     return {int(name) for name in os.listdir("/proc") if name.isdigit()}
 
 
-def _belongs(pid: int, mark: str, session: int) -> bool:
+def _belongs_to_task(pid: int, mark: str, session: int) -> bool:
     try:
         if session and os.getsid(pid) == session:
             return True
@@ -72,15 +72,15 @@ def _belongs(pid: int, mark: str, session: int) -> bool:
 
 
 class Reaper:
-    """A process that kills what is left of the tasks when the stage's process ends, also by
-    SIGKILL. It notices that as the end of its standard input."""
+    """A helper process that kills the tasks' processes when the simulator exits, even by SIGKILL.
+    It detects the exit when its standard input closes."""
 
     def __init__(self) -> None:
         self._process: subprocess.Popen[bytes] | None = None
         self._lock = threading.Lock()
 
     def watch(self, mark: str, session: int = 0) -> None:
-        """Add a task's processes, named as for :func:`kill_rest`."""
+        """Register a task's processes by mark and session ID, starting the reaper if necessary."""
         with self._lock:
             self._process = self._process or subprocess.Popen(
                 [sys.executable, "-I", "-S", __file__],
@@ -92,11 +92,11 @@ class Reaper:
         self._send(f"{mark} {session}")
 
     def forget(self, mark: str) -> None:
-        """Remove a task that has ended: its session's id may be used again."""
+        """Unregister a task that has ended, because its session ID may be reused."""
         self._send(mark)
 
     def close(self) -> None:
-        """Kill all that is still watched, and end the reaper."""
+        """Kill the processes that are still registered, and wait for the reaper to exit."""
         with self._lock:
             if self._process is not None:
                 self._process.communicate()
@@ -109,6 +109,8 @@ class Reaper:
 
 
 def _reap() -> None:
+    """Read standard input until it closes, then kill the registered tasks' processes. The line
+    ``MARK SESSION`` registers a task, and ``MARK`` unregisters it."""
     watched: dict[str, int] = {}
     for line in sys.stdin:
         mark, _, session = line.strip().partition(" ")
@@ -121,7 +123,7 @@ def _reap() -> None:
 
 
 def exit_code(returncode: int) -> int:
-    """As a container reports it: 128 + the signal's number when one ended the process."""
+    """Convert a subprocess's return code. A container killed by signal N exits with 128 + N."""
     return 128 - returncode if returncode < 0 else returncode
 
 

@@ -1,8 +1,8 @@
 """UpdateTaskProtection and GetTaskProtection, which moto lacks.
 
-The budget: while more tasks are protected than the service's desired count, ECS refuses with
-``DEPLOYMENT_BLOCKED``. Taken by the word, that concerns renewals too: after a scale-in below the
-number of protected tasks none of them can be protected for longer.
+While more tasks are protected than the service's desired count, ECS rejects protection with
+``DEPLOYMENT_BLOCKED``. Read literally, that includes renewals: after a scale-in below the number
+of protected tasks, no task's protection can be extended.
 
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/task-scale-in-protection.html
 https://docs.aws.amazon.com/AmazonECS/latest/APIReference/API_UpdateTaskProtection.html
@@ -25,9 +25,8 @@ DEFAULT_MINUTES = 120
 MOST_MINUTES = 2880
 MOST_TASKS = 10
 MOST_ASKED = 100
-"""Tasks in one call of UpdateTaskProtection, and of GetTaskProtection."""
 CHANGING = threading.Lock()
-"""Held while protection changes, and from a scheduler's observation of it to its stops."""
+"""Held while protection changes, and while the rolling scheduler reads it and stops tasks."""
 
 Find = Callable[[str], TaskRecord | None]
 Blocked = Callable[[TaskRecord], str]
@@ -39,13 +38,14 @@ def update(
     names: Sequence[str],
     enabled: bool,
     minutes: int | None,
-    find: Find,
-    blocked: Blocked,
+    find_task: Find,
+    explain_blocked: Blocked,
 ) -> Answer:
-    """Protect tasks, or end it. ``blocked(task)``: why its service refuses to protect it.
+    """Handle UpdateTaskProtection for the task IDs or ARNs in ``names``.
 
-    Raises ``InvalidParameterException`` for a time out of range. The expiry is scaled: at speed
-    60, one minute is a real second.
+    ``explain_blocked(task)`` returns why a task can't be protected, or an empty string. ``minutes``
+    is simulated time, so at speed 60 a minute lasts one real second. Raises
+    ``InvalidParameterException`` if it's out of range.
     """
     if minutes is not None and not 1 <= minutes <= MOST_MINUTES:
         raise ECSException(
@@ -53,76 +53,82 @@ def update(
             f"expiresInMinutes must be between 1 and {MOST_MINUTES}, not {minutes}.",
         )
     until = time.time() + world.real((minutes or DEFAULT_MINUTES) * 60)
-    answer: Answer = {"protectedTasks": [], "failures": []}
+    response: Answer = {"protectedTasks": [], "failures": []}
     for name in names:
-        task = find(name)
+        task = find_task(name)
         with CHANGING:
-            failure = _failure(name, task, enabled, blocked)
+            failure = _find_failure(name, task, enabled, explain_blocked)
             if task is not None and failure is None:
                 task.protected_until = until if enabled else min(task.protected_until, time.time())
         if task is None or failure is not None:
-            answer["failures"].append(failure or {})
+            response["failures"].append(failure or {})
             continue
-        answer["protectedTasks"].append(_describe(world, task))
-        what = f"protected for {minutes or DEFAULT_MINUTES} min" if enabled else "not protected"
+        response["protectedTasks"].append(_describe_protection(world, task))
+        status = f"protected for {minutes or DEFAULT_MINUTES} min" if enabled else "not protected"
         world.events.say(
             "task",
-            f"task {task.number} ({task.address}): {what}",
+            f"task {task.number} ({task.address}): {status}",
             task=task.arn,
             address=task.address,
             protected=enabled,
         )
-    return answer
+    return response
 
 
-def get(world: World, names: Sequence[str], find: Find) -> Answer:
-    """Who is protected, and until when."""
-    answer: Answer = {"protectedTasks": [], "failures": []}
+def get(world: World, names: Sequence[str], find_task: Find) -> Answer:
+    """Handle GetTaskProtection for the task IDs or ARNs in ``names``."""
+    response: Answer = {"protectedTasks": [], "failures": []}
     for name in names:
-        task = find(name)
+        task = find_task(name)
         if task is None:
-            answer["failures"].append({"arn": name, "reason": "MISSING"})
+            response["failures"].append({"arn": name, "reason": "MISSING"})
         else:
-            answer["protectedTasks"].append(_describe(world, task))
-    return answer
+            response["protectedTasks"].append(_describe_protection(world, task))
+    return response
 
 
-def check_names(names: Sequence[str], most: int) -> None:
-    """Raises ``InvalidParameterException`` for none or more than ``most``."""
-    if not 1 <= len(names) <= most:
+def check_names(names: Sequence[str], max_tasks: int) -> None:
+    """Raise ``InvalidParameterException`` if a request lists no tasks, or too many."""
+    if not 1 <= len(names) <= max_tasks:
         raise ECSException(
-            "InvalidParameterException", f"Give 1 to {most} tasks, not {len(names)}."
+            "InvalidParameterException", f"Give 1 to {max_tasks} tasks, not {len(names)}."
         )
 
 
-def _failure(
+def _find_failure(
     name: str,
     task: TaskRecord | None,
     enabled: bool,
-    blocked: Blocked,
+    explain_blocked: Blocked,
 ) -> dict[str, str] | None:
+    """Return the task's entry in ``failures``, or ``None`` if the update is allowed."""
     if task is None:
         return {"arn": name, "reason": "MISSING"}
     if not task.wanted:
         return {
-            "arn": _without_cluster(task.arn),
+            "arn": _remove_cluster_from_arn(task.arn),
             "reason": "TASK_STOPPING_OR_STOPPED",
             "detail": "The task is stopping or has stopped.",
         }
-    if enabled and (why := blocked(task)):
-        return {"arn": _without_cluster(task.arn), "reason": "DEPLOYMENT_BLOCKED", "detail": why}
+    if enabled and (reason := explain_blocked(task)):
+        return {
+            "arn": _remove_cluster_from_arn(task.arn),
+            "reason": "DEPLOYMENT_BLOCKED",
+            "detail": reason,
+        }
     return None
 
 
-def _without_cluster(arn: str) -> str:
-    """These two operations name tasks so, and no others do (AWS CLI's examples of them)."""
+def _remove_cluster_from_arn(arn: str) -> str:
+    """Return the short task ARN that only these two operations use (see the AWS CLI's examples)."""
     kind, _, name = arn.partition("/")
     return f"{kind}/{name.rpartition('/')[2]}"
 
 
-def _describe(world: World, task: TaskRecord) -> dict[str, Any]:
-    """The expiry is reported in AWS's time, so that who renews "with a quarter left" does so."""
-    arn = _without_cluster(task.arn)
+def _describe_protection(world: World, task: TaskRecord) -> dict[str, Any]:
+    """Return the task's entry in ``protectedTasks``. The time until expiry is simulated time, so
+    that a caller that renews with a quarter of the duration left does so at the right moment."""
+    arn = _remove_cluster_from_arn(task.arn)
     described: dict[str, Any] = {"taskArn": arn, "protectionEnabled": task.protected}
     if task.protected:
         now = time.time()

@@ -1,4 +1,4 @@
-"""What ECS knows of one task, and how DescribeTasks returns it."""
+"""The state of one task, and its description in a DescribeTasks response."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ INFRASTRUCTURE_HEALTH = "InfrastructureHealth"
 
 
 def now() -> datetime:
-    """The real time: ECS's time stamps are not scaled."""
+    """Return the real time. ECS's timestamps don't follow the simulated clock."""
     return datetime.now(UTC)
 
 
@@ -42,7 +42,7 @@ class Place:
 
 @dataclass(frozen=True, slots=True)
 class Instance:
-    """A container instance. ``id``: EC2's. ``groups``: its security groups."""
+    """A container instance, with its EC2 instance ``id`` and its security ``groups``."""
 
     arn: str
     id: str
@@ -52,30 +52,30 @@ class Instance:
     groups: tuple[str, ...] = ()
 
 
-_NEVER = (math.inf, "", False)
+_NO_REPLACEMENT = (math.inf, "", False)
 
 
 @dataclass(eq=False)
 class TaskRecord:
     """One task.
 
-    ``service``: empty for a task that RunTask started.
-    ``number``: counts the tasks of the stage from 0.
-    ``sequence``: counts those of the service from 1.
-    ``provider``: its capacity provider; empty for the launch type FARGATE.
-    ``address``: where others reach it; its instance's, unless the network mode is awsvpc.
+    ``service``: the service's name, or an empty string for a task that RunTask started.
+    ``number``: its position among all the simulator's tasks, from 0.
+    ``sequence``: its position among the service's tasks, from 1.
+    ``provider``: its capacity provider, or an empty string if it uses a launch type.
+    ``address``: the address that clients use, which is the instance's except in awsvpc mode.
     ``groups``: the security groups of that address.
-    ``bridged``: the address of its container behind a bridge.
-    ``ports``: port of the container → that of the instance.
-    ``initial_count``: how many tasks the service was made with.
-    ``digests``: container → the digest that its deployment has pinned.
-    ``pid``: of the container's process, while it runs.
-    ``proved``: it has been healthy or, without a health check, has run for a while.
-    ``rejected``: a rolling scheduler stopped it as unhealthy before it ever passed all checks.
-    ``protected_until``: epoch seconds; in the past once its protection has ended.
-    ``times``: DescribeTasks' time stamps by name.
-    ``told``, ``noticed``: its state as last reported to the event log and to EventBridge.
-    ``sidecars``: each describes a further container, once it has started.
+    ``bridged``: the container's own address, in bridge mode.
+    ``ports``: the host port for each container port.
+    ``initial_count``: the desired count that the service was created with.
+    ``digests``: the image digests that its deployment has pinned, by container name.
+    ``pid``: the ID of the container's process, while that runs.
+    ``proved``: whether it has ever been healthy or, without a health check, has run for a while.
+    ``rejected``: whether the rolling scheduler stopped it as unhealthy before it passed all checks.
+    ``protected_until``: when its protection ends or ended, in epoch seconds.
+    ``times``: the timestamps for DescribeTasks, by field name.
+    ``last_logged``, ``last_notified``: the state last reported to the event log and to EventBridge.
+    ``sidecars``: for each additional container that has started, a function that describes it.
     """
 
     arn: str
@@ -112,7 +112,7 @@ class TaskRecord:
     noticed: tuple[str, ...] = ()
     sidecars: list[Callable[[], dict[str, Any]]] = field(default_factory=list)
     stopping: threading.Event = field(default_factory=threading.Event)
-    _leaves: tuple[float, str, bool] = _NEVER
+    _scheduled_replacement: tuple[float, str, bool] = _NO_REPLACEMENT
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     @property
@@ -137,47 +137,50 @@ class TaskRecord:
 
     @property
     def own_address(self) -> str:
-        """Where its program listens."""
+        """The address on which the task's program listens."""
         return self.bridged or self.address
 
     @property
     def protected(self) -> bool:
-        """Scale-in and deployments may not end it now."""
+        """Whether task protection currently keeps scale-in and deployments from stopping the
+        task."""
         return time.time() < self.protected_until
 
     @property
     def wanted(self) -> bool:
-        """ECS wants it to run."""
+        """Whether the task hasn't been told to stop."""
         return self.desired_status == RUNNING
 
     @property
     def failed(self) -> bool:
-        """It has ended before it ever was well, and nobody wanted that."""
-        by_itself = self.stop_code in (FAILED_TO_START, CONTAINER_EXITED)
-        unproved = not self.proved and (by_itself or self.health == UNHEALTHY)
-        return not self.wanted and (unproved or self.rejected)
+        """Whether the task failed to start: it crashed or was stopped as unhealthy before it had
+        ever been healthy."""
+        crashed = self.stop_code in (FAILED_TO_START, CONTAINER_EXITED)
+        failed_early = not self.proved and (crashed or self.health == UNHEALTHY)
+        return not self.wanted and (failed_early or self.rejected)
 
     def listed_tags(self) -> list[dict[str, str]]:
-        """The tags as ECS lists them."""
+        """Return the tags in the ECS API's format."""
         return [{"key": key, "value": value} for key, value in self.tags.items()]
 
     def leave(self, at: float, reason: str, *, even_protected: bool) -> None:
-        """From ``at`` on (of the monotonic clock) ECS replaces it, for this reason."""
-        self._leaves = at, reason, even_protected
+        """Schedule the task's replacement for the monotonic time ``at``. Task protection postpones
+        the replacement, unless ``even_protected`` is set."""
+        self._scheduled_replacement = at, reason, even_protected
 
     def stay(self) -> None:
-        """Take :meth:`leave` back."""
-        self._leaves = _NEVER
+        """Cancel the replacement that :meth:`leave` scheduled."""
+        self._scheduled_replacement = _NO_REPLACEMENT
 
     @property
     def leaving(self) -> str:
-        """Why ECS replaces it now; empty while it does not."""
-        at, reason, even_protected = self._leaves
+        """The reason why the task is due to be replaced now, or an empty string if it isn't."""
+        at, reason, even_protected = self._scheduled_replacement
         due = time.monotonic() >= at and (even_protected or not self.protected)
         return reason if due else ""
 
     def end(self, reason: str, code: str) -> bool:
-        """Want it stopped. The first reason stays; ``False`` when there was one before."""
+        """Tell the task to stop. If it was already told, keep the first reason and return false."""
         with self._lock:
             if self.desired_status == STOPPED:
                 return False
@@ -189,10 +192,10 @@ class TaskRecord:
         return True
 
     def describe(self) -> dict[str, Any]:
-        """The task as DescribeTasks answers it."""
+        """Return the task's entry in a DescribeTasks response."""
         definition = self.task_definition
-        network = f"eni-{self.id[:17]}"
-        described: dict[str, Any] = {
+        interface_id = f"eni-{self.id[:17]}"
+        description: dict[str, Any] = {
             "attachments": [
                 {
                     "id": f"{self.id[:8]}-0000-4000-8000-{self.id[:12]}",
@@ -200,7 +203,7 @@ class TaskRecord:
                     "status": "DELETED" if self.last_status == STOPPED else "ATTACHED",
                     "details": [
                         {"name": "subnetId", "value": self.place.subnet},
-                        {"name": "networkInterfaceId", "value": network},
+                        {"name": "networkInterfaceId", "value": interface_id},
                         {"name": "privateIPv4Address", "value": self.address},
                     ],
                 }
@@ -208,7 +211,10 @@ class TaskRecord:
             "availabilityZone": self.place.zone,
             "clusterArn": self.cluster_arn,
             "connectivity": "CONNECTED",
-            "containers": [self._container(network), *(describe() for describe in self.sidecars)],
+            "containers": [
+                self._container(interface_id),
+                *(describe() for describe in self.sidecars),
+            ],
             "cpu": definition.get("cpu"),
             "memory": definition.get("memory"),
             "desiredStatus": self.desired_status,
@@ -230,25 +236,38 @@ class TaskRecord:
             **({"capacityProviderName": self.provider} if self.provider else {}),
             **self.times,
         }
-        return self._on_instance(described, self.instance) if self.instance else described
+        return (
+            self._adapt_description_to_ec2(description, self.instance)
+            if self.instance
+            else description
+        )
 
-    def _on_instance(self, described: dict[str, Any], instance: Instance) -> dict[str, Any]:
-        """Only awsvpc gives it an interface, and ECS does not show the instance's address."""
-        del described["platformFamily"], described["platformVersion"]
-        described |= {"launchType": "EC2", "containerInstanceArn": instance.arn}
+    def _adapt_description_to_ec2(
+        self, description: dict[str, Any], instance: Instance
+    ) -> dict[str, Any]:
+        """Convert a Fargate task's description to the EC2 launch type. Only an awsvpc task has a
+        network interface. Other tasks get port bindings, which don't show the instance's address.
+        """
+        del description["platformFamily"], description["platformVersion"]
+        description |= {"launchType": "EC2", "containerInstanceArn": instance.arn}
         if self.address == instance.address:
-            bound = self.ports.items() if "startedAt" in self.times else ()
-            described["attachments"] = []
-            described["containers"][0] |= {
+            bindings = self.ports.items() if "startedAt" in self.times else ()
+            description["attachments"] = []
+            description["containers"][0] |= {
                 "networkInterfaces": [],
                 "networkBindings": [
-                    {"bindIP": "0.0.0.0", "containerPort": own, "hostPort": port, "protocol": "tcp"}
-                    for own, port in bound
+                    {
+                        "bindIP": "0.0.0.0",
+                        "containerPort": container_port,
+                        "hostPort": host_port,
+                        "protocol": "tcp",
+                    }
+                    for container_port, host_port in bindings
                 ],
             }
-        return described
+        return description
 
-    def _container(self, network: str) -> dict[str, Any]:
+    def _container(self, interface_id: str) -> dict[str, Any]:
         started = self.last_status not in ("PROVISIONING", "PENDING")
         ended = self.exit_code is not None or self.last_status == STOPPED
         status = STOPPED if ended else RUNNING if started else "PENDING"
@@ -265,7 +284,7 @@ class TaskRecord:
             "healthStatus": self.health,
             "networkBindings": [],
             "networkInterfaces": [
-                {"attachmentId": network, "privateIpv4Address": self.address},
+                {"attachmentId": interface_id, "privateIpv4Address": self.address},
             ],
             "cpu": str(self.container.get("cpu", 0)),
         }

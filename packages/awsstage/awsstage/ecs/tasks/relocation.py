@@ -36,9 +36,11 @@ _RESOLVER_FILES = ("hosts", "nsswitch.conf", "resolv.conf")
 
 @functools.cache
 def can_mount() -> bool:
-    """Try a real mount. Creating a namespace isn't proof: AppArmor allows that much on Ubuntu."""
+    """Return whether this machine lets tasks mount folders, by trying a real mount. Creating a
+    namespace isn't proof, because AppArmor allows that much on Ubuntu."""
     with tempfile.TemporaryDirectory() as empty:
         script = [sys.executable, "-I", "-S", private_etc.__file__]
+        # Mount the empty folder on itself, run an empty program, and report failures on stdout (1).
         arguments = ["1", empty, empty, empty, "--", sys.executable, "-ISc", ""]
         failures = subprocess.check_output([*script, *arguments])
     return not failures

@@ -30,8 +30,8 @@ def read_secrets(world: World, task: TaskRecord, container: Mapping[str, Any]) -
 
 
 def _read_secret(world: World, task: TaskRecord, value_from: str) -> str:
-    """``value_from`` is a complete or partial Secrets Manager ARN, optionally followed by
-    ``:json-key:version-stage:version-id``. Each of those may be empty."""
+    """Return a secret's value. ``value_from`` is a complete or partial Secrets Manager ARN,
+    optionally followed by ``:json-key:version-stage:version-id``. Each of those may be empty."""
     parts = value_from.split(":")
     if parts[:3] != ["arn", "aws", "secretsmanager"] or len(parts) < _ARN_PARTS:
         raise CannotResolve(
@@ -61,6 +61,7 @@ def _read_secret(world: World, task: TaskRecord, value_from: str) -> str:
 
 
 def _check_access(task: TaskRecord, arn: str) -> None:
+    """Raise :class:`CannotResolve` unless the task's execution role may read the secret."""
     role = task.task_definition.get("executionRoleArn")
     if not role:
         raise CannotResolve(f"the task definition has no executionRoleArn to read {arn} with")

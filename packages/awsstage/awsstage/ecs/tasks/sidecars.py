@@ -1,8 +1,8 @@
-"""The containers of a task after the first. Each runs a program, and may have a health check.
+"""Runs a task's sidecars, which are all its containers except the first.
 
-They start with the first one and are killed after it. ``dependsOn``, their volumes and their ports
-are not modelled. Their health does not count for the task's, as for one that is not essential.
-In their commands, ``localhost`` in a URL means the task's own address.
+They start with the main container and are killed after it. Their ``dependsOn``, volumes and ports
+aren't simulated. Their health never affects the task's, as if they weren't essential. In their
+commands, ``localhost`` in a URL means the task's own address.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ from awsstage.ecs.tasks.record import HEALTHY, RUNNING, STOPPED, UNHEALTHY, UNKN
 
 
 class Sidecar:
-    """Starts the container ``definition``. Raises what pulling, resolving and running raise."""
+    """A running sidecar. The constructor starts it, and raises if the image, secrets, health check
+    or program can't be used."""
 
     def __init__(
         self,
@@ -46,36 +47,37 @@ class Sidecar:
         self._process = self._container.start_program(command, host.cloud_map, {})
         task.sidecars.append(self.describe)
 
-    def watch(self, over: threading.Event, changed: Callable[[], None]) -> None:
-        """Run its health check until the task is ``over``. It may recover: nothing replaces it."""
+    def watch(self, task_ended: threading.Event, on_change: Callable[[], None]) -> None:
+        """Run the health check in a thread until the task ends. Nothing replaces an unhealthy
+        sidecar, so the checks continue and it may recover."""
 
         def report(healthy: bool) -> None:
             self._health = HEALTHY if healthy else UNHEALTHY
-            changed()
+            on_change()
 
         def run(check: health.HealthCheck) -> bool:
             if check.command:
                 return self._container.check(check.command, check.timeout)
             return health.ask(check.url, check.timeout)
 
-        def follow() -> None:
-            while self._check and not over.is_set():
-                health.watch(self._check, over.wait, report, run)
+        def keep_watching() -> None:
+            while self._check and not task_ended.is_set():
+                health.watch(self._check, task_ended.wait, report, run)
 
-        threading.Thread(target=follow, name="health-sidecar", daemon=True).start()
+        threading.Thread(target=keep_watching, name="health-sidecar", daemon=True).start()
 
     @property
     def ends_task(self) -> bool:
-        """Whether it has exited, and is essential."""
+        """Whether the sidecar is essential and has exited, which stops the task."""
         return self._definition.get("essential", True) and self._process.poll() is not None
 
     def end(self) -> None:
-        """Kill it."""
+        """Kill the sidecar, and wait for it to exit."""
         self._container.end()
         self._process.wait()
 
     def describe(self) -> dict[str, Any]:
-        """As DescribeTasks lists it."""
+        """Return the sidecar's entry in a task's ``containers``."""
         return {
             "name": self._definition["name"],
             "image": self._definition["image"],

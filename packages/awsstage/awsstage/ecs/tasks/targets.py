@@ -1,4 +1,4 @@
-"""A task's places in its target groups, through the load balancer's API."""
+"""Registers tasks with their target groups, and reads their target health."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ LoadBalancers = Sequence[Mapping[str, Any]]
 """``loadBalancers`` of a service or task set: targetGroupArn, containerName, containerPort."""
 
 LEAST_DRAINING = 0.3
-"""Real seconds between deregistration and SIGTERM: the requests in flight are real."""
+"""The minimum time between deregistration and SIGTERM. Requests in flight take real time."""
 
 
 def register(world: World, balancers: LoadBalancers, address: str) -> None:
@@ -25,7 +25,7 @@ def register(world: World, balancers: LoadBalancers, address: str) -> None:
 
 
 def deregister(world: World, balancers: LoadBalancers, address: str) -> None:
-    """Take the task out of each target group. One that is not in it is no error."""
+    """Remove the task from each target group in which it's registered."""
     client = world.client("elbv2")
     for balancer in balancers:
         with contextlib.suppress(client.exceptions.InvalidTargetException):
@@ -36,7 +36,8 @@ def deregister(world: World, balancers: LoadBalancers, address: str) -> None:
 
 
 def draining_seconds(world: World, balancers: LoadBalancers) -> float:
-    """Real seconds to wait after :func:`deregister`: the longest deregistration delay."""
+    """Return the real seconds to wait after :func:`deregister`: the longest deregistration
+    delay."""
     delays = [
         float(attribute["Value"])
         for balancer in balancers
@@ -49,8 +50,8 @@ def draining_seconds(world: World, balancers: LoadBalancers) -> float:
 
 
 def states(balancers: LoadBalancers) -> list[dict[str, str]]:
-    """For each target group: address → ``TargetHealth.State``. The scheduler asks several times a
-    second, so this goes past HTTP."""
+    """Return each target group's ``TargetHealth.State`` values by address. The scheduler polls
+    several times a second, so this calls moto directly instead of over HTTP."""
     from moto.elbv2.models import elbv2_backends
 
     describe = elbv2_backends[ACCOUNT][REGION].describe_target_health
