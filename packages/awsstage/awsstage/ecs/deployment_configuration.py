@@ -179,16 +179,12 @@ def read(configuration: Mapping[str, Any]) -> Configuration:
 
 
 def _parse_early_success(configuration: Mapping[str, Any]) -> EarlySuccess | None:
-    minimum, criteria = (
-        percentages(configuration).least,
-        configuration.get("earlySuccessCriteria") or {},
-    )
+    minimum = percentages(configuration).least
+    criteria = configuration.get("earlySuccessCriteria") or {}
     if not criteria.get("enable"):
         return None
-    percent, clean_up = (
-        criteria.get("healthyPercent", -1),
-        criteria.get("sourceServiceRevisionCleanup"),
-    )
+    percent = criteria.get("healthyPercent", -1)
+    clean_up = criteria.get("sourceServiceRevisionCleanup")
     if not minimum <= percent <= 100 or clean_up not in ("BLOCKING", "DEFERRED"):
         raise invalid(
             f"earlySuccessCriteria needs a healthyPercent from {minimum} to 100, and a"
@@ -244,10 +240,8 @@ def _parse_hook(raw: Mapping[str, Any]) -> Hook:
     if kind == LAMBDA and not (raw.get("hookTargetArn") and raw.get("roleArn")):
         raise invalid(f"A lifecycle hook of the kind {LAMBDA} has a hookTargetArn and a roleArn.")
     timeout = raw.get("timeoutConfiguration") or {}
-    minutes, max_minutes = (
-        timeout.get("timeoutInMinutes", DEFAULT_HOOK_MINUTES),
-        MOST_HOOK_MINUTES[kind],
-    )
+    minutes = timeout.get("timeoutInMinutes", DEFAULT_HOOK_MINUTES)
+    max_minutes = MOST_HOOK_MINUTES[kind]
     if not 1 <= minutes <= max_minutes:
         raise invalid(f"timeoutInMinutes must be between 1 and {max_minutes}, not {minutes}")
     return Hook(

@@ -207,7 +207,8 @@ def lose(task: TaskRecord) -> None:
 
 def _told(task: TaskRecord, start_time: datetime) -> dict[str, Any]:
     """Return the AWS Health event's detail, as in the guide's sample but with a shorter text."""
-    message = f"Tasks of the service {task.service} will be replaced from {_format_http_date(start_time)} on."
+    start_date = _format_http_date(start_time)
+    message = f"Tasks of the service {task.service} will be replaced from {start_date} on."
     name = f"{_RETIREMENT}_{uuid.uuid4().hex}"
     return {
         "eventArn": f"arn:aws:health:{REGION}::event/ECS/{_RETIREMENT}/{name}",
@@ -218,7 +219,7 @@ def _told(task: TaskRecord, start_time: datetime) -> dict[str, Any]:
         "eventRegion": REGION,
         "eventTypeCode": _RETIREMENT,
         "eventTypeCategory": "scheduledChange",
-        "startTime": _format_http_date(start_time),
+        "startTime": start_date,
         "endTime": _format_http_date(start_time + timedelta(days=2)),
         "eventDescription": [{"language": "en_US", "latestDescription": message}],
         "affectedEntities": [{"entityValue": task.arn}],

@@ -36,7 +36,8 @@ def mode_of(definition: Mapping[str, Any]) -> str:
 def wanted_ports(definition: Mapping[str, Any]) -> dict[int, int]:
     """Map each container port to the host port that the task definition requests, where 0 means any
     free port. The result is empty in ``awsvpc`` mode, which uses no host ports."""
-    mode, containers = mode_of(definition), definition["containerDefinitions"]
+    mode = mode_of(definition)
+    containers = definition["containerDefinitions"]
     mappings = [
         mapping for container in containers for mapping in container.get("portMappings") or ()
     ]
@@ -150,7 +151,9 @@ class Hosts:
             detail["ec2InstanceId"] = instance.id
             detail_type = "ECS Container Instance State Change"
             emit(self._world, "aws.ecs", detail_type, detail, [instance.arn])
-        for task in list_tasks() if changed else ():
+        if not changed:
+            return
+        for task in list_tasks():
             reason = f"Service {task.service}: {DRAINED}"
             if task.instance not in changed:
                 continue

@@ -26,7 +26,8 @@ def places(world: World, network: Mapping[str, Any]) -> tuple[Place, ...]:
 def emptiest(candidates: Sequence[Place], tasks: Iterable[TaskRecord]) -> Place:
     """Choose the zone, and then the subnet, that has the fewest of the service's ``tasks``."""
     occupied = [task.place for task in tasks]
-    zone_counts, subnet_counts = Counter(place.zone for place in occupied), Counter(occupied)
+    zone_counts = Counter(place.zone for place in occupied)
+    subnet_counts = Counter(occupied)
     return min(candidates, key=lambda place: (zone_counts[place.zone], subnet_counts[place]))
 
 
@@ -39,7 +40,8 @@ def first_to_end(
     service's ``tasks``. AWS doesn't document the order within a zone. The simulator picks the
     oldest task, which a cluster is most likely to need.
     """
-    remaining, zone_counts = list(candidates), Counter(task.place.zone for task in tasks)
+    remaining = list(candidates)
+    zone_counts = Counter(task.place.zone for task in tasks)
     chosen: list[TaskRecord] = []
     while remaining and len(chosen) < count:
         task = min(

@@ -64,23 +64,24 @@ class ServiceEvents:
     def started(self, task_set: str, task: TaskRecord, *, rebalancing: bool) -> None:
         """Report that the scheduler has started a task."""
         suffix = f" in {task.place.zone} to AZ Rebalance" if rebalancing else ""
-        text = f"{self._format_subject(task_set)} has started 1 tasks{suffix}: {_format_tasks([task])}."
+        subject = self._format_subject(task_set)
+        text = f"{subject} has started 1 tasks{suffix}: {_format_tasks([task])}."
         self.tell(text, "TASKS_STARTED" if rebalancing else "")
 
     def stopped(self, task_set: str, tasks: Sequence[TaskRecord], *, rebalancing: bool) -> None:
         """Report that the scheduler is stopping these tasks."""
         suffix = f" in {tasks[0].place.zone} due to AZ rebalancing" if rebalancing else ""
         count = f"{len(tasks)} running tasks"
-        text = (
-            f"{self._format_subject(task_set)} has stopped {count}{suffix}: {_format_tasks(tasks)}."
-        )
+        subject = self._format_subject(task_set)
+        text = f"{subject} has stopped {count}{suffix}: {_format_tasks(tasks)}."
         self.tell(text, "TASKS_STOPPED")
 
     def held(self, task_set: str, protected: int) -> None:
         """Report once that this many protected tasks block a scale-in. Pass 0 when none does."""
         text = (
-            f"{self._format_subject()} was unable to reach steady state because (taskSet {task_set}) was unable"
-            f" to scale in due to (reason {protected} tasks under protection)"
+            f"{self._format_subject()} was unable to reach steady state because (taskSet"
+            f" {task_set}) was unable to scale in due to (reason {protected} tasks under"
+            " protection)"
         )
         name = "TASKSET_SCALE_IN_FAILURE_BY_TASK_PROTECTION"
         self.stands(f"protected {task_set}", text if protected else "", name)
@@ -88,9 +89,9 @@ class ServiceEvents:
     def blocked(self, is_blocked: bool) -> None:
         """Report once that the task limits keep a rolling deployment from making progress."""
         text = (
-            f"{self._format_subject()} was unable to stop or start tasks during a deployment because of the"
-            " service deployment configuration. Update the minimumHealthyPercent or maximumPercent"
-            " value and try again."
+            f"{self._format_subject()} was unable to stop or start tasks during a deployment"
+            " because of the service deployment configuration. Update the minimumHealthyPercent or"
+            " maximumPercent value and try again."
         )
         self.stands("blocked", text if is_blocked else "")
 
@@ -105,11 +106,7 @@ class ServiceEvents:
 
     def placed(self, task_set: str, provider: str, *, is_placed: bool) -> None:
         """Report once that there's no capacity for a task. A successful placement resets this."""
-        text = (
-            ""
-            if is_placed
-            else f"{self._format_subject()} was unable to place a task. Reason: {NO_CAPACITY}"
-        )
+        text = f"{self._format_subject()} was unable to place a task. Reason: {NO_CAPACITY}"
         detail: dict[str, Any] = {"reason": "RESOURCE:FARGATE"}
         if provider:
             arn = f"arn:aws:ecs:{REGION}:{ACCOUNT}:capacity-provider/{provider}"

@@ -233,13 +233,16 @@ class Service:
         """
         for other in self.task_sets:
             if other is not task_set and other.status == PRIMARY:
-                complete = other.rollout[0] == "COMPLETED"
+                rollout_state, _ = other.rollout
+                complete = rollout_state == "COMPLETED"
                 other.cap = self._last_desired if complete else len(other.present())
-                other.superseded = other.rollout[0] == "IN_PROGRESS"
+                other.superseded = rollout_state == "IN_PROGRESS"
         if not any(other is task_set for other in self.task_sets):
             task_set.lives = []  # they moved to ``_ended`` when the task set was dropped
             self.task_sets.append(task_set)
-        task_set.rolls, task_set.cap, task_set.superseded = True, None, False
+        task_set.rolls = True
+        task_set.cap = None
+        task_set.superseded = False
         task_set.scale_to(100)
         self.make_primary(task_set.id)
 
@@ -251,7 +254,9 @@ class Service:
 
     def blocked(self, task: TaskRecord) -> str:
         """Return why protecting the task fails with ``DEPLOYMENT_BLOCKED``, or an empty string."""
-        if (count := self._protected()) + (not task.protected) > self.desired:
+        count = self._protected()
+        count_with_task = count if task.protected else count + 1
+        if count_with_task > self.desired:
             return (
                 f"{count} tasks of the service are protected, its desired count is {self.desired}."
             )
@@ -379,16 +384,20 @@ class Service:
         Except in ``awsvpc`` mode, the task takes the instance's address and security groups. In
         ``bridge`` mode, its container keeps the allocated address, behind the bridge.
         """
-        hosts, definition = self._fargate.hosts, task_set.task_definition
+        hosts = self._fargate.hosts
+        definition = task_set.task_definition
         instance = hosts.choose(self.record, definition, task_set.places, self._fargate.tasks())
         self.events.placed(task_set.id, "", is_placed=instance is not None)
         if instance is None:
             return None
-        task, mode = self._record(task_set, "", instance.place), mode_of(definition)
-        task.instance, task.ports = instance, hosts.bind(definition)
+        task = self._record(task_set, "", instance.place)
+        mode = mode_of(definition)
+        task.instance = instance
+        task.ports = hosts.bind(definition)
         task.bridged = task.address if mode == BRIDGE else ""
-        task.address = task.address if mode == AWSVPC else instance.address
-        task.groups = task.groups if mode == AWSVPC else instance.groups
+        if mode != AWSVPC:
+            task.address = instance.address
+            task.groups = instance.groups
         return task
 
     def _on_fargate(self, task_set: TaskSet) -> TaskRecord | None:
@@ -401,9 +410,8 @@ class Service:
         self.events.placed(task_set.id, provider, is_placed=bool(places))
         if not places:
             return None
-        if (
-            self.rolls
-        ):  # break ties in favour of the zone with the fewest of this deployment's tasks
+        if self.rolls:
+            # Break ties in favour of the zone with the fewest of this deployment's tasks.
             places.sort(
                 key=lambda place: sum(task.place.zone == place.zone for task in same_task_set)
             )
@@ -448,11 +456,11 @@ class Service:
             self._say(task)
 
     def _say(self, task: TaskRecord) -> None:
-        reason = f": {task.stopped_reason}" if task.last_status == STOPPED else ""
+        why = f": {task.stopped_reason}" if task.last_status == STOPPED else ""
         health = f", {task.health}" if task.last_status == RUNNING and task.wanted else ""
         self._world.events.say(
             "task",
-            f"task {task.number} of {self.name} ({task.address}): {task.last_status}{health}{reason}",
+            f"task {task.number} of {self.name} ({task.address}): {task.last_status}{health}{why}",
             task=task.arn,
             service=self.name,
             task_set=task.task_set,
@@ -522,9 +530,7 @@ def _describe_service(service: Service, events: list[dict[str, Any]]) -> dict[st
         "createdAt": service.created,
         "loadBalancers": record.load_balancers,
         "serviceRegistries": record.service_registries,
-        "status": record.status
-        if not service.task_sets or record.status == "ACTIVE"
-        else "DRAINING",
+        "status": "DRAINING" if service.task_sets and record.status != "ACTIVE" else record.status,
         "desiredCount": service.desired,
         "runningCount": sum(description["runningCount"] for description in descriptions),
         "pendingCount": sum(description["pendingCount"] for description in descriptions),

@@ -206,7 +206,9 @@ class TaskSet:
     def scale_to(self, percent: float, *, even_protected: bool = False) -> None:
         """Set the size to a percentage of the service's desired count. With ``even_protected``, a
         scale-in also stops protected tasks."""
-        self.scale, self._ignores_protection, self.stability = percent, even_protected, STABILIZING
+        self.scale = percent
+        self._ignores_protection = even_protected
+        self.stability = STABILIZING
 
     def drain(self, *, even_protected: bool = False) -> None:
         """Mark the task set as deleted, so that its tasks are stopped. Protected tasks run until
@@ -226,12 +228,17 @@ class TaskSet:
         missing = desired + min(len(leaving), max_surge) - len(wanted)
         self.start(missing)
         self._scale_in(wanted, max(0, -missing))
-        self._stop_leaving(leaving, sum(map(self.is_healthy, wanted)) - desired + (max_surge < 1))
+        stop_count = sum(map(self.is_healthy, wanted)) - desired
+        if max_surge < 1:  # there's no room for a replacement, so one task has to stop first
+            stop_count += 1
+        self._stop_leaving(leaving, stop_count)
         self.note_stability(desired)
 
     def start(self, count: int) -> None:
         """Start up to ``count`` tasks, unless a back-off is in effect or there's no capacity."""
-        for _ in range(count if time.monotonic() >= self._back_off_until else 0):
+        if time.monotonic() < self._back_off_until:
+            return
+        for _ in range(count):
             if (life := self.owner.spawn(self)) is None:
                 break
             self.lives.append(life)
@@ -275,6 +282,7 @@ class TaskSet:
         self._looked = time.monotonic()
         running = [task for task in self.present() if task.last_status == RUNNING]
         states_per_group = targets.states(self.balancers) if running else []
+        # A target is "unused" if no listener forwards to its group, so it isn't checked.
         self._healthy_addresses = {
             task.address
             for task in running

@@ -51,7 +51,8 @@ class AlarmWatch:
         while not self._stopped.wait(EVERY) and not self._world.stopping.is_set():
             firing = self._fetch_firing_alarms()
             if firing and on_alarm(firing):
-                self._status, self._triggered = "TRIGGERED", firing
+                self._status = "TRIGGERED"
+                self._triggered = firing
                 return
 
     def _fetch_firing_alarms(self) -> list[str]:

@@ -181,7 +181,8 @@ class Deployments:
             scale=0.0,
         )
         if service.rolls:
-            task_set.launches, task_set.rollout = False, ("IN_PROGRESS", "")
+            task_set.launches = False
+            task_set.rollout = ("IN_PROGRESS", "")
             service.roll_to(task_set)
         else:
             service.make_primary(task_set.id)

@@ -20,11 +20,9 @@ def threshold(breaker: Breaker, desired: int) -> int:
     if breaker.kind == "COUNT":
         return breaker.value
     count = math.ceil(desired * breaker.value / 100)
-    return (
-        count
-        if breaker.kind == "UNBOUNDED_PERCENT"
-        else min(MAX_THRESHOLD, max(MIN_THRESHOLD, count))
-    )
+    if breaker.kind == "UNBOUNDED_PERCENT":
+        return count
+    return min(MAX_THRESHOLD, max(MIN_THRESHOLD, count))
 
 
 def failures(breaker: Breaker, revision: Revision) -> int:
@@ -37,7 +35,8 @@ def describe(breaker: Breaker, revision: Revision, *, active: bool) -> dict[str,
     ``active`` is true until the deployment has ended."""
     if not breaker.enabled:
         return {"status": "DISABLED", "failureCount": 0, "threshold": 0}
-    count, limit = failures(breaker, revision), threshold(breaker, revision.service.desired)
+    count = failures(breaker, revision)
+    limit = threshold(breaker, revision.service.desired)
     status = "MONITORING" if active else "MONITORING_COMPLETE"
     status = "TRIGGERED" if count >= limit else status
     return {"status": status, "failureCount": count, "threshold": limit}

@@ -126,7 +126,9 @@ class Asked:
 def ask(world: World, hook_run: Asked, event: Mapping[str, Any], uncertain: Uncertain) -> None:
     """Invoke the hook's function until it succeeds or fails, and record the result in ``hook_run``.
     Each hook runs in its own thread."""
-    hook, details, execution_id = hook_run.hook, hook_run.details, str(uuid.uuid4())
+    hook = hook_run.hook
+    details = hook_run.details
+    execution_id = str(uuid.uuid4())
     while not hook_run.over.is_set() and not world.stopping.is_set():
         payload = {
             "executionId": execution_id,

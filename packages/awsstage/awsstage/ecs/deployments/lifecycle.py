@@ -54,7 +54,8 @@ class Lifecycle(Run):
             deployment.turn(ROLLBACK_FAILED, message)
         finally:
             deployment.watch.stop()
-        self.say(f"{deployment.status}{f': {deployment.reason}' if deployment.reason else ''}")
+        suffix = f": {deployment.reason}" if deployment.reason else ""
+        self.say(f"{deployment.status}{suffix}")
 
     def _roll_back(self, why: Failed) -> None:
         Rollback(self.world, self.deployment).run(why)
@@ -133,7 +134,8 @@ class Lifecycle(Run):
     def _start_tasks(self) -> None:
         """Start the target's tasks, and wait until they're healthy or the circuit breaker
         triggers."""
-        target, settings = self.deployment.target, self.deployment.breaker
+        target = self.deployment.target
+        settings = self.deployment.breaker
         threshold = breaker.threshold(settings, target.service.desired)
         target.task_set.scale_to(100)
 
@@ -155,12 +157,12 @@ class Lifecycle(Run):
 
     def _in_order(self, run_hooks: Callable[[], None], shift: Callable[[], None]) -> None:
         """Run both steps in the configured order, since AWS doesn't document which comes first."""
-        for step in (
-            (run_hooks, shift)
-            if self.deployment.uncertain.asks_before_shift
-            else (shift, run_hooks)
-        ):
-            step()
+        if self.deployment.uncertain.asks_before_shift:
+            run_hooks()
+            shift()
+        else:
+            shift()
+            run_hooks()
 
     def _find_routes(self) -> None:
         """Look up the listener rules, and assign the idle target group to the target's tasks."""

@@ -112,7 +112,8 @@ class ServiceDeployment(Acted):
     def bake(self) -> float:
         """The bake time in minutes. Under ``bakes_for_alarms``, alarms lengthen a bake time of
         0."""
-        minutes, alarms = self.configuration.bake, self.configuration.alarms.names
+        minutes = self.configuration.bake
+        alarms = self.configuration.alarms.names
         return ALARM_BAKE if alarms and not minutes and self.uncertain.bakes_for_alarms else minutes
 
     def start(self) -> None:
@@ -182,14 +183,13 @@ class ServiceDeployment(Acted):
         del description["targetServiceRevisionArn"]
         stale_weights = None if self.uncertain.resets_weights else self.reached
         production, test = stale_weights or (self.production, self.test)
+        sources: list[dict[str, Any]] = []
+        if self.source and self._names(self.source):
+            sources = [{**self.source.summary(), **self._weights(100.0 - production, 100 - test)}]
+            sources += [other.summary() for other in self.others]
         description |= {
             "updatedAt": self.updated,
-            "sourceServiceRevisions": [
-                {**self.source.summary(), **self._weights(100.0 - production, 100 - test)}
-            ]
-            + [other.summary() for other in self.others]
-            if self.source and self._names(self.source)
-            else [],
+            "sourceServiceRevisions": sources,
             "targetServiceRevision": {
                 **self.target.summary(),
                 **self._weights(production, test),

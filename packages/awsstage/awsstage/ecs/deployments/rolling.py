@@ -64,12 +64,14 @@ class RollingLifecycle(Lifecycle):
         self._start()
         deployment.watch.start(self._fires)
         hook_mode = deployment.uncertain.rolling_hooks
-        self._invoke(*([] if hook_mode == "none" else [_PRE_SCALE_UP]))
+        stages_before = () if hook_mode == "none" else (_PRE_SCALE_UP,)
+        stages_after = _LATER_STAGES if hook_mode == "all" else ()
+        self._invoke(*stages_before)
         with self._service.lock:
             self.go_on()
             deployment.target.task_set.launches = True
         self.poll(lambda: self._succeeded(configuration.early_success))
-        self._invoke(*(_LATER_STAGES if hook_mode == "all" else ()))
+        self._invoke(*stages_after)
         minutes = configuration.bake or (ALARM_BAKE if configuration.alarms.names else 0.0)
         self.wait(lambda: False, minutes * 60)
 
@@ -85,7 +87,9 @@ class RollingLifecycle(Lifecycle):
 
         Under ``superseded="leave"``, a superseded deployment's protected tasks aren't waited for.
         """
-        deployment, service, task_set = self.deployment, self._service, self._primary.task_set
+        deployment = self.deployment
+        service = self._service
+        task_set = self._primary.task_set
         settings = deployment.configuration.breaker
         leaves_protected = deployment.uncertain.superseded == "leave"
         with service.lock:

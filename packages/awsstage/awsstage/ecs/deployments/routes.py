@@ -89,10 +89,8 @@ def between(balancers: Sequence[Mapping[str, Any]], source: str) -> Routes | Non
     ``None`` if there's no load balancer, or ``source`` is neither of its two groups."""
     if not balancers:
         return None
-    primary_group, advanced = (
-        str(balancers[0]["targetGroupArn"]),
-        balancers[0]["advancedConfiguration"],
-    )
+    primary_group = str(balancers[0]["targetGroupArn"])
+    advanced = balancers[0]["advancedConfiguration"]
     pair = (primary_group, str(advanced["alternateTargetGroupArn"]))
     if source not in pair:
         return None
@@ -110,12 +108,11 @@ def find(world: World, balancers: Sequence[Mapping[str, Any]]) -> Routes | None:
     """
     if not balancers:
         return None
-    primary_group, advanced = (
-        str(balancers[0]["targetGroupArn"]),
-        balancers[0]["advancedConfiguration"],
-    )
+    primary_group = str(balancers[0]["targetGroupArn"])
+    advanced = balancers[0]["advancedConfiguration"]
     pair = (primary_group, str(advanced["alternateTargetGroupArn"]))
-    production, test = str(advanced["productionListenerRule"]), advanced.get("testListenerRule")
+    production = str(advanced["productionListenerRule"])
+    test = advanced.get("testListenerRule")
     try:
         production_weights = forwarding.weights(world, production)
         test_weights = forwarding.weights(world, test) if test else {}
@@ -124,14 +121,15 @@ def find(world: World, balancers: Sequence[Mapping[str, Any]]) -> Routes | None:
     serving = [group for group, weight in production_weights.items() if weight > 0]
     if len(serving) != 1:
         raise Failed(
-            f"{_INVALID_NETWORKING}. productionListenerRule {production} should have exactly one target group"
-            f" serving traffic but found {len(serving)} target groups which are serving traffic"
+            f"{_INVALID_NETWORKING}. productionListenerRule {production} should have exactly one"
+            f" target group serving traffic but found {len(serving)} target groups which are"
+            " serving traffic"
         )
     if serving[0] not in pair:
         raise Failed(
-            f"{_INVALID_NETWORKING}. Production listener rule is forwarding traffic to unexpected target group"
-            f" {serving[0]}. Expected traffic to be forwarded to either targetGroupArn: {pair[0]}"
-            f" or alternateTargetGroupArn: {pair[1]}"
+            f"{_INVALID_NETWORKING}. Production listener rule is forwarding traffic to unexpected"
+            f" target group {serving[0]}. Expected traffic to be forwarded to either"
+            f" targetGroupArn: {pair[0]} or alternateTargetGroupArn: {pair[1]}"
         )
     for group in pair:
         if group not in production_weights and group not in test_weights:

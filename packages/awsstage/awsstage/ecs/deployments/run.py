@@ -49,7 +49,8 @@ class Run(Actor):
         with self.deployment.changed:
             self.go_on()
             self.forget(*replaced)
-            revision.completed, revision.task_set.rollout = True, ("COMPLETED", "")
+            revision.completed = True
+            revision.task_set.rollout = ("COMPLETED", "")
             self.deployment.turn(status)
         message = f"ECS deployment {revision.task_set.id} completed."
         notices.notify_state(self.world, revision, "COMPLETED", message)
@@ -184,7 +185,8 @@ class Run(Actor):
     def end(self, revision: Revision, timeout: float = float("inf")) -> None:
         """Scale the revision to zero and wait for its tasks to stop, treating protected tasks as
         :attr:`protected` says. Raises :class:`Failed` after ``timeout`` simulated seconds."""
-        policy, task_set = self.protected, revision.task_set
+        policy = self.protected
+        task_set = revision.task_set
         task_set.scale_to(0, even_protected=policy == "end")
         ended = self.poll(
             lambda: all(

@@ -101,20 +101,19 @@ def decide(
     stop += surplus
     if primary.launches:
         excess = len(_in_state(old_tasks, *_STAYING)) - old_count
-        stop += _plan_scale_in(_in_state(old_tasks, State.STARTING), excess)[0]
+        surplus, _ = _plan_scale_in(_in_state(old_tasks, State.STARTING), excess)
+        stop += surplus
         serving = [task for task in _in_state(tasks, *_SERVING) if task not in stop]
-        surplus, held_old = _plan_scale_in(
-            [task for task in serving if task in old_tasks], len(serving) - min_healthy
-        )
+        old_serving = [task for task in serving if task in old_tasks]
+        surplus, held_old = _plan_scale_in(old_serving, len(serving) - min_healthy)
         stop += surplus
         held += held_old
 
     free_slots = max(0, max_tasks - len(tasks))
     if to_start and not free_slots and not stop and not _in_state(tasks, State.STOPPING):
         stop = _choose_task_to_preempt(tasks, can_surge=max_tasks > primary.count)
-    blocked = (
-        bool(to_start and old_tasks and not free_slots and not stop) and max_tasks <= min_healthy
-    )
+    is_stalled = bool(to_start and old_tasks and not free_slots and not stop)
+    blocked = is_stalled and max_tasks <= min_healthy
     return Decision(tuple(to_start[:free_slots]), tuple(stop), old_count, tuple(held), blocked)
 
 
@@ -144,7 +143,8 @@ def _find_replaced(tasks: Sequence[Task], desired: int) -> list[Task]:
     once its replacement is healthy. Task protection saves neither, because it applies only to
     scale-in and deployments.
     """
-    unhealthy, retiring = _in_state(tasks, State.UNHEALTHY), _in_state(tasks, State.RETIRING)
+    unhealthy = _in_state(tasks, State.UNHEALTHY)
+    retiring = _in_state(tasks, State.RETIRING)
     excess = len(_in_state(tasks, *_SERVING)) - desired
     return unhealthy[: max(0, excess + len(unhealthy))] + retiring[: max(0, excess)]
 
@@ -163,8 +163,7 @@ def _choose_task_to_preempt(tasks: Sequence[Task], *, can_surge: bool) -> list[T
     Unhealthy tasks come first. A retiring task is chosen only if no task is starting, and the
     service may never exceed its desired count (``can_surge`` is false).
     """
-    retiring_must_wait = can_surge or _in_state(tasks, State.STARTING)
-    return (
-        _in_state(tasks, State.UNHEALTHY)
-        + ([] if retiring_must_wait else _in_state(tasks, State.RETIRING))
-    )[:1]
+    candidates = _in_state(tasks, State.UNHEALTHY)
+    if not can_surge and not _in_state(tasks, State.STARTING):
+        candidates += _in_state(tasks, State.RETIRING)
+    return candidates[:1]

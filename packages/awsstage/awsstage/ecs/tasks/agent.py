@@ -79,7 +79,8 @@ class Agent:
 
     def _issue_credentials(self, task: TaskRecord) -> dict[str, Any]:
         """Return fake credentials, and record which role and task their access key belongs to."""
-        key, role = f"ASIA{task.id[:16].upper()}", task.task_definition.get("taskRoleArn", "")
+        key = f"ASIA{task.id[:16].upper()}"
+        role = task.task_definition.get("taskRoleArn", "")
         self._world.task_roles[key] = (role, task.id)
         return {
             "AccessKeyId": key,

@@ -166,8 +166,8 @@ class Container:
         if "mount" in errno_by_step and volumes:
             process.wait()
             raise CannotRun(
-                f"cannot mount {', '.join(volumes)}: {os.strerror(errno_by_step['mount'])}; the folder "
-                "must exist on this machine"
+                f"cannot mount {', '.join(volumes)}: {os.strerror(errno_by_step['mount'])}; the "
+                "folder must exist on this machine"
             )
         if "mount" in errno_by_step:
             cloud_map.cannot_mount(os.strerror(errno_by_step["mount"]))

@@ -144,7 +144,8 @@ def watch(
     """
     new_limit = functools.partial(Limit, interval=check.interval + check.timeout)
     grace = new_limit(REAL_START)
-    starting, has_succeeded = True, False
+    starting = True
+    has_succeeded = False
     failures = 0
     interval = check.interval
     timed_out = False
@@ -158,7 +159,8 @@ def watch(
             healthy = False
         timed_out = has_succeeded and not healthy and time.monotonic() - started_at >= check.timeout
         if starting:
-            starting, grace = False, new_limit(check.start_period)
+            starting = False
+            grace = new_limit(check.start_period)
         if healthy:
             failures = 0
             if not has_succeeded:

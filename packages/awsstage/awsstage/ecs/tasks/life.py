@@ -244,9 +244,8 @@ class TaskLife:
             if any(sidecar.ends_task for sidecar in self._sidecars):
                 task.end("Essential container in task exited", CONTAINER_EXITED)
             if seconds_to_prove is not None and not task.proved:
-                task.proved = (now() - task.times["startedAt"]).total_seconds() >= max(
-                    1.0, self._world.real(seconds_to_prove)
-                )
+                uptime = (now() - task.times["startedAt"]).total_seconds()
+                task.proved = uptime >= max(1.0, self._world.real(seconds_to_prove))
         if process.poll() is not None:
             task.pid = None
             task.exit_code = processes.exit_code(process.returncode)

@@ -270,7 +270,9 @@ class TaskRecord:
     def _container(self, interface_id: str) -> dict[str, Any]:
         started = self.last_status not in ("PROVISIONING", "PENDING")
         ended = self.exit_code is not None or self.last_status == STOPPED
-        status = STOPPED if ended else RUNNING if started else "PENDING"
+        status = RUNNING if started else "PENDING"
+        if ended:
+            status = STOPPED
         container = {
             "containerArn": self.arn.replace(":task/", ":container/") + f"/{self.id[:12]}",
             "taskArn": self.arn,

@@ -31,7 +31,8 @@ class Sidecar:
         disk: Path,
         log: Path,
     ) -> None:
-        self._definition, self._health = definition, UNKNOWN
+        self._definition = definition
+        self._health = UNKNOWN
         image = task.pull(world, definition)
         self._digest = image.digest
         variables = environment.environment(world, host, task, image, disk, disk, definition)
