@@ -1,6 +1,6 @@
-"""Application Auto Scaling of ECS services: what moto records is acted upon here.
+"""Simulates Application Auto Scaling for ECS services, using the policies that moto stores.
 
-Not staged, and refused: step and predictive scaling, scheduled actions, other services' policies.
+Step scaling, predictive scaling, scheduled actions and other services' policies are rejected.
 """
 
 from __future__ import annotations
@@ -17,14 +17,20 @@ from awsstage.core.patching import replace
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.core.wrapping import wrap
 
-_REGISTER = "self namespace r_id dimension min_capacity max_capacity role_arn suspended_state"
-_PUT = "self policy_name service_namespace resource_id scalable_dimension policy_body policy_type"
-_DEREGISTER = "self namespace r_id dimension"
+_REGISTER_SIGNATURE = (
+    "self namespace r_id dimension min_capacity max_capacity role_arn suspended_state"
+)
+_PUT_SIGNATURE = (
+    "self policy_name service_namespace resource_id scalable_dimension policy_body policy_type"
+)
+_DEREGISTER_SIGNATURE = "self namespace r_id dimension"
 
 
 class ScalingEngine:
-    """Adds DescribeScalingActivities, and scales when an alarm calls :func:`invoke`. ``current``:
-    the one of this process, as moto's state is global to it."""
+    """Adds DescribeScalingActivities, and scales a service when an alarm triggers its policy.
+
+    ``current``: the installed engine. A process has only one, because moto's state is global.
+    """
 
     current: ClassVar[ScalingEngine]
 
@@ -33,7 +39,7 @@ class ScalingEngine:
         self._scalers: dict[int, Scaler] = {}
 
     def install(self) -> None:
-        """Patch moto's records of targets and policies."""
+        """Patch moto's handling of scalable targets and scaling policies."""
         from moto.applicationautoscaling.models import (
             ApplicationAutoscalingBackend,
             FakeApplicationAutoscalingPolicy,
@@ -47,84 +53,95 @@ class ScalingEngine:
             raise NotStaged("scheduled actions of Application Auto Scaling")
 
         def describe_scaling_activities(self: Any) -> str:
-            found = activities(self._get_param("ResourceId"))
-            return json.dumps({"ScalingActivities": found})
+            descriptions = describe_activities(self._get_param("ResourceId"))
+            return json.dumps({"ScalingActivities": descriptions})
 
-        activities = self.activities
+        describe_activities = self.activities
 
         replace(FakeApplicationAutoscalingPolicy, "create_alarms", create_alarms, "self")
         replace(Response, "put_scheduled_action", put_scheduled_action, "self")
         setattr(Response, describe_scaling_activities.__name__, describe_scaling_activities)
         backend = ApplicationAutoscalingBackend
-        wrap(backend, "register_scalable_target", _REGISTER, self._register)
-        wrap(backend, "deregister_scalable_target", _DEREGISTER, _deregister)
-        wrap(backend, "put_scaling_policy", _PUT, _put_policy)
+        wrap(backend, "register_scalable_target", _REGISTER_SIGNATURE, self._register_target)
+        wrap(backend, "deregister_scalable_target", _DEREGISTER_SIGNATURE, _deregister_target)
+        wrap(backend, "put_scaling_policy", _PUT_SIGNATURE, _put_policy)
         ScalingEngine.current = self
 
     def start(self) -> None:
-        """Nothing of its own runs: the alarms do."""
+        """Do nothing: alarms drive the scaling, so this engine has no thread to start."""
 
     def stop(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing: this engine has no thread to stop."""
 
     def activities(self, resource: str | None) -> list[dict[str, Any]]:
-        """Of one resource or of all, the newest first, as the API returns them."""
-        found = [
+        """Describe a resource's scaling activities, newest first. ``None`` means all resources."""
+        activities = [
             activity
             for scaler in list(self._scalers.values())
             for activity in scaler.activities
             if resource in (None, activity.resource)
         ]
-        found.sort(key=lambda activity: activity.started, reverse=True)
-        return [activity.describe() for activity in found]
+        activities.sort(key=lambda activity: activity.started, reverse=True)
+        return [activity.describe() for activity in activities]
 
     def scaler(self, target: Any) -> Scaler:
-        """Whoever scales this target, moto's."""
+        """Return the scaler for one of moto's scalable targets, creating it on first use."""
         if id(target) not in self._scalers:
-            own = functools.partial(_policies_of, target.resource_id)
-            self._scalers[id(target)] = Scaler(self.world, target, own)
+            list_policies = functools.partial(_list_policies, target.resource_id)
+            self._scalers[id(target)] = Scaler(self.world, target, list_policies)
         return self._scalers[id(target)]
 
-    def _register(self, original: Callable[..., Any], _: Any, *values: Any, **named: Any) -> Any:
-        target = original(*values, **named)
+    def _register_target(
+        self, original: Callable[..., Any], _: Any, *args: Any, **kwargs: Any
+    ) -> Any:
+        """Register a scalable target, and bring an ECS service's desired count within its
+        limits."""
+        target = original(*args, **kwargs)
         if target.service_namespace == "ecs":
             self.scaler(target).keep_to_limits()
         return target
 
 
 def invoke(policy_arn: str, alarm: Any, measured: float) -> None:
-    """An alarm (moto's) in ALARM state acts on the policy; ``measured``: the newest data point.
-    CloudWatch repeats it in every period (CloudWatch user guide, "Alarm actions")."""
-    for policy in list(_backend().policies.values()):
-        target = _backend().targets[policy.scalable_dimension].get(policy.resource_id)
+    """Run a scaling policy as the action of a moto alarm that is in the ALARM state.
+
+    ``measured`` is the newest data point. CloudWatch repeats the action in every period (CloudWatch
+    user guide, "Alarm actions").
+    """
+    for policy in list(_get_backend().policies.values()):
+        target = _get_backend().targets[policy.scalable_dimension].get(policy.resource_id)
         if policy.policy_arn == policy_arn and target is not None:
             ScalingEngine.current.scaler(target).triggered(policy, alarm, measured)
 
 
-def _put_policy(original: Callable[..., Any], backend: Any, *values: Any, **named: Any) -> Any:
-    """A policy that is put again gets new alarms, and its old ones go."""
-    before = dict(backend.policies)
-    policy = original(*values, **named)
-    for key, old in before.items():
-        if backend.policies[key] is not old:
-            old.delete_alarms(ACCOUNT, REGION)
+def _put_policy(original: Callable[..., Any], backend: Any, *args: Any, **kwargs: Any) -> Any:
+    """Store a scaling policy, and delete the alarms of any policy that it overwrites."""
+    old_policies = dict(backend.policies)
+    policy = original(*args, **kwargs)
+    for key, old_policy in old_policies.items():
+        if backend.policies[key] is not old_policy:
+            old_policy.delete_alarms(ACCOUNT, REGION)
     return policy
 
 
-def _deregister(
+def _deregister_target(
     original: Callable[..., Any], backend: Any, namespace: str, r_id: str, dimension: str
 ) -> None:
-    """The target's policies go with it (API reference, PutScalingPolicy)."""
+    """Deregister a scalable target, and delete its policies (API reference, PutScalingPolicy)."""
     original(namespace, r_id, dimension)
-    for policy in _policies_of(r_id):
+    for policy in _list_policies(r_id):
         backend.delete_scaling_policy(policy.policy_name, namespace, r_id, dimension)
 
 
-def _policies_of(resource: str) -> list[Any]:
-    return [one for one in list(_backend().policies.values()) if one.resource_id == resource]
+def _list_policies(resource: str) -> list[Any]:
+    return [
+        policy
+        for policy in list(_get_backend().policies.values())
+        if policy.resource_id == resource
+    ]
 
 
-def _backend() -> Any:
+def _get_backend() -> Any:
     from moto.applicationautoscaling.models import applicationautoscaling_backends
 
     return applicationautoscaling_backends[ACCOUNT][REGION]

@@ -1,7 +1,7 @@
-"""Target tracking policies of ECS services, and the two alarms that each of them has.
+"""Creates the two CloudWatch alarms of an ECS service's target tracking policy.
 
-The alarms' terms are those that AWS gives them: above the target for three minutes, more than a
-tenth below it for fifteen.
+As on AWS, AlarmHigh fires after three minutes above the target value, and AlarmLow after fifteen
+minutes more than 10% below it. ``policy`` is always moto's record of a scaling policy.
 """
 
 from __future__ import annotations
@@ -16,33 +16,36 @@ from awsstage.core.world import ACCOUNT, REGION
 MINUTES_ABOVE = 3
 MINUTES_BELOW = 15
 BELOW = 0.9
-_UTILIZATION = {
+_UTILIZATION_METRICS = {
     "ECSServiceAverageCPUUtilization": "CPUUtilization",
     "ECSServiceAverageMemoryUtilization": "MemoryUtilization",
 }
 
 
 def settings(policy: Any) -> Mapping[str, Any]:
-    """Its ``TargetTrackingScalingPolicyConfiguration``. ``policy``: moto's record. Raises
-    :class:`NotStaged` for any other."""
+    """Return the policy's ``TargetTrackingScalingPolicyConfiguration``.
+
+    Raises :class:`NotStaged` unless it is a target tracking policy for ECS.
+    """
     if policy.policy_type != "TargetTrackingScaling" or policy.service_namespace != "ecs":
-        what = f"{policy.policy_type} policies of {policy.service_namespace}"
-        raise NotStaged(f"{what} (only TargetTrackingScaling for ecs is supported)")
+        policy_kind = f"{policy.policy_type} policies of {policy.service_namespace}"
+        raise NotStaged(f"{policy_kind} (only TargetTrackingScaling for ecs is supported)")
     configuration: Mapping[str, Any] = policy.target_tracking_scaling_policy_configuration
     return configuration
 
 
 def make_alarms(policy: Any) -> list[Any]:
-    """AlarmHigh and, unless scale-in is disabled, AlarmLow; moto's records."""
-    given = settings(policy)
-    target = float(given["TargetValue"])
-    alarms = [_alarm(policy, "High", "GreaterThanThreshold", target, MINUTES_ABOVE)]
-    if not given.get("DisableScaleIn"):
-        alarms.append(_alarm(policy, "Low", "LessThanThreshold", target * BELOW, MINUTES_BELOW))
+    """Create and return moto's AlarmHigh and, unless scale-in is disabled, AlarmLow."""
+    configuration = settings(policy)
+    target = float(configuration["TargetValue"])
+    alarms = [_put_alarm(policy, "High", "GreaterThanThreshold", target, MINUTES_ABOVE)]
+    if not configuration.get("DisableScaleIn"):
+        alarms.append(_put_alarm(policy, "Low", "LessThanThreshold", target * BELOW, MINUTES_BELOW))
     return alarms
 
 
-def _alarm(policy: Any, name: str, comparison: str, threshold: float, minutes: int) -> Any:
+def _put_alarm(policy: Any, name: str, comparison: str, threshold: float, minutes: int) -> Any:
+    """Create an alarm that triggers the policy after ``minutes`` beyond the threshold."""
     from moto.cloudwatch.models import cloudwatch_backends
 
     return cloudwatch_backends[ACCOUNT][REGION].put_metric_alarm(
@@ -54,38 +57,38 @@ def _alarm(policy: Any, name: str, comparison: str, threshold: float, minutes: i
         description=f"DO NOT EDIT OR DELETE. For TargetTrackingScaling policy {policy.policy_arn}.",
         metric_data_queries=[],
         alarm_actions=[policy.policy_arn],
-        **_metric(policy.resource_id, settings(policy)),
+        **_build_metric_arguments(policy.resource_id, settings(policy)),
     )
 
 
-def _metric(resource: str, given: Mapping[str, Any]) -> dict[str, Any]:
-    """Namespace, name, dimensions and statistic, as an alarm has them."""
-    if own := given.get("CustomizedMetricSpecification"):
-        if "Metrics" in own:
+def _build_metric_arguments(resource: str, configuration: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the ``put_metric_alarm`` arguments that select the metric that a policy tracks."""
+    if customized := configuration.get("CustomizedMetricSpecification"):
+        if "Metrics" in customized:
             raise NotStaged("scaling policies with metric math")
         return {
-            "namespace": own["Namespace"],
-            "metric_name": own["MetricName"],
-            "dimensions": own.get("Dimensions", []),
-            "statistic": own["Statistic"],
+            "namespace": customized["Namespace"],
+            "metric_name": customized["MetricName"],
+            "dimensions": customized.get("Dimensions", []),
+            "statistic": customized["Statistic"],
         }
-    which = given["PredefinedMetricSpecification"]
-    kind = which["PredefinedMetricType"]
-    if kind == "ALBRequestCountPerTarget":
-        balancer, _, group = which["ResourceLabel"].partition("/targetgroup/")
+    predefined = configuration["PredefinedMetricSpecification"]
+    metric_type = predefined["PredefinedMetricType"]
+    if metric_type == "ALBRequestCountPerTarget":
+        balancer, _, group = predefined["ResourceLabel"].partition("/targetgroup/")
         values = {"LoadBalancer": balancer, "TargetGroup": f"targetgroup/{group}"}
         metric = {"namespace": "AWS/ApplicationELB", "metric_name": "RequestCountPerTarget"}
-        return {**metric, "dimensions": _dimensions(values), "statistic": "Sum"}
-    if kind not in _UTILIZATION:
-        raise NotStaged(f"scaling by {kind}")
+        return {**metric, "dimensions": _build_dimensions(values), "statistic": "Sum"}
+    if metric_type not in _UTILIZATION_METRICS:
+        raise NotStaged(f"scaling by {metric_type}")
     _, cluster, service = resource.split("/")
     return {
         "namespace": "AWS/ECS",
-        "metric_name": _UTILIZATION[kind],
-        "dimensions": _dimensions({"ClusterName": cluster, "ServiceName": service}),
+        "metric_name": _UTILIZATION_METRICS[metric_type],
+        "dimensions": _build_dimensions({"ClusterName": cluster, "ServiceName": service}),
         "statistic": "Average",
     }
 
 
-def _dimensions(values: Mapping[str, str]) -> list[dict[str, str]]:
+def _build_dimensions(values: Mapping[str, str]) -> list[dict[str, str]]:
     return [{"Name": name, "Value": value} for name, value in values.items()]

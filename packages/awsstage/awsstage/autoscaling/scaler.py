@@ -1,4 +1,4 @@
-"""Scales one ECS service, as its policies' alarms ask for it.
+"""Scales one ECS service when the alarms of its target tracking policies fire.
 
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/service-auto-scaling.html
 """
@@ -19,13 +19,16 @@ from awsstage.core.world import World
 from awsstage.eventbridge.events import emit, from_epoch
 
 COOLDOWN = 300
-"""AWS's seconds, where a policy of an ECS service does not say how long."""
+"""In simulated time. Applies if an ECS service's policy specifies no cooldown."""
 POLL_SECONDS = 0.2
-"""Real seconds between two polls of whether the service runs as many."""
+"""Real seconds between checks of whether the service has reached its new desired count."""
 
 
 class Scaler:
-    """``target``: moto's scalable target. ``policies``: answers its policies, moto's too."""
+    """Sets one service's desired count, and keeps track of its cooldowns and scaling activities.
+
+    ``target`` is moto's scalable target, and ``policies`` returns moto's policies for that target.
+    """
 
     def __init__(self, world: World, target: Any, policies: Callable[[], list[Any]]) -> None:
         self.activities: list[Activity] = []
@@ -34,106 +37,125 @@ class Scaler:
         self._policies = policies
         self._lock = threading.Lock()
         self._out: tuple[float, int] = (0.0, 0)
-        self._in_until = 0.0
-        self._fewer: dict[str, int] = {}
+        self._scale_in_cooldown_end = 0.0
+        self._scale_in_proposals: dict[str, int] = {}
 
     def triggered(self, policy: Any, alarm: Any, measured: float) -> None:
-        """An alarm of the policy is in ALARM state; this comes once in every minute of AWS's."""
+        """Scale out for a policy's AlarmHigh, or consider scaling in for its AlarmLow.
+
+        Called once per simulated minute while the alarm fires, with the metric's newest value.
+        """
         with self._lock:
-            if (service := self._service()) is None:
+            if (service := self._fetch_service()) is None:
                 return
-            capacity = self._capacity(service)
+            capacity = self._get_capacity(service)
             target = float(settings(policy)["TargetValue"])
-            wanted = tracking.proportional(capacity.running, measured, target)
+            proposed = tracking.proportional(capacity.running, measured, target)
             cause = f"monitor alarm {alarm.name} in state ALARM triggered policy"
             cause = f"{cause} {policy.policy_name}"
             if alarm.comparison_operator.startswith("Greater"):
-                self._scale_out(policy, capacity, max(1, wanted), cause)  # from none to one
+                self._scale_out(policy, capacity, max(1, proposed), cause)  # even from zero tasks
             elif len(service["taskSets"]) < 2:  # AWS turns scale-in off during deployments
-                self._fewer[policy.policy_name] = wanted
+                self._scale_in_proposals[policy.policy_name] = proposed
                 self._scale_in(policy, capacity, cause)
 
     def keep_to_limits(self) -> None:
-        """RegisterScalableTarget moves the count between the limits, even where it changes neither
-        (API reference, RegisterScalableTarget)."""
+        """Bring the desired count within the minimum and maximum capacity.
+
+        RegisterScalableTarget does this even if it changes neither limit (see its API reference).
+        """
         with self._lock:
-            if (service := self._service()) is None:
+            if (service := self._fetch_service()) is None:
                 return
-            capacity = self._capacity(service)
+            capacity = self._get_capacity(service)
             count = capacity.within(capacity.desired)
             if count != capacity.desired:
-                which = "minimum" if count > capacity.desired else "maximum"
-                self._set(capacity, count, f"{which} capacity was set to {count}")
+                limit_name = "minimum" if count > capacity.desired else "maximum"
+                self._set(capacity, count, f"{limit_name} capacity was set to {count}")
 
-    def _scale_out(self, policy: Any, capacity: Capacity, wanted: int, cause: str) -> None:
+    def _scale_out(self, policy: Any, capacity: Capacity, proposed: int, cause: str) -> None:
+        """Raise the desired count if needed, unless scale-out is suspended. This restarts the
+        scale-out cooldown, and ends any scale-in cooldown."""
         until, before = self._out
-        cooling = time.monotonic() < until
-        count = tracking.more(capacity, wanted, before if cooling else None)
+        in_cooldown = time.monotonic() < until
+        count = tracking.more(capacity, proposed, before if in_cooldown else None)
         if count is None or self._is_suspended("DynamicScalingOutSuspended"):
             return
-        cooldown = self._cooldown(policy, "ScaleOutCooldown")
-        self._out = cooldown, before if cooling else capacity.running
-        self._in_until = 0.0
+        cooldown_end = self._compute_cooldown_end(policy, "ScaleOutCooldown")
+        self._out = cooldown_end, before if in_cooldown else capacity.running
+        self._scale_in_cooldown_end = 0.0
         self._set(capacity, count, cause)
 
     def _scale_in(self, policy: Any, capacity: Capacity, cause: str) -> None:
-        """All policies must be ready for it, and the largest of their counts holds."""
-        ready = [one for one in self._policies() if not settings(one).get("DisableScaleIn")]
-        calm = all(_is_low(one) and one.policy_name in self._fewer for one in ready)
-        if not calm or time.monotonic() < self._in_until:
+        """Lower the desired count to the largest proposal, if all the policies that allow scale-in
+        agree, the cooldown is over, and scale-in isn't suspended."""
+        policies = [
+            other for other in self._policies() if not settings(other).get("DisableScaleIn")
+        ]
+        all_agree = all(
+            _is_low_alarm_firing(other) and other.policy_name in self._scale_in_proposals
+            for other in policies
+        )
+        if not all_agree or time.monotonic() < self._scale_in_cooldown_end:
             return
-        count = tracking.fewer(capacity, max(self._fewer[one.policy_name] for one in ready))
+        count = tracking.fewer(
+            capacity, max(self._scale_in_proposals[other.policy_name] for other in policies)
+        )
         if count is None or self._is_suspended("DynamicScalingInSuspended"):
             return
-        self._in_until = self._cooldown(policy, "ScaleInCooldown")
-        self._fewer.clear()
+        self._scale_in_cooldown_end = self._compute_cooldown_end(policy, "ScaleInCooldown")
+        self._scale_in_proposals.clear()
         self._set(capacity, count, cause)
 
-    def _cooldown(self, policy: Any, name: str) -> float:
-        """When it is over, on the monotonic clock."""
-        seconds = settings(policy).get(name)
+    def _compute_cooldown_end(self, policy: Any, setting: str) -> float:
+        """Return the monotonic time at which a cooldown that starts now ends."""
+        seconds = settings(policy).get(setting)
         return time.monotonic() + self._world.real(COOLDOWN if seconds is None else seconds)
 
     def _is_suspended(self, name: str) -> bool:
         return bool((self._target.suspended_state or {}).get(name))
 
-    def _service(self) -> dict[str, Any] | None:
-        """``None``: it was deleted."""
+    def _fetch_service(self) -> dict[str, Any] | None:
+        """Return ECS's description of the service, or ``None`` if it has been deleted."""
         _, cluster, name = self._target.resource_id.split("/")
-        found = self._world.client("ecs").describe_services(cluster=cluster, services=[name])
-        return next((one for one in found["services"] if one["status"] == "ACTIVE"), None)
+        response = self._world.client("ecs").describe_services(cluster=cluster, services=[name])
+        return next(
+            (service for service in response["services"] if service["status"] == "ACTIVE"), None
+        )
 
-    def _capacity(self, service: dict[str, Any]) -> Capacity:
+    def _get_capacity(self, service: dict[str, Any]) -> Capacity:
         limits = int(self._target.min_capacity), int(self._target.max_capacity)
         return Capacity(service["runningCount"], service["desiredCount"], *limits)
 
     def _set(self, before: Capacity, count: int, cause: str) -> None:
+        """Update the service, record a scaling activity, and track its progress in a thread."""
         resource, dimension = self._target.resource_id, self._target.scalable_dimension
         _, cluster, name = resource.split("/")
         self._world.client("ecs").update_service(cluster=cluster, service=name, desiredCount=count)
         activity = Activity(resource, dimension, cause, before, count)
         self.activities.insert(0, activity)
-        said = f"scaling {name} from {before.desired} to {count} tasks: {cause}"
-        self._world.events.say("scaling", said, service=name, count=count)
+        message = f"scaling {name} from {before.desired} to {count} tasks: {cause}"
+        self._world.events.say("scaling", message, service=name, count=count)
         threading.Thread(target=self._follow, args=(activity,), name="scaling", daemon=True).start()
 
     def _follow(self, activity: Activity) -> None:
+        """Poll the service until the activity is fulfilled or overridden."""
         while activity.status == IN_PROGRESS and not self._world.stopping.wait(POLL_SECONDS):
-            service = self._service()
+            service = self._fetch_service()
             if service is None or service["desiredCount"] != activity.count:
                 activity.end("Overridden", "The desired count was changed again.")
             elif service["runningCount"] == activity.count:
                 activity.fulfilled(self._world)
 
 
-def _is_low(policy: Any) -> bool:
+def _is_low_alarm_firing(policy: Any) -> bool:
     return any(
         alarm.comparison_operator.startswith("Less") and alarm.state_value == "ALARM"
         for alarm in policy.alarms
     )
 
 
-# Scaling activities: what was set, why, and what became of it.
+# Scaling activities: the record of each change to a desired count.
 #
 # https://docs.aws.amazon.com/autoscaling/application/APIReference/API_ScalingActivity.html
 # https://docs.aws.amazon.com/autoscaling/application/userguide/application-auto-scaling-eventbridge.html
@@ -144,7 +166,7 @@ IN_PROGRESS = "InProgress"
 
 @dataclass
 class Activity:
-    """``before``: how the service stood. ``count``: the desired count that was set."""
+    """One change of a service's desired count to ``count``, from the capacity ``before``."""
 
     resource: str
     dimension: str
@@ -158,18 +180,18 @@ class Activity:
     message: str = ""
 
     def __post_init__(self) -> None:
-        done = f"Successfully set desired count to {self.count}."
-        self.message = f"{done} Waiting for change to be fulfilled by ecs."
+        summary = f"Successfully set desired count to {self.count}."
+        self.message = f"{summary} Waiting for change to be fulfilled by ecs."
 
     def end(self, status: str, message: str) -> None:
-        """The first end counts."""
+        """Record the final status, unless the activity has already ended."""
         if self.status == IN_PROGRESS:
             self.status, self.message, self.ended = status, message, time.time()
 
     def fulfilled(self, world: World) -> None:
-        """The service runs as many. EventBridge is notified if that is all it may."""
-        done = f"Successfully set desired count to {self.count}."
-        self.end("Successful", f"{done} Change successfully fulfilled by ecs.")
+        """Mark the activity as successful, and notify EventBridge of a scale-out to the maximum."""
+        summary = f"Successfully set desired count to {self.count}."
+        self.end("Successful", f"{summary} Change successfully fulfilled by ecs.")
         if self.count < self.before.maximum or self.count <= self.before.desired:
             return
         emit(
@@ -193,7 +215,7 @@ class Activity:
         )
 
     def describe(self) -> dict[str, object]:
-        """As DescribeScalingActivities answers it."""
+        """Return the activity in the format of DescribeScalingActivities."""
         return {
             "ActivityId": self.id,
             "ServiceNamespace": "ecs",

@@ -1,8 +1,8 @@
-"""Tags of scalable targets, which moto does not know.
+"""Adds tags to scalable targets, which moto doesn't support.
 
-Tags live beside the target and go with it. As AWS documents it, a target is named by its ARN, an
-unknown one is refused, and a target has at most fifty tags (Application Auto Scaling API
-reference, TagResource).
+The tags are stored on moto's target, so they're deleted with it. As AWS documents, a target is
+identified by its ARN, an unknown ARN is rejected, and a target has at most fifty tags (Application
+Auto Scaling API reference, TagResource).
 """
 
 from __future__ import annotations
@@ -11,37 +11,37 @@ import json
 from typing import Any
 
 MOST = 50
-_KEPT = "_stage_tags"
+_TAGS_ATTRIBUTE = "_stage_tags"
 
 
 class ScalingTagsEngine:
     """Adds TagResource, UntagResource and ListTagsForResource to Application Auto Scaling."""
 
     def install(self) -> None:
-        """Add the operations to moto's."""
+        """Add the three operations to moto's request handler."""
         from moto.applicationautoscaling.responses import ApplicationAutoScalingResponse as Response
         from moto.core.exceptions import JsonRESTError
 
         def tags(self: Any) -> dict[str, str]:
             arn = self._get_param("ResourceARN")
-            for each in self.applicationautoscaling_backend.targets.values():
-                for target in each.values():
+            for targets in self.applicationautoscaling_backend.targets.values():
+                for target in targets.values():
                     if target.arn == arn:
-                        found: dict[str, str] = vars(target).setdefault(_KEPT, {})
-                        return found
+                        stored_tags: dict[str, str] = vars(target).setdefault(_TAGS_ATTRIBUTE, {})
+                        return stored_tags
             raise JsonRESTError("ResourceNotFoundException", f"No scalable target has {arn}.")
 
         def tag_resource(self: Any) -> str:
-            known, given = tags(self), self._get_param("Tags") or {}
-            if len(known | given) > MOST:
+            stored_tags, new_tags = tags(self), self._get_param("Tags") or {}
+            if len(stored_tags | new_tags) > MOST:
                 raise JsonRESTError("TooManyTagsException", f"At most {MOST} tags.")
-            known.update(given)
+            stored_tags.update(new_tags)
             return json.dumps({})
 
         def untag_resource(self: Any) -> str:
-            known = tags(self)
+            stored_tags = tags(self)
             for key in self._get_param("TagKeys") or []:
-                known.pop(key, None)
+                stored_tags.pop(key, None)
             return json.dumps({})
 
         def list_tags_for_resource(self: Any) -> str:
@@ -51,7 +51,7 @@ class ScalingTagsEngine:
             setattr(Response, operation.__name__, operation)
 
     def start(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing: this engine has no thread to start."""
 
     def stop(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing: this engine has no thread to stop."""

@@ -1,4 +1,4 @@
-"""How many tasks target tracking wants: arithmetic, from what was measured and what there is.
+"""Calculates target tracking's desired count from a metric and the service's current capacity.
 
 https://docs.aws.amazon.com/autoscaling/application/userguide/target-tracking-scaling-policy-overview.html
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/service-auto-scaling.html
@@ -12,11 +12,11 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Capacity:
-    """Of one service, in tasks.
+    """A service's task counts.
 
-    ``running``: in all its task sets; what AWS calculates with, also in the middle of a deployment.
-    ``desired``: as it is set.
-    ``minimum``, ``maximum``: between which scaling policies may set it.
+    ``running``: the total across all task sets. AWS calculates with this, even during a deployment.
+    ``desired``: the current desired count.
+    ``minimum``, ``maximum``: the range in which scaling policies may set the desired count.
     """
 
     running: int
@@ -25,28 +25,32 @@ class Capacity:
     maximum: int
 
     def within(self, count: int) -> int:
-        """The nearest that the limits allow."""
+        """Clamp ``count`` to the minimum and maximum."""
         return max(self.minimum, min(self.maximum, count))
 
 
 def proportional(running: int, measured: float, target: float) -> int:
-    """As many as bring ``measured`` to ``target``, rounded up: that is careful in both ways."""
+    """Return how many tasks would bring the metric from ``measured`` to ``target``.
+
+    Rounds up, which is the cautious choice in both directions, but ignores floating-point noise.
+    """
     return math.ceil(round(running * measured / target, 6))
 
 
-def more(capacity: Capacity, wanted: int, before: int | None) -> int | None:
-    """The new desired count of a scale-out to ``wanted``; ``None``: it stays.
+def more(capacity: Capacity, proposed: int, before: int | None) -> int | None:
+    """Return the desired count for a proposed scale-out, or ``None`` if it wouldn't increase.
 
-    ``before``: what the service had when a scale-out began whose cooldown is not over. Then only
-    what a larger step adds beyond that one counts.
+    During a cooldown, ``before`` is the running count before the scale-out that started the
+    cooldown. The new step is added to that count, so only a larger step than the earlier one has an
+    effect.
     """
     if before is not None:
-        wanted = before + wanted - capacity.running
-    count = capacity.within(wanted)
+        proposed = before + proposed - capacity.running
+    count = capacity.within(proposed)
     return count if count > capacity.desired else None
 
 
-def fewer(capacity: Capacity, wanted: int) -> int | None:
-    """The new desired count of a scale-in to ``wanted``; ``None``: it stays."""
-    count = capacity.within(wanted)
+def fewer(capacity: Capacity, proposed: int) -> int | None:
+    """Return the desired count for a proposed scale-in, or ``None`` if it wouldn't decrease."""
+    count = capacity.within(proposed)
     return count if count < capacity.desired else None

@@ -1,4 +1,4 @@
-"""Says which resource of a template something went wrong with."""
+"""Reports the result of an operation on a stack's resource, and names the resource in errors."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from awsstage.core.loud import NotStaged, Refused
 
 
 class CreationFailed(Refused):
-    """One resource could not be made, changed or removed; the message says which and why."""
+    """A resource couldn't be created, updated or deleted. The message says which one, and why."""
 
     code = "CREATE_FAILED"
 
@@ -26,8 +26,12 @@ def blame(
     *,
     report_success: bool = True,
 ) -> Iterator[None]:
-    """Add the event of an operation on a resource. If it fails, name the resource: the innermost,
-    for they nest. ``resources``: moto's map of the stack."""
+    """Record a stack event for the operation in the ``with`` block, such as ``CREATE_COMPLETE``.
+
+    An error is re-raised with the resource's logical ID and type in its message. Operations can
+    nest, and only the innermost resource is named. ``resources`` is moto's resource map for the
+    stack.
+    """
     try:
         yield
     except CreationFailed:
@@ -39,8 +43,8 @@ def blame(
         blamed.blamed = True
         raise blamed from error
     except Exception as error:
-        said = getattr(error, "message", None) or str(error) or type(error).__name__
-        add_event(resources, logical_id, kind, f"{operation}_FAILED", physical_id, said)
-        raise CreationFailed(f"{logical_id} ({kind}): {said}") from error
+        reason = getattr(error, "message", None) or str(error) or type(error).__name__
+        add_event(resources, logical_id, kind, f"{operation}_FAILED", physical_id, reason)
+        raise CreationFailed(f"{logical_id} ({kind}): {reason}") from error
     if report_success:
         add_event(resources, logical_id, kind, f"{operation}_COMPLETE", physical_id)

@@ -38,7 +38,7 @@ class _InvalidStatus(Refused):
 
 @dataclass
 class _ChangeSet:
-    """``request`` has the parameters of the CreateChangeSet call."""
+    """A stored change set. ``request`` has the parameters of the CreateChangeSet call."""
 
     arn: str
     request: Json
@@ -49,6 +49,7 @@ class _ChangeSet:
     created: datetime = field(default_factory=lambda: datetime.now(UTC))
 
     def describe(self) -> Json:
+        """Return the DescribeChangeSet response. A change set without changes is ``FAILED``."""
         is_empty = self.execution_status == "UNAVAILABLE"
         return {
             "ChangeSetId": self.arn,
@@ -77,7 +78,7 @@ def install(world: World) -> None:
         return ActionResult({"Id": change_set.arn, "StackId": change_set.stack.stack_id})
 
     def describe_change_set(self: Any) -> Any:
-        return ActionResult(_get(self._get_params()).describe())
+        return ActionResult(_require_change_set(self._get_params()).describe())
 
     def list_change_sets(self: Any) -> Any:
         pending = _list_pending(backend().get_stack(self._get_param("StackName")))
@@ -86,7 +87,7 @@ def install(world: World) -> None:
     def execute_change_set(self: Any) -> Any:
         if self._get_bool_param("DisableRollback"):
             raise NotStaged("executing a change set with DisableRollback")
-        _execute(world, _get(self._get_params()))
+        _execute(world, _require_change_set(self._get_params()))
         return EmptyResult()
 
     def delete_change_set(self: Any) -> Any:
@@ -105,6 +106,7 @@ def install(world: World) -> None:
 
 
 def _create(request: Json) -> _ChangeSet:
+    """Store a new change set, by comparing the stack with a scratch stack for the new inputs."""
     stack, name = _select_stack(request), request["ChangeSetName"]
     if _find(request):
         raise _AlreadyExists(f"ChangeSet [{name}] already exists")
@@ -142,6 +144,7 @@ def _select_stack(request: Json) -> Any:
 
 
 def _new_stack(name: str) -> Any:
+    """Return an empty moto stack that isn't registered with the backend."""
     from moto.cloudformation.models import Stack
     from moto.cloudformation.utils import generate_stack_id
 
@@ -152,6 +155,8 @@ def _new_stack(name: str) -> Any:
 
 
 def _read_inputs(request: Json, stack: Any) -> Inputs:
+    """Return the request's template, parameters and tags, filling in the stack's previous values
+    where the request asks for them or omits the tags."""
     template = stack.template if request.get("UsePreviousTemplate") else request["TemplateBody"]
     previous = parameter_values(stack.template_dict, stack.parameters)
     declared = stack.parse_template(template).get("Parameters", {})
@@ -176,6 +181,7 @@ def _stack_settings(stack: Any) -> tuple[Any, ...]:
 
 
 def _execute(world: World, change_set: _ChangeSet) -> None:
+    """Start the stack's creation or update, and delete its other change sets, now outdated."""
     stack, inputs, request = change_set.stack, change_set.inputs, change_set.request
     if change_set.execution_status != "AVAILABLE":
         raise _InvalidStatus(
@@ -198,6 +204,7 @@ def _execute(world: World, change_set: _ChangeSet) -> None:
 
 
 def _list_pending(stack: Any) -> list[_ChangeSet]:
+    """Return the stack's change sets that haven't been executed."""
     return [
         change_set
         for change_set in list(backend().change_sets.values())
@@ -206,15 +213,18 @@ def _list_pending(stack: Any) -> list[_ChangeSet]:
 
 
 def _find(request: Json) -> _ChangeSet | None:
+    """Look up the request's change set by ARN, or by name among its stack's pending ones."""
     name = request["ChangeSetName"]
     if name.startswith("arn:"):
         by_arn: dict[str, _ChangeSet] = backend().change_sets
         return by_arn.get(name)
     pending = _list_pending(backend().get_stack(request.get("StackName")))
-    return next((one for one in pending if one.request["ChangeSetName"] == name), None)
+    return next(
+        (candidate for candidate in pending if candidate.request["ChangeSetName"] == name), None
+    )
 
 
-def _get(request: Json) -> _ChangeSet:
+def _require_change_set(request: Json) -> _ChangeSet:
     if change_set := _find(request):
         return change_set
     raise _NotFound(f"ChangeSet [{request['ChangeSetName']}] does not exist")

@@ -34,7 +34,7 @@ class Change:
         return {name for name in names if self.before.get(name) != self.after.get(name)}
 
     def new_values(self, defaults: Json) -> Json:
-        """Return the properties that differ, with its default for each one that was removed."""
+        """Return the new values of the changed properties. Removed ones get their ``defaults``."""
         values = defaults | self.after
         if unknown := self.differing - values.keys():
             raise NotStaged(f"the default for {', '.join(sorted(unknown))}; see {__name__}")
@@ -48,23 +48,23 @@ Updater = Callable[[World, Change], Json | None]
 def find_updater(kind: str, change: Change) -> Updater:
     """Return the function that applies the change. Raises :class:`NotStaged` if there is none."""
     supported, updater = _UPDATERS.get(kind, ("", _ignore))
-    if others := change.differing - set(supported.split()):
-        raise NotStaged(f"another {', '.join(sorted(others))}; see {__name__}")
+    if unsupported := change.differing - set(supported.split()):
+        raise NotStaged(f"another {', '.join(sorted(unsupported))}; see {__name__}")
     return updater
 
 
-def _send(world: World, service: str, operation: str, properties: Json) -> None:
-    """Make the call with those of the properties that it takes."""
+def _call_api(world: World, service: str, operation: str, properties: Json) -> None:
+    """Call an API operation with the properties that it accepts, and ignore the others."""
     client = world.client(service)
     shape = client.meta.service_model.operation_model(operation).input_shape
-    taken = {member.lower() for member in shape.members}
-    given = {key: value for key, value in properties.items() if key.lower() in taken}
-    client._make_api_call(operation, parameters(given, shape))
+    accepted_keys = {member.lower() for member in shape.members}
+    arguments = {key: value for key, value in properties.items() if key.lower() in accepted_keys}
+    client._make_api_call(operation, parameters(arguments, shape))
 
 
-def _sends_all(service: str, operation: str, identifier: str) -> Updater:
-    """An updater that sends all properties, and the physical ID as the parameter ``identifier``."""
-    return lambda world, change: _send(
+def _build_updater(service: str, operation: str, identifier: str) -> Updater:
+    """Return an updater that sends all properties, with the physical ID as ``identifier``."""
+    return lambda world, change: _call_api(
         world, service, operation, {**change.after, identifier: change.physical_id}
     )
 
@@ -74,22 +74,24 @@ def _ignore(world: World, change: Change) -> None:
 
 
 def _update_function(world: World, change: Change) -> None:
+    """Update a Lambda function's code, reserved concurrency and configuration, where changed."""
     client, name = world.client("lambda"), change.physical_id
     changed = change.new_values(_FUNCTION_DEFAULTS)
     if changed.pop("Code", None):
         code = prepare.function_code(change.after, world.client)["Code"]
         client.update_function_code(FunctionName=name, **code)
-    if changed.get(_RESERVED) is not None:
-        client.put_function_concurrency(FunctionName=name, **{_RESERVED: changed[_RESERVED]})
-    elif _RESERVED in changed:
+    if changed.get(_CONCURRENCY) is not None:
+        client.put_function_concurrency(FunctionName=name, **{_CONCURRENCY: changed[_CONCURRENCY]})
+    elif _CONCURRENCY in changed:
         client.delete_function_concurrency(FunctionName=name)
-    changed.pop(_RESERVED, None)
+    changed.pop(_CONCURRENCY, None)
     if changed:
-        _send(world, "lambda", "UpdateFunctionConfiguration", {**changed, "FunctionName": name})
+        _call_api(world, "lambda", "UpdateFunctionConfiguration", {**changed, "FunctionName": name})
 
 
 def _update_role(world: World, change: Change) -> None:
-    """Tags are validated elsewhere, and aren't stored."""
+    """Update a role's trust policy, description and inline policies. Its tags are validated by
+    ``conflicts.check_tags``, and aren't stored."""
     client, name = world.client("iam"), change.physical_id
     if "AssumeRolePolicyDocument" in change.differing:
         trust = json.dumps(change.after["AssumeRolePolicyDocument"])
@@ -99,7 +101,10 @@ def _update_role(world: World, change: Change) -> None:
         client.update_role_description(RoleName=name, Description=description)
     if "Policies" in change.differing:
         old, new = (
-            {(name, one["PolicyName"]): one["PolicyDocument"] for one in role.get("Policies", ())}
+            {
+                (name, policy["PolicyName"]): policy["PolicyDocument"]
+                for policy in role.get("Policies", ())
+            }
             for role in (change.before, change.after)
         )
         _replace_inline_policies(world, old, new)
@@ -116,7 +121,8 @@ def _update_policy(world: World, change: Change) -> None:
 def _replace_inline_policies(
     world: World, old: dict[tuple[str, str], Json], new: dict[tuple[str, str], Json]
 ) -> None:
-    """``old`` and ``new`` map the names of a role and a policy to the policy's document."""
+    """Write the ``new`` inline policies, and delete those that are only in ``old``. Both map (role
+    name, policy name) to the policy document."""
     client = world.client("iam")
     for (role, name), document in new.items():
         client.put_role_policy(RoleName=role, PolicyName=name, PolicyDocument=json.dumps(document))
@@ -126,23 +132,23 @@ def _replace_inline_policies(
 
 
 def _update_service(world: World, change: Change) -> None:
-    """CloudFormation sends all properties when one differs
-    (aws-cloudformation/cloudformation-coverage-roadmap, issue 1529). ECS decides what starts a
-    deployment, and what it rejects."""
+    """Call UpdateService with all updatable properties, as CloudFormation does even if only one
+    differs (aws-cloudformation/cloudformation-coverage-roadmap, issue 1529). ECS decides which
+    changes start a deployment, and which it rejects."""
     client = world.client("ecs")
     shape = client.meta.service_model.operation_model("UpdateService").input_shape
     create_only = ("LaunchType", "ServiceName")
-    given = {key: value for key, value in change.after.items() if key not in create_only}
-    client.update_service(service=change.physical_id, **parameters(given, shape))
+    properties = {key: value for key, value in change.after.items() if key not in create_only}
+    client.update_service(service=change.physical_id, **parameters(properties, shape))
 
 
 def _update_scalable_target(world: World, change: Change) -> None:
-    _send(world, "application-autoscaling", "RegisterScalableTarget", change.after)
+    _call_api(world, "application-autoscaling", "RegisterScalableTarget", change.after)
 
 
 def _update_scaling_policy(world: World, change: Change) -> None:
     policy = prepare.scaling_policy(change.after, world.client)
-    _send(world, "application-autoscaling", "PutScalingPolicy", policy)
+    _call_api(world, "application-autoscaling", "PutScalingPolicy", policy)
 
 
 def _update_deployment_group(world: World, change: Change) -> None:
@@ -162,7 +168,7 @@ def _update_deployment_group(world: World, change: Change) -> None:
 
 def _update_listener_rule(world: World, change: Change) -> None:
     client, arn = world.client("elbv2"), change.physical_id
-    _send(world, "elbv2", "ModifyRule", {**change.after, "RuleArn": arn})
+    _call_api(world, "elbv2", "ModifyRule", {**change.after, "RuleArn": arn})
     priority = int(change.after["Priority"])
     if client.describe_rules(RuleArns=[arn])["Rules"][0]["Priority"] != str(priority):
         client.set_rule_priorities(RulePriorities=[{"RuleArn": arn, "Priority": priority}])
@@ -171,19 +177,21 @@ def _update_listener_rule(world: World, change: Change) -> None:
 def _update_target_group(world: World, change: Change) -> None:
     group = {"TargetGroupArn": change.physical_id}
     health_check = change.new_values({**_HEALTH_CHECK_DEFAULTS, "TargetGroupAttributes": []})
-    _send(world, "elbv2", "ModifyTargetGroup", health_check | group)
+    _call_api(world, "elbv2", "ModifyTargetGroup", health_check | group)
     if attributes := _changed_attributes(change, "TargetGroupAttributes"):
-        _send(world, "elbv2", "ModifyTargetGroupAttributes", {**group, "Attributes": attributes})
+        _call_api(
+            world, "elbv2", "ModifyTargetGroupAttributes", {**group, "Attributes": attributes}
+        )
 
 
 def _update_load_balancer(world: World, change: Change) -> None:
     if attributes := _changed_attributes(change, "LoadBalancerAttributes"):
-        given = {"LoadBalancerArn": change.physical_id, "Attributes": attributes}
-        _send(world, "elbv2", "ModifyLoadBalancerAttributes", given)
+        arguments = {"LoadBalancerArn": change.physical_id, "Attributes": attributes}
+        _call_api(world, "elbv2", "ModifyLoadBalancerAttributes", arguments)
 
 
 def _changed_attributes(change: Change, key: str) -> list[Json]:
-    """Compare two lists of load balancing attributes. A removed one returns to its default."""
+    """Return the changed entries of the attribute list ``key``. Removed ones get their defaults."""
     old, new = (
         {attribute["Key"]: attribute["Value"] for attribute in properties.get(key, ())}
         for properties in (change.before, change.after)
@@ -198,7 +206,8 @@ def _update_security_group(world: World, change: Change) -> None:
 
 
 def _update_state_machine(world: World, change: Change) -> None:
-    """Running executions keep their definition (API reference of UpdateStateMachine)."""
+    """Replace the definition. Running executions keep theirs (API reference,
+    UpdateStateMachine)."""
     definition = prepare.machine_definition(change.after, world.client)["Definition"]
     client = world.client("stepfunctions")
     client.update_state_machine(stateMachineArn=change.physical_id, definition=definition)
@@ -211,22 +220,25 @@ def _update_queue_policy(world: World, change: Change) -> None:
 
 def _update_build_project(world: World, change: Change) -> None:
     changed = change.new_values({})
-    _send(world, "codebuild", "UpdateProject", {**changed, "Name": change.physical_id})
+    _call_api(world, "codebuild", "UpdateProject", {**changed, "Name": change.physical_id})
 
 
 def _update_secret(world: World, change: Change) -> None:
-    """The secret keeps its value."""
+    """Update the secret's description, and keep its value."""
     changed = change.new_values({"Description": ""})
     world.client("secretsmanager").update_secret(SecretId=change.physical_id, **changed)
 
 
 def _update_parameter(world: World, change: Change) -> Json:
-    given = {key: value for key, value in change.after.items() if key != "Tags"}
-    _send(world, "ssm", "PutParameter", {**given, "Name": change.physical_id, "Overwrite": True})
-    return {"Type": given["Type"], "Value": given["Value"]}
+    """Overwrite an SSM parameter, and return its new ``Fn::GetAtt`` attributes."""
+    properties = {key: value for key, value in change.after.items() if key != "Tags"}
+    _call_api(
+        world, "ssm", "PutParameter", {**properties, "Name": change.physical_id, "Overwrite": True}
+    )
+    return {"Type": properties["Type"], "Value": properties["Value"]}
 
 
-_RESERVED = "ReservedConcurrentExecutions"
+_CONCURRENCY = "ReservedConcurrentExecutions"
 _FUNCTION_DEFAULTS: Json = {
     "Description": "",
     "Environment": {"Variables": {}},
@@ -234,7 +246,7 @@ _FUNCTION_DEFAULTS: Json = {
     "MemorySize": 128,
     "Timeout": 3,
     "VpcConfig": {"SecurityGroupIds": [], "SubnetIds": []},
-    _RESERVED: None,
+    _CONCURRENCY: None,
 }
 _HEALTH_CHECK_DEFAULTS: Json = {
     "HealthCheckIntervalSeconds": 30,
@@ -273,11 +285,11 @@ _UPDATERS: dict[str, tuple[str, Updater]] = {
         "AlarmActions AlarmDescription ComparisonOperator DatapointsToAlarm Dimensions"
         " EvaluationPeriods ExtendedStatistic MetricName Metrics Namespace OKActions Period"
         " Statistic Threshold TreatMissingData",
-        _sends_all("cloudwatch", "PutMetricAlarm", "AlarmName"),
+        _build_updater("cloudwatch", "PutMetricAlarm", "AlarmName"),
     ),
     "AWS::CloudWatch::Dashboard": (
         "DashboardBody",
-        _sends_all("cloudwatch", "PutDashboard", "DashboardName"),
+        _build_updater("cloudwatch", "PutDashboard", "DashboardName"),
     ),
     "AWS::CodeBuild::Project": ("Environment Source", _update_build_project),
     "AWS::CodeDeploy::DeploymentGroup": (
@@ -295,7 +307,7 @@ _UPDATERS: dict[str, tuple[str, Updater]] = {
     ),
     f"{_ELB}::Listener": (
         "Certificates DefaultActions Port Protocol SslPolicy Tags",
-        _sends_all("elbv2", "ModifyListener", "ListenerArn"),
+        _build_updater("elbv2", "ModifyListener", "ListenerArn"),
     ),
     f"{_ELB}::ListenerRule": ("Actions Conditions Priority Tags", _update_listener_rule),
     f"{_ELB}::LoadBalancer": ("LoadBalancerAttributes", _update_load_balancer),
@@ -303,7 +315,7 @@ _UPDATERS: dict[str, tuple[str, Updater]] = {
         " ".join([*_HEALTH_CHECK_DEFAULTS, "TargetGroupAttributes"]),
         _update_target_group,
     ),
-    "AWS::Events::Rule": ("Description EventPattern", _sends_all("events", "PutRule", "Name")),
+    "AWS::Events::Rule": ("Description EventPattern", _build_updater("events", "PutRule", "Name")),
     "AWS::IAM::Policy": ("PolicyDocument PolicyName Roles", _update_policy),
     "AWS::IAM::Role": ("AssumeRolePolicyDocument Description Policies Tags", _update_role),
     "AWS::Lambda::Function": (
@@ -313,7 +325,7 @@ _UPDATERS: dict[str, tuple[str, Updater]] = {
     "AWS::S3::Bucket": ("LifecycleConfiguration", _ignore),
     "AWS::Scheduler::Schedule": (
         "Description FlexibleTimeWindow ScheduleExpression ScheduleExpressionTimezone State Target",
-        _sends_all("scheduler", "UpdateSchedule", "Name"),
+        _build_updater("scheduler", "UpdateSchedule", "Name"),
     ),
     "AWS::SecretsManager::Secret": ("Description", _update_secret),
     "AWS::SQS::QueuePolicy": ("PolicyDocument", _update_queue_policy),

@@ -1,7 +1,8 @@
-"""Custom resources: a Lambda function gets the request, and puts its answer at a signed URL of S3
-(CloudFormation User Guide, "Custom resource request objects").
+"""Creates, updates and deletes custom resources.
 
-The function is called once, and must have answered when it ends.
+A Lambda function receives each request, and uploads its response to a presigned S3 URL
+(CloudFormation User Guide, "Custom resource request objects"). The function is invoked once, and
+must respond before it returns.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ _MAX_RESPONSE_BYTES = 4096
 
 
 class CustomFailed(Exception):
-    """The function has failed the request, or has not answered it."""
+    """The function reported a failure, or sent no valid response."""
 
 
 class CreateFailed(CustomFailed):
@@ -32,14 +33,20 @@ class CreateFailed(CustomFailed):
 
 
 def create(world: World, stack_id: str, logical_id: str, definition: Json) -> tuple[str, Json]:
-    """Return the physical ID and the ``Data``. Raises :class:`CustomFailed`."""
+    """Send the Create request, and return the physical ID and ``Data``.
+
+    Raises :class:`CustomFailed`. A resource whose creation failed still gets a Delete request: from
+    the rollback during a stack update, and otherwise immediately.
+    """
     properties = definition["Properties"]
-    answer = _ask(world, logical_id, "Create", StackId=stack_id, ResourceProperties=properties)
-    if answer["Status"] == "SUCCESS":
-        return _result(answer)
-    reason = str(answer.get("Reason"))
-    resource = Resource(logical_id, answer["PhysicalResourceId"], definition, properties)
-    if any(one.stack_id == stack_id and one.status == "UPDATE_IN_PROGRESS" for one in stacks()):
+    response = _ask(world, logical_id, "Create", StackId=stack_id, ResourceProperties=properties)
+    if response["Status"] == "SUCCESS":
+        return _parse_response(response)
+    reason = str(response.get("Reason"))
+    resource = Resource(logical_id, response["PhysicalResourceId"], definition, properties)
+    if any(
+        stack.stack_id == stack_id and stack.status == "UPDATE_IN_PROGRESS" for stack in stacks()
+    ):
         raise CreateFailed(reason, resource)
     try:
         delete(world, stack_id, resource)
@@ -49,17 +56,20 @@ def create(world: World, stack_id: str, logical_id: str, definition: Json) -> tu
 
 
 def update(world: World, stack_id: str, resource: Resource, before: Json) -> tuple[str, Json]:
-    """Return the new physical ID and ``Data``. Raises :class:`CustomFailed`."""
-    fields = {**_request_fields(stack_id, resource), "OldResourceProperties": before}
-    return _result(_ask(world, resource.logical_id, "Update", **fields))
+    """Send the Update request, with ``before`` as the old properties. Return the new physical ID
+    and ``Data``, or raise :class:`CustomFailed`."""
+    fields = {**_build_request_fields(stack_id, resource), "OldResourceProperties": before}
+    return _parse_response(_ask(world, resource.logical_id, "Update", **fields))
 
 
 def delete(world: World, stack_id: str, resource: Resource) -> None:
     """Send the Delete request. Raises :class:`CustomFailed`."""
-    _result(_ask(world, resource.logical_id, "Delete", **_request_fields(stack_id, resource)))
+    _parse_response(
+        _ask(world, resource.logical_id, "Delete", **_build_request_fields(stack_id, resource))
+    )
 
 
-def _request_fields(stack_id: str, resource: Resource) -> Json:
+def _build_request_fields(stack_id: str, resource: Resource) -> Json:
     return {
         "StackId": stack_id,
         "PhysicalResourceId": resource.physical_id,
@@ -67,40 +77,42 @@ def _request_fields(stack_id: str, resource: Resource) -> Json:
     }
 
 
-def _result(answer: Json) -> tuple[str, Json]:
-    if answer["Status"] != "SUCCESS":
-        raise CustomFailed(str(answer.get("Reason")))
-    return str(answer["PhysicalResourceId"]), answer.get("Data") or {}
+def _parse_response(response: Json) -> tuple[str, Json]:
+    """Return a successful response's physical ID and ``Data``, or raise :class:`CustomFailed`."""
+    if response["Status"] != "SUCCESS":
+        raise CustomFailed(str(response.get("Reason")))
+    return str(response["PhysicalResourceId"]), response.get("Data") or {}
 
 
-def _ask(world: World, logical_id: str, kind: str, **more: Any) -> Json:
-    s3, request = world.client("s3"), str(uuid.uuid4())
+def _ask(world: World, logical_id: str, request_type: str, **fields: Any) -> Json:
+    """Invoke the resource's function, and return the response that it uploaded to S3."""
+    s3, request_id = world.client("s3"), str(uuid.uuid4())
     s3.create_bucket(Bucket=_BUCKET)
-    where = {"Bucket": _BUCKET, "Key": request}
+    location = {"Bucket": _BUCKET, "Key": request_id}
     event = {
-        "RequestType": kind,
-        "RequestId": request,
+        "RequestType": request_type,
+        "RequestId": request_id,
         "LogicalResourceId": logical_id,
         "ResourceType": TYPE,
-        "ResponseURL": s3.generate_presigned_url("put_object", where),
-        **_as_text(more),
+        "ResponseURL": s3.generate_presigned_url("put_object", location),
+        **_stringify_scalars(fields),
     }
-    function = more["ResourceProperties"]["ServiceToken"]
-    ran = world.client("lambda").invoke(FunctionName=function, Payload=json.dumps(event))
+    function = fields["ResourceProperties"]["ServiceToken"]
+    invocation = world.client("lambda").invoke(FunctionName=function, Payload=json.dumps(event))
     try:
-        response = s3.get_object(**where)["Body"].read()
+        response = s3.get_object(**location)["Body"].read()
     except s3.exceptions.NoSuchKey:
-        said = ran["Payload"].read().decode(errors="replace")
-        raise CustomFailed(f"the function did not answer the {kind}: {said}") from None
+        output = invocation["Payload"].read().decode(errors="replace")
+        raise CustomFailed(f"the function did not answer the {request_type}: {output}") from None
     if len(response) > _MAX_RESPONSE_BYTES:
         raise CustomFailed("Response object is too long.")
     return dict(json.loads(response))
 
 
-def _as_text(value: Any) -> Any:
-    """CloudFormation sends numbers and booleans as strings."""
+def _stringify_scalars(value: Any) -> Any:
+    """Recursively convert numbers and booleans to strings, as CloudFormation does in a request."""
     if isinstance(value, dict):
-        return {key: _as_text(each) for key, each in value.items()}
+        return {key: _stringify_scalars(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [_as_text(each) for each in value]
+        return [_stringify_scalars(item) for item in value]
     return value if isinstance(value, str) else json.dumps(value)

@@ -28,6 +28,7 @@ def roll_back_creation(world: World, stack: Any, reason: str) -> None:
 
 
 def _remove_resources(world: World, stack: Any, failed_status: str, *, is_new: bool) -> None:
+    """Delete or retain each resource. At the first error, set ``failed_status`` and re-raise."""
     resources = stack.resource_map
     try:
         for resource in reversed(existing_resources(resources).values()):

@@ -12,10 +12,11 @@ def install() -> None:
     from moto.cloudformation.models import Stack
 
     def list_outputs(stack: Any) -> Any:
-        """Only published outputs are known. To resolve others, moto would create resources."""
-        return outputs(stack) if isinstance(stack.output_map, dict) else None
+        """Return the outputs once ``exports.publish`` has stored them in a dictionary. Before
+        that, moto would create resources in order to resolve them."""
+        return original_outputs(stack) if isinstance(stack.output_map, dict) else None
 
-    outputs = vars(Stack)["outputs"].fget
+    original_outputs = vars(Stack)["outputs"].fget
     stack_class: Any = Stack
     stack_class.outputs = property(list_outputs)
     stack_class.stack_resources = property(_list_resources)
@@ -23,12 +24,12 @@ def install() -> None:
 
 
 def _list_resources(stack: Any) -> list[Any]:
-    """moto would create the missing resources in order to list them."""
+    """Return only the resources that exist. moto would create the missing ones to list them."""
     models = dict(stack.resource_map._parsed_resources)
     return [models[name] for name in stack.resource_map if name in models]
 
 
 def _list_parameters(stack: Any) -> list[Json]:
-    """For a parameter from SSM, AWS reports the name, whereas moto would report the value."""
+    """List the parameters. For one from SSM, AWS reports the name, but moto reports the value."""
     values = parameter_values(stack.template_dict, stack.resource_map.input_parameters)
     return [{"ParameterKey": key, "ParameterValue": value} for key, value in values.items()]

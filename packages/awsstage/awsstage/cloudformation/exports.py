@@ -25,26 +25,26 @@ def install() -> None:
     def mark_creation_complete(self: Any) -> None:
         publish(self)
         self.stack_status_reason = None
-        complete(self)
+        original(self)
 
-    complete = replace(Stack, "mark_creation_complete", mark_creation_complete, "self")
+    original = replace(Stack, "mark_creation_complete", mark_creation_complete, "self")
     stack_class: Any = Stack
-    stack_class.exports = property(_published_by)
+    stack_class.exports = property(_list_published_exports)
 
 
 def check_imports(stack: Any) -> None:
     """Fail an operation that imports a missing export. CloudFormation doesn't check this until a
     change set is executed (awslabs/aws-media-replay-engine#61, aws-amplify/amplify-js#6367)."""
-    if missing := _imported_by(stack) - _registry().keys():
+    if missing := _list_imports(stack) - _all_exports().keys():
         raise CreationFailed(f"No export named {min(missing)} found")
 
 
 def check_before_update(stack: Any) -> None:
     """Raise :class:`ExportInUse` if the new template alone shows that an imported value would
     change. A value that depends on a resource isn't known until :func:`publish`."""
-    declared = _declared_by(stack)
+    declared = _get_declared_exports(stack)
     logical_ids = set(stack.resource_map.resources)
-    for export in _published_by(stack):
+    for export in _list_published_exports(stack):
         if export.name not in declared:
             _check_unused(export.name, "deleted")
             continue
@@ -55,7 +55,7 @@ def check_before_update(stack: Any) -> None:
 
 def check_before_deletion(stack: Any) -> None:
     """Raise :class:`ExportInUse` if another stack imports anything from this one."""
-    for export in _published_by(stack):
+    for export in _list_published_exports(stack):
         _check_unused(export.name, "deleted")
 
 
@@ -65,9 +65,9 @@ def publish(stack: Any) -> None:
 
     # Resolve the outputs now, so that DescribeStacks keeps returning them during the next update.
     outputs = dict(stack._create_output_map())
-    values = {name: _resolve(value, stack) for name, value in _declared_by(stack).items()}
+    values = {name: _resolve(value, stack) for name, value in _get_declared_exports(stack).items()}
     for name, value in values.items():
-        if (export := _registry().get(name)) is None:
+        if (export := _all_exports().get(name)) is None:
             continue
         if export.exporting_stack_id != stack.stack_id:
             owner = export.exporting_stack_id.split("/")[1]
@@ -76,27 +76,29 @@ def publish(stack: Any) -> None:
             _check_unused(name, "updated")
     withdraw(stack)
     stack.output_map = outputs
-    _registry().update({name: Export(stack.stack_id, name, values[name]) for name in values})
+    _all_exports().update({name: Export(stack.stack_id, name, values[name]) for name in values})
 
 
 def withdraw(stack: Any) -> None:
     """Remove all of the stack's outputs and exports."""
     stack.output_map = {}
-    for export in _published_by(stack):
-        del _registry()[export.name]
+    for export in _list_published_exports(stack):
+        del _all_exports()[export.name]
 
 
 def _check_unused(name: str, verb: str) -> None:
+    """Raise :class:`ExportInUse` if a stack imports the export. A stack whose creation was rolled
+    back doesn't count."""
     for stack in stacks():
-        if stack.status != "ROLLBACK_COMPLETE" and name in _imported_by(stack):
+        if stack.status != "ROLLBACK_COMPLETE" and name in _list_imports(stack):
             raise ExportInUse(f"Export {name} cannot be {verb} as it is in use by {stack.name}")
 
 
-def _imported_by(stack: Any) -> set[str]:
+def _list_imports(stack: Any) -> set[str]:
     return {_resolve(name, stack) for name in arguments_of("Fn::ImportValue", stack.template_dict)}
 
 
-def _declared_by(stack: Any) -> Json:
+def _get_declared_exports(stack: Any) -> Json:
     """Return the unresolved value of each export in the stack's template, by name."""
     return {
         _resolve(output["Export"]["Name"], stack): output["Value"]
@@ -105,17 +107,19 @@ def _declared_by(stack: Any) -> Json:
     }
 
 
-def _published_by(stack: Any) -> list[Any]:
-    exports = list(_registry().values())
+def _list_published_exports(stack: Any) -> list[Any]:
+    exports = list(_all_exports().values())
     return [export for export in exports if export.exporting_stack_id == stack.stack_id]
 
 
-def _registry() -> dict[str, Any]:
+def _all_exports() -> dict[str, Any]:
+    """Return moto's mutable dictionary of every stack's exports, by name."""
     by_name: dict[str, Any] = backend().exports
     return by_name
 
 
 def _resolve(value: Any, stack: Any) -> Any:
+    """Evaluate the intrinsic functions, such as ``Ref``, in a part of the stack's template."""
     from moto.cloudformation import parsing
 
     return parsing.clean_json(value, stack.resource_map)

@@ -1,8 +1,11 @@
-"""What becomes of each resource type.
+"""Defines how each resource type is created. Types that aren't in these tables are rejected.
 
-``MADE``: types made with the API call that AWS too ends in. ``NATIVE``: types that moto makes well
-enough by itself, with the properties that it honours, or that cannot matter on one machine.
-``RECORDED``: types of which nothing but the logical id is kept. Anything else is refused.
+- ``CREATED_BY_API``: created with the API call that CloudFormation makes on AWS.
+- ``NATIVE``: created by moto's own CloudFormation support. The table lists the properties that moto
+  honours, or that can't matter on one machine.
+- ``RECORDED``: only the logical ID is stored.
+
+Each ``_identify_…`` function extracts a new resource's ``ResourceIdentity`` from the API response.
 """
 
 from __future__ import annotations
@@ -17,15 +20,19 @@ from awsstage.core.world import ACCOUNT, REGION
 
 Attributes = dict[str, Any]
 Made = tuple[str, Attributes]
+"""The physical ID, which ``Ref`` returns, and the attributes for ``Fn::GetAtt``."""
 
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """``service``, ``operation``: the call (botocore's names). ``made``: the physical id (what
-    ``Ref`` gives) and the attributes, from the answer and the parameters. ``name``: the property
-    that names the resource, made up when the template leaves it out. ``prepare``: properties
-    rewritten before they become parameters; it gets a client factory. ``after``: further calls,
-    with the client, the answer and the properties."""
+    """How to create one type of resource with an API call.
+
+    ``service``, ``operation``: botocore's names for the call.
+    ``made``: returns the new resource's identity, from the call's response and parameters.
+    ``name``: the resource's name property. A name is generated if the template omits it.
+    ``prepare``: rewrites the properties before they become parameters. Also gets a client factory.
+    ``after``: makes follow-up calls, with the client, the response and the properties.
+    """
 
     service: str
     operation: str
@@ -34,89 +41,96 @@ class Kind:
     prepare: Callable[[dict[str, Any], Callable[[str], Any]], dict[str, Any]] | None = None
     after: Callable[[Any, dict[str, Any], dict[str, Any]], None] | None = None
     separate: frozenset[str] = field(default_factory=frozenset)
-    """Properties that ``after`` takes care of."""
+    """Properties that are left out of the call, because ``after`` applies them."""
 
 
-def _balancer(answer: dict[str, Any], _: Any) -> Made:
-    made = answer["LoadBalancers"][0]
-    arn = made["LoadBalancerArn"]
+def _identify_load_balancer(response: dict[str, Any], _: Any) -> Made:
+    balancer = response["LoadBalancers"][0]
+    arn = balancer["LoadBalancerArn"]
     return arn, {
-        "CanonicalHostedZoneID": made.get("CanonicalHostedZoneId", ""),
-        "DNSName": made["DNSName"],
+        "CanonicalHostedZoneID": balancer.get("CanonicalHostedZoneId", ""),
+        "DNSName": balancer["DNSName"],
         "LoadBalancerArn": arn,
         "LoadBalancerFullName": arn.partition(":loadbalancer/")[2],
-        "LoadBalancerName": made["LoadBalancerName"],
-        "SecurityGroups": made.get("SecurityGroups", []),
+        "LoadBalancerName": balancer["LoadBalancerName"],
+        "SecurityGroups": balancer.get("SecurityGroups", []),
     }
 
 
-def _group(answer: dict[str, Any], _: Any) -> Made:
-    made = answer["TargetGroups"][0]
-    arn = made["TargetGroupArn"]
+def _identify_target_group(response: dict[str, Any], _: Any) -> Made:
+    group = response["TargetGroups"][0]
+    arn = group["TargetGroupArn"]
     return arn, {
         "TargetGroupArn": arn,
         "TargetGroupFullName": arn.rpartition(":")[2],
-        "TargetGroupName": made["TargetGroupName"],
+        "TargetGroupName": group["TargetGroupName"],
     }
 
 
-def _listener(answer: dict[str, Any], _: Any) -> Made:
-    arn = answer["Listeners"][0]["ListenerArn"]
+def _listener(response: dict[str, Any], _: Any) -> Made:
+    arn = response["Listeners"][0]["ListenerArn"]
     return arn, {"ListenerArn": arn}
 
 
-def _rule(answer: dict[str, Any], _: Any) -> Made:
-    arn = answer["Rules"][0]["RuleArn"]
-    return arn, {"RuleArn": arn, "IsDefault": answer["Rules"][0].get("IsDefault", False)}
+def _identify_rule(response: dict[str, Any], _: Any) -> Made:
+    arn = response["Rules"][0]["RuleArn"]
+    return arn, {"RuleArn": arn, "IsDefault": response["Rules"][0].get("IsDefault", False)}
 
 
-def _cluster(answer: dict[str, Any], _: Any) -> Made:
-    made = answer["cluster"]
-    return made["clusterName"], {"Arn": made["clusterArn"]}
+def _identify_cluster(response: dict[str, Any], _: Any) -> Made:
+    cluster = response["cluster"]
+    return cluster["clusterName"], {"Arn": cluster["clusterArn"]}
 
 
-def _task_definition(answer: dict[str, Any], _: Any) -> Made:
-    arn = answer["taskDefinition"]["taskDefinitionArn"]
+def _identify_task_definition(response: dict[str, Any], _: Any) -> Made:
+    arn = response["taskDefinition"]["taskDefinitionArn"]
     return arn, {"TaskDefinitionArn": arn}
 
 
-def _service(answer: dict[str, Any], _: Any) -> Made:
-    made = answer["service"]
-    return made["serviceArn"], {"Name": made["serviceName"], "ServiceArn": made["serviceArn"]}
+def _identify_ecs_service(response: dict[str, Any], _: Any) -> Made:
+    service = response["service"]
+    return service["serviceArn"], {
+        "Name": service["serviceName"],
+        "ServiceArn": service["serviceArn"],
+    }
 
 
-def _repository(answer: dict[str, Any], _: Any) -> Made:
-    made = answer["repository"]
-    uri = made["repositoryUri"]
-    return made["repositoryName"], {"Arn": made["repositoryArn"], "RepositoryUri": uri}
+def _repository(response: dict[str, Any], _: Any) -> Made:
+    repository = response["repository"]
+    uri = repository["repositoryUri"]
+    return repository["repositoryName"], {"Arn": repository["repositoryArn"], "RepositoryUri": uri}
 
 
-def _function(answer: dict[str, Any], _: Any) -> Made:
-    return answer["FunctionName"], {"Arn": answer["FunctionArn"]}
+def _identify_function(response: dict[str, Any], _: Any) -> Made:
+    return response["FunctionName"], {"Arn": response["FunctionArn"]}
 
 
-def _namespace(answer: dict[str, Any], _: Any) -> Made:
-    made = answer["Namespace"]
-    zone = made["Properties"]["DnsProperties"]["HostedZoneId"]
-    return made["Id"], {"Arn": made["Arn"], "HostedZoneId": zone, "Id": made["Id"]}
+def _identify_namespace(response: dict[str, Any], _: Any) -> Made:
+    namespace = response["Namespace"]
+    zone = namespace["Properties"]["DnsProperties"]["HostedZoneId"]
+    return namespace["Id"], {"Arn": namespace["Arn"], "HostedZoneId": zone, "Id": namespace["Id"]}
 
 
-def _registry(answer: dict[str, Any], _: Any) -> Made:
-    made = answer["Service"]
-    return made["Id"], {name: made[name] for name in ("Arn", "Id", "Name")}
+def _identify_cloud_map_service(response: dict[str, Any], _: Any) -> Made:
+    service = response["Service"]
+    return service["Id"], {name: service[name] for name in ("Arn", "Id", "Name")}
 
 
-def _named(key: str, arn: str = "") -> Callable[[dict[str, Any], dict[str, Any]], Made]:
-    """``Ref`` is the parameter ``key``; ``arn``: the rest of the ARN after the account."""
+def _identify_by(key: str, arn_parts: str = "") -> Callable[[dict[str, Any], dict[str, Any]], Made]:
+    """Return a function that uses the request parameter ``key`` as the physical ID.
 
-    def made(_: dict[str, Any], given: dict[str, Any]) -> Made:
-        name = given[key]
-        if not arn:
+    If the type has an ``Arn`` attribute, ``arn_parts`` is ``"SERVICE|PREFIX"``, where the prefix
+    precedes the name in the ARN. For example, ``"dynamodb|table/"``.
+    """
+
+    def identify(_: dict[str, Any], request: dict[str, Any]) -> Made:
+        name = request[key]
+        if not arn_parts:
             return name, {}
-        service, rest = arn.split("|")
-        return name, {"Arn": f"arn:aws:{service}:{REGION}:{ACCOUNT}:{rest}{name}"}
+        service, prefix = arn_parts.split("|")
+        return name, {"Arn": f"arn:aws:{service}:{REGION}:{ACCOUNT}:{prefix}{name}"}
 
-    return made
+    return identify
 
 
 MADE: dict[str, Kind] = {
@@ -126,67 +140,73 @@ MADE: dict[str, Kind] = {
     "AWS::ApplicationAutoScaling::ScalingPolicy": Kind(
         "application-autoscaling",
         "PutScalingPolicy",
-        lambda answer, _: (answer["PolicyARN"], {"Arn": answer["PolicyARN"]}),
+        lambda response, _: (response["PolicyARN"], {"Arn": response["PolicyARN"]}),
         prepare=prepared.scaling_policy,
     ),
     "AWS::CloudWatch::Alarm": Kind(
-        "cloudwatch", "PutMetricAlarm", _named("AlarmName", "cloudwatch|alarm:"), name="AlarmName"
+        "cloudwatch",
+        "PutMetricAlarm",
+        _identify_by("AlarmName", "cloudwatch|alarm:"),
+        name="AlarmName",
     ),
     "AWS::CloudWatch::Dashboard": Kind(
-        "cloudwatch", "PutDashboard", _named("DashboardName"), name="DashboardName"
+        "cloudwatch", "PutDashboard", _identify_by("DashboardName"), name="DashboardName"
     ),
     "AWS::CodeBuild::Project": Kind(
         "codebuild",
         "CreateProject",
-        lambda answer, _: (answer["project"]["name"], {"Arn": answer["project"]["arn"]}),
+        lambda response, _: (response["project"]["name"], {"Arn": response["project"]["arn"]}),
         name="Name",
         prepare=prepared.project_source,
     ),
     "AWS::CodeDeploy::Application": Kind(
-        "codedeploy", "CreateApplication", _named("applicationName"), name="ApplicationName"
+        "codedeploy", "CreateApplication", _identify_by("applicationName"), name="ApplicationName"
     ),
     "AWS::CodeDeploy::DeploymentGroup": Kind(
         "codedeploy",
         "CreateDeploymentGroup",
-        _named("deploymentGroupName"),
+        _identify_by("deploymentGroupName"),
         name="DeploymentGroupName",
     ),
     "AWS::DynamoDB::Table": Kind(
-        "dynamodb", "CreateTable", _named("TableName", "dynamodb|table/"), name="TableName"
+        "dynamodb", "CreateTable", _identify_by("TableName", "dynamodb|table/"), name="TableName"
     ),
     "AWS::EC2::SecurityGroupEgress": Kind(
         "ec2",
         "AuthorizeSecurityGroupEgress",
-        lambda answer, _: (answer["SecurityGroupRules"][0]["SecurityGroupRuleId"], {}),
+        lambda response, _: (response["SecurityGroupRules"][0]["SecurityGroupRuleId"], {}),
         prepare=security_groups.prepare_egress,
     ),
-    # moto makes an association of its own accord too, and then no route table tells of it.
+    # moto supports this type, but the associations that it creates appear in no route table.
     "AWS::EC2::SubnetRouteTableAssociation": Kind(
         "ec2",
         "AssociateRouteTable",
-        lambda answer, _: (answer["AssociationId"], {"Id": answer["AssociationId"]}),
+        lambda response, _: (response["AssociationId"], {"Id": response["AssociationId"]}),
     ),
     "AWS::ECR::Repository": Kind("ecr", "CreateRepository", _repository, name="RepositoryName"),
     "AWS::ECS::Cluster": Kind(
         "ecs",
         "CreateCluster",
-        _cluster,
+        _identify_cluster,
         name="ClusterName",
         prepare=prepared.renamed(ClusterSettings="Settings"),
     ),
     "AWS::ECS::ClusterCapacityProviderAssociations": Kind(
-        "ecs", "PutClusterCapacityProviders", _named("cluster"), prepare=prepared.capacity_providers
+        "ecs",
+        "PutClusterCapacityProviders",
+        _identify_by("cluster"),
+        prepare=prepared.capacity_providers,
     ),
-    "AWS::ECS::Service": Kind("ecs", "CreateService", _service, name="ServiceName"),
+    "AWS::ECS::Service": Kind("ecs", "CreateService", _identify_ecs_service, name="ServiceName"),
     "AWS::ECS::TaskDefinition": Kind(
-        "ecs", "RegisterTaskDefinition", _task_definition, name="Family"
+        "ecs", "RegisterTaskDefinition", _identify_task_definition, name="Family"
     ),
     "AWS::ElasticLoadBalancingV2::Listener": Kind("elbv2", "CreateListener", _listener),
-    "AWS::ElasticLoadBalancingV2::ListenerRule": Kind("elbv2", "CreateRule", _rule),
+    "AWS::ElasticLoadBalancingV2::ListenerRule": Kind("elbv2", "CreateRule", _identify_rule),
     "AWS::ElasticLoadBalancingV2::LoadBalancer": Kind(
         "elbv2",
         "CreateLoadBalancer",
-        _balancer,
+        _identify_load_balancer,
         name="Name",
         after=prepared.balancer_attributes,
         separate=frozenset({"LoadBalancerAttributes"}),
@@ -194,7 +214,7 @@ MADE: dict[str, Kind] = {
     "AWS::ElasticLoadBalancingV2::TargetGroup": Kind(
         "elbv2",
         "CreateTargetGroup",
-        _group,
+        _identify_target_group,
         name="Name",
         after=prepared.group_attributes,
         separate=frozenset({"TargetGroupAttributes"}),
@@ -202,12 +222,12 @@ MADE: dict[str, Kind] = {
     "AWS::Lambda::EventInvokeConfig": Kind(
         "lambda",
         "PutFunctionEventInvokeConfig",
-        lambda answer, _: (answer["FunctionArn"], {}),
+        lambda response, _: (response["FunctionArn"], {}),
     ),
     "AWS::Lambda::Function": Kind(
         "lambda",
         "CreateFunction",
-        _function,
+        _identify_function,
         name="FunctionName",
         prepare=prepared.function_code,
         after=prepared.function_concurrency,
@@ -216,63 +236,66 @@ MADE: dict[str, Kind] = {
     "AWS::Lambda::LayerVersion": Kind(
         "lambda",
         "PublishLayerVersion",
-        lambda answer, _: (
-            answer["LayerVersionArn"],
-            {"LayerVersionArn": answer["LayerVersionArn"]},
+        lambda response, _: (
+            response["LayerVersionArn"],
+            {"LayerVersionArn": response["LayerVersionArn"]},
         ),
         name="LayerName",
     ),
     "AWS::S3::BucketPolicy": Kind(
-        "s3", "PutBucketPolicy", _named("Bucket"), prepare=prepared.bucket_policy
+        "s3", "PutBucketPolicy", _identify_by("Bucket"), prepare=prepared.bucket_policy
     ),
     "AWS::Scheduler::Schedule": Kind(
         "scheduler",
         "CreateSchedule",
-        lambda answer, given: (given["Name"], {"Arn": answer["ScheduleArn"]}),
+        lambda response, request: (request["Name"], {"Arn": response["ScheduleArn"]}),
         name="Name",
     ),
     "AWS::SecretsManager::Secret": Kind(
         "secretsmanager",
         "CreateSecret",
-        lambda answer, _: (answer["ARN"], {"Id": answer["ARN"]}),
+        lambda response, _: (response["ARN"], {"Id": response["ARN"]}),
         name="Name",
         prepare=prepared.secret_value,
     ),
     "AWS::ServiceDiscovery::PrivateDnsNamespace": Kind(
-        "servicediscovery", "CreatePrivateDnsNamespace", _namespace, after=prepared.namespace
+        "servicediscovery",
+        "CreatePrivateDnsNamespace",
+        _identify_namespace,
+        after=prepared.namespace,
     ),
     "AWS::ServiceDiscovery::Service": Kind(
-        "servicediscovery", "CreateService", _registry, name="Name"
+        "servicediscovery", "CreateService", _identify_cloud_map_service, name="Name"
     ),
     "AWS::SNS::Subscription": Kind(
-        "sns", "Subscribe", lambda answer, _: (answer["SubscriptionArn"], {})
+        "sns", "Subscribe", lambda response, _: (response["SubscriptionArn"], {})
     ),
     "AWS::SNS::TopicPolicy": Kind(
-        "sns", "SetTopicAttributes", _named("TopicArn"), prepare=prepared.topic_policy
+        "sns", "SetTopicAttributes", _identify_by("TopicArn"), prepare=prepared.topic_policy
     ),
     "AWS::SQS::QueuePolicy": Kind(
-        "sqs", "SetQueueAttributes", _named("QueueUrl"), prepare=prepared.queue_policy
+        "sqs", "SetQueueAttributes", _identify_by("QueueUrl"), prepare=prepared.queue_policy
     ),
     "AWS::SSM::Parameter": Kind(
         "ssm",
         "PutParameter",
-        lambda _, given: (given["Name"], {"Type": given["Type"], "Value": given["Value"]}),
+        lambda _, request: (request["Name"], {"Type": request["Type"], "Value": request["Value"]}),
         name="Name",
         prepare=prepared.parameter_tags,
     ),
     "AWS::StepFunctions::StateMachine": Kind(
         "stepfunctions",
         "CreateStateMachine",
-        lambda answer, given: (
-            answer["stateMachineArn"],
-            {"Arn": answer["stateMachineArn"], "Name": given["name"]},
+        lambda response, request: (
+            response["stateMachineArn"],
+            {"Arn": response["stateMachineArn"], "Name": request["name"]},
         ),
         name="StateMachineName",
         prepare=prepared.machine_definition,
     ),
 }
 
-# Known, and nothing to make of it on one machine.
+# Type → accepted properties. These resources have no effect in the simulation.
 RECORDED: dict[str, frozenset[str]] = {
     "AWS::CDK::Metadata": frozenset({"Analytics"}),
     "AWS::EC2::FlowLog": frozenset(
@@ -283,7 +306,7 @@ RECORDED: dict[str, frozenset[str]] = {
     ),
 }
 
-# The network is loopback here: addresses, routes and security groups are kept, and mean nothing.
+# Type → accepted properties. Network resources are stored, but all traffic uses loopback.
 NATIVE: dict[str, frozenset[str]] = {
     name: frozenset(properties.split())
     for name, properties in {

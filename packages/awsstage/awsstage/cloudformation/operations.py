@@ -27,7 +27,7 @@ _request = threading.local()
 
 
 def install(world: World) -> None:
-    """Patch moto, after the other modules have."""
+    """Patch moto's stack operations. Call this after the other modules have patched moto."""
     from moto.cloudformation.models import CloudFormationBackend, Stack
     from moto.cloudformation.responses import CloudFormationResponse
     from moto.core.responses import ActionResult
@@ -40,7 +40,7 @@ def install(world: World) -> None:
 
     def create_resources(self: Any) -> None:
         if _request.waits and not _request.on_failure:
-            create(self)
+            original_create(self)
         else:
             start_creation(world, self, _request.on_failure)
 
@@ -66,7 +66,7 @@ def install(world: World) -> None:
 
     for name in ("create_stack", "update_stack", "delete_stack"):
         wrap(CloudFormationResponse, name, "self", record_options)
-    create = replace(Stack, "create_resources", create_resources, "self")
+    original_create = replace(Stack, "create_resources", create_resources, "self")
     replace(Stack, "update", update_stack, "self template role_arn parameters tags")
     replace(CloudFormationBackend, "delete_stack", delete_stack, "self name_or_stack_id")
     response_class: Any = CloudFormationResponse
@@ -103,6 +103,8 @@ def start_update(world: World, stack: Any, inputs: Inputs, *, wait: bool) -> Non
 
 
 def _start_deletion(world: World, stack: Any, *, wait: bool) -> None:
+    """Delete the stack, unless it has termination protection or is being updated. If another stack
+    imports one of its exports, the stack returns to its previous status."""
     status = stack.status
     if stack.enable_termination_protection:
         raise InvalidRequest(
@@ -124,6 +126,8 @@ def _start_deletion(world: World, stack: Any, *, wait: bool) -> None:
 
 
 def _run(world: World, stack: Any, operation: Callable[[], None], *, wait: bool) -> None:
+    """Run the operation in this thread if ``wait`` is set, and otherwise in the background."""
+
     def run_in_background() -> None:
         try:
             operation()

@@ -1,7 +1,7 @@
-"""Where a resource's properties are more than another spelling of the call's parameters.
+"""Handles resource properties that don't map directly to the parameters of an API call.
 
-The first functions rewrite properties before they become parameters; the last make further calls
-after the resource is there. Each is named in ``cloudformation_kinds``.
+Most functions rewrite a resource's properties before the call that creates it. Those that take a
+``response`` make follow-up calls afterwards. ``kinds.py`` assigns the functions to resource types.
 """
 
 from __future__ import annotations
@@ -22,17 +22,17 @@ def _without(properties: Properties, *keys: str) -> Properties:
 
 
 def renamed(**names: str) -> Callable[[Properties, Clients], Properties]:
-    """Properties that the API calls otherwise."""
+    """Return a function that renames properties, specified as ``TemplateName="ApiName"``."""
     return lambda properties, _: {names.get(key, key): value for key, value in properties.items()}
 
 
 def bucket_policy(properties: Properties, _: Clients) -> Properties:
-    """Everybody speaks plain HTTP here, so statements that refuse that are left out."""
+    """Drop the statements that require TLS, because the simulator uses only plain HTTP."""
     policy = properties["PolicyDocument"]
     statements = [
-        one
-        for one in policy["Statement"]
-        if one.get("Condition") != {"Bool": {"aws:SecureTransport": "false"}}
+        statement
+        for statement in policy["Statement"]
+        if statement.get("Condition") != {"Bool": {"aws:SecureTransport": "false"}}
     ]
     return {
         **_without(properties, "PolicyDocument"),
@@ -41,27 +41,31 @@ def bucket_policy(properties: Properties, _: Clients) -> Properties:
 
 
 def machine_definition(properties: Properties, _: Clients) -> Properties:
-    """Fill the substitutions in; the rest has other names in the API."""
-    renamed = {"StateMachineName": "Name", "StateMachineType": "Type"}
+    """Apply a state machine's ``DefinitionSubstitutions``, and rename its properties for the
+    API."""
+    api_names = {"StateMachineName": "Name", "StateMachineType": "Type"}
     rest = _without(properties, "DefinitionString", "DefinitionSubstitutions")
     definition = properties["DefinitionString"]
     for name, value in properties.get("DefinitionSubstitutions", {}).items():
         definition = definition.replace(f"${{{name}}}", str(value))
     return {
         "Type": "STANDARD",
-        **{renamed.get(key, key): value for key, value in rest.items()},
+        **{api_names.get(key, key): value for key, value in rest.items()},
         "Definition": definition,
     }
 
 
 def secret_value(properties: Properties, client: Clients) -> Properties:
-    """Make the secret's value up where the template asks for that."""
+    """Replace ``GenerateSecretString``, if present, with a generated ``SecretString``."""
     if "GenerateSecretString" not in properties:
         return properties
-    wanted = dict(properties["GenerateSecretString"])
-    template, key = wanted.pop("SecretStringTemplate", None), wanted.pop("GenerateStringKey", None)
-    made = client("secretsmanager").get_random_password(**wanted)["RandomPassword"]
-    value = made if key is None else json.dumps({**json.loads(template), key: made})
+    options = dict(properties["GenerateSecretString"])
+    template, key = (
+        options.pop("SecretStringTemplate", None),
+        options.pop("GenerateStringKey", None),
+    )
+    password = client("secretsmanager").get_random_password(**options)["RandomPassword"]
+    value = password if key is None else json.dumps({**json.loads(template), key: password})
     return {**_without(properties, "GenerateSecretString"), "SecretString": value}
 
 
@@ -72,14 +76,14 @@ def parameter_tags(properties: Properties, _: Clients) -> Properties:
 
 
 def function_code(properties: Properties, _: Clients) -> Properties:
-    """Pack code that stands in the template."""
+    """Convert a Lambda function's inline code, if it has any, to a zip archive."""
     if "ZipFile" not in properties["Code"]:
         return properties
     return {**properties, "Code": {"ZipFile": packed({"index.py": properties["Code"]["ZipFile"]})}}
 
 
 def project_source(properties: Properties, _: Clients) -> Properties:
-    """moto asks for a location where there is no source."""
+    """Add a dummy location to a CodeBuild project without a source, because moto requires one."""
     source = properties["Source"]
     if source["Type"] == "NO_SOURCE":
         source = {"Location": "none", **source}
@@ -87,12 +91,12 @@ def project_source(properties: Properties, _: Clients) -> Properties:
 
 
 def capacity_providers(properties: Properties, _: Clients) -> Properties:
-    """The API wants a default strategy, if an empty one."""
+    """Default to an empty capacity provider strategy, because the API requires the parameter."""
     return {"DefaultCapacityProviderStrategy": [], **properties}
 
 
 def topic_policy(properties: Properties, _: Clients) -> Properties:
-    """The policy becomes an attribute of its topic."""
+    """Convert an SNS topic policy to the parameters of SetTopicAttributes."""
     if len(properties["Topics"]) != 1:
         raise NotStaged("one policy for several topics")
     return {
@@ -103,7 +107,7 @@ def topic_policy(properties: Properties, _: Clients) -> Properties:
 
 
 def queue_policy(properties: Properties, _: Clients) -> Properties:
-    """The policy becomes an attribute of its queue."""
+    """Convert an SQS queue policy to the parameters of SetQueueAttributes."""
     if len(properties["Queues"]) != 1:
         raise NotStaged("one policy for several queues")
     return {
@@ -112,15 +116,17 @@ def queue_policy(properties: Properties, _: Clients) -> Properties:
     }
 
 
-def scalable_target(_: Any, given: Properties) -> tuple[str, Properties]:
-    """What ``Ref`` gives on AWS: three things in one."""
+def scalable_target(_: Any, request: Properties) -> tuple[str, Properties]:
+    """Return a new scalable target's physical ID and its (empty) attributes. As on AWS, the ID is
+    ``ResourceId|ScalableDimension|ServiceNamespace``."""
     return "|".join(
-        given[part] for part in ("ResourceId", "ScalableDimension", "ServiceNamespace")
+        request[part] for part in ("ResourceId", "ScalableDimension", "ServiceNamespace")
     ), {}
 
 
 def scaling_policy(properties: Properties, _: Clients) -> Properties:
-    """The API wants apart what names the target."""
+    """Split ``ScalingTargetId`` into the three parameters with which the API identifies a
+    target."""
     rest = _without(properties, "ScalingTargetId")
     if "ScalingTargetId" not in properties:
         return rest
@@ -128,29 +134,29 @@ def scaling_policy(properties: Properties, _: Clients) -> Properties:
     return {**rest, **dict(zip(names, properties["ScalingTargetId"].split("|"), strict=True))}
 
 
-def balancer_attributes(client: Any, answer: dict[str, Any], properties: Properties) -> None:
-    """Attributes are set with a call of their own."""
-    if wanted := properties.get("LoadBalancerAttributes"):
-        arn = answer["LoadBalancers"][0]["LoadBalancerArn"]
-        client.modify_load_balancer_attributes(LoadBalancerArn=arn, Attributes=wanted)
+def balancer_attributes(client: Any, response: dict[str, Any], properties: Properties) -> None:
+    """Set a new load balancer's attributes, which CreateLoadBalancer doesn't accept."""
+    if attributes := properties.get("LoadBalancerAttributes"):
+        arn = response["LoadBalancers"][0]["LoadBalancerArn"]
+        client.modify_load_balancer_attributes(LoadBalancerArn=arn, Attributes=attributes)
 
 
-def group_attributes(client: Any, answer: dict[str, Any], properties: Properties) -> None:
-    """Attributes are set with a call of their own."""
-    if wanted := properties.get("TargetGroupAttributes"):
-        arn = answer["TargetGroups"][0]["TargetGroupArn"]
-        client.modify_target_group_attributes(TargetGroupArn=arn, Attributes=wanted)
+def group_attributes(client: Any, response: dict[str, Any], properties: Properties) -> None:
+    """Set a new target group's attributes, which CreateTargetGroup doesn't accept."""
+    if attributes := properties.get("TargetGroupAttributes"):
+        arn = response["TargetGroups"][0]["TargetGroupArn"]
+        client.modify_target_group_attributes(TargetGroupArn=arn, Attributes=attributes)
 
 
-def namespace(client: Any, answer: dict[str, Any], _: Properties) -> None:
-    """Add the namespace to the answer, which names only the operation that creates it."""
-    operation = client.get_operation(OperationId=answer["OperationId"])["Operation"]
-    answer["Namespace"] = client.get_namespace(Id=operation["Targets"]["NAMESPACE"])["Namespace"]
+def namespace(client: Any, response: dict[str, Any], _: Properties) -> None:
+    """Add the new Cloud Map namespace to the response, which has only an operation ID."""
+    operation = client.get_operation(OperationId=response["OperationId"])["Operation"]
+    response["Namespace"] = client.get_namespace(Id=operation["Targets"]["NAMESPACE"])["Namespace"]
 
 
-def function_concurrency(client: Any, answer: dict[str, Any], properties: Properties) -> None:
-    """A part of the account's concurrent executions is reserved with a call of its own."""
+def function_concurrency(client: Any, response: dict[str, Any], properties: Properties) -> None:
+    """Set a new function's reserved concurrency, which CreateFunction doesn't accept."""
     if (reserved := properties.get("ReservedConcurrentExecutions")) is not None:
         client.put_function_concurrency(
-            FunctionName=answer["FunctionName"], ReservedConcurrentExecutions=reserved
+            FunctionName=response["FunctionName"], ReservedConcurrentExecutions=reserved
         )

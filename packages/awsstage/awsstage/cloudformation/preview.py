@@ -18,8 +18,9 @@ _ATTRIBUTES = ("Metadata", "DeletionPolicy", "UpdateReplacePolicy")
 
 
 def list_changes(stack: Any, proposed: Any) -> list[Json]:
-    """Compare a stack with the proposed one, whose resources must never be created."""
-    old, new = _definitions(stack), _definitions(proposed)
+    """Return a change set's ``Changes``. ``proposed`` is a scratch stack that holds the new
+    template, and whose resources must never be created."""
+    old, new = _get_definitions(stack), _get_definitions(proposed)
     changed_parameters = {
         name
         for name, value in proposed.stack_parameters.items()
@@ -30,9 +31,9 @@ def list_changes(stack: Any, proposed: Any) -> list[Json]:
         if name not in old:
             changes[name] = {"Action": "Add"}
             continue
-        details = list(_compare(old[name], definition, changed_parameters, changes))
+        details = list(_compare_definitions(old[name], definition, changed_parameters, changes))
         if stack.tags != proposed.tags and definition["Type"] in FOLLOW_STACK_TAGS:
-            details.append(_attribute_change("Tags"))
+            details.append(_describe_attribute_change("Tags"))
         if details:
             changes[name] = {
                 "Action": "Modify",
@@ -53,12 +54,13 @@ def list_changes(stack: Any, proposed: Any) -> list[Json]:
     ]
 
 
-def _definitions(stack: Any) -> dict[str, Json]:
+def _get_definitions(stack: Any) -> dict[str, Json]:
+    """Return the template's enabled resources by logical ID, in dependency order."""
     order = creation_order(stack.resource_map)
     return {name: stack.template_dict["Resources"][name] for name in order}
 
 
-def _compare(
+def _compare_definitions(
     old: Json, new: Json, changed_parameters: set[str], earlier: dict[str, Json]
 ) -> Iterator[Json]:
     """Yield one resource's ``Details``. ``earlier`` has the changes of its dependencies."""
@@ -73,7 +75,7 @@ def _compare(
             yield {"Target": target, "ChangeSource": source, "Evaluation": evaluation}
     for attribute in _ATTRIBUTES:
         if old.get(attribute) != new.get(attribute):
-            yield _attribute_change(attribute)
+            yield _describe_attribute_change(attribute)
 
 
 def _find_indirect_causes(
@@ -90,13 +92,16 @@ def _find_indirect_causes(
         yield "ResourceAttribute", "Dynamic"
 
 
-def _attribute_change(attribute: str) -> Json:
+def _describe_attribute_change(attribute: str) -> Json:
+    """Return the ``Details`` entry for a change outside ``Properties``, such as to the tags."""
     target = {"Attribute": attribute, "RequiresRecreation": "Never"}
     return {"Target": target, "Evaluation": "Static"}
 
 
 def _summarize_replacement(details: list[Json]) -> str:
-    effects = {(one["Target"]["RequiresRecreation"], one["Evaluation"]) for one in details}
+    """Return a resource's ``Replacement``: ``True`` if a replacement is certain, ``False`` if no
+    change can cause one, and otherwise ``Conditional``."""
+    effects = {(detail["Target"]["RequiresRecreation"], detail["Evaluation"]) for detail in details}
     if ("Always", "Static") in effects:
         return "True"
     return "False" if all(recreation == "Never" for recreation, _ in effects) else "Conditional"

@@ -1,4 +1,4 @@
-"""From a cloud assembly to running infrastructure, as ``cdk deploy`` does it."""
+"""Deploys a CDK cloud assembly to the simulator, like ``cdk deploy``."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ BOOTSTRAP_VERSION = "30"
 
 
 class ProvisionFailed(Exception):
-    """A stack did not come up; the message names the resource and the reason."""
+    """A stack's creation or update failed. The message names the resource and the reason."""
 
 
 def bootstrap(world: World) -> None:
@@ -30,15 +30,15 @@ def bootstrap(world: World) -> None:
 
 
 def provision(world: World, assembly: Path) -> dict[str, str]:
-    """Upload the assets of ``assembly``, and create or update its stacks in their order.
+    """Upload the assembly's assets, and create or update its stacks in dependency order.
 
-    Returns the outputs of all stacks, by their keys. Raises :class:`ProvisionFailed`.
+    Returns the outputs of all stacks, by key. Raises :class:`ProvisionFailed`.
     """
     manifest = json.loads((assembly / "manifest.json").read_text(encoding="utf-8"))
     artifacts = manifest["artifacts"]
     bootstrap(world)
     outputs: dict[str, str] = {}
-    for name in _in_order(artifacts):
+    for name in _sort_artifacts(artifacts):
         artifact = artifacts[name]
         if artifact["type"] == "cdk:asset-manifest":
             _upload(world, assembly, assembly / artifact["properties"]["file"])
@@ -47,14 +47,14 @@ def provision(world: World, assembly: Path) -> dict[str, str]:
     return outputs
 
 
-def _in_order(artifacts: dict[str, Any]) -> Iterator[str]:
-    """Each artifact after those it depends on."""
-    done: set[str] = set()
+def _sort_artifacts(artifacts: dict[str, Any]) -> Iterator[str]:
+    """Yield the artifacts' names, each after its dependencies."""
+    visited: set[str] = set()
 
     def visit(name: str) -> Iterator[str]:
-        if name in done:
+        if name in visited:
             return
-        done.add(name)
+        visited.add(name)
         for dependency in artifacts[name].get("dependencies", []):
             yield from visit(dependency)
         yield name
@@ -64,21 +64,24 @@ def _in_order(artifacts: dict[str, Any]) -> Iterator[str]:
 
 
 def _upload(world: World, assembly: Path, manifest: Path) -> None:
+    """Upload an asset manifest's files to S3. Directories are zipped."""
     files = json.loads(manifest.read_text(encoding="utf-8")).get("files", {})
     s3 = world.client("s3")
     buckets: set[str] = set()
     for asset in files.values():
         source = assembly / asset["source"]["path"]
-        body = source.read_bytes() if source.is_file() else _zipped(source)
+        body = source.read_bytes() if source.is_file() else _zip_folder(source)
         for destination in asset["destinations"].values():
-            bucket = _filled(destination["bucketName"])
+            bucket = _fill_placeholders(destination["bucketName"])
             if bucket not in buckets:
                 s3.create_bucket(Bucket=bucket)
                 buckets.add(bucket)
-            s3.put_object(Bucket=bucket, Key=_filled(destination["objectKey"]), Body=body)
+            s3.put_object(
+                Bucket=bucket, Key=_fill_placeholders(destination["objectKey"]), Body=body
+            )
 
 
-def _zipped(folder: Path) -> bytes:
+def _zip_folder(folder: Path) -> bytes:
     package = io.BytesIO()
     with zipfile.ZipFile(package, "w", zipfile.ZIP_DEFLATED, compresslevel=1) as archive:
         for file in sorted(folder.rglob("*")):
@@ -87,7 +90,7 @@ def _zipped(folder: Path) -> bytes:
     return package.getvalue()
 
 
-def _filled(name: str) -> str:
+def _fill_placeholders(name: str) -> str:
     for placeholder, value in (
         ("${AWS::AccountId}", ACCOUNT),
         ("${AWS::Region}", REGION),
@@ -98,19 +101,27 @@ def _filled(name: str) -> str:
 
 
 def _template(assembly: Path, properties: dict[str, Any]) -> dict[str, str]:
-    """From S3 if it is among the assets. In a request's form a large one takes a second."""
+    """Return ``TemplateURL`` if the template was uploaded as an asset, or else ``TemplateBody``.
+
+    The URL is preferred because a large template takes a second to send as form data.
+    """
     if url := properties.get("stackTemplateAssetObjectUrl"):
-        return {"TemplateURL": _filled(url).replace("s3://", f"https://s3.{REGION}.amazonaws.com/")}
+        return {
+            "TemplateURL": _fill_placeholders(url).replace(
+                "s3://", f"https://s3.{REGION}.amazonaws.com/"
+            )
+        }
     return {"TemplateBody": (assembly / properties["templateFile"]).read_text(encoding="utf-8")}
 
 
 def _deploy(world: World, assembly: Path, name: str, artifact: dict[str, Any]) -> dict[str, str]:
+    """Create or update one stack, and return its outputs. Raises :class:`ProvisionFailed`."""
     properties = artifact["properties"]
     stack = properties.get("stackName", name)
     client = world.client("cloudformation")
-    there = set(client.get_paginator("describe_stacks").paginate().search("Stacks[].StackName"))
+    existing = set(client.get_paginator("describe_stacks").paginate().search("Stacks[].StackName"))
     try:
-        (client.update_stack if stack in there else client.create_stack)(
+        (client.update_stack if stack in existing else client.create_stack)(
             StackName=stack,
             **_template(assembly, properties),
             Parameters=[
@@ -123,15 +134,15 @@ def _deploy(world: World, assembly: Path, name: str, artifact: dict[str, Any]) -
             Capabilities=["CAPABILITY_IAM", "CAPABILITY_NAMED_IAM"],
         )
     except ClientError as error:
-        said = error.response["Error"]["Message"]
-        if "No updates are to be performed" not in said:
-            raise ProvisionFailed(f"stack {stack}: {said}") from error
-    made = client.describe_stacks(StackName=stack)["Stacks"][0]
-    if made["StackStatus"] not in (
+        message = error.response["Error"]["Message"]
+        if "No updates are to be performed" not in message:
+            raise ProvisionFailed(f"stack {stack}: {message}") from error
+    deployed = client.describe_stacks(StackName=stack)["Stacks"][0]
+    if deployed["StackStatus"] not in (
         "CREATE_COMPLETE",
         "UPDATE_COMPLETE",
         "UPDATE_ROLLBACK_COMPLETE",
     ):
-        reason = made.get("StackStatusReason", "no reason given")
-        raise ProvisionFailed(f"stack {stack} is {made['StackStatus']}: {reason}")
-    return {output["OutputKey"]: output["OutputValue"] for output in made.get("Outputs", [])}
+        reason = deployed.get("StackStatusReason", "no reason given")
+        raise ProvisionFailed(f"stack {stack} is {deployed['StackStatus']}: {reason}")
+    return {output["OutputKey"]: output["OutputValue"] for output in deployed.get("Outputs", [])}

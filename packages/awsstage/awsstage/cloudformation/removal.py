@@ -1,6 +1,6 @@
-"""Removes a stack's resources: those that an update leaves out, or all when the stack is deleted.
+"""Deletes a resource when its stack is deleted, or when an update removes or replaces it.
 
-Only some types can be removed here; for all others the message names the resource.
+Only some resource types are supported. Deleting any other raises an error that names the resource.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from awsstage.core.world import World
 
 Properties = dict[str, Any]
 Removal = Callable[[World, str, Properties], object]
-"""Takes the physical id and the properties."""
+"""Deletes a resource, given its physical ID and its properties."""
 DRAIN_SECONDS = 60.0
 """Real seconds for which a deletion waits for an ECS service's tasks to stop."""
 
@@ -32,8 +32,8 @@ def is_retained(resource: Resource, *, is_new: bool) -> bool:
 
 
 def remove(world: World, resources: Any, resource: Resource, *, retain: bool) -> None:
-    """Delete or retain a resource, and add the stack event. ``resources``: moto's map of the
-    stack."""
+    """Delete or retain a resource, and record the stack event. ``resources`` is moto's resource map
+    for the stack."""
     name, kind, physical_id = resource.logical_id, resource.kind, resource.physical_id
     if retain:
         add_event(resources, name, kind, "DELETE_SKIPPED", physical_id)
@@ -43,24 +43,24 @@ def remove(world: World, resources: Any, resource: Resource, *, retain: bool) ->
             custom.delete(world, resources.stack_id, resource)
         elif kind in _REMOVALS:
             _REMOVALS[kind](world, physical_id, resource.properties)
-        elif kind not in _UNHEEDED and kind not in RECORDED:
+        elif kind not in _UNENFORCED_POLICY_TYPES and kind not in RECORDED:
             raise NotStaged(f"its removal; see {__name__}")
 
 
-def _by_id(service: str, operation: str, parameter: str, **more: Any) -> Removal:
-    """A call that takes the physical id."""
+def _by_id(service: str, operation: str, parameter: str, **extra_arguments: Any) -> Removal:
+    """Return a ``Removal`` that calls an API operation with the physical ID as ``parameter``."""
     return lambda world, physical_id, _: getattr(world.client(service), operation)(
-        **{parameter: physical_id}, **more
+        **{parameter: physical_id}, **extra_arguments
     )
 
 
-def _rule(world: World, name: str, given: Properties) -> None:
+def _delete_event_rule(world: World, name: str, properties: Properties) -> None:
     client = world.client("events")
-    client.remove_targets(Rule=name, Ids=[target["Id"] for target in given["Targets"]])
+    client.remove_targets(Rule=name, Ids=[target["Id"] for target in properties["Targets"]])
     client.delete_rule(Name=name)
 
 
-def _role(world: World, name: str, _: Properties) -> None:
+def _delete_role(world: World, name: str, _: Properties) -> None:
     client = world.client("iam")
     for policy in client.list_role_policies(RoleName=name)["PolicyNames"]:
         client.delete_role_policy(RoleName=name, PolicyName=policy)
@@ -68,15 +68,15 @@ def _role(world: World, name: str, _: Properties) -> None:
 
 
 def _revoke(operation: str) -> Removal:
-    """A call that removes a standalone security group rule."""
+    """Return a ``Removal`` that revokes a standalone security group rule with this operation."""
     return lambda world, _, rule: getattr(world.client("ec2"), operation)(
         GroupId=rule["GroupId"], IpPermissions=[security_groups.permission(rule)]
     )
 
 
-def _delete_service(world: World, arn: str, given: Properties) -> None:
+def _delete_service(world: World, arn: str, properties: Properties) -> None:
     """Delete an ECS service with its task sets, and wait until it is no longer DRAINING."""
-    ecs, cluster = world.client("ecs"), given.get("Cluster", "default")
+    ecs, cluster = world.client("ecs"), properties.get("Cluster", "default")
     service = ecs.delete_service(cluster=cluster, service=arn, force=True)["service"]
     limit = Limit(DRAIN_SECONDS)
     while service["status"] != "INACTIVE":
@@ -91,41 +91,41 @@ def _remove_capacity_providers(world: World, cluster: str, _: Properties) -> Non
     )
 
 
-def _delete_inline_policy(world: World, _: str, given: Properties) -> None:
-    for role in given["Roles"]:
-        world.client("iam").delete_role_policy(RoleName=role, PolicyName=given["PolicyName"])
+def _delete_inline_policy(world: World, _: str, properties: Properties) -> None:
+    for role in properties["Roles"]:
+        world.client("iam").delete_role_policy(RoleName=role, PolicyName=properties["PolicyName"])
 
 
-def _delete_scaling_policy(world: World, _: str, given: Properties) -> None:
-    policy = prepare.scaling_policy(given, world.client)
-    identity = {name: policy[name] for name in ("PolicyName", *_SCALABLE_TARGET)}
+def _delete_scaling_policy(world: World, _: str, properties: Properties) -> None:
+    policy = prepare.scaling_policy(properties, world.client)
+    identity = {name: policy[name] for name in ("PolicyName", *_SCALABLE_TARGET_KEYS)}
     world.client("application-autoscaling").delete_scaling_policy(**identity)
 
 
 def _release_address(world: World, address: str, _: Properties) -> None:
     ec2 = world.client("ec2")
-    (found,) = ec2.describe_addresses(PublicIps=[address])["Addresses"]
-    ec2.release_address(AllocationId=found["AllocationId"])
+    (allocation,) = ec2.describe_addresses(PublicIps=[address])["Addresses"]
+    ec2.release_address(AllocationId=allocation["AllocationId"])
 
 
 def _by_properties(service: str, operation: str, *names: str) -> Removal:
-    """A call that takes these properties as its parameters."""
-    return lambda world, _, given: getattr(world.client(service), operation)(
-        **{name: given[name] for name in names}
+    """Return a ``Removal`` that calls an API operation with the named properties as parameters."""
+    return lambda world, _, properties: getattr(world.client(service), operation)(
+        **{name: properties[name] for name in names}
     )
 
 
-_SCALABLE_TARGET = ("ResourceId", "ScalableDimension", "ServiceNamespace")
-_UNHEEDED = frozenset(
+_SCALABLE_TARGET_KEYS = ("ResourceId", "ScalableDimension", "ServiceNamespace")
+_UNENFORCED_POLICY_TYPES = frozenset(
     {
         *("AWS::Lambda::Permission", "AWS::S3::BucketPolicy"),
         *("AWS::SNS::TopicPolicy", "AWS::SQS::QueuePolicy"),
     }
 )
-"""Nothing here asks a resource's own policy, so there is nothing to remove."""
+"""The simulator doesn't enforce resource-based policies, so they don't need to be deleted."""
 _REMOVALS: dict[str, Removal] = {
     "AWS::ApplicationAutoScaling::ScalableTarget": _by_properties(
-        "application-autoscaling", "deregister_scalable_target", *_SCALABLE_TARGET
+        "application-autoscaling", "deregister_scalable_target", *_SCALABLE_TARGET_KEYS
     ),
     "AWS::ApplicationAutoScaling::ScalingPolicy": _delete_scaling_policy,
     "AWS::CloudWatch::Alarm": lambda world, name, _: world.client("cloudwatch").delete_alarms(
@@ -136,9 +136,11 @@ _REMOVALS: dict[str, Removal] = {
     ).delete_dashboards(DashboardNames=[name]),
     "AWS::CodeBuild::Project": _by_id("codebuild", "delete_project", "name"),
     "AWS::CodeDeploy::Application": _by_id("codedeploy", "delete_application", "applicationName"),
-    "AWS::CodeDeploy::DeploymentGroup": lambda world, name, given: world.client(
+    "AWS::CodeDeploy::DeploymentGroup": lambda world, name, properties: world.client(
         "codedeploy"
-    ).delete_deployment_group(applicationName=given["ApplicationName"], deploymentGroupName=name),
+    ).delete_deployment_group(
+        applicationName=properties["ApplicationName"], deploymentGroupName=name
+    ),
     "AWS::DynamoDB::Table": _by_id("dynamodb", "delete_table", "TableName"),
     "AWS::EC2::EIP": _release_address,
     "AWS::EC2::InternetGateway": _by_id("ec2", "delete_internet_gateway", "InternetGatewayId"),
@@ -171,17 +173,19 @@ _REMOVALS: dict[str, Removal] = {
     "AWS::ElasticLoadBalancingV2::TargetGroup": _by_id(
         "elbv2", "delete_target_group", "TargetGroupArn"
     ),
-    "AWS::Events::Rule": _rule,
+    "AWS::Events::Rule": _delete_event_rule,
     "AWS::IAM::Policy": _delete_inline_policy,
-    "AWS::IAM::Role": _role,
+    "AWS::IAM::Role": _delete_role,
     "AWS::KMS::Key": _by_id("kms", "schedule_key_deletion", "KeyId", PendingWindowInDays=30),
-    "AWS::Lambda::EventInvokeConfig": lambda world, _, given: world.client(
+    "AWS::Lambda::EventInvokeConfig": lambda world, _, properties: world.client(
         "lambda"
-    ).delete_function_event_invoke_config(FunctionName=given["FunctionName"]),
+    ).delete_function_event_invoke_config(FunctionName=properties["FunctionName"]),
     "AWS::Lambda::Function": _by_id("lambda", "delete_function", "FunctionName"),
-    "AWS::Lambda::LayerVersion": lambda world, arn, given: world.client(
+    "AWS::Lambda::LayerVersion": lambda world, arn, properties: world.client(
         "lambda"
-    ).delete_layer_version(LayerName=given["LayerName"], VersionNumber=int(arn.split(":")[-1])),
+    ).delete_layer_version(
+        LayerName=properties["LayerName"], VersionNumber=int(arn.split(":")[-1])
+    ),
     "AWS::Logs::LogGroup": _by_id("logs", "delete_log_group", "logGroupName"),
     "AWS::S3::Bucket": _by_id("s3", "delete_bucket", "Bucket"),
     "AWS::Scheduler::Schedule": _by_id("scheduler", "delete_schedule", "Name"),
@@ -200,4 +204,4 @@ _REMOVALS: dict[str, Removal] = {
         "stepfunctions", "delete_state_machine", "stateMachineArn"
     ),
 }
-"""Type → how a resource of it is removed."""
+"""Resource type → the function that deletes such a resource."""

@@ -11,12 +11,13 @@ from awsstage.cloudformation.changes import Change
 _IMMUTABLE = frozenset(
     {"AWS::ECS::TaskDefinition", "AWS::Lambda::LayerVersion", "AWS::Lambda::Permission"}
 )
-_RULE = "CidrIp FromPort GroupId IpProtocol ToPort"
+"""Resource types that are replaced when any property changes."""
+_RULE_PROPERTIES = "CidrIp FromPort GroupId IpProtocol ToPort"
 _CREATE_ONLY: dict[str, tuple[str, str]] = {
     "AWS::CloudWatch::Alarm": ("AlarmName", ""),
     "AWS::EC2::SecurityGroup": ("GroupName", "GroupDescription VpcId"),
-    "AWS::EC2::SecurityGroupEgress": ("", f"{_RULE} DestinationSecurityGroupId"),
-    "AWS::EC2::SecurityGroupIngress": ("", f"{_RULE} SourceSecurityGroupId"),
+    "AWS::EC2::SecurityGroupEgress": ("", f"{_RULE_PROPERTIES} DestinationSecurityGroupId"),
+    "AWS::EC2::SecurityGroupIngress": ("", f"{_RULE_PROPERTIES} SourceSecurityGroupId"),
     "AWS::EC2::Subnet": ("", "AvailabilityZone CidrBlock VpcId"),
     "AWS::EC2::VPC": ("", "CidrBlock"),
     "AWS::ECS::Cluster": ("ClusterName", ""),

@@ -49,6 +49,7 @@ def update_inline_rules(ec2: Any, group: str, before: Json, after: Json) -> None
 
 
 def _replace_rules(ec2: Any, group: str, direction: str, old: list[Json], new: list[Json]) -> None:
+    """Revoke the rules that are only in ``old``, and authorize those that are only in ``new``."""
     for rule in old:
         if rule not in new:
             _call(getattr(ec2, f"revoke_security_group_{direction}"), group, rule)

@@ -1,8 +1,8 @@
-"""A resource's properties, turned into the parameters of the API call that makes it.
+"""Converts a resource's properties to the parameters of an API call.
 
-CloudFormation and the APIs mean the same and spell it differently (``DesiredCount``,
-``desiredCount``; ``"300"``, ``300``). The API's model knows the spelling and the types, and it
-tells a property that exists from one that does not.
+CloudFormation and the APIs differ in capitalization (``DesiredCount``, ``desiredCount``) and in
+types (``"300"``, ``300``). A *shape* is botocore's model of an API value. It provides the right
+names and types, and reveals properties that the API doesn't have.
 """
 
 from __future__ import annotations
@@ -14,14 +14,14 @@ from awsstage.core.loud import NotStaged
 
 
 def parameters(properties: Any, shape: Any, path: str = "") -> Any:
-    """``properties`` in the spelling and the types of ``shape``, botocore's model of the input.
+    """Recursively convert ``properties`` to the names and types that ``shape`` expects.
 
-    Raises :class:`NotStaged` for a property that the API does not know.
+    Raises :class:`NotStaged` for an unknown property. ``path`` locates the value in that error.
     """
     if getattr(shape, "is_document_type", False):
-        return properties  # whatever it is
+        return properties  # arbitrary JSON
     if shape.type_name == "structure":
-        return _structure(properties, shape, path)
+        return _convert_structure(properties, shape, path)
     if shape.type_name == "list":
         return [
             parameters(value, shape.member, f"{path}[{index}]")
@@ -32,10 +32,11 @@ def parameters(properties: Any, shape: Any, path: str = "") -> Any:
             str(key): parameters(value, shape.value, f"{path}.{key}")
             for key, value in properties.items()
         }
-    return _scalar(properties, shape.type_name)
+    return _convert_scalar(properties, shape.type_name)
 
 
-def _structure(properties: dict[str, Any], shape: Any, path: str) -> dict[str, Any]:
+def _convert_structure(properties: dict[str, Any], shape: Any, path: str) -> dict[str, Any]:
+    """Convert an object, matching its keys to the shape's members case-insensitively."""
     members = {name.lower(): name for name in shape.members}
     result = {}
     for key, value in properties.items():
@@ -49,15 +50,17 @@ def _structure(properties: dict[str, Any], shape: Any, path: str) -> dict[str, A
     return result
 
 
-def _scalar(value: Any, kind: str) -> Any:
-    if kind in ("integer", "long"):
+def _convert_scalar(value: Any, type_name: str) -> Any:
+    """Convert a value to a botocore type. An object or list becomes JSON if a string is
+    expected."""
+    if type_name in ("integer", "long"):
         return int(value)
-    if kind in ("float", "double"):
+    if type_name in ("float", "double"):
         return float(value)
-    if kind == "boolean":
+    if type_name == "boolean":
         return value if isinstance(value, bool) else str(value).lower() == "true"
-    if kind == "string" and isinstance(value, bool):
+    if type_name == "string" and isinstance(value, bool):
         return str(value).lower()
-    if kind == "string":
+    if type_name == "string":
         return json.dumps(value) if isinstance(value, (dict, list)) else str(value)
     return value

@@ -22,7 +22,7 @@ def backend() -> Any:
 
 
 def stacks() -> list[Any]:
-    """moto's records of the stacks that are not deleted."""
+    """Return moto's records of the stacks that haven't been deleted."""
     return list(backend().stacks.values())
 
 
@@ -32,15 +32,15 @@ def find_stack(name_or_id: str) -> Any:
 
 
 def add_event(
-    resources: Any, logical_id: str, kind: str, status: str, physical_id: str = "", why: str = ""
+    resources: Any, logical_id: str, kind: str, status: str, physical_id: str = "", reason: str = ""
 ) -> None:
-    """``resources``: moto's map of the stack."""
+    """Add a resource's event to the stack whose moto resource map is ``resources``."""
     from moto.cloudformation.models import Event
 
     for stack in stacks():
         if stack.resource_map is resources:
-            where = (stack.stack_id, stack.name, logical_id, physical_id, kind)
-            stack.events.append(Event(*where, status, why or None, None))
+            identifiers = (stack.stack_id, stack.name, logical_id, physical_id, kind)
+            stack.events.append(Event(*identifiers, status, reason or None, None))
 
 
 def set_status(stack: Any, status: str, reason: str | None = None) -> None:

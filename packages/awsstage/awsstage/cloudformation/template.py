@@ -58,14 +58,14 @@ def load_inputs(stack: Any, inputs: Inputs) -> None:
     resources.load_conditions()
 
 
-def parameter_values(template: Json, given: Json) -> Json:
-    """Return the given value or the default for each of a template's parameters."""
+def parameter_values(template: Json, supplied: Json) -> Json:
+    """Return the supplied value, or else the default, for each of a template's parameters."""
     declared = template.get("Parameters", {})
-    return {name: given.get(name, declared[name].get("Default", "")) for name in declared}
+    return {name: supplied.get(name, declared[name].get("Default", "")) for name in declared}
 
 
 def read_resource(resources: Any, logical_id: str) -> Resource:
-    """Describe a resource as the stack's current template defines it."""
+    """Describe a resource as the stack's current template defines it, creating it if necessary."""
     from moto.cloudformation import parsing
 
     definition = resources._resource_json_map[logical_id]

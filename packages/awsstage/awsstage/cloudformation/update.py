@@ -41,7 +41,14 @@ def check_updatable(stack: Any) -> None:
 
 
 class StackUpdate:
-    """One update of one stack, with the state that its rollback needs."""
+    """One update of one stack, with the state that its rollback needs.
+
+    A *model* is moto's object for a physical resource. These attributes are keyed by logical ID:
+
+    ``_models``: moto's live dictionary of the stack's models. moto recreates a missing one on use.
+    ``_old``, ``_current``: the resources before the update, and with the in-place updates so far.
+    ``_replaced_models``: the original models of the resources that have been replaced.
+    """
 
     def __init__(self, world: World, stack: Any, inputs: Inputs) -> None:
         self._world, self._stack, self._resources = world, stack, stack.resource_map
@@ -70,6 +77,7 @@ class StackUpdate:
             set_status(stack, "UPDATE_COMPLETE")
 
     def _apply(self) -> None:
+        """Create or update each resource of the new template, and then publish the exports."""
         load_inputs(self._stack, self._new_inputs)
         exports.check_imports(self._stack)
         exports.check_before_update(self._stack)
@@ -83,6 +91,8 @@ class StackUpdate:
         exports.publish(self._stack)
 
     def _roll_back(self, cause: Exception) -> None:
+        """Restore the replaced resources, reapply the old template, and delete the new
+        resources."""
         stack = self._stack
         set_status(stack, "UPDATE_ROLLBACK_IN_PROGRESS", str(cause))
         load_inputs(self._stack, self._old_inputs)
@@ -104,6 +114,8 @@ class StackUpdate:
         set_status(stack, "UPDATE_ROLLBACK_COMPLETE")
 
     def _create(self, logical_id: str) -> None:
+        """Create a resource, which moto does on first read, and remember it for the rollback. A
+        custom resource needs a Delete request even if its creation failed."""
         try:
             self._created.append(read_resource(self._resources, logical_id))
         except CreationFailed as error:
@@ -115,42 +127,45 @@ class StackUpdate:
         """Update or replace a resource if its properties differ, or if ``force`` is set."""
         current = self._current[logical_id]
         with blame(logical_id, current.kind, self._resources, "UPDATE", report_success=False):
-            wanted = read_resource(self._resources, logical_id)
-            if wanted.kind != current.kind:
+            desired = read_resource(self._resources, logical_id)
+            if desired.kind != current.kind:
                 raise ValueError("Update of resource type is not permitted.")
-        change = Change(current.physical_id, current.properties, wanted.properties)
+        change = Change(current.physical_id, current.properties, desired.properties)
         if not (change.differing or force):
             return
-        with blame(logical_id, wanted.kind, self._resources, "UPDATE"):
-            conflicts.check_tags(wanted.definition, self._resources)
-            if wanted.kind == custom.TYPE:
-                self._update_custom(wanted, change)
-            elif replacement.is_required(wanted.kind, change):
-                replacement.check_name(wanted.kind, change)
+        with blame(logical_id, desired.kind, self._resources, "UPDATE"):
+            conflicts.check_tags(desired.definition, self._resources)
+            if desired.kind == custom.TYPE:
+                self._update_custom(desired, change)
+            elif replacement.is_required(desired.kind, change):
+                replacement.check_name(desired.kind, change)
                 self._replaced_models[logical_id] = self._models.pop(logical_id)
                 self._create(logical_id)
             else:
-                updater = changes.find_updater(wanted.kind, change)
+                updater = changes.find_updater(desired.kind, change)
                 if (attributes := updater(self._world, change)) is not None:
                     self._models[logical_id].attributes = attributes
-                self._record_update(wanted)
+                self._record_update(desired)
 
-    def _update_custom(self, wanted: Resource, change: Change) -> None:
+    def _update_custom(self, desired: Resource, change: Change) -> None:
+        """Send a custom resource's Update request, and store the physical ID and data returned."""
         if "ServiceToken" in change.differing:
             raise ValueError("Modifying service token is not allowed.")
-        self._record_update(wanted)  # a failed request is rolled back too
-        physical_id, data = custom.update(self._world, self._stack.stack_id, wanted, change.before)
-        model = self._models[wanted.logical_id]
-        if physical_id != wanted.physical_id:  # the function has replaced the resource
-            self._replaced_models[wanted.logical_id] = copy.copy(model)
-            self._created.append(dataclasses.replace(wanted, physical_id=physical_id))
+        self._record_update(desired)  # a failed request is rolled back too
+        physical_id, data = custom.update(self._world, self._stack.stack_id, desired, change.before)
+        model = self._models[desired.logical_id]
+        if physical_id != desired.physical_id:  # the function has replaced the resource
+            self._replaced_models[desired.logical_id] = copy.copy(model)
+            self._created.append(dataclasses.replace(desired, physical_id=physical_id))
         model.physical_resource_id, model.attributes = physical_id, data
 
-    def _record_update(self, wanted: Resource) -> None:
-        self._current[wanted.logical_id] = wanted
-        self._updated.add(wanted.logical_id)
+    def _record_update(self, desired: Resource) -> None:
+        self._current[desired.logical_id] = desired
+        self._updated.add(desired.logical_id)
 
     def _remove_obsolete(self) -> None:
+        """Delete the resources that the update removed or replaced, unless a policy retains
+        them."""
         remaining = set(creation_order(self._resources))
         for logical_id, resource in reversed(self._old.items()):
             if logical_id not in remaining:
@@ -161,7 +176,8 @@ class StackUpdate:
                 self._clean_up(resource, retain=policy == "Retain")
 
     def _clean_up(self, resource: Resource, *, retain: bool) -> None:
-        """CloudFormation abandons a resource that it can't delete, and completes the update."""
+        """Delete or retain a resource, and only report a failure: CloudFormation abandons a
+        resource that it can't delete, and completes the update."""
         try:
             remove(self._world, self._resources, resource, retain=retain)
         except CreationFailed as error:

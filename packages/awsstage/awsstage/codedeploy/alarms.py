@@ -1,8 +1,8 @@
-"""The alarms of a deployment group: one in ALARM stops the deployment.
+"""Stops a deployment when one of its CloudWatch alarms fires.
 
-Watched from the start until blue begins to be removed. AWS's documentation does not say whether
-they are watched during the termination wait; here they are, because a rollback at that moment is
-what a deployment must survive.
+Alarms are watched from the start until the removal of blue begins. AWS doesn't document whether
+they're watched during the termination wait. The simulator watches them, because a deployment must
+survive a rollback at that point. ``alarms`` is always an ``AlarmConfiguration``.
 """
 
 from __future__ import annotations
@@ -18,17 +18,17 @@ from awsstage.core.world import ACCOUNT, REGION, World
 EVERY = 0.3
 """Real seconds between two polls."""
 MOST = 10
-"""Of a group or a deployment (CodeDeploy API Reference, AlarmConfiguration)."""
+"""Per deployment group or deployment (CodeDeploy API Reference, AlarmConfiguration)."""
 
 
-def check_count(given: Mapping[str, Any] | None) -> None:
-    """Raises ``AlarmsLimitExceededException`` for an alarm configuration with too many."""
-    if len((given or {}).get("alarms") or ()) > MOST:
+def check_count(alarms: Mapping[str, Any] | None) -> None:
+    """Raise ``AlarmsLimitExceededException`` if the configuration has too many alarms."""
+    if len((alarms or {}).get("alarms") or ()) > MOST:
         raise refuse("AlarmsLimitExceededException", f"At most {MOST} alarms are allowed.")
 
 
 def configuration(raw: Any) -> dict[str, Any]:
-    """A group's alarm configuration as a dictionary, however moto keeps it."""
+    """Return an alarm configuration as a dictionary. moto may store it as an object or ``None``."""
     if raw is None:
         return {}
     if isinstance(raw, Mapping):
@@ -41,60 +41,65 @@ def configuration(raw: Any) -> dict[str, Any]:
 
 
 def names(alarms: Mapping[str, Any]) -> list[str]:
-    """The alarms to watch; none when the configuration is not enabled."""
+    """Return the names of the alarms, or an empty list if the configuration is disabled."""
     if not alarms.get("enabled"):
         return []
     return [str(alarm["name"]) for alarm in alarms.get("alarms") or []]
 
 
 def trouble(alarms: Mapping[str, Any]) -> str | None:
-    """What speaks against going on: alarms in ALARM, or (unless ``ignorePollAlarmFailure``) alarms
-    that cannot be read."""
+    """Return why the alarms must stop the deployment, or ``None``. A missing alarm also stops it,
+    unless ``ignorePollAlarmFailure`` is set."""
     from moto.cloudwatch.models import cloudwatch_backends
 
     watched = names(alarms)
-    # From moto's records, because a call of the API would cost several milliseconds a poll.
-    known = dict(cloudwatch_backends[ACCOUNT][REGION].alarms)
-    active = {name for name in watched if name in known and known[name].state_value == "ALARM"}
+    # Read moto's records directly, because an API call would cost several milliseconds per poll.
+    existing = dict(cloudwatch_backends[ACCOUNT][REGION].alarms)
+    active = {
+        name for name in watched if name in existing and existing[name].state_value == "ALARM"
+    }
     if active:
         return f"One or more alarms have been activated: {', '.join(sorted(active))}"
-    missing = sorted(set(watched) - known.keys())
+    missing = sorted(set(watched) - existing.keys())
     if missing and not alarms.get("ignorePollAlarmFailure"):
         return f"There is no alarm {', '.join(missing)}."
     return None
 
 
 class Watch:
-    """Polls until :meth:`stop`; interrupts the deployment once."""
+    """Polls a deployment's alarms in a thread, and interrupts the deployment at most once.
+
+    ``rollback``: whether that interruption requests a rollback.
+    """
 
     def __init__(self, world: World, deployment: Deployment, rollback: bool) -> None:
         self._world = world
         self._deployment = deployment
         self._rollback = rollback
-        self._over = threading.Event()
+        self._stopped = threading.Event()
         self._thread = threading.Thread(
             target=self._run, name=f"alarms-{deployment.id}", daemon=True
         )
 
     def start(self) -> None:
-        """Poll now, raising :class:`Interrupted` for an alarm that is active; then keep polling."""
+        """Start polling, or raise :class:`Interrupted` if the alarms already require a stop."""
         if not names(self._deployment.alarms):
             return
-        found = trouble(self._deployment.alarms)
-        if found is not None:
-            raise self._interruption(found)
+        reason = trouble(self._deployment.alarms)
+        if reason is not None:
+            raise self._build_interruption(reason)
         self._thread.start()
 
     def stop(self) -> None:
         """Stop polling."""
-        self._over.set()
+        self._stopped.set()
 
     def _run(self) -> None:
-        while not self._over.wait(EVERY) and not self._world.stopping.is_set():
-            found = trouble(self._deployment.alarms)
-            if found is not None and not self._over.is_set():
-                self._deployment.interrupt(self._interruption(found))
+        while not self._stopped.wait(EVERY) and not self._world.stopping.is_set():
+            reason = trouble(self._deployment.alarms)
+            if reason is not None and not self._stopped.is_set():
+                self._deployment.interrupt(self._build_interruption(reason))
                 return
 
-    def _interruption(self, found: str) -> Interrupted:
-        return Interrupted("ALARM_ACTIVE", found, self._rollback)
+    def _build_interruption(self, reason: str) -> Interrupted:
+        return Interrupted("ALARM_ACTIVE", reason, self._rollback)

@@ -1,4 +1,4 @@
-"""Deployment configurations: how the traffic moves."""
+"""CodeDeploy's deployment configurations, which define how quickly traffic shifts to green."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ PREFIX = "CodeDeployDefault."
 DEFAULT = PREFIX + "ECSAllAtOnce"
 
 Step = tuple[int, float]
-"""(percent on green, AWS's minutes to wait after it)."""
+"""(percentage of the traffic on green, simulated minutes to wait afterwards)."""
 
 
-def _linear(percentage: int, interval: int) -> dict[str, Any]:
+def _build_linear_routing(percentage: int, interval: int) -> dict[str, Any]:
     return {
         "type": "TimeBasedLinear",
         "timeBasedLinear": {"linearPercentage": percentage, "linearInterval": interval},
     }
 
 
-def _canary(percentage: int, interval: int) -> dict[str, Any]:
+def _build_canary_routing(percentage: int, interval: int) -> dict[str, Any]:
     return {
         "type": "TimeBasedCanary",
         "timeBasedCanary": {"canaryPercentage": percentage, "canaryInterval": interval},
@@ -32,24 +32,24 @@ def _canary(percentage: int, interval: int) -> dict[str, Any]:
 
 BUILT_IN: dict[str, dict[str, Any]] = {
     DEFAULT: {"type": "AllAtOnce"},
-    PREFIX + "ECSLinear10PercentEvery1Minutes": _linear(10, 1),
-    PREFIX + "ECSLinear10PercentEvery3Minutes": _linear(10, 3),
-    PREFIX + "ECSCanary10Percent5Minutes": _canary(10, 5),
-    PREFIX + "ECSCanary10Percent15Minutes": _canary(10, 15),
+    PREFIX + "ECSLinear10PercentEvery1Minutes": _build_linear_routing(10, 1),
+    PREFIX + "ECSLinear10PercentEvery3Minutes": _build_linear_routing(10, 3),
+    PREFIX + "ECSCanary10Percent5Minutes": _build_canary_routing(10, 5),
+    PREFIX + "ECSCanary10Percent15Minutes": _build_canary_routing(10, 15),
 }
 
 
 class Configs:
-    """The built-in ones and those that were created."""
+    """Stores the built-in and custom deployment configurations."""
 
     def __init__(self) -> None:
         self._infos = {
-            name: _info(name, routing, datetime(2019, 1, 1, tzinfo=UTC))
+            name: _build_config_info(name, routing, datetime(2019, 1, 1, tzinfo=UTC))
             for name, routing in BUILT_IN.items()
         }
 
     def create(self, name: str | None, platform: str | None, routing: Mapping[str, Any]) -> str:
-        """CreateDeploymentConfig for ECS; its id."""
+        """Handle CreateDeploymentConfig, for ECS only, and return the new configuration's ID."""
         if not name:
             raise refuse("DeploymentConfigNameRequiredException", "Give a name.")
         if name.startswith(PREFIX) or len(name) > 100:
@@ -58,13 +58,13 @@ class Configs:
             raise refuse("DeploymentConfigAlreadyExistsException", f"{name} already exists.")
         if platform != "ECS":
             raise refuse("InvalidComputePlatformException", "The stage has ECS alone.")
-        info = _info(name, dict(routing or {"type": "AllAtOnce"}), datetime.now(UTC))
-        _check(info["trafficRoutingConfig"])
+        info = _build_config_info(name, dict(routing or {"type": "AllAtOnce"}), datetime.now(UTC))
+        _validate_routing(info["trafficRoutingConfig"])
         self._infos[name] = info
         return str(info["deploymentConfigId"])
 
     def get(self, name: str | None) -> dict[str, Any]:
-        """GetDeploymentConfig."""
+        """Return a configuration in the format of GetDeploymentConfig, or raise its API error."""
         if not name:
             raise refuse("DeploymentConfigNameRequiredException", "Give a name.")
         if name not in self._infos:
@@ -75,42 +75,43 @@ class Configs:
         return self._infos[name]
 
     def names(self) -> list[str]:
-        """ListDeploymentConfigs."""
+        """Return the names of all configurations, for ListDeploymentConfigs."""
         return list(self._infos)
 
     def steps(self, name: str) -> list[Step]:
-        """How the traffic moves; the first step is taken at once, the last is all of it."""
+        """Return a configuration's traffic steps. The first is immediate, and the last is 100%."""
         return steps(self.get(name)["trafficRoutingConfig"])
 
 
 def steps(routing: Mapping[str, Any]) -> list[Step]:
-    """The steps of a ``trafficRoutingConfig``."""
+    """Expand a ``trafficRoutingConfig`` into its steps."""
     if routing["type"] == "TimeBasedLinear":
         linear = routing["timeBasedLinear"]
-        by, every = linear["linearPercentage"], float(linear["linearInterval"])
-        return [*((percent, every) for percent in range(by, 100, by)), (100, 0.0)]
+        increment, minutes = linear["linearPercentage"], float(linear["linearInterval"])
+        return [*((percent, minutes) for percent in range(increment, 100, increment)), (100, 0.0)]
     if routing["type"] == "TimeBasedCanary":
         canary = routing["timeBasedCanary"]
         return [(canary["canaryPercentage"], float(canary["canaryInterval"])), (100, 0.0)]
     return [(100, 0.0)]
 
 
-def _check(routing: Mapping[str, Any]) -> None:
-    kinds = {"TimeBasedLinear": "linear", "TimeBasedCanary": "canary"}
+def _validate_routing(routing: Mapping[str, Any]) -> None:
+    """Reject a ``trafficRoutingConfig`` with an unknown type, or a bad percentage or interval."""
+    key_prefixes = {"TimeBasedLinear": "linear", "TimeBasedCanary": "canary"}
     kind = routing.get("type")
     if kind == "AllAtOnce":
         return
-    word = kinds.get(str(kind), "")
+    prefix = key_prefixes.get(str(kind), "")
     details = routing.get(str(kind)[:1].lower() + str(kind)[1:], {})
-    percentage = details.get(f"{word}Percentage", 0)
-    if not word or not 1 <= percentage <= 99 or details.get(f"{word}Interval", 0) < 1:
+    percentage = details.get(f"{prefix}Percentage", 0)
+    if not prefix or not 1 <= percentage <= 99 or details.get(f"{prefix}Interval", 0) < 1:
         raise refuse(
             "InvalidTrafficRoutingConfigurationException",
             f"{kind}: give a percentage of 1 to 99 and an interval of at least 1 minute.",
         )
 
 
-def _info(name: str, routing: Mapping[str, Any], created: datetime) -> dict[str, Any]:
+def _build_config_info(name: str, routing: Mapping[str, Any], created: datetime) -> dict[str, Any]:
     return {
         "deploymentConfigId": str(uuid.uuid4()),
         "deploymentConfigName": name,

@@ -1,4 +1,4 @@
-"""CodeDeploy's errors: of a call, and of a deployment."""
+"""The errors that fail a CodeDeploy API call, or end a deployment."""
 
 from __future__ import annotations
 
@@ -6,14 +6,15 @@ from moto.codedeploy.exceptions import CodeDeployException
 
 
 def refuse(code: str, message: str) -> CodeDeployException:
-    """The error of a call, with CodeDeploy's own code."""
+    """Return an API error with this CodeDeploy error code, for the caller to raise."""
     return CodeDeployException(code, message)
 
 
 class EventFailed(Exception):
-    """A lifecycle event failed, and the deployment with it.
+    """A lifecycle event failed, which fails the deployment.
 
-    ``code``: of the deployment's ``errorInformation``. ``diagnostics``: the event's errorCode.
+    ``code``: the code in the deployment's ``errorInformation``.
+    ``diagnostics``: the ``errorCode`` in the lifecycle event's diagnostics.
     """
 
     def __init__(self, code: str, message: str, diagnostics: str = "UnknownError") -> None:
@@ -24,7 +25,10 @@ class EventFailed(Exception):
 
 
 class Interrupted(Exception):
-    """Somebody stopped the deployment, or an alarm did (``code``: MANUAL_STOP, ALARM_ACTIVE)."""
+    """The deployment was stopped, with a ``code`` such as ``MANUAL_STOP`` or ``ALARM_ACTIVE``.
+
+    ``rollback``: whether to roll the deployment back.
+    """
 
     def __init__(self, code: str, message: str, rollback: bool) -> None:
         super().__init__(message)

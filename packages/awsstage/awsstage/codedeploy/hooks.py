@@ -1,4 +1,8 @@
-"""Hooks: a function gets two ids, and somebody answers with them."""
+"""Invokes a deployment's lifecycle hooks, and receives their results.
+
+A hook's Lambda function gets a deployment ID and a hook execution ID. Any caller that has both can
+report the result with PutLifecycleEventHookExecutionStatus.
+"""
 
 from __future__ import annotations
 
@@ -15,17 +19,22 @@ from awsstage.codedeploy.models import Deployment
 from awsstage.core.world import World
 
 LIMIT_SECONDS = 3600.0
-"""AWS's seconds that a hook has for its answer."""
+"""Simulated seconds in which a hook must report its result."""
 LEAST_REAL_SECONDS = 240.0
-"""And real ones, at any speed: what a hook waits for takes its real time."""
+"""Applies at any speed, because hooks wait for processes that run in real time."""
 
 Wait = Callable[[Callable[[], bool], float], bool]
-"""``wait(holds, aws_seconds)``: whether it held in time; raises when the deployment is ended."""
+"""``wait(condition, simulated_seconds)`` returns whether the condition became true in time. It
+raises an exception if the deployment is interrupted."""
 
 
 @dataclass
 class Invocation:
-    """One hook execution. ``answer``: Succeeded or Failed. ``closed``: no answer is taken."""
+    """One hook execution.
+
+    ``answer``: ``Succeeded`` or ``Failed``, or empty until the result is reported.
+    ``closed``: whether the deployment has stopped waiting, so that a result is rejected.
+    """
 
     deployment: Deployment
     event: str
@@ -34,7 +43,7 @@ class Invocation:
 
 
 class Hooks:
-    """All hook invocations of the stage."""
+    """Tracks the hook invocations of all deployments, by hook execution ID."""
 
     def __init__(self, world: World) -> None:
         self._world = world
@@ -42,15 +51,15 @@ class Hooks:
         self._lock = threading.Lock()
 
     def ask(self, deployment: Deployment, event: str, function: str, wait: Wait) -> None:
-        """Invoke the function and wait for the answer. Raises :class:`EventFailed`."""
-        execution = secrets.token_urlsafe(48)
+        """Invoke a hook and wait for its result. Raise :class:`EventFailed` unless it succeeds."""
+        execution_id = secrets.token_urlsafe(48)
         invocation = Invocation(deployment, event)
         with self._lock:
-            self._invocations[execution] = invocation
+            self._invocations[execution_id] = invocation
         try:
-            self._invoke(function, deployment.id, execution)
-            limit = max(LIMIT_SECONDS, LEAST_REAL_SECONDS * self._world.speed)
-            if not wait(lambda: bool(invocation.answer), limit):
+            self._invoke(function, deployment.id, execution_id)
+            timeout = max(LIMIT_SECONDS, LEAST_REAL_SECONDS * self._world.speed)
+            if not wait(lambda: bool(invocation.answer), timeout):
                 raise EventFailed(
                     "HOOK_EXECUTION_FAILURE",
                     f"{function} gave no answer to {event} within {LIMIT_SECONDS:.0f} seconds.",
@@ -66,15 +75,16 @@ class Hooks:
                 "ScriptFailed",
             )
 
-    def answer(self, deployment: Deployment, execution: str | None, status: str | None) -> None:
-        """PutLifecycleEventHookExecutionStatus."""
+    def answer(self, deployment: Deployment, execution_id: str | None, status: str | None) -> None:
+        """Handle PutLifecycleEventHookExecutionStatus: store the result, and wake the
+        deployment."""
         if status not in ("Succeeded", "Failed"):
             raise refuse(
                 "InvalidLifecycleEventHookExecutionStatusException",
                 f"{status} is no answer; Succeeded and Failed are.",
             )
         with self._lock:
-            invocation = self._invocations.get(execution or "")
+            invocation = self._invocations.get(execution_id or "")
             if invocation is None or invocation.deployment is not deployment:
                 raise refuse(
                     "InvalidLifecycleEventHookExecutionIdException",
@@ -96,8 +106,9 @@ class Hooks:
         with deployment.changed:
             deployment.changed.notify_all()
 
-    def _invoke(self, function: str, deployment: str, execution: str) -> None:
-        payload = {"DeploymentId": deployment, "LifecycleEventHookExecutionId": execution}
+    def _invoke(self, function: str, deployment_id: str, execution_id: str) -> None:
+        """Invoke the hook's function asynchronously, or raise :class:`EventFailed`."""
+        payload = {"DeploymentId": deployment_id, "LifecycleEventHookExecutionId": execution_id}
         try:
             self._world.client("lambda").invoke(
                 FunctionName=function,

@@ -20,26 +20,29 @@ from awsstage.core.acting import Actor, StageEnds
 from awsstage.core.limits import Limit
 from awsstage.core.world import World
 
-# What the thread of a deployment and that of a rollback have in common.
+# Shared by deployments and rollbacks.
 
 
 class Outcome(Protocol):
-    """The receiver of how a deployment goes."""
+    """Receives a deployment's status changes."""
 
     def started(self, deployment: Deployment) -> None:
-        """It is InProgress."""
+        """Record that the deployment is ``InProgress``."""
 
     def ready(self, deployment: Deployment) -> None:
-        """It waits for traffic to be shifted, or for blue to be terminated."""
+        """Report that the deployment is waiting to shift traffic, or to terminate blue."""
 
     def ended(
         self, deployment: Deployment, status: str, code: str, message: str, rollback: bool
     ) -> None:
-        """It has ended; ``rollback``: a rollback is wanted."""
+        """Record the deployment's final status and error. ``rollback`` requests a rollback."""
 
 
 class Run(Actor):
-    """One deployment, acted out by :meth:`steps` of its kind."""
+    """The base class that runs a deployment or a rollback. Subclasses implement :meth:`steps`.
+
+    ``uncertain`` selects behaviour that AWS doesn't document.
+    """
 
     def __init__(
         self, world: World, deployment: Deployment, outcome: Outcome, uncertain: Uncertain
@@ -51,63 +54,67 @@ class Run(Actor):
         self.sets = TaskSets(world, deployment)
 
     def run(self) -> None:
-        """To the end, whatever happens."""
+        """Run the steps and report the final status, unless the simulator is shutting down."""
         deployment = self.deployment
         try:
             self.steps()
             self.outcome.ended(deployment, "Succeeded", "", "", False)
-        except Interrupted as why:
-            self.outcome.ended(deployment, "Stopped", why.code, why.message, why.rollback)
-        except EventFailed as why:
-            self._failed(why.code, why.message)
+        except Interrupted as cause:
+            self.outcome.ended(deployment, "Stopped", cause.code, cause.message, cause.rollback)
+        except EventFailed as cause:
+            self._failed(cause.code, cause.message)
         except StageEnds:
             return
-        except Exception as error:  # noqa: BLE001 # a broken engine is a failed deployment, and reported
+        except Exception as error:  # noqa: BLE001 # a simulator bug fails the deployment
             if self.world.stopping.is_set():
                 return
-            said = f"internal error in the CodeDeploy simulator: {type(error).__name__}: {error}"
-            self.world.events.say("error", f"{deployment.id}: {said}", deployment=deployment.id)
-            self._failed("INTERNAL_ERROR", said)
+            message = f"internal error in the CodeDeploy simulator: {type(error).__name__}: {error}"
+            self.world.events.say("error", f"{deployment.id}: {message}", deployment=deployment.id)
+            self._failed("INTERNAL_ERROR", message)
 
     def steps(self) -> None:
-        """What is done; raises for every end but success."""
+        """Perform the deployment. Raise an exception for any result other than success."""
         raise NotImplementedError
 
     def _failed(self, code: str, message: str) -> None:
+        """End the deployment as failed, and request a rollback if it's configured for failures."""
         rules = self.deployment.auto_rollback
-        wanted = bool(rules.get("enabled")) and "DEPLOYMENT_FAILURE" in rules.get("events", [])
-        self.outcome.ended(self.deployment, "Failed", code, message, wanted)
+        rolls_back = bool(rules.get("enabled")) and "DEPLOYMENT_FAILURE" in rules.get("events", [])
+        self.outcome.ended(self.deployment, "Failed", code, message, rolls_back)
 
     @contextmanager
     def event(self, name: str) -> Iterator[None]:
-        """One lifecycle event around what it does."""
+        """Run the ``with`` block as a lifecycle event, and record its status and times.
+
+        If the deployment has already been interrupted, the event fails without running the block.
+        """
         event = self.deployment.events[name]
         event.status, event.started = "InProgress", now()
         self._say(name, "started")
         try:
             self.go_on()
             yield
-        except (EventFailed, Interrupted) as why:
-            code = why.diagnostics if isinstance(why, EventFailed) else "UnknownError"
-            event.diagnostics = {"errorCode": code, "message": why.message}
+        except (EventFailed, Interrupted) as cause:
+            code = cause.diagnostics if isinstance(cause, EventFailed) else "UnknownError"
+            event.diagnostics = {"errorCode": code, "message": cause.message}
             event.status, event.ended = "Failed", now()
-            self._say(name, f"failed: {why.message}")
+            self._say(name, f"failed: {cause.message}")
             raise
         event.diagnostics = {"errorCode": "Success", "message": ""}
         event.status, event.ended = "Succeeded", now()
         self._say(name, "succeeded")
 
     def skip(self, name: str) -> None:
-        """An event that has nothing to do."""
+        """Mark a lifecycle event as skipped."""
         self.deployment.events[name].status = "Skipped"
 
     def send(self, listener: str, colour: Colour, other: Colour) -> None:
-        """All traffic of the listener to ``colour``."""
+        """Route all of a listener's traffic to the task set ``colour``, and none to ``other``."""
         shares = {other.target_group: 0, colour.target_group: 100}
         traffic.send(self.world, listener, shares, self.uncertain)
 
     def shift(self, green_percent: int, production: str) -> None:
-        """So much of the production traffic to green."""
+        """Route this percentage of the production listener's traffic to green, the rest to blue."""
         blue, green = self.deployment.blue, self.deployment.green
         assert blue is not None
         assert green is not None
@@ -122,52 +129,57 @@ class Run(Actor):
             green=green_percent,
         )
 
-    def _say(self, name: str, what: str) -> None:
+    def _say(self, name: str, progress: str) -> None:
+        """Add a lifecycle event's progress to the simulator's event log."""
         kind = "hook" if name in HOOKS else "traffic" if "Traffic" in name else "deployment"
         self.world.events.say(
             kind,
-            f"{name} {what}",
+            f"{name} {progress}",
             deployment=self.deployment.id,
             event=name,
             status=self.deployment.events[name].status,
         )
 
 
-# A service may be scaled while its traffic shifts, if it gets steady again in time.
+# A service may be scaled while its traffic shifts, but must return to a steady state in time.
 #
 # https://docs.aws.amazon.com/AmazonECS/latest/developerguide/deployment-type-bluegreen.html
 
 
 LIMIT = 300.0
-"""AWS's seconds from the change of the desired count on."""
+"""Simulated seconds in which the service must be steady after its desired count changes."""
 LEAST = 10.0
-"""Real seconds: the new tasks are real processes."""
+"""The minimum for that timeout in real time, because the new tasks are real processes."""
 EVERY = 0.3
 """Real seconds between two polls."""
 
 
 class Scaling:
-    """Made when the shift begins."""
+    """Watches for changes to the service's desired count. Create it when traffic starts to
+    shift."""
 
     def __init__(self, world: World, sets: TaskSets) -> None:
-        self._seconds = max(LEAST, world.real(LIMIT))
+        self._timeout_seconds = max(LEAST, world.real(LIMIT))
         self._sets = sets
         self._desired = sets.service()["desiredCount"]
-        self._limit: Limit | None = None
+        self._timer: Limit | None = None
 
     def refresh(self) -> None:
-        """Raises :class:`EventFailed` when a change of the desired count takes too long."""
+        """Poll the service, and raise :class:`EventFailed` if scaling is taking too long.
+
+        The timer restarts when the desired count changes, and stops when all task sets are steady.
+        """
         service = self._sets.service()
         if service["desiredCount"] != self._desired:
             self._desired = service["desiredCount"]
-            self._limit = Limit(self._seconds)
+            self._timer = Limit(self._timeout_seconds)
         if all(
-            one["stabilityStatus"] == "STEADY_STATE"
-            and one["runningCount"] == one["computedDesiredCount"]
-            for one in service["taskSets"]
+            task_set["stabilityStatus"] == "STEADY_STATE"
+            and task_set["runningCount"] == task_set["computedDesiredCount"]
+            for task_set in service["taskSets"]
         ):
-            self._limit = None
-        if self._limit and self._limit.is_over():
+            self._timer = None
+        if self._timer and self._timer.is_over():
             raise EventFailed(
                 "TIMEOUT",
                 f"The service was scaled to {self._desired} while its traffic shifted, and was not"
@@ -175,15 +187,15 @@ class Scaling:
             )
 
 
-# The life of one deployment, in a thread of its own: the events, in CodeDeploy's order.
+# A deployment's lifecycle events, in CodeDeploy's order.
 
 
 STEADY_LIMIT = 3600.0
-"""AWS's seconds that green has to become steady."""
+"""Simulated seconds in which the green task set must reach a steady state."""
 
 
 class Lifecycle(Run):
-    """A deployment. ``traffic_steps``: of its configuration."""
+    """Runs a blue/green deployment, with the ``traffic_steps`` of its deployment configuration."""
 
     def __init__(
         self,
@@ -198,20 +210,20 @@ class Lifecycle(Run):
         self._hooks = hooks
         self._traffic_steps = traffic_steps
         rules = deployment.auto_rollback
-        self._watch = Watch(
+        self._alarm_watcher = Watch(
             world,
             deployment,
             bool(rules.get("enabled")) and "DEPLOYMENT_STOP_ON_ALARM" in rules.get("events", []),
         )
 
     def steps(self) -> None:
-        """BeforeInstall to the removal of blue."""
+        """Run each lifecycle event while watching the alarms, and then replace blue with green."""
         deployment = self.deployment
         self.outcome.started(deployment)
         routes = traffic.routes(self.world, deployment.group.load_balancer_info)
         blue = deployment.blue = self.sets.find_blue(routes)
         try:
-            self._watch.start()
+            self._alarm_watcher.start()
             self._hook("BeforeInstall")
             with self.event("Install"):
                 green = self._install(routes, blue)
@@ -224,10 +236,11 @@ class Lifecycle(Run):
             self._hook("AfterAllowTraffic")
             self._await_termination()
         finally:
-            self._watch.stop()
+            self._alarm_watcher.stop()
         self._replace(blue, green)
 
     def _install(self, routes: traffic.Routes, blue: Colour) -> Colour:
+        """Create the green task set, and return it once it has reached a steady state."""
         deployment = self.deployment
         green = deployment.green = self.sets.make_green(routes, blue)
         if not self.poll(lambda: self.sets.is_steady(green), STEADY_LIMIT):
@@ -239,6 +252,7 @@ class Lifecycle(Run):
         return green
 
     def _test_traffic(self, routes: traffic.Routes, blue: Colour, green: Colour) -> None:
+        """Route the test listener to green and run its hook, if there is a test listener."""
         if not routes.test:
             self.skip("AllowTestTraffic")
             self.skip("AfterAllowTestTraffic")
@@ -248,7 +262,8 @@ class Lifecycle(Run):
         self._hook("AfterAllowTestTraffic")
 
     def _await_go_ahead(self) -> None:
-        """With STOP_DEPLOYMENT, traffic moves only when ContinueDeployment says so."""
+        """Wait for ContinueDeployment, if the deployment group requires it before traffic
+        shifts."""
         option = self._blue_green("deploymentReadyOption")
         if option.get("actionOnTimeout") != "STOP_DEPLOYMENT":
             return
@@ -261,16 +276,21 @@ class Lifecycle(Run):
         self.deployment.status = "InProgress"
 
     def _shift(self, routes: traffic.Routes) -> None:
+        """Shift production traffic step by step, and monitor scaling during each step's wait."""
         scaling = Scaling(self.world, self.sets)
         for percent, minutes in self._traffic_steps:
             self.shift(percent, routes.production)
-            until = time.monotonic() + self.world.real(minutes * 60)
-            while (left := until - time.monotonic()) > 0:
+            step_end = time.monotonic() + self.world.real(minutes * 60)
+            while (seconds_left := step_end - time.monotonic()) > 0:
                 scaling.refresh()
-                self.wait(lambda: False, min(left, EVERY) * self.world.speed)
+                # Sleep, unless the deployment is interrupted.
+                self.wait(lambda: False, min(seconds_left, EVERY) * self.world.speed)
 
     def _await_termination(self) -> None:
-        """The status is Ready while it waits: ContinueDeployment refuses any other."""
+        """Wait until blue's termination wait time is over, or ContinueDeployment skips it.
+
+        The status is ``Ready`` meanwhile, because ContinueDeployment rejects any other status.
+        """
         option = self._blue_green("terminateBlueInstancesOnDeploymentSuccess")
         minutes = float(option.get("terminationWaitTimeInMinutes", 0))
         if minutes and option.get("action") != "KEEP_ALIVE":
@@ -280,8 +300,11 @@ class Lifecycle(Run):
             self.deployment.status = "InProgress"
 
     def _replace(self, blue: Colour, green: Colour) -> None:
-        """Green is primary, blue is removed: from here no rollback is possible. Protected tasks
-        hold the end of the deployment until their protection ends."""
+        """Make green the primary task set, and remove blue unless it's configured to stay.
+
+        From here on, the deployment can't be interrupted or rolled back. Protected blue tasks delay
+        its completion until their protection ends.
+        """
         option = self._blue_green("terminateBlueInstancesOnDeploymentSuccess")
         with self.deployment.changed:
             self.go_on()
@@ -292,10 +315,11 @@ class Lifecycle(Run):
                 "deployment", "removing the blue tasks", deployment=self.deployment.id
             )
             self.sets.remove(blue.task_set)
-            self.poll(lambda: not self.sets.refresh(blue))
+            self.poll(lambda: not self.sets.refresh(blue))  # until the task set is gone
         self.sets.refresh(green)
 
     def _hook(self, name: str) -> None:
+        """Run the AppSpec's hook for a lifecycle event, or skip the event if it has none."""
         function = self.deployment.appspec.hooks.get(name)
         if function is None:
             self.skip(name)
@@ -312,18 +336,18 @@ class Lifecycle(Run):
         return dict(configuration.get(name) or {})
 
 
-# The rollback: a deployment of its own that undoes another.
+# A rollback is a separate deployment that undoes an earlier one.
 
 
 class Rollback(Run):
-    """Gives all traffic to blue, then removes green.
+    """Routes all traffic back to blue, and then removes green.
 
-    AWS's documentation does not say whether hooks run on it; here none does, so that nothing can
-    be relied on that AWS may not do. No alarm is watched: there is nothing to go back to.
+    AWS doesn't document whether hooks run during a rollback. None run here, so that nothing can
+    come to depend on them. Alarms aren't watched, because a rollback can't be rolled back.
     """
 
     def steps(self) -> None:
-        """Both listeners, the primary task set, the removal of green."""
+        """Route both listeners to blue, make blue primary, and wait until green is removed."""
         deployment = self.deployment
         blue, green = deployment.blue, deployment.green
         assert blue is not None
@@ -344,5 +368,5 @@ class Rollback(Run):
         self.sets.make_primary(blue)
         self.world.events.say("deployment", "removing the green tasks", deployment=deployment.id)
         self.sets.remove(green.task_set)
-        self.poll(lambda: not self.sets.refresh(green))
+        self.poll(lambda: not self.sets.refresh(green))  # until the task set is gone
         self.sets.refresh(blue)

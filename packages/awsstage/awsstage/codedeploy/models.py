@@ -1,4 +1,7 @@
-"""What CodeDeploy knows of one deployment, and how its API returns it."""
+"""The state of a CodeDeploy deployment, and its descriptions in API responses.
+
+A deployment has a single *target*, which is the ECS service.
+"""
 
 from __future__ import annotations
 
@@ -27,13 +30,13 @@ _TARGET_STATUS = {"Created": "Pending", "Queued": "Pending", "Stopped": "Failed"
 
 
 def new_id() -> str:
-    """``d-`` and nine of A-Z and 0-9."""
+    """Return a random deployment ID in CodeDeploy's format, such as ``d-A1B2C3D4E``."""
     alphabet = string.ascii_uppercase + string.digits
     return "d-" + "".join(secrets.choice(alphabet) for _ in range(9))
 
 
 def now() -> datetime:
-    """The real time: time stamps are not scaled."""
+    """Return the real time. Timestamps don't follow the simulated clock."""
     return datetime.now(UTC)
 
 
@@ -48,20 +51,23 @@ class Event:
     diagnostics: dict[str, str] | None = None
 
     def describe(self) -> dict[str, Any]:
-        """As GetDeploymentTarget answers it."""
-        told = {
+        """Return the event in the format of GetDeploymentTarget."""
+        fields = {
             "lifecycleEventName": self.name,
             "status": self.status,
             "startTime": self.started,
             "endTime": self.ended,
             "diagnostics": self.diagnostics,
         }
-        return {key: value for key, value in told.items() if value is not None}
+        return {key: value for key, value in fields.items() if value is not None}
 
 
 @dataclass
 class Colour:
-    """One of the two task sets. ``described``: ECS's last description of it."""
+    """The blue or green task set, with its ID and its target group's ARN and name.
+
+    ``described``: ECS's most recent description of the task set.
+    """
 
     task_set: str
     target_group: str
@@ -71,9 +77,14 @@ class Colour:
 
 @dataclass(eq=False)
 class Deployment(Acted):
-    """``group``: moto's record of the deployment group. ``alarms``: the alarm configuration that
-    counts for it; ``override``: the one that it brought along. ``weight``: percent of the
-    production traffic on green."""
+    """A deployment or a rollback.
+
+    ``group``: moto's record of the deployment group.
+    ``alarms``: the alarm configuration in effect.
+    ``override``: the request's ``overrideAlarmConfiguration``, if any.
+    ``continued``: the wait types, such as ``READY_WAIT``, that ContinueDeployment has ended.
+    ``weight``: the percentage of production traffic that goes to green.
+    """
 
     group: Any
     config: str
@@ -111,28 +122,28 @@ class Deployment(Acted):
 
     @property
     def active(self) -> bool:
-        """It has not ended."""
+        """Whether the deployment hasn't ended yet."""
         return self.status in ACTIVE
 
     @property
     def service(self) -> tuple[str, str]:
-        """(cluster, service) of the group."""
+        """The names of the deployment group's ECS cluster and service."""
         first = self.group.ecs_services[0]
         return str(first["clusterName"]), str(first["serviceName"])
 
     @property
     def target_id(self) -> str:
-        """``cluster:service``."""
+        """The target's ID, in the form ``cluster:service``."""
         return ":".join(self.service)
 
     def describe(self) -> dict[str, Any]:
-        """The deployment as GetDeployment answers it."""
+        """Return the deployment in the format of GetDeployment."""
         group = self.group
         overview = dict.fromkeys(
             ("Pending", "InProgress", "Succeeded", "Failed", "Skipped", "Ready"), 0
         )
         overview[self.target_status] += 1
-        told = {
+        fields = {
             "applicationName": self.application,
             "deploymentGroupName": self.group_name,
             "deploymentConfigName": self.config,
@@ -161,16 +172,23 @@ class Deployment(Acted):
             "computePlatform": "ECS",
             "overrideAlarmConfiguration": self.override,
         }
-        return {key: value for key, value in told.items() if value is not None}
+        return {key: value for key, value in fields.items() if value is not None}
 
     @property
     def target_status(self) -> str:
-        """The status of its one target."""
+        """The deployment's status, mapped to the statuses that a target can have."""
         return _TARGET_STATUS.get(self.status, self.status)
 
-    def describe_target(self, target_arn: str, colours: list[dict[str, Any]]) -> dict[str, Any]:
-        """The target as GetDeploymentTarget answers it; ``colours``: its ``taskSetsInfo``."""
-        times = [t for e in self.events.values() for t in (e.started, e.ended) if t is not None]
+    def describe_target(
+        self, target_arn: str, task_sets_info: list[dict[str, Any]]
+    ) -> dict[str, Any]:
+        """Return the target in the format of GetDeploymentTarget."""
+        times = [
+            time
+            for event in self.events.values()
+            for time in (event.started, event.ended)
+            if time is not None
+        ]
         return {
             "deploymentTargetType": "ECSTarget",
             "ecsTarget": {
@@ -180,30 +198,30 @@ class Deployment(Acted):
                 "lastUpdatedAt": max([self.created, *times]),
                 "lifecycleEvents": [event.describe() for event in self.events.values()],
                 "status": self.target_status,
-                "taskSetsInfo": colours,
+                "taskSetsInfo": task_sets_info,
             },
         }
 
     def describe_colours(self) -> list[dict[str, Any]]:
-        """``taskSetsInfo`` (``identifer`` is the API's own spelling)."""
-        told = []
+        """Return ``taskSetsInfo`` for blue and green. ``identifer`` is the API's own spelling."""
+        task_sets_info = []
         for label, colour, weight in (
             ("Blue", self.blue, 100 - self.weight),
             ("Green", self.green, self.weight),
         ):
             if colour is None:
                 continue
-            seen = colour.described
-            told.append(
+            description = colour.described
+            task_sets_info.append(
                 {
                     "identifer": colour.task_set,
-                    "desiredCount": seen.get("computedDesiredCount", 0),
-                    "pendingCount": seen.get("pendingCount", 0),
-                    "runningCount": seen.get("runningCount", 0),
-                    "status": seen.get("status", "ACTIVE"),
+                    "desiredCount": description.get("computedDesiredCount", 0),
+                    "pendingCount": description.get("pendingCount", 0),
+                    "runningCount": description.get("runningCount", 0),
+                    "status": description.get("status", "ACTIVE"),
                     "trafficWeight": float(weight),
                     "targetGroup": {"name": colour.target_group_name},
                     "taskSetLabel": label,
                 }
             )
-        return told
+        return task_sets_info

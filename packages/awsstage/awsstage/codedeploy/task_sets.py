@@ -1,4 +1,4 @@
-"""The two task sets of a deployment, through ECS's API."""
+"""Manages a deployment's blue and green task sets through the ECS API."""
 
 from __future__ import annotations
 
@@ -13,34 +13,41 @@ from awsstage.core.world import World
 
 
 class TaskSets:
-    """Finds blue, makes green, and removes either."""
+    """Finds the blue task set, creates the green one, and removes either."""
 
     def __init__(self, world: World, deployment: Deployment) -> None:
         self._world = world
         self._deployment = deployment
         cluster, service = deployment.service
-        self._which = {"cluster": cluster, "service": service}
+        self._service_args = {"cluster": cluster, "service": service}
 
     @property
     def _ecs(self) -> Any:
         return self._world.client("ecs")
 
     def service(self) -> dict[str, Any]:
-        """The service. Raises :class:`EventFailed` when it cannot be deployed to."""
+        """Fetch the ECS service. Raises :class:`EventFailed` if it's missing or not active."""
         try:
-            found = self._ecs.describe_services(
-                cluster=self._which["cluster"], services=[self._which["service"]]
+            services = self._ecs.describe_services(
+                cluster=self._service_args["cluster"], services=[self._service_args["service"]]
             )["services"]
         except botocore.exceptions.ClientError as error:
             raise EventFailed("INVALID_ECS_SERVICE", f"The service: {error}") from error
-        if not found or found[0]["status"] != "ACTIVE":
-            raise EventFailed("INVALID_ECS_SERVICE", f"There is no service {self._which}.")
-        return dict(found[0])
+        if not services or services[0]["status"] != "ACTIVE":
+            raise EventFailed("INVALID_ECS_SERVICE", f"There is no service {self._service_args}.")
+        return dict(services[0])
 
     def find_blue(self, routes: Routes) -> Colour:
         """Return the primary task set, which must be behind both listeners (CodeDeploy User Guide,
         "Troubleshoot Amazon ECS deployment issues")."""
-        primary = next((s for s in self.service()["taskSets"] if s["status"] == "PRIMARY"), None)
+        primary = next(
+            (
+                task_set
+                for task_set in self.service()["taskSets"]
+                if task_set["status"] == "PRIMARY"
+            ),
+            None,
+        )
         if primary is None:
             raise EventFailed("INVALID_ECS_SERVICE", "The service has no primary task set.")
         group = serving(self._world, routes)
@@ -54,21 +61,21 @@ class TaskSets:
         return Colour(primary["id"], group, routes.name(group), primary)
 
     def make_green(self, routes: Routes, blue: Colour) -> Colour:
-        """Create the replacement behind the other target group of the pair."""
+        """Delete leftover task sets, and create green in the target group that blue isn't using."""
         spec = self._deployment.appspec
         service = self.service()
         group = next(arn for arn in routes.groups.values() if arn != blue.target_group)
         for leftover in service["taskSets"]:
             if leftover["id"] != blue.task_set and leftover["status"] == "ACTIVE":
-                self.remove(leftover["id"])  # of a deployment that was not rolled back
+                self.remove(leftover["id"])  # left by a deployment that wasn't rolled back
         launch: dict[str, Any] = (
-            {"capacityProviderStrategy": spec.strategy}  # AppSpec's, or none at all
+            {"capacityProviderStrategy": spec.strategy}  # never inherited from the service
             if spec.strategy
             else {"launchType": "FARGATE"}
         )
         try:
-            made = self._ecs.create_task_set(
-                **self._which,
+            task_set = self._ecs.create_task_set(
+                **self._service_args,
                 externalId=self._deployment.id,
                 taskDefinition=spec.task_definition,
                 networkConfiguration=spec.network or service["networkConfiguration"],
@@ -85,13 +92,18 @@ class TaskSets:
             )["taskSet"]
         except botocore.exceptions.ClientError as error:
             raise EventFailed("ECS_UPDATE_ERROR", f"The task set was refused: {error}") from error
-        return Colour(made["id"], group, routes.name(group), made)
+        return Colour(task_set["id"], group, routes.name(group), task_set)
 
     def refresh(self, colour: Colour) -> bool:
-        """Read the task set anew; ``False`` when it is gone."""
-        found = self._ecs.describe_task_sets(**self._which, taskSets=[colour.task_set])["taskSets"]
-        if found:
-            colour.described = found[0]
+        """Update ``colour.described`` from ECS, and return whether the task set still exists.
+
+        A deleted task set is described as draining, with no tasks.
+        """
+        task_sets = self._ecs.describe_task_sets(**self._service_args, taskSets=[colour.task_set])[
+            "taskSets"
+        ]
+        if task_sets:
+            colour.described = task_sets[0]
         else:
             colour.described = {
                 **colour.described,
@@ -100,20 +112,22 @@ class TaskSets:
                 "runningCount": 0,
                 "pendingCount": 0,
             }
-        return bool(found)
+        return bool(task_sets)
 
     def is_steady(self, colour: Colour) -> bool:
-        """All tasks that it should have run, and are healthy."""
+        """Refresh the task set, and return whether all its tasks are running and healthy."""
         return self.refresh(colour) and colour.described["stabilityStatus"] == "STEADY_STATE"
 
     def make_primary(self, colour: Colour) -> None:
-        """Let the service be this task set's."""
-        self._ecs.update_service_primary_task_set(**self._which, primaryTaskSet=colour.task_set)
+        """Make this the service's primary task set."""
+        self._ecs.update_service_primary_task_set(
+            **self._service_args, primaryTaskSet=colour.task_set
+        )
 
     def remove(self, task_set: str) -> None:
-        """Delete it; it is gone when its last task is."""
+        """Start deleting a task set, if it exists. It disappears once its last task has stopped."""
         try:
-            self._ecs.delete_task_set(**self._which, taskSet=task_set, force=True)
+            self._ecs.delete_task_set(**self._service_args, taskSet=task_set, force=True)
         except botocore.exceptions.ClientError as error:
             if error.response["Error"]["Code"] != "TaskSetNotFoundException":
                 raise

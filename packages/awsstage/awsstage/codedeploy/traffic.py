@@ -1,4 +1,7 @@
-"""The two target groups of a deployment, and which of them serves."""
+"""Reads and shifts the traffic between a deployment's two target groups.
+
+A *route* is the ARN of a listener rule, or of a listener, which stands for its default action.
+"""
 
 from __future__ import annotations
 
@@ -15,20 +18,23 @@ from awsstage.elb import forwarding
 
 @dataclass(frozen=True, slots=True)
 class Routes:
-    """The group's pair: ``groups`` (name → ARN) of both target groups, the production listener and
-    the test listener (empty when there is none)."""
+    """A deployment group's target groups and listeners.
+
+    ``groups``: the ARNs of the two target groups, by name.
+    ``production``, ``test``: the listeners' ARNs. ``test`` is empty if there's no test listener.
+    """
 
     groups: dict[str, str]
     production: str
     test: str
 
     def name(self, arn: str) -> str:
-        """The name of one of the two."""
+        """Return the name of the target group with this ARN."""
         return next(name for name, group in self.groups.items() if group == arn)
 
 
 def routes(world: World, load_balancer_info: Mapping[str, Any]) -> Routes:
-    """Read ``targetGroupPairInfoList``. Raises :class:`EventFailed`."""
+    """Validate ``targetGroupPairInfoList`` and look up its groups. Raises :class:`EventFailed`."""
     pairs = load_balancer_info.get("targetGroupPairInfoList") or []
     if len(pairs) != 1:
         raise EventFailed("MISSING_ELB_INFORMATION", "The group has no pair of target groups.")
@@ -39,28 +45,28 @@ def routes(world: World, load_balancer_info: Mapping[str, Any]) -> Routes:
             "ELASTIC_LOAD_BALANCING_INVALID",
             "An ECS deployment needs two target groups and one production listener.",
         )
-    found = world.client("elbv2").describe_target_groups(Names=names)["TargetGroups"]
+    groups = world.client("elbv2").describe_target_groups(Names=names)["TargetGroups"]
     test = (pairs[0].get("testTrafficRoute") or {}).get("listenerArns") or [""]
     return Routes(
-        groups={group["TargetGroupName"]: group["TargetGroupArn"] for group in found},
+        groups={group["TargetGroupName"]: group["TargetGroupArn"] for group in groups},
         production=production[0],
         test=test[0],
     )
 
 
-def serving(world: World, of: Routes) -> str:
-    """ARN of the target group that the production listener sends everything to.
+def serving(world: World, pair: Routes) -> str:
+    """Return the ARN of the target group that gets all production traffic.
 
-    Raises :class:`EventFailed` when it is neither or both of the pair.
+    Raises :class:`EventFailed` unless that is exactly one of the deployment's two groups.
     """
-    weighted = list_used_groups(world, of.production, of)
-    if len(weighted) != 1 or weighted[0] not in of.groups.values():
+    used_groups = list_used_groups(world, pair.production, pair)
+    if len(used_groups) != 1 or used_groups[0] not in pair.groups.values():
         raise EventFailed(
             "ELASTIC_LOAD_BALANCING_INVALID",
-            f"The production listener {of.production} sends its traffic to"
-            f" {', '.join(weighted) or 'nowhere'}; it must be one of {', '.join(of.groups)}.",
+            f"The production listener {pair.production} sends its traffic to"
+            f" {', '.join(used_groups) or 'nowhere'}; it must be one of {', '.join(pair.groups)}.",
         )
-    return weighted[0]
+    return used_groups[0]
 
 
 def list_used_groups(world: World, listener: str, routes: Routes) -> list[str]:
@@ -68,37 +74,42 @@ def list_used_groups(world: World, listener: str, routes: Routes) -> list[str]:
 
     Raises :class:`EventFailed` if the listener forwards nothing.
     """
-    with _or_failed():
-        first, *_ = _find_routes(world, listener, routes.groups.values())
-        shares = forwarding.weights(world, first)
+    with _fail_event_if_not_forwarding():
+        first_route, *_ = _find_routes(world, listener, routes.groups.values())
+        shares = forwarding.weights(world, first_route)
     return [group for group, weight in shares.items() if weight > 0]
 
 
 def send(world: World, listener: str, shares: Mapping[str, int], uncertain: Uncertain) -> None:
-    """Set the weights of the listener's routes to these groups. Raises :class:`EventFailed`."""
-    found = _find_routes(world, listener, shares)
-    rules = [route for route in found if route != listener]
-    left = {"all": [], "first": rules[1:], "none": rules}[uncertain.moves_rules]
-    with _or_failed():
-        for route in found:
-            if route not in left:
+    """Apply ``shares`` (target group ARN → weight) to the listener's routes to those groups.
+
+    AWS doesn't document which rules change, so ``uncertain`` decides. Raises :class:`EventFailed`.
+    """
+    matching_routes = _find_routes(world, listener, shares)
+    rules = [route for route in matching_routes if route != listener]
+    skipped_rules = {"all": [], "first": rules[1:], "none": rules}[uncertain.moves_rules]
+    with _fail_event_if_not_forwarding():
+        for route in matching_routes:
+            if route not in skipped_rules:
                 forwarding.send(world, route, shares)
 
 
 def _find_routes(world: World, listener: str, groups: Collection[str]) -> list[str]:
-    """Return the listener and its rules that forward to these groups, or else only the listener."""
-    described = world.client("elbv2").describe_rules(ListenerArn=listener)["Rules"]
-    rules = {int(rule["Priority"]): rule["RuleArn"] for rule in described if not rule["IsDefault"]}
-    found = []
+    """Return the routes that forward to any of these groups: the default action, and then the rules
+    by priority. If there are none, return just the listener."""
+    all_rules = world.client("elbv2").describe_rules(ListenerArn=listener)["Rules"]
+    rules = {int(rule["Priority"]): rule["RuleArn"] for rule in all_rules if not rule["IsDefault"]}
+    matching_routes = []
     for route in (listener, *(rules[priority] for priority in sorted(rules))):
         with suppress(forwarding.ForwardsNothing):
             if any(group in groups for group in forwarding.weights(world, route)):
-                found.append(route)
-    return found or [listener]
+                matching_routes.append(route)
+    return matching_routes or [listener]
 
 
 @contextmanager
-def _or_failed() -> Iterator[None]:
+def _fail_event_if_not_forwarding() -> Iterator[None]:
+    """Convert the error for a route without a forward action into a failed lifecycle event."""
     try:
         yield
     except forwarding.ForwardsNothing as error:

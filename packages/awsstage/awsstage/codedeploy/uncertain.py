@@ -8,7 +8,7 @@ from typing import Literal
 
 @dataclass
 class Uncertain:
-    """The defaults are what most users report."""
+    """Switches for CodeDeploy's undocumented behaviour. The defaults are what most users report."""
 
     moves_rules: Literal["all", "first", "none"] = "all"
     """Which of a listener's rules get new weights, among those that forward to the deployment

@@ -1,4 +1,4 @@
-"""The engine's end of the line to the balancer process; ``balancer/control.py`` has the other."""
+"""Starts the balancer process and exchanges messages with it, as ``balancer/core.py`` describes."""
 
 from __future__ import annotations
 
@@ -13,18 +13,19 @@ from awsstage.core.limits import wait_on
 from awsstage.core.world import World
 from awsstage.elb.balancer.state import Desired
 
-_TIMEOUT = 10.0
-_START = 60.0
-"""On a busy machine, to import what it needs."""
+_APPLY_SECONDS = 10.0
+_START_SECONDS = 60.0
+"""Long enough for the process to import its modules on a busy machine."""
 
 Handler = Callable[[dict[str, Any]], None]
 
 
 class BalancerProcess:
-    """``refused``: listener ARN → port and reason, of the state that was applied last.
+    """The engine's handle on the balancer process.
 
-    ``handlers``: message kind → who takes it, in the thread that reads. ``lost`` is called when the
-    process ends by itself.
+    ``handlers``: the callback for each kind of message. They run in the reader thread.
+    ``on_exit``: called with an error message if the process exits unexpectedly.
+    ``refused``: the port and error, by ARN, of each listener that the last state failed to open.
     """
 
     def __init__(
@@ -32,15 +33,15 @@ class BalancerProcess:
     ) -> None:
         self.refused: dict[str, tuple[int, str]] = {}
         self.log = world.directory / "balancer.log"
-        self._lost = lost
+        self._on_exit = lost
         self._handlers = dict(handlers) | {"ready": self._on_ready, "applied": self._on_applied}
-        self._applied_to = handlers["applied"]
+        self._applied_handler = handlers["applied"]
         self._changed = threading.Condition()
         self._ready = False
-        self._ending = False
+        self._stopping = False
         self._sent: Desired | None = None
         self._version = 0
-        self._applied = 0
+        self._applied_version = 0
         self._pending: dict[int, Desired] = {}
         self._child = world.processes.python(
             "awsstage.elb.balancer",
@@ -52,12 +53,14 @@ class BalancerProcess:
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
         )
-        self._reading = threading.Thread(target=self._read, name="balancer-reports", daemon=True)
-        self._reading.start()
+        self._reader_thread = threading.Thread(
+            target=self._read_messages, name="balancer-reports", daemon=True
+        )
+        self._reader_thread.start()
 
     @property
     def pid(self) -> int:
-        """Of the process."""
+        """The balancer's process ID."""
         return self._child.pid
 
     @property
@@ -66,35 +69,35 @@ class BalancerProcess:
         return self._sent
 
     def wait_until_ready(self) -> None:
-        """Raises ``RuntimeError`` when it does not come up within a minute."""
-        self._wait(lambda: self._ready or self._child.poll() is not None, _START)
+        """Wait for the process to start. Raises ``RuntimeError`` if it exits or takes a minute."""
+        self._wait_until(lambda: self._ready or self._child.poll() is not None, _START_SECONDS)
         if not self._ready:
             raise RuntimeError(f"the load balancer failed to start; see {self.log}")
 
     def send(self, desired: Desired) -> int:
-        """Send the state if it is another than before. Returns its version."""
+        """Send the state if it has changed, and return its version number for :meth:`wait_for`."""
         with self._changed:
-            if desired != self._sent and not self._ending:
+            if desired != self._sent and not self._stopping:
                 self._version += 1
-                order = {"version": self._version, "desired": dataclasses.asdict(desired)}
+                message = {"version": self._version, "desired": dataclasses.asdict(desired)}
                 assert self._child.stdin is not None
-                self._child.stdin.write(json.dumps(order, separators=(",", ":")).encode() + b"\n")
+                self._child.stdin.write(json.dumps(message, separators=(",", ":")).encode() + b"\n")
                 self._child.stdin.flush()
                 self._sent = self._pending[self._version] = desired
             return self._version
 
     def wait_for(self, version: int) -> None:
-        """Until that state is in force. Raises ``RuntimeError`` after ten seconds."""
-        if not self._wait(lambda: self._applied >= version):
+        """Wait until this version is applied. Raises ``RuntimeError`` after ten seconds."""
+        if not self._wait_until(lambda: self._applied_version >= version):
             raise RuntimeError(
-                f"the load balancer has not applied state {version} within {_TIMEOUT:g} s;"
+                f"the load balancer has not applied state {version} within {_APPLY_SECONDS:g} s;"
                 f" see {self.log}"
             )
 
     def stop(self) -> None:
-        """End the process; its ports are free afterwards."""
+        """Stop the process by closing its input, or kill it if necessary. This frees its ports."""
         with self._changed:
-            self._ending = True
+            self._stopping = True
             assert self._child.stdin is not None
             self._child.stdin.close()
         try:
@@ -102,18 +105,21 @@ class BalancerProcess:
         except subprocess.TimeoutExpired:
             self._child.kill()
             self._child.wait()
-        self._reading.join(3)
+        self._reader_thread.join(3)
         assert self._child.stdout is not None
         self._child.stdout.close()
 
-    def _read(self) -> None:
+    def _read_messages(self) -> None:
+        """Dispatch the process's messages until it exits, and report an unexpected exit."""
         assert self._child.stdout is not None
         for line in self._child.stdout:
             message = json.loads(line)
             self._handlers[message["kind"]](message)
-        if not self._ending:
+        if not self._stopping:
             code = self._child.wait()
-            self._lost(f"the load balancer exited unexpectedly with status {code}; see {self.log}")
+            self._on_exit(
+                f"the load balancer exited unexpectedly with status {code}; see {self.log}"
+            )
 
     def _on_ready(self, _: dict[str, Any]) -> None:
         with self._changed:
@@ -121,14 +127,19 @@ class BalancerProcess:
             self._changed.notify_all()
 
     def _on_applied(self, message: dict[str, Any]) -> None:
-        refused = {one["listener"]: (one["port"], one["error"]) for one in message["refused"]}
+        """Record that a state has taken effect, wake the waiting threads, and notify the engine."""
+        refused = {
+            failure["listener"]: (failure["port"], failure["error"])
+            for failure in message["refused"]
+        }
         with self._changed:
             desired = self._pending.pop(message["version"])
             self.refused = refused
-            self._applied = message["version"]
+            self._applied_version = message["version"]
             self._changed.notify_all()
-        self._applied_to({"desired": desired, "refused": refused})
+        self._applied_handler({"desired": desired, "refused": refused})
 
-    def _wait(self, holds: Callable[[], bool], seconds: float = _TIMEOUT) -> bool:
+    def _wait_until(self, holds: Callable[[], bool], seconds: float = _APPLY_SECONDS) -> bool:
+        """Return whether the condition became true before the timeout."""
         with self._changed:
             return wait_on(self._changed, holds, seconds)

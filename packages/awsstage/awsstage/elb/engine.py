@@ -1,8 +1,7 @@
-"""The load balancer's engine: a process follows moto's ELBv2 records, and the records tell what
-the process sees.
+"""Keeps the balancer process in sync with moto's ELBv2 records, and publishes its reports.
 
-AWS takes a moment to apply a change, and so does this: the records are compared every 25 ms.
-Creating a listener alone waits, because a port that is taken must fail there and nowhere else.
+As on AWS, a change takes a moment to apply: the records are polled every 25 ms. Only CreateListener
+waits for the process, so that the call can fail if the port is in use.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ from awsstage.elb.balancer_process import BalancerProcess
 from awsstage.elb.balancer_state import Reader
 from awsstage.elb.metrics import put_balancer_metrics
 
-_EVERY = 0.025
+_SYNC_SECONDS = 0.025
 
 
 class _NotPermitted(Refused):
@@ -31,25 +30,26 @@ class _NotPermitted(Refused):
 
 
 class BalancerEngine:
-    """One load balancer process for all of moto's load balancers, on ``world.block.balancer``."""
+    """Runs one process for all of moto's load balancers, at the address
+    ``world.block.balancer``."""
 
     def __init__(self, world: World) -> None:
         self.world = world
         self.health = TargetHealth()
         self.delays = Delays()
         self._process: BalancerProcess | None = None
-        self._following: threading.Thread | None = None
+        self._sync_thread: threading.Thread | None = None
         self._stopping = threading.Event()
-        self._told: set[str] = set()
-        self._traffic = Traffic(world)
+        self._reported_errors: set[str] = set()
+        self._traffic_log = Traffic(world)
 
     @property
     def pid(self) -> int | None:
-        """The balancer process."""
+        """The balancer's process ID, or ``None`` before it has started."""
         return self._process.pid if self._process else None
 
     def install(self) -> None:
-        """Patch moto: names, registrations, target health, and listeners that must be opened."""
+        """Connect moto's load balancer, listener and target operations to this engine."""
         from moto.elbv2.models import ELBv2Backend, FakeTargetGroup
 
         wrap(
@@ -73,41 +73,44 @@ class BalancerEngine:
         )
         wrap(ELBv2Backend, "create_target_group", "self name kwargs", self._create_target_group)
         wrap(ELBv2Backend, "delete_load_balancer", "self arn", self._delete_load_balancer)
-        wrap(FakeTargetGroup, "register", "self targets", self._register)
-        wrap(FakeTargetGroup, "deregister", "self targets", self._deregister)
+        wrap(FakeTargetGroup, "register", "self targets", self._register_targets)
+        wrap(FakeTargetGroup, "deregister", "self targets", self._deregister_targets)
 
     def start(self) -> None:
-        """Start the process. Raises ``RuntimeError`` when it does not come up."""
+        """Start the process and the thread that syncs it. Raises ``RuntimeError`` on failure."""
         handlers = {
             "applied": self._on_applied,
             "health": self._on_health,
             "metrics": self._on_metrics,
         }
-        self._process = BalancerProcess(self.world, handlers, self._on_lost)
+        self._process = BalancerProcess(self.world, handlers, self._on_process_exit)
         self._process.wait_until_ready()
-        self._following = threading.Thread(target=self._follow, name="balancer-state", daemon=True)
-        self._following.start()
+        self._sync_thread = threading.Thread(
+            target=self._follow, name="balancer-state", daemon=True
+        )
+        self._sync_thread.start()
 
     def stop(self) -> None:
-        """End the process; its ports are free afterwards."""
+        """Stop syncing and stop the process, which frees its ports."""
         self._stopping.set()
-        if self._following is not None:
-            self._following.join(3)
+        if self._sync_thread is not None:
+            self._sync_thread.join(3)
         if self._process is not None:
             self._process.stop()
 
     def settle(self) -> None:
-        """Wait until all that moto's records say now is in force, but for ``delays``.
+        """Wait until the process has applied moto's records, except rules that ``delays`` defers.
 
-        Raises ``RuntimeError`` when the process does not say so within ten seconds.
+        Raises ``RuntimeError`` if that takes more than ten seconds.
         """
         if self._process is not None:
-            self._process.wait_for(self._send(self._process))
+            self._process.wait_for(self._send_state(self._process))
 
-    # What moto's methods do now. ``original`` is bound to the record that was called.
+    # Wrappers for moto's methods. Each gets the bound original method, and then moto's ``self``.
 
-    def _create_load_balancer(self, original: Any, _: Any, *values: Any, **named: Any) -> Any:
-        balancer = original(*values, **named)
+    def _create_load_balancer(self, original: Any, _: Any, *args: Any, **kwargs: Any) -> Any:
+        """Create a load balancer whose DNS name is the address of the balancer process."""
+        balancer = original(*args, **kwargs)
         balancer.dns_name = self.world.block.balancer
         return balancer
 
@@ -119,74 +122,86 @@ class BalancerEngine:
             )
         original(arn)
 
-    def _create_target_group(self, original: Any, _: Any, name: str, **named: Any) -> Any:
-        if (version := named.get("protocol_version")) not in (None, "HTTP1"):
+    def _create_target_group(self, original: Any, _: Any, name: str, **kwargs: Any) -> Any:
+        if (version := kwargs.get("protocol_version")) not in (None, "HTTP1"):
             raise NotStaged(
                 f"target group {name} has ProtocolVersion {version}, but the simulated load "
                 "balancer supports only HTTP/1.1 targets; use HTTP1"
             )
-        return original(name, **named)
+        return original(name, **kwargs)
 
-    def _create_listener(self, original: Any, backend: Any, *values: Any, **named: Any) -> Any:
+    def _create_listener(self, original: Any, backend: Any, *args: Any, **kwargs: Any) -> Any:
+        """Create a listener and wait for its port to open. If it can't, undo the creation."""
         from moto.elbv2.exceptions import ResourceInUseError
 
-        listener = original(*values, **named)
+        listener = original(*args, **kwargs)
         self.settle()
         if self._process is not None and listener.arn in self._process.refused:
             port, error = self._process.refused[listener.arn]
             backend.delete_listener(listener.arn)
-            raise ResourceInUseError(_busy(self.world.block.balancer, port, error))
+            raise ResourceInUseError(_describe_port_error(self.world.block.balancer, port, error))
         return listener
 
-    def _register(self, original: Any, group: Any, targets: list[dict[str, Any]]) -> None:
+    def _register_targets(self, original: Any, group: Any, targets: list[dict[str, Any]]) -> None:
+        """Register targets in moto, and start tracking the health of the new ones."""
         with self.health.lock:
-            fresh = [target for target in targets if target["Id"] not in group.targets]
+            new_targets = [target for target in targets if target["Id"] not in group.targets]
             original(targets)
-            for target in fresh:
+            for target in new_targets:
                 port = int(target.get("Port") or group.port)
                 self.health.register(group.arn, target["Id"], port)
 
-    def _deregister(self, original: Any, group: Any, targets: list[dict[str, Any]]) -> None:
-        """AWS: "if the specified target does not exist, the action returns successfully"."""
+    def _deregister_targets(self, original: Any, group: Any, targets: list[dict[str, Any]]) -> None:
+        """Deregister targets, and ignore unknown ones. AWS documents that "if the specified target
+        does not exist, the action returns successfully"."""
         with self.health.lock:
-            known = [target for target in targets if target["Id"] in group.targets]
-            original(known)
-            for target in known:
-                self.health.deregister(group.arn, target["Id"], self._uses(group.arn))
+            registered = [target for target in targets if target["Id"] in group.targets]
+            original(registered)
+            for target in registered:
+                self.health.deregister(group.arn, target["Id"], self._is_group_used(group.arn))
 
     def _describe_target_health(
         self, _: Any, backend: Any, target_group_arn: str, targets: list[dict[str, Any]]
     ) -> list[Any]:
+        """Return the health of these targets, or by default of all registered and draining ones."""
         from moto.elbv2.exceptions import TargetGroupNotFoundError
         from moto.elbv2.models import FakeHealthStatus
 
         group = backend.target_groups.get(target_group_arn)
         if group is None:
             raise TargetGroupNotFoundError
-        present = {one["Id"]: int(one["Port"]) for one in list(group.targets.values())}
-        present |= {id: port for id, port in self.health.draining(group.arn) if id not in present}
-        answer = []
-        for id in [target["Id"] for target in targets] or list(present):
-            state, reason, description = self.health.of(group.arn, id)
-            port: Any = present.get(id) or int(group.port)
-            check = str(group.health_check_port)
-            check = str(port) if check == "traffic-port" else check
-            answer.append(
-                FakeHealthStatus(id, port, check, state, reason or None, description or None)
+        ports = {target["Id"]: int(target["Port"]) for target in list(group.targets.values())}
+        ports |= {
+            address: port
+            for address, port in self.health.draining(group.arn)
+            if address not in ports
+        }
+        statuses = []
+        for address in [target["Id"] for target in targets] or list(ports):
+            state, reason, description = self.health.of(group.arn, address)
+            port: Any = ports.get(address) or int(group.port)
+            check_port = str(group.health_check_port)
+            check_port = str(port) if check_port == "traffic-port" else check_port
+            statuses.append(
+                FakeHealthStatus(
+                    address, port, check_port, state, reason or None, description or None
+                )
             )
-        return answer
+        return statuses
 
-    # To the process.
+    # Messages to the balancer process.
 
     def _follow(self) -> None:
         assert self._process is not None
-        while not self._stopping.wait(_EVERY):
+        while not self._stopping.wait(_SYNC_SECONDS):
             try:
-                self._send(self._process)
+                self._send_state(self._process)
             except BrokenPipeError:
-                return  # the thread that reads says so
+                return  # the reader thread reports that the process has exited
 
-    def _send(self, process: BalancerProcess) -> int:
+    def _send_state(self, process: BalancerProcess) -> int:
+        """Send moto's current state, report unsupported settings, and return the state's
+        version."""
         from moto.elbv2.models import elbv2_backends
 
         with self.health.lock:
@@ -194,116 +209,138 @@ class BalancerEngine:
             desired = self.delays.in_force(reader.read(), time.monotonic(), self.world.speed)
             version = process.send(desired)
             self.health.mark_sent()
-        for trouble in reader.troubles:
-            self._complain(trouble)
+        for problem in reader.troubles:
+            self._report_error_once(problem)
         return version
 
-    # From the process.
+    # Messages from the balancer process.
 
     def _on_applied(self, message: dict[str, Any]) -> None:
+        """Log the ports that couldn't be opened, and the weights that have taken effect."""
         for port, error in message["refused"].values():
-            self._complain(_busy(self.world.block.balancer, port, error))
-        self._traffic.applied(message["desired"], message["refused"])
+            self._report_error_once(_describe_port_error(self.world.block.balancer, port, error))
+        self._traffic_log.applied(message["desired"], message["refused"])
 
     def _on_health(self, message: dict[str, Any]) -> None:
+        """Store and log a target's new health, unless the report is outdated."""
         if self.health.report(message):
-            self._traffic.health(message)
+            self._traffic_log.health(message)
 
     def _on_metrics(self, message: dict[str, Any]) -> None:
         if self._process is not None and self._process.sent is not None:
             put_balancer_metrics(self.world, self._process.sent, message)
 
-    def _on_lost(self, text: str) -> None:
+    def _on_process_exit(self, text: str) -> None:
         self.health.lose()
-        self._complain(text)
+        self._report_error_once(text)
 
-    def _uses(self, group: str) -> bool:
+    def _is_group_used(self, group: str) -> bool:
+        """Whether a listener forwards to the target group, in the state that was sent last."""
         sent = self._process.sent if self._process else None
-        return sent is not None and any(one.used for one in sent.groups if one.arn == group)
+        return sent is not None and any(spec.used for spec in sent.groups if spec.arn == group)
 
-    def _complain(self, text: str) -> None:
-        if text not in self._told:
-            self._told.add(text)
+    def _report_error_once(self, text: str) -> None:
+        if text not in self._reported_errors:
+            self._reported_errors.add(text)
             self.world.events.say("error", text)
 
 
-def _busy(address: str, port: int, error: str) -> str:
+def _describe_port_error(address: str, port: int, error: str) -> str:
     return (
         f"the load balancer cannot listen on {address}:{port}: {error}. Stop the process that is "
         f"using the port (see `ss -ltnp 'sport = :{port}'`), or choose another port."
     )
 
 
-# A real listener follows a change of its rules some time after the API shows it. AWS documents no
-# bound.
+# On AWS, a listener's new rules take effect some time after the API shows them. AWS documents no
+# upper bound for that delay.
 
 
 class Delays:
-    """``seconds``: port of a listener → AWS's seconds by which it lags; others follow at once."""
+    """Delays changes to listeners' rules.
+
+    ``seconds``: the delay in simulated seconds, by listener port. Other listeners have no delay.
+    """
 
     def __init__(self) -> None:
         self.seconds: dict[int, float] = {}
-        self._seen: dict[str, deque[tuple[float, tuple[Rule, ...]]]] = {}
+        self._rule_history: dict[str, deque[tuple[float, tuple[Rule, ...]]]] = {}
 
     def in_force(self, desired: Desired, now: float, speed: float) -> Desired:
-        """``desired`` with the rules that each listener follows by ``now``, in real seconds."""
+        """Return ``desired`` with the rules that are in effect at the monotonic time ``now``."""
         groups = {group.arn for group in desired.groups}
-        listeners = (self._lagging(one, groups, now, speed) for one in desired.listeners)
+        listeners = (
+            self._delay_rules(listener, groups, now, speed) for listener in desired.listeners
+        )
         return replace(desired, listeners=tuple(listeners))
 
-    def _lagging(self, listener: Listener, groups: set[str], now: float, speed: float) -> Listener:
-        seen = self._seen.setdefault(listener.arn, deque())
-        if not seen or seen[-1][1] != listener.rules:
-            seen.append((now, listener.rules))
-        while len(seen) > 1 and seen[1][0] + self.seconds.get(listener.port, 0) / speed <= now:
-            seen.popleft()
-        rules = seen[0][1]
-        deleted = {share.group for rule in rules for share in rule.action.shares} - groups
-        return listener if deleted else replace(listener, rules=rules)
+    def _delay_rules(
+        self, listener: Listener, groups: set[str], now: float, speed: float
+    ) -> Listener:
+        """Record the listener's rules, and return it with the newest rules whose delay is over.
+
+        The delay is skipped if those rules forward to a target group that is no longer in
+        ``groups``.
+        """
+        history = self._rule_history.setdefault(listener.arn, deque())
+        if not history or history[-1][1] != listener.rules:
+            history.append((now, listener.rules))
+        while (
+            len(history) > 1 and history[1][0] + self.seconds.get(listener.port, 0) / speed <= now
+        ):
+            history.popleft()
+        rules = history[0][1]
+        deleted_groups = {share.group for rule in rules for share in rule.action.shares} - groups
+        return listener if deleted_groups else replace(listener, rules=rules)
 
 
-# The load balancer's part of the story: where the traffic goes, and which targets are well.
+# The load balancer's entries in the simulator's event log.
 
 
 class Traffic:
-    """Speaks when something is in force, not when it was asked for."""
+    """Logs changes to weights and target health when they take effect, not when they're
+    requested."""
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._shown: dict[str, dict[str, int]] = {}
+        self._logged_weights: dict[str, dict[str, int]] = {}
         self._names: dict[str, str] = {}
 
     def applied(self, desired: Desired, refused: Collection[str]) -> None:
-        """Say each listener's weights where they are others than before."""
+        """Log each listener whose weights have changed, except those that couldn't be opened."""
         self._names = {group.arn: group.name for group in desired.groups}
         for listener in desired.listeners:
-            shares = self._percent(listener)
-            if listener.arn not in refused and shares != self._shown.get(listener.arn):
-                self._shown[listener.arn] = shares
-                said = ", ".join(f"{name} {share} %" for name, share in shares.items())
-                text = f"port {listener.port}: {said or 'no target group'}"
+            shares = self._compute_percentages(listener)
+            if listener.arn not in refused and shares != self._logged_weights.get(listener.arn):
+                self._logged_weights[listener.arn] = shares
+                summary = ", ".join(f"{name} {share} %" for name, share in shares.items())
+                text = f"port {listener.port}: {summary or 'no target group'}"
                 self._world.events.say("traffic", text, port=listener.port, **shares)
 
     def health(self, message: Mapping[str, Any]) -> None:
-        """Say a target's new health."""
+        """Log a ``health`` message from the balancer process."""
         group = self._names.get(message["group"], message["group"])
-        where = f"{group} {message['id']}:{message['port']}"
-        why = f" ({message['description']})" if message["description"] else ""
+        target = f"{group} {message['id']}:{message['port']}"
+        detail = f" ({message['description']})" if message["description"] else ""
         self._world.events.say(
             "target",
-            f"{where} is {message['state']}{why}",
+            f"{target} is {message['state']}{detail}",
             group=group,
             target=message["id"],
             state=message["state"],
             reason=message["reason"],
         )
 
-    def _percent(self, listener: Listener) -> dict[str, int]:
-        """Colour or group name → per cent, of the default rule."""
+    def _compute_percentages(self, listener: Listener) -> dict[str, int]:
+        """Return each target group's percentage of the default rule's traffic.
+
+        The keys are ``blue`` and ``green`` where that is unambiguous, and otherwise the groups'
+        names.
+        """
         shares = listener.rules[-1].action.shares
         total = sum(share.weight for share in shares)
         names = [self._names.get(share.group, share.group) for share in shares]
-        labels = [_colour(name) for name in names]
+        labels = [_shorten_group_name(name) for name in names]
         if len(set(labels)) < len(labels):
             labels = names
         return {
@@ -312,14 +349,15 @@ class Traffic:
         }
 
 
-def _colour(name: str) -> str:
+def _shorten_group_name(name: str) -> str:
+    """Return ``blue`` or ``green`` if the name contains that word, or else the whole name."""
     return next((colour for colour in ("blue", "green") if colour in name.lower()), name)
 
 
-# What DescribeTargetHealth says, from what the balancer process reports.
+# The data for DescribeTargetHealth, which comes from the balancer process's reports.
 #
-# Registration counts: an address that is registered again after it was taken out starts over, and
-# late reports about its earlier life are not believed.
+# An address's registrations are numbered. If it's deregistered and registered again, its health
+# starts over, and late reports about the earlier registration are ignored.
 
 
 REGISTERING = (
@@ -331,7 +369,10 @@ LOST = ("unhealthy", "Elb.InternalError", "Health checks failed due to an intern
 
 
 @dataclass(slots=True)
-class _Record:
+class _Registration:
+    """A target's latest registration. ``sent``: whether the balancer process has been told of
+    it."""
+
     port: int
     number: int
     registered: bool = True
@@ -340,38 +381,48 @@ class _Record:
 
 
 class TargetHealth:
-    """``lock`` is held while the desired state is read and marked as sent, so that a target that
-    is deregistered meanwhile is known to be either in it or not."""
+    """Stores each target's health, by target group ARN and target ID.
+
+    Hold ``lock`` while reading the desired state and marking it as sent, so that a concurrent
+    deregistration knows whether the balancer process has been sent the target.
+    """
 
     def __init__(self) -> None:
         self.lock = threading.RLock()
-        self._records: dict[tuple[str, str], _Record] = {}
+        self._records: dict[tuple[str, str], _Registration] = {}
 
     def register(self, group: str, target: str, port: int) -> None:
-        """A target that was not registered is now."""
+        """Start a new registration of a target, with the next registration number."""
         with self.lock:
-            before = self._records.get((group, target))
-            self._records[group, target] = _Record(port, before.number + 1 if before else 1)
+            previous = self._records.get((group, target))
+            self._records[group, target] = _Registration(
+                port, previous.number + 1 if previous else 1
+            )
 
     def deregister(self, group: str, target: str, used: bool) -> None:
-        """It drains, unless the balancer never heard of it or no listener uses the group."""
+        """Mark a target as draining. It's removed immediately if it was never sent to the balancer
+        process, or if no listener uses the group."""
         with self.lock:
             if (record := self._records.get((group, target))) is not None:
                 record.registered = False
                 record.health = DRAINING if record.sent and used else GONE
 
     def number(self, group: str, target: str) -> int:
-        """Which registration of the target is the present one."""
+        """Return the number of the target's latest registration, or 0 if it has none."""
         record = self._records.get((group, target))
         return record.number if record else 0
 
     def mark_sent(self) -> None:
-        """The balancer is being told of all that are registered now."""
+        """Record that all currently registered targets have been sent to the balancer process."""
         for record in self._records.values():
             record.sent = record.sent or record.registered
 
     def report(self, message: Mapping[str, Any]) -> bool:
-        """Take a ``health`` message; ``False`` when it is about an earlier life."""
+        """Store the health from a ``health`` message, or return ``False`` if it's outdated.
+
+        A message is outdated if it's about an earlier registration, or would revive a deregistered
+        target.
+        """
         with self.lock:
             record = self._records.get((message["group"], message["id"]))
             health = (message["state"], message["reason"], message["description"])
@@ -383,21 +434,22 @@ class TargetHealth:
             return True
 
     def lose(self) -> None:
-        """The balancer is no more."""
+        """Mark registered targets as unhealthy and end all draining, after the process has died."""
         with self.lock:
             for record in self._records.values():
                 record.health = LOST if record.registered else GONE
 
     def of(self, group: str, target: str) -> tuple[str, str, str]:
-        """State, reason and description; ``GONE`` for an address that is not there."""
+        """Return a target's state, reason and description, or ``NOT_REGISTERED`` if it's
+        unknown."""
         record = self._records.get((group, target))
         return record.health if record else GONE
 
     def draining(self, group: str) -> list[tuple[str, int]]:
-        """Addresses and ports that were taken out and still drain: AWS lists them too."""
+        """Return the address and port of each draining target. AWS still lists those targets."""
         with self.lock:
             return [
                 (target, record.port)
-                for (of, target), record in self._records.items()
-                if of == group and not record.registered and record.health == DRAINING
+                for (group_arn, target), record in self._records.items()
+                if group_arn == group and not record.registered and record.health == DRAINING
             ]

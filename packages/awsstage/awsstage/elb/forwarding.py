@@ -1,7 +1,8 @@
-"""Where a listener, or one of its rules, forwards to: read and changed through the load balancer's
-API alone, so that who shifts traffic finds what is so.
+"""Reads and sets the target group weights of a listener or rule.
 
-``route``: the ARN of a listener, which stands for its default action, or of a rule.
+This module uses only the ELB API, so code that shifts traffic always sees the current
+configuration. A ``route`` is the ARN of a rule, or of a listener, which stands for its default
+action.
 """
 
 from __future__ import annotations
@@ -13,26 +14,30 @@ from awsstage.core.world import World
 
 
 class ForwardsNothing(Exception):
-    """The route has no action that forwards."""
+    """The route has no forward action."""
 
 
 def weights(world: World, route: str) -> dict[str, int]:
-    """Target group ARN → weight. Raises :class:`ForwardsNothing`."""
-    action = _forward(world, route)
-    config = action.get("ForwardConfig", {}).get("TargetGroups")
-    if config:
-        return {group["TargetGroupArn"]: int(group.get("Weight", 1)) for group in config}
+    """Return the route's weights by target group ARN. Raises :class:`ForwardsNothing`."""
+    action = _fetch_forward_action(world, route)
+    groups = action.get("ForwardConfig", {}).get("TargetGroups")
+    if groups:
+        return {group["TargetGroupArn"]: int(group.get("Weight", 1)) for group in groups}
     return {action["TargetGroupArn"]: 1}
 
 
 def send(world: World, route: str, shares: Mapping[str, int]) -> None:
-    """Weight the route anew; its stickiness stays. Raises :class:`ForwardsNothing`."""
+    """Replace the route's weights, and keep its stickiness. Raises :class:`ForwardsNothing`."""
     config: dict[str, Any] = {
         "TargetGroups": [
             {"TargetGroupArn": group, "Weight": weight} for group, weight in shares.items()
         ]
     }
-    sticky = _forward(world, route).get("ForwardConfig", {}).get("TargetGroupStickinessConfig")
+    sticky = (
+        _fetch_forward_action(world, route)
+        .get("ForwardConfig", {})
+        .get("TargetGroupStickinessConfig")
+    )
     if sticky is not None:
         config["TargetGroupStickinessConfig"] = sticky
     actions = [{"Type": "forward", "ForwardConfig": config}]
@@ -43,12 +48,12 @@ def send(world: World, route: str, shares: Mapping[str, int]) -> None:
         elb.modify_rule(RuleArn=route, Actions=actions)
 
 
-def _forward(world: World, route: str) -> dict[str, Any]:
+def _fetch_forward_action(world: World, route: str) -> dict[str, Any]:
     if _is_rule(route):
-        actions = _rule(world, route)["Actions"]
+        actions = _fetch_rule(world, route)["Actions"]
     else:
-        described = world.client("elbv2").describe_listeners(ListenerArns=[route])
-        actions = described["Listeners"][0]["DefaultActions"]
+        response = world.client("elbv2").describe_listeners(ListenerArns=[route])
+        actions = response["Listeners"][0]["DefaultActions"]
     for action in actions:
         if action["Type"] == "forward":
             return dict(action)
@@ -56,10 +61,10 @@ def _forward(world: World, route: str) -> dict[str, Any]:
 
 
 def _listener(world: World, route: str) -> str:
-    """The listener whose default action the route is; empty for a rule of its own."""
+    """Return the listener's ARN if the route is a listener or its default rule, or else ``""``."""
     if not _is_rule(route):
         return route
-    if not _rule(world, route)["IsDefault"]:
+    if not _fetch_rule(world, route)["IsDefault"]:
         return ""
     return route.rpartition("/")[0].replace(":listener-rule/", ":listener/")
 
@@ -68,5 +73,5 @@ def _is_rule(route: str) -> bool:
     return ":listener-rule/" in route
 
 
-def _rule(world: World, route: str) -> dict[str, Any]:
+def _fetch_rule(world: World, route: str) -> dict[str, Any]:
     return dict(world.client("elbv2").describe_rules(RuleArns=[route])["Rules"][0])

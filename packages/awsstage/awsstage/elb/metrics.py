@@ -1,7 +1,7 @@
-"""The load balancer's metrics in CloudWatch.
+"""Publishes the balancer process's counters (``balancer/counters.py``) as CloudWatch metrics.
 
-Names, dimensions and when a metric is reported at all: "CloudWatch metrics for your Application
-Load Balancer" (AWS). One process is one load balancer node, in the first of its zones.
+The names, dimensions and reporting criteria follow AWS's "CloudWatch metrics for your Application
+Load Balancer". The process acts as a single node in the load balancer's first Availability Zone.
 """
 
 from __future__ import annotations
@@ -20,82 +20,94 @@ Datum = tuple[str, dict[str, float], str]
 
 
 def put_balancer_metrics(world: World, desired: Desired, message: Mapping[str, Any]) -> None:
-    """Put what the balancer process counted in one period into moto's CloudWatch."""
+    """Publish one period's counters, timestamped at the middle of the period.
+
+    ``message["bucket"]`` numbers the period since 1970. ``message["late"]`` is the process's event
+    loop lag, which is published too, because it shows whether the machine is overloaded.
+    """
     from moto.cloudwatch.models import cloudwatch_backends
 
-    at = datetime.fromtimestamp((message["bucket"] + 0.5) * period(world), UTC)
-    zones = _zones()
+    timestamp = datetime.fromtimestamp((message["bucket"] + 0.5) * period(world), UTC)
+    zones = _get_zones()
     data: list[dict[str, Any]] = []
     groups = {group.arn: group for group in desired.groups if group.used}
-    for arn, counted in message["groups"].items():
+    for arn, counters in message["groups"].items():
         if arn in groups:
             balancer = groups[arn].balancer
-            own = {"TargetGroup": arn.rpartition(":")[2], "LoadBalancer": balancer}
-            for metric in _group_data(counted):
-                data += _entries(metric, own, zones.get(balancer), at)
-    for name, counted in message["balancers"].items():
-        for metric in _balancer_data(counted):
-            data += _entries(metric, {"LoadBalancer": name}, zones.get(name), at)
+            dimensions = {"TargetGroup": arn.rpartition(":")[2], "LoadBalancer": balancer}
+            for metric in _list_group_metrics(counters):
+                data += _build_metric_data(metric, dimensions, zones.get(balancer), timestamp)
+    for name, counters in message["balancers"].items():
+        for metric in _list_balancer_metrics(counters):
+            data += _build_metric_data(metric, {"LoadBalancer": name}, zones.get(name), timestamp)
     backend = cloudwatch_backends[ACCOUNT][REGION]
     if data:
         backend.put_metric_data(NAMESPACE, data)
     if message["late"]["count"]:
         namespace, name = LATENESS
-        late = _entries((name, message["late"], "Seconds"), {}, None, at)
-        backend.put_metric_data(namespace, late)
+        lag_entries = _build_metric_data((name, message["late"], "Seconds"), {}, None, timestamp)
+        backend.put_metric_data(namespace, lag_entries)
 
 
-def _group_data(counted: Mapping[str, Any]) -> list[Datum]:
-    data = [("RequestCount", _one(counted["requests"]), "Count")]
-    if counted["time"]["count"]:
-        data.append(("TargetResponseTime", counted["time"], "Seconds"))
+def _list_group_metrics(counters: Mapping[str, Any]) -> list[Datum]:
+    """Convert a target group's counters to metrics, leaving out those with nothing to report."""
+    data = [("RequestCount", _single_sample(counters["requests"]), "Count")]
+    if counters["time"]["count"]:
+        data.append(("TargetResponseTime", counters["time"], "Seconds"))
     data += [
-        (f"HTTPCode_Target_{first}XX_Count", _one(number), "Count")
-        for first, number in counted["codes"].items()
-        if first in "2345"
+        (f"HTTPCode_Target_{status_class}XX_Count", _single_sample(count), "Count")
+        for status_class, count in counters["codes"].items()
+        if status_class in "2345"
     ]
-    if counted["refused"]:
-        data.append(("TargetConnectionErrorCount", _one(counted["refused"]), "Count"))
+    if counters["refused"]:
+        data.append(("TargetConnectionErrorCount", _single_sample(counters["refused"]), "Count"))
     for name, key in (("HealthyHostCount", "healthy"), ("UnHealthyHostCount", "unhealthy")):
-        if counted[key]["count"]:
-            data.append((name, counted[key], "Count"))
-    if healthy := counted["healthy"]["sum"]:
-        targets = healthy / counted["healthy"]["count"]
-        data.append(("RequestCountPerTarget", _one(counted["requests"] / targets), "Count"))
-    return [datum for datum in data if datum[0] != "RequestCount" or counted["requests"]]
+        if counters[key]["count"]:
+            data.append((name, counters[key], "Count"))
+    if healthy := counters["healthy"]["sum"]:
+        targets = healthy / counters["healthy"]["count"]
+        data.append(
+            ("RequestCountPerTarget", _single_sample(counters["requests"] / targets), "Count")
+        )
+    return [datum for datum in data if datum[0] != "RequestCount" or counters["requests"]]
 
 
-def _balancer_data(counted: Mapping[str, Any]) -> list[Datum]:
+def _list_balancer_metrics(counters: Mapping[str, Any]) -> list[Datum]:
+    """Return the metrics for a load balancer's requests, and for errors that it generated
+    itself."""
     data = []
-    if counted["requests"]:
-        data.append(("RequestCount", _one(counted["requests"]), "Count"))
+    if counters["requests"]:
+        data.append(("RequestCount", _single_sample(counters["requests"]), "Count"))
     by_class: dict[str, int] = {}
-    for status, number in counted["own"].items():
-        by_class[status[0]] = by_class.get(status[0], 0) + number
+    for status, count in counters["own"].items():
+        by_class[status[0]] = by_class.get(status[0], 0) + count
         if status in ("500", "502", "503", "504"):
-            data.append((f"HTTPCode_ELB_{status}_Count", _one(number), "Count"))
+            data.append((f"HTTPCode_ELB_{status}_Count", _single_sample(count), "Count"))
     data += [
-        (f"HTTPCode_ELB_{first}XX_Count", _one(number), "Count")
-        for first, number in by_class.items()
+        (f"HTTPCode_ELB_{status_class}XX_Count", _single_sample(count), "Count")
+        for status_class, count in by_class.items()
     ]
     return data
 
 
-def _one(number: float) -> dict[str, float]:
-    return {"sum": number, "count": 1, "minimum": number, "maximum": number}
+def _single_sample(value: float) -> dict[str, float]:
+    """Return a statistic set that contains only this value."""
+    return {"sum": value, "count": 1, "minimum": value, "maximum": value}
 
 
-def _entries(
-    metric: Datum, own: Mapping[str, str], zone: str | None, at: datetime
+def _build_metric_data(
+    metric: Datum, dimensions: Mapping[str, str], zone: str | None, timestamp: datetime
 ) -> list[dict[str, Any]]:
-    """The metric with its dimensions, and once more by zone."""
+    """Return a metric's PutMetricData entry, and a second, per-zone entry if there's a ``zone``."""
     name, statistic, unit = metric
-    sets = [own] if zone is None else [own, {**own, "AvailabilityZone": zone}]
+    variants = (
+        [dimensions] if zone is None else [dimensions, {**dimensions, "AvailabilityZone": zone}]
+    )
     return [
         {
             "MetricName": name,
-            "Dimensions": [{"Name": key, "Value": text} for key, text in sorted(one.items())],
-            "Timestamp": at.replace(tzinfo=None),  # as moto keeps them: UTC, without saying so
+            "Dimensions": [{"Name": key, "Value": text} for key, text in sorted(variant.items())],
+            "Timestamp": timestamp.replace(tzinfo=None),  # moto uses naive UTC times
             "Unit": unit,
             "StatisticValues": {
                 "SampleCount": statistic["count"],
@@ -104,11 +116,12 @@ def _entries(
                 "Maximum": statistic["maximum"],
             },
         }
-        for one in sets
+        for variant in variants
     ]
 
 
-def _zones() -> dict[str, str]:
+def _get_zones() -> dict[str, str]:
+    """Return each load balancer's first Availability Zone, by the load balancer's full name."""
     from moto.elbv2.models import elbv2_backends
 
     return {

@@ -13,8 +13,10 @@ from awsstage.elb.balancer.core import serve  # noqa: E402 # as above
 
 
 def main() -> None:
-    """Serve until standard input ends or SIGTERM comes. Ctrl-C is for the stage to handle:
-    it drains first and then ends this process."""
+    """Serve until standard input is closed or SIGTERM arrives.
+
+    Ctrl-C is ignored, because the parent process handles it: it drains first, then stops this one.
+    """
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--address", required=True)
     parser.add_argument("--speed", type=float, required=True)
@@ -22,7 +24,7 @@ def main() -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     gc.collect()
     gc.freeze()
-    gc.set_threshold(20_000, 20, 20)  # rare collections: each is a pause that requests would feel
+    gc.set_threshold(20_000, 20, 20)  # collect rarely, because each collection delays requests
     asyncio.run(serve(arguments.address, arguments.speed))
 
 

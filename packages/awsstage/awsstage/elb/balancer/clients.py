@@ -1,4 +1,8 @@
-"""A client's connection: requests one after the other, each decided on by itself."""
+"""Accepts clients' connections, and routes and proxies each HTTP request individually.
+
+A message's *head* is its start line and headers. Its ``framing`` finds the end of its body, and
+``framing.done`` means that the whole body has been read.
+"""
 
 from __future__ import annotations
 
@@ -23,8 +27,8 @@ from awsstage.elb.balancer.streams import Stream
 
 
 class Listener:
-    """A port. ``router`` is replaced whole when rules change: the next request meets the new one,
-    connections do not notice."""
+    """A listening port. When its rules change, ``router`` is replaced, which affects the next
+    request without disturbing open connections."""
 
     def __init__(self, spec: state.Listener, router: Router, counters: BalancerCounters) -> None:
         self.spec = spec
@@ -36,15 +40,16 @@ class Listener:
         self.server: asyncio.Server | None = None
 
     async def open(self, address: str) -> None:
-        """Begin to listen. Raises ``OSError``."""
+        """Start listening. Raises ``OSError`` if the port isn't available."""
         loop = asyncio.get_running_loop()
         self.server = await loop.create_server(self._accept, address, self.spec.port, backlog=512)
 
     def _accept(self) -> asyncio.Protocol:
+        """Return the handler for a new connection: a TCP relay or an HTTP proxy."""
         return Stream(self.router.default.choose(None)) if self.spec.tcp else Client(self)
 
     def close(self) -> None:
-        """Stop listening; clients that wait are sent away, requests under way finish."""
+        """Stop listening and disconnect idle clients. Requests in progress can finish."""
         self.closed = True
         if self.server is not None:
             self.server.close()
@@ -53,17 +58,18 @@ class Listener:
                 client.transport.close()
 
     def sweep(self) -> None:
-        """Close what has not moved for the idle timeout."""
-        before = time.monotonic() - self.spec.idle_timeout
+        """Apply the idle timeout to every client."""
+        cutoff = time.monotonic() - self.spec.idle_timeout
         for client in list(self.clients):
-            client.expire(before)
+            client.expire(cutoff)
 
 
 class Client(asyncio.Protocol):
-    """The load balancer's side of a connection from a client.
+    """The load balancer's side of an HTTP connection from a client.
 
-    ``buffer``: bytes read and not passed on yet. ``keeps``: the connection outlives the answer
-    that is being given.
+    ``exchange``: the request in progress, if any.
+    ``buffer``: bytes that have been received but not yet forwarded.
+    ``keep_alive``: whether the connection stays open after the current response.
     """
 
     __slots__ = (
@@ -71,9 +77,9 @@ class Client(asyncio.Protocol):
         "address",
         "buffer",
         "exchange",
-        "keeps",
+        "keep_alive",
+        "last_active",
         "listener",
-        "touched",
         "transport",
     )
 
@@ -83,9 +89,9 @@ class Client(asyncio.Protocol):
         self.listener = listener
         self.exchange: Exchange | None = None
         self.buffer = b""
-        self.keeps = True
+        self.keep_alive = True
         self.address = b""
-        self.touched = time.monotonic()
+        self.last_active = time.monotonic()
         self._paused = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -108,15 +114,17 @@ class Client(asyncio.Protocol):
             exchange.client_lost()
 
     def pause_writing(self) -> None:
+        """Stop reading from the target while the client's write buffer is full."""
         if self.exchange is not None and self.exchange.connection is not None:
             self.exchange.connection.hold(True)
 
     def resume_writing(self) -> None:
+        """Resume reading from the target, now that the client has caught up."""
         if self.exchange is not None and self.exchange.connection is not None:
             self.exchange.connection.hold(False)
 
     def hold(self, paused: bool) -> None:
-        """Stop or go on reading."""
+        """Pause or resume reading from the client, for flow control."""
         if paused is not self._paused and not self.transport.is_closing():
             self._paused = paused
             if paused:
@@ -125,22 +133,22 @@ class Client(asyncio.Protocol):
                 self.transport.resume_reading()
 
     def keep(self, data: bytes) -> None:
-        """Hold on to bytes whose turn has not come."""
+        """Buffer bytes that can't be forwarded yet, and pause reading if there are too many."""
         self.buffer += data
         if len(self.buffer) > LONGEST_HEAD:
             self.hold(True)
 
     def take(self) -> bytes:
-        """What was kept, to be passed on now."""
+        """Return the buffered bytes, empty the buffer, and resume reading."""
         data, self.buffer = self.buffer, b""
         self.hold(False)
         return data
 
     def done(self) -> None:
-        """The answer is given: on to the next request, or close."""
+        """After a response, either close the connection or move on to the next request."""
         self.exchange = None
-        self.touched = time.monotonic()
-        if not self.keeps or self.listener.closed:
+        self.last_active = time.monotonic()
+        if not self.keep_alive or self.listener.closed:
             self.transport.close()
             return
         self.hold(False)
@@ -148,31 +156,32 @@ class Client(asyncio.Protocol):
             asyncio.get_running_loop().call_soon(self._next)
 
     def refuse(self, status: int) -> None:
-        """Answer as the load balancer itself."""
-        own = self.listener.counters.own
-        own[status] = own.get(status, 0) + 1
+        """Send the load balancer's own error page, and count it for the metrics."""
+        error_counts = self.listener.counters.own
+        error_counts[status] = error_counts.get(status, 0) + 1
         phrase = HTTPStatus(status).phrase
         page = f"<html><head><title>{status} {phrase}</title></head></html>\r\n"
         self.answer(status, page.encode(), "text/html")
 
     def answer(self, status: int, body: bytes, content_type: str) -> None:
-        """Write a whole answer."""
+        """Send a complete response that comes from the load balancer instead of a target."""
         head = (
             f"HTTP/1.1 {status} {HTTPStatus(status).phrase}\r\nServer: awselb/2.0\r\n"
             f"Content-Type: {content_type}\r\nContent-Length: {len(body)}\r\n"
-            f"Connection: {'keep-alive' if self.keeps else 'close'}\r\n\r\n"
+            f"Connection: {'keep-alive' if self.keep_alive else 'close'}\r\n\r\n"
         )
         self.transport.write(head.encode() + body)
 
-    def expire(self, before: float) -> None:
-        """End what has not moved since ``before``."""
+    def expire(self, cutoff: float) -> None:
+        """Time out the request, or close the connection, if it has been idle since ``cutoff``."""
         if self.exchange is not None:
-            if self.exchange.touched < before:
+            if self.exchange.last_active < cutoff:
                 self.exchange.expire()
-        elif self.touched < before:
+        elif self.last_active < cutoff:
             self.transport.close()
 
     def _next(self) -> None:
+        """Parse and serve the next request, if its head has arrived and no other is in progress."""
         if self.exchange is not None or self.transport.is_closing():
             return
         end = self.buffer.find(b"\r\n\r\n")
@@ -189,11 +198,13 @@ class Client(asyncio.Protocol):
         self._serve(request)
 
     def _reject(self, status: int) -> None:
-        self.keeps = False
+        """Respond to an invalid request with an error, and close the connection."""
+        self.keep_alive = False
         self.refuse(status)
         self.transport.close()
 
     def _serve(self, request: Request) -> None:
+        """Forward a request to a target, or send its rule's fixed response, or else send 503."""
         forward = self.listener.router.route(request)
         group = forward.choose(request) if forward is not None else None
         target = choose_target(group, request) if group is not None else None
@@ -203,7 +214,7 @@ class Client(asyncio.Protocol):
             self.exchange = Exchange(self, request, forward, target)
             self.exchange.start()
             return
-        self.keeps = request.keep and request.framing.done
+        self.keep_alive = request.keep and request.framing.done
         if forward is not None and forward.action.status:
             action = forward.action
             self.answer(action.status, action.body.encode(), action.content_type)
@@ -212,38 +223,42 @@ class Client(asyncio.Protocol):
         self.done()
 
 
-# One request on its way to a target, and the answer on its way back.
+# Proxying a request to a target, and its response back. Failures are handled as on an ALB:
 #
-# How ALB answers when something fails, and so this one:
-#
-# - the target refuses the connection: ALB answers 502. This one is kinder: no byte of the request
-#   has left, so it asks the group's other targets first, each once; only then 502. The refusal is
-#   counted (TargetConnectionErrorCount), so that it is seen all the same.
-# - no connection within ten seconds, or no answer within the idle timeout: 504.
-# - the target closes the connection while the request is under way, or answers nonsense: 502. Once
-#   a byte of the request has left, it is never sent again.
-# - the target goes away in the middle of its answer: the client's connection is closed.
+# - If the target refuses the connection, an ALB returns 502. The simulator is more lenient: nothing
+#   has been sent yet, so it first tries each of the group's other targets once. The refusal still
+#   counts in TargetConnectionErrorCount.
+# - No connection within ten seconds, or no response within the idle timeout, results in 504.
+# - If the target closes the connection before responding, or its response is malformed, the result
+#   is 502. A request is never retried once any of it has been sent.
+# - If the target disconnects in the middle of its response, the client's connection is closed.
 
 
-_TARGET = b"X-Awsstage-Target"
-"""Not AWS's: whoever measures sends this header, and the answer names the target in it."""
+_TARGET_HEADER = b"X-Awsstage-Target"
+"""A header for measurements, which AWS doesn't have. If a request includes it, the response has the
+target's address in the same header."""
 
 
 class Exchange:
-    """``sent``: the request is on its way. ``tunnel``: a WebSocket; bytes pass as they are."""
+    """Proxies one request to a target, and its response back to the client.
+
+    ``forward``: the action of the listener rule that matched.
+    ``over``: whether the exchange has ended, successfully or not.
+    ``tunnel``: whether the connection has become a WebSocket, whose bytes are relayed unchanged.
+    """
 
     __slots__ = (
-        "_began",
         "_connecting",
         "_head",
         "_response",
+        "_sent_at",
         "client",
         "connection",
         "forward",
+        "last_active",
         "over",
         "request",
         "target",
-        "touched",
         "tunnel",
     )
 
@@ -255,21 +270,25 @@ class Exchange:
         self.connection: TargetConnection | None = None
         self.tunnel = False
         self.over = False
-        self.touched = time.monotonic()
-        self._began = 0.0
+        self.last_active = time.monotonic()
+        self._sent_at = 0.0
         self._head = b""
         self._response: Response | None = None
         self._connecting: asyncio.Task[None] | None = None
 
     def start(self) -> None:
-        """Send the request, at once if an idle connection waits."""
+        """Send the request on an idle connection to the target, or else start connecting."""
         connection = self.target.take_idle()
         if connection is not None:
-            self._send(connection)
+            self._send_request(connection)
         else:
             self._connecting = asyncio.get_running_loop().create_task(self._connect())
 
     async def _connect(self) -> None:
+        """Connect and send the request, trying each of the group's targets at most once.
+
+        If the exchange has ended in the meantime, the connection goes to the target's idle pool.
+        """
         target: Target | None = self.target
         tried: set[Target] = set()
         status = 502
@@ -286,34 +305,37 @@ class Exchange:
                 target.give_back(connection)
             else:
                 self.target = target
-                self._send(connection)
+                self._send_request(connection)
             return
         if not self.over:
             self._fail(status)
 
-    def _send(self, connection: TargetConnection) -> None:
+    def _send_request(self, connection: TargetConnection) -> None:
+        """Send the request's head to the target, with any of its body that has already arrived."""
         self.connection = connection
         connection.exchange = self
         client = self.client
         head = self.request.to_target(client.address, client.listener.port)
-        self.touched = self._began = time.monotonic()
+        self.last_active = self._sent_at = time.monotonic()
         if client.buffer and not self.request.framing.done:
-            self._pass_body(client.take(), head)
+            self._forward_request_body(client.take(), head)
         else:
             connection.transport.write(head)
 
     def from_client(self, data: bytes) -> None:
-        """More of the request, or already the next one."""
+        """Forward bytes from the client. Buffer them instead if the target isn't connected yet, or
+        if they belong to the next request."""
         if self.tunnel and self.connection is not None:
-            self.touched = time.monotonic()
+            self.last_active = time.monotonic()
             self.connection.transport.write(data)
         elif self.connection is None or self.request.framing.done:
             self.client.keep(data)
         else:
-            self.touched = time.monotonic()
-            self._pass_body(data)
+            self.last_active = time.monotonic()
+            self._forward_request_body(data)
 
-    def _pass_body(self, data: bytes, head: bytes = b"") -> None:
+    def _forward_request_body(self, data: bytes, head: bytes = b"") -> None:
+        """Send ``head`` and the body bytes in ``data``, and buffer whatever follows the body."""
         assert self.connection is not None
         framing = self.request.framing
         try:
@@ -327,20 +349,21 @@ class Exchange:
         self.connection.transport.write(head + data if head else data)
 
     def from_target(self, data: bytes) -> None:
-        """More of the answer."""
-        self.touched = time.monotonic()
+        """Handle bytes from the target: relay tunnel or body data, or collect the response head."""
+        self.last_active = time.monotonic()
         if self.tunnel:
             self.client.transport.write(data)
         elif self._response is not None:
-            self._pass_answer(b"", data)
+            self._forward_response_body(b"", data)
         else:
             self._head += data
             try:
-                self._read_heads()
+                self._parse_response_heads()
             except BadHead:
                 self._fail(502)
 
-    def _read_heads(self) -> None:
+    def _parse_response_heads(self) -> None:
+        """Relay any interim responses, and start the final response once its head is complete."""
         while self._response is None:
             end = self._head.find(b"\r\n\r\n")
             if end < 0:
@@ -354,51 +377,59 @@ class Exchange:
                 self._head = rest
                 continue
             self._head = b""
-            self._begin_answer(response, rest)
+            self._start_response(response, rest)
 
-    def _begin_answer(self, response: Response, rest: bytes) -> None:
+    def _start_response(self, response: Response, rest: bytes) -> None:
+        """Record the response's metrics, and send its head to the client, followed by ``rest``, the
+        bytes received after the head. Status 101 turns the exchange into a tunnel."""
         client, request = self.client, self.request
         group = self.target.group
-        group.counters.answered(response.status, self.touched - self._began)
+        group.counters.answered(response.status, self.last_active - self._sent_at)
         if response.status == 101 and not request.upgrade:
             raise BadHead(502, "an upgrade that nobody asked for")
         self._response = response
         self.tunnel = response.status == 101
-        client.keeps = (
+        client.keep_alive = (
             request.keep
             and not response.endless
             and request.framing.done
             and not client.listener.closed
         )
-        if request.header(_TARGET.lower()):
-            response.fields.append(b"%b: %b" % (_TARGET, self.target.spec.id.encode()))
+        if request.header(_TARGET_HEADER.lower()):
+            response.fields.append(b"%b: %b" % (_TARGET_HEADER, self.target.spec.id.encode()))
         head = response.to_client(
-            client.keeps, request.modern, self.forward.cookies(self.target, group.speed)
+            client.keep_alive, request.modern, self.forward.cookies(self.target, group.speed)
         )
         if self.tunnel:
             client.transport.write(head + rest)
             if client.buffer and self.connection is not None:
                 self.connection.transport.write(client.take())
         else:
-            self._pass_answer(head, rest)
+            self._forward_response_body(head, rest)
 
-    def _pass_answer(self, head: bytes, data: bytes) -> None:
+    def _forward_response_body(self, head: bytes, data: bytes) -> None:
+        """Send ``head`` and the body bytes in ``data``, and finish if the body is complete.
+
+        Bytes beyond the end of the body are discarded, and prevent reuse of the target's
+        connection.
+        """
         assert self._response is not None
         framing = self._response.framing
         try:
             end = framing.feed(data, 0)
         except BadFraming:
-            self._break()
+            self._abort_both_connections()
             return
-        clean = end == len(data)
-        if not clean:
+        has_no_excess = end == len(data)
+        if not has_no_excess:
             data = data[:end]
         if head or data:
             self.client.transport.write(head + data)
         if framing.done:
-            self._finish(clean and self._response.reusable and self.request.framing.done)
+            self._finish(has_no_excess and self._response.reusable and self.request.framing.done)
 
     def _finish(self, reusable: bool) -> None:
+        """End a successful exchange, and pool or close the connection to the target."""
         connection, self.connection = self.connection, None
         self.over = True
         if connection is not None:
@@ -409,26 +440,28 @@ class Exchange:
         self.client.done()
 
     def _fail(self, status: int) -> None:
-        """Answer in the target's stead, or break off if its answer has begun."""
+        """End with an error response, or abort if the target's response has already started."""
         if self._response is not None:
-            self._break()
+            self._abort_both_connections()
             return
         self.over = True
-        self._drop()
-        self._answer(status)
+        self._abort_target_connection()
+        self._respond_with_error(status)
 
-    def _answer(self, status: int) -> None:
+    def _respond_with_error(self, status: int) -> None:
+        """Send an error page. The connection can stay open only if the whole request was read."""
         client = self.client
-        client.keeps = self.request.keep and self.request.framing.done
+        client.keep_alive = self.request.keep and self.request.framing.done
         client.refuse(status)
         client.done()
 
-    def _break(self) -> None:
+    def _abort_both_connections(self) -> None:
         self.over = True
-        self._drop()
+        self._abort_target_connection()
         self.client.transport.abort()
 
-    def _drop(self) -> None:
+    def _abort_target_connection(self) -> None:
+        """Abort the connection, detaching it first so that it doesn't call :meth:`target_lost`."""
         connection, self.connection = self.connection, None
         if connection is not None:
             connection.exchange = None
@@ -439,21 +472,25 @@ class Exchange:
         self.client.hold(paused)
 
     def target_lost(self) -> None:
-        """The target's side is closed."""
+        """Handle the target's disconnection, and send 502 if it hadn't started to respond.
+
+        Disconnecting is the normal end of a tunnel, or of a response without a length. Any other
+        response has been cut short, so the client's connection is aborted.
+        """
         self.connection = None
         response = self._response
         if self.over:
             return
         self.over = True
         if response is None:
-            self._answer(502)
+            self._respond_with_error(502)
         elif self.tunnel or response.endless:
             self.client.transport.close()
         else:
             self.client.transport.abort()
 
     def client_lost(self) -> None:
-        """The client's side is closed; nobody wants the answer."""
+        """Disconnect from the target, because the client has gone. A tunnel is flushed first."""
         self.over = True
         connection, self.connection = self.connection, None
         if connection is not None:
@@ -464,5 +501,5 @@ class Exchange:
                 connection.abort()
 
     def expire(self) -> None:
-        """Nothing has moved for longer than the idle timeout."""
+        """Fail the request, because the idle timeout has passed."""
         self._fail(504)

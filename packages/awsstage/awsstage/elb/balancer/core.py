@@ -1,4 +1,4 @@
-"""The load balancer as a whole: becomes what it is told to be, and reports what it sees."""
+"""The balancer process's main loop: applies the desired state, and reports health and metrics."""
 
 from __future__ import annotations
 
@@ -18,60 +18,69 @@ from awsstage.elb.balancer.groups import Group, Target
 from awsstage.elb.balancer.routing import Router
 from awsstage.elb.balancer.state import read_desired
 
-_SWEEP = 1.0
-_TICK = 0.05
+_IDLE_CHECK_SECONDS = 1.0
+_LAG_SAMPLE_SECONDS = 0.05
 
 
 class Balancer:
-    """``tell`` takes the messages for the engine, as JSON values (see :mod:`.control`)."""
+    """Runs all listeners and target groups.
 
-    def __init__(self, address: str, speed: float, tell: Callable[[dict[str, Any]], None]) -> None:
+    ``send_message`` sends a message to the engine, in the protocol described above :func:`serve`.
+    """
+
+    def __init__(
+        self, address: str, speed: float, send_message: Callable[[dict[str, Any]], None]
+    ) -> None:
         self.address = address
         self.speed = speed
-        self._tell = tell
+        self._send_message = send_message
         self._groups: dict[str, Group] = {}
         self._listeners: dict[str, Listener] = {}
         self._counters: dict[str, BalancerCounters] = {}
-        self._late = Statistic()
-        self._helping: list[asyncio.Task[None]] = []
+        self._loop_lag = Statistic()
+        self._background_tasks: list[asyncio.Task[None]] = []
 
     async def apply(self, desired: state.Desired) -> list[dict[str, Any]]:
-        """Become ``desired``. Returns the listeners whose port could not be had, with the reason.
+        """Apply the desired state, and return the listeners that couldn't be opened, and why.
 
-        Groups come first, then each listener's rules change in one assignment: a request sees
-        either the old or the new.
+        Target groups are updated first. Each listener's rules then change in one assignment, so a
+        request sees either the old rules or the new ones.
         """
         for spec in desired.groups:
             if spec.arn not in self._groups:
-                self._groups[spec.arn] = Group(spec, self.address, self.speed, self._report)
+                self._groups[spec.arn] = Group(spec, self.address, self.speed, self._report_health)
             self._groups[spec.arn].apply(spec)
         for listener in desired.listeners:
             self._counters.setdefault(listener.balancer, BalancerCounters())
-            known = self._listeners.get(listener.arn)
-            if known is not None and known.spec.port == listener.port:
-                known.router = Router(listener.rules, self._groups)
-                known.spec = listener
-        named = {group.arn for group in desired.groups}
-        for arn in [arn for arn in self._groups if arn not in named]:
+            running = self._listeners.get(listener.arn)
+            if running is not None and running.spec.port == listener.port:
+                running.router = Router(listener.rules, self._groups)
+                running.spec = listener
+        desired_arns = {group.arn for group in desired.groups}
+        for arn in [arn for arn in self._groups if arn not in desired_arns]:
             self._groups.pop(arn).close()
-        return await self._open_and_close(desired)
+        return await self._sync_listeners(desired)
 
     async def run(self) -> None:
-        """Close a metrics period whenever the wall clock enters the next, until cancelled."""
+        """Start the background tasks, and report metrics every simulated minute until cancelled."""
         loop = asyncio.get_running_loop()
-        self._helping = [loop.create_task(self._sweep()), loop.create_task(self._tick())]
+        self._background_tasks = [
+            loop.create_task(self._expire_idle_connections()),
+            loop.create_task(self._measure_loop_lag()),
+        ]
         period = AWS_PERIOD / self.speed
         bucket = int(time.time() // period)
         while True:
             await asyncio.sleep(max(0.0, (bucket + 1) * period - time.time()))
             if (now := int(time.time() // period)) > bucket:
-                self._close_period(bucket)
+                self._flush_metrics(bucket)
                 bucket = now
 
-    async def _open_and_close(self, desired: state.Desired) -> list[dict[str, Any]]:
-        wanted = {(spec.arn, spec.port) for spec in desired.listeners}
+    async def _sync_listeners(self, desired: state.Desired) -> list[dict[str, Any]]:
+        """Close obsolete listeners and open new ones. Return those that couldn't be opened."""
+        desired_keys = {(spec.arn, spec.port) for spec in desired.listeners}
         for listener in list(self._listeners.values()):
-            if (listener.spec.arn, listener.spec.port) not in wanted:
+            if (listener.spec.arn, listener.spec.port) not in desired_keys:
                 self._listeners.pop(listener.spec.arn).close()
         refused = []
         for spec in desired.listeners:
@@ -93,22 +102,23 @@ class Balancer:
                 self._listeners[spec.arn] = listener
         return refused
 
-    def _report(self, target: Target) -> None:
-        name, reason, description = target.health
-        self._tell(
+    def _report_health(self, target: Target) -> None:
+        health_state, reason, description = target.health
+        self._send_message(
             {
                 "kind": "health",
                 "group": target.group.spec.arn,
                 "id": target.spec.id,
                 "port": target.spec.port,
                 "registration": target.spec.registration,
-                "state": name,
+                "state": health_state,
                 "reason": reason,
                 "description": description,
             }
         )
 
-    def _close_period(self, bucket: int) -> None:
+    def _flush_metrics(self, bucket: int) -> None:
+        """Send the engine the counters for the period numbered ``bucket``, and reset them."""
         groups, balancers = {}, {}
         for arn, group in self._groups.items():
             group.sample()
@@ -118,61 +128,64 @@ class Balancer:
             balancers[name] = counters.to_json()
             counters.requests = 0
             counters.own = {}
-        late, self._late = self._late.to_json(), Statistic()
-        closed = {"groups": groups, "balancers": balancers, "late": late}
-        self._tell({"kind": "metrics", "bucket": bucket, **closed})
+        lag, self._loop_lag = self._loop_lag.to_json(), Statistic()
+        metrics = {"groups": groups, "balancers": balancers, "late": lag}
+        self._send_message({"kind": "metrics", "bucket": bucket, **metrics})
 
-    async def _tick(self) -> None:
-        """See how late this process gets to what is due: the machine's doing, and no target's."""
+    async def _measure_loop_lag(self) -> None:
+        """Keep sampling how late a timer fires, to tell an overloaded machine from slow targets."""
         loop = asyncio.get_running_loop()
         while True:
-            due = loop.time() + _TICK
-            await asyncio.sleep(_TICK)
-            self._late.add(loop.time() - due)
+            due = loop.time() + _LAG_SAMPLE_SECONDS
+            await asyncio.sleep(_LAG_SAMPLE_SECONDS)
+            self._loop_lag.add(loop.time() - due)
 
-    async def _sweep(self) -> None:
+    async def _expire_idle_connections(self) -> None:
+        """Periodically close idle connections. Targets get the shortest timeout of any listener."""
         while True:
-            await asyncio.sleep(_SWEEP)
-            idle = min((one.spec.idle_timeout for one in self._listeners.values()), default=60.0)
+            await asyncio.sleep(_IDLE_CHECK_SECONDS)
+            idle_timeout = min(
+                (listener.spec.idle_timeout for listener in self._listeners.values()), default=60.0
+            )
             for listener in self._listeners.values():
                 listener.sweep()
             for group in self._groups.values():
-                group.sweep(idle)
+                group.sweep(idle_timeout)
 
 
-# The line between the engine and the process: a JSON object a line, both ways.
+# The engine (`elb/engine.py`) and this process exchange JSON objects, one per line.
 #
-# To the process, on its standard input: `{"version": 3, "desired": <Desired>}`. Its end is the end
-# of the process. From the process, on its standard output:
+# The engine writes `{"version": 3, "desired": <DesiredState>}` to standard input, and closes it to
+# stop the process. The process writes these messages to standard output:
 #
-# - `{"kind": "ready"}` once it reads;
-# - `{"kind": "applied", "version": 3, "refused": [{"listener", "port", "error"}]}` when the desired
-#   state is in force; a refused listener is tried again with the next state;
+# - `{"kind": "ready"}` once it's reading its input.
+# - `{"kind": "applied", "version": 3, "refused": [{"listener", "port", "error"}]}` when a state has
+#   taken effect. `refused` lists listeners that couldn't be opened. The next state retries them.
 # - `{"kind": "health", "group", "id", "port", "registration", "state", "reason", "description"}`
-#   whenever a target's health changes; `unused` with `Target.NotRegistered` is the last word;
-# - `{"kind": "metrics", "bucket", "groups": {arn: …}, "balancers": {name: …}, "late": {…}}` at the
-#   end of every scaled minute; `bucket` counts such minutes since 1970; `late`: the statistic of
-#   the seconds by which the process came too late to what was due.
+#   when a target's health changes. A target's last state is `unused` with `Target.NotRegistered`.
+# - `{"kind": "metrics", "bucket", "groups": {arn: …}, "balancers": {name: …}, "late": {…}}` after
+#   each simulated minute. `bucket` numbers those minutes since 1970, and `late` has statistics of
+#   the event loop's lag, in seconds.
 
 
-_LONGEST_LINE = 1 << 24
+_MAX_LINE_BYTES = 1 << 24
 
 
 async def serve(address: str, speed: float) -> None:
-    """Be the load balancer until standard input ends."""
+    """Run the load balancer, and apply each state from standard input until the input is closed."""
     loop = asyncio.get_running_loop()
-    reader = asyncio.StreamReader(limit=_LONGEST_LINE)
+    reader = asyncio.StreamReader(limit=_MAX_LINE_BYTES)
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
     writer, _ = await loop.connect_write_pipe(asyncio.Protocol, sys.stdout)
 
-    def tell(message: dict[str, Any]) -> None:
+    def send_message(message: dict[str, Any]) -> None:
         writer.write(json.dumps(message, separators=(",", ":")).encode() + b"\n")
 
-    balancer = Balancer(address, speed, tell)
-    running = loop.create_task(balancer.run())
-    tell({"kind": "ready"})
+    balancer = Balancer(address, speed, send_message)
+    metrics_task = loop.create_task(balancer.run())
+    send_message({"kind": "ready"})
     while line := await reader.readline():
-        order = json.loads(line)
-        refused = await balancer.apply(read_desired(order["desired"]))
-        tell({"kind": "applied", "version": order["version"], "refused": refused})
-    running.cancel()
+        update = json.loads(line)
+        refused = await balancer.apply(read_desired(update["desired"]))
+        send_message({"kind": "applied", "version": update["version"], "refused": refused})
+    metrics_task.cancel()

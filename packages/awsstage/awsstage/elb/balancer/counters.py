@@ -1,4 +1,4 @@
-"""What is counted in one CloudWatch period, and then starts at nothing again."""
+"""The load balancer's counters, which are reported and reset after each CloudWatch period."""
 
 from __future__ import annotations
 
@@ -10,9 +10,13 @@ from awsstage.core.statistics import Statistic
 
 @dataclass(slots=True)
 class GroupCounters:
-    """``time``: seconds from the request's leaving for the target to the first header of its
-    answer. ``codes``: answers of the targets by their first digit. ``refused``: connections that
-    could not be made."""
+    """The counters of one target group.
+
+    ``refused``: the number of failed attempts to connect to a target.
+    ``time``: the seconds from sending a request to a target until its response headers arrive.
+    ``codes``: the number of target responses, by the first digit of the status code.
+    ``healthy``, ``unhealthy``: samples of the number of targets in that state.
+    """
 
     requests: int = 0
     refused: int = 0
@@ -22,18 +26,18 @@ class GroupCounters:
     unhealthy: Statistic = field(default_factory=Statistic)
 
     def answered(self, status: int, seconds: float) -> None:
-        """A target's answer began."""
+        """Count a target's response, which took ``seconds`` to start."""
         self.time.add(seconds)
-        first = status // 100
-        self.codes[first] = self.codes.get(first, 0) + 1
+        status_class = status // 100
+        self.codes[status_class] = self.codes.get(status_class, 0) + 1
 
     def to_json(self) -> dict[str, Any]:
-        """The numbers, as the engine turns them into metrics."""
+        """Serialize the counters for the engine, which converts them to CloudWatch metrics."""
         return {
             "requests": self.requests,
             "refused": self.refused,
             "time": self.time.to_json(),
-            "codes": {str(first): number for first, number in self.codes.items()},
+            "codes": {str(status_class): count for status_class, count in self.codes.items()},
             "healthy": self.healthy.to_json(),
             "unhealthy": self.unhealthy.to_json(),
         }
@@ -41,14 +45,14 @@ class GroupCounters:
 
 @dataclass(slots=True)
 class BalancerCounters:
-    """``own``: answers that the load balancer gave itself, by status."""
+    """The counters of one load balancer. ``own`` counts the errors that it generated, by status."""
 
     requests: int = 0
     own: dict[int, int] = field(default_factory=dict)
 
     def to_json(self) -> dict[str, Any]:
-        """The numbers, as the engine turns them into metrics."""
+        """Serialize the counters for the engine, which converts them to CloudWatch metrics."""
         return {
             "requests": self.requests,
-            "own": {str(status): number for status, number in self.own.items()},
+            "own": {str(status): count for status, count in self.own.items()},
         }

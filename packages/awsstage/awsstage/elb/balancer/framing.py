@@ -1,29 +1,31 @@
-"""Where an HTTP/1.1 message's body ends (RFC 9112, section 6), without decoding or copying it."""
+"""Finds the end of an HTTP/1.1 message body (RFC 9112, section 6) without decoding or copying
+it."""
 
 from __future__ import annotations
 
 from typing import Protocol
 
-_LONGEST_LINE = 8192
+_MAX_LINE_BYTES = 8192
 
 
 class BadFraming(ValueError):
-    """The body does not keep to its own framing."""
+    """A body's chunked encoding is malformed."""
 
 
 class Framing(Protocol):
-    """``feed`` takes the bytes from ``start`` on and returns where this message ends in them
-    (their length when it goes on)."""
+    """Tracks how much of a message's body has arrived."""
 
     @property
     def done(self) -> bool:
         """Whether the whole body has been seen."""
 
-    def feed(self, data: bytes, start: int) -> int: ...
+    def feed(self, data: bytes, start: int) -> int:
+        """Consume ``data[start:]``, and return the index at which the body ends, or ``len(data)``
+        if it continues."""
 
 
 class NoBody:
-    """The head was all."""
+    """The framing of a message that ends after its headers."""
 
     __slots__ = ()
     done = True
@@ -33,23 +35,23 @@ class NoBody:
 
 
 class Length:
-    """So many bytes, as ``Content-Length`` said."""
+    """The framing of a body with a ``Content-Length``."""
 
-    __slots__ = ("_left", "done")
+    __slots__ = ("_bytes_left", "done")
 
     def __init__(self, length: int) -> None:
-        self._left = length
+        self._bytes_left = length
         self.done = length == 0
 
     def feed(self, data: bytes, start: int) -> int:
-        take = min(self._left, len(data) - start)
-        self._left -= take
-        self.done = self._left == 0
-        return start + take
+        consumed = min(self._bytes_left, len(data) - start)
+        self._bytes_left -= consumed
+        self.done = self._bytes_left == 0
+        return start + consumed
 
 
 class UntilClose:
-    """A response without a length: it ends with its connection."""
+    """The framing of a response without a length, which ends when the connection closes."""
 
     __slots__ = ()
     done = False
@@ -59,30 +61,35 @@ class UntilClose:
 
 
 class Chunked:
-    """Chunks, then a zero one, then trailers up to an empty line."""
+    """The framing of a chunked body: chunks, a zero-length chunk, trailers and an empty line.
 
-    __slots__ = ("_left", "_line", "_state", "done")
+    ``_state`` is the next line expected: a chunk's ``size``, the line break ``after`` its data, or
+    one of the ``trailers``.
+    """
+
+    __slots__ = ("_bytes_left", "_line", "_state", "done")
 
     def __init__(self) -> None:
         self.done = False
         self._state = "size"
-        self._left = 0
+        self._bytes_left = 0
         self._line = b""
 
     def feed(self, data: bytes, start: int) -> int:
         while start < len(data) and not self.done:
-            if self._left:
-                take = min(self._left, len(data) - start)
-                self._left -= take
-                start += take
+            if self._bytes_left:
+                consumed = min(self._bytes_left, len(data) - start)
+                self._bytes_left -= consumed
+                start += consumed
                 continue
-            start = self._take_line(data, start)
+            start = self._consume_line(data, start)
         return start
 
-    def _take_line(self, data: bytes, start: int) -> int:
+    def _consume_line(self, data: bytes, start: int) -> int:
+        """Collect a line, advance the state if it's complete, and return the next unread index."""
         end = data.find(b"\n", start)
         self._line += data[start:] if end < 0 else data[start : end + 1]
-        if len(self._line) > _LONGEST_LINE:
+        if len(self._line) > _MAX_LINE_BYTES:
             raise BadFraming("a chunk's size line is too long")
         if end < 0:
             return len(data)
@@ -98,8 +105,9 @@ class Chunked:
         return end + 1
 
     def _begin_chunk(self, line: bytes) -> None:
+        """Parse a chunk's hexadecimal size, ignoring extensions. Size zero starts the trailers."""
         digits = line.split(b";", 1)[0].strip()
         if not digits or digits.strip(b"0123456789abcdefABCDEF"):
             raise BadFraming("a chunk's size is no hexadecimal number")
-        self._left = int(digits, 16)
-        self._state = "after" if self._left else "trailers"
+        self._bytes_left = int(digits, 16)
+        self._state = "after" if self._bytes_left else "trailers"

@@ -1,4 +1,8 @@
-"""A target group: its targets, their connections and health checks, and the choice among them."""
+"""Target groups: their connection pools, health checks, draining and choice of targets.
+
+A ``spec`` is an object's desired configuration, and ``source`` is the local address to connect
+from. ``speed`` is the number of simulated seconds per real second.
+"""
 
 from __future__ import annotations
 
@@ -12,16 +16,15 @@ from awsstage.core.limits import Limit
 from awsstage.elb.balancer import state
 from awsstage.elb.balancer.counters import GroupCounters
 
-# A target and the connections to it.
+# Targets and their connection pools.
 #
-# A connection is reused only while nothing has arrived on it: the kernel is asked right before a
-# request is sent, so a target that closed an idle connection costs nothing. What remains is the
-# target that closes in the very moment of sending; ALB answers 502 then ("configure the idle
-# timeout of your application to be larger than the idle timeout configured for the load balancer"),
-# and so does this one.
+# An idle connection is checked just before it's reused, so a target that has closed it causes no
+# error. A target can still close it at the very moment of sending. That results in 502, as on an
+# ALB ("configure the idle timeout of your application to be larger than the idle timeout configured
+# for the load balancer").
 
 
-CONNECT_TIMEOUT = 10.0  # ALB's, in real seconds
+CONNECT_TIMEOUT = 10.0  # real seconds, as on an ALB
 
 INITIAL = ("initial", "Elb.InitialHealthChecking", "Initial health checks in progress")
 HEALTHY = ("healthy", "", "")
@@ -43,10 +46,12 @@ GONE = (
 
 
 class Target:
-    """One registration of an address in a group.
+    """One registration of an address in a target group.
 
-    ``health``: state, reason and description as DescribeTargetHealth has them. ``active``: the
-    connections in use; ``idle``: those that wait, the most recently used last.
+    ``health``: the state, reason and description for DescribeTargetHealth.
+    ``successes``, ``failures``: the number of consecutive health checks with that result.
+    ``active``, ``idle``: the connections in use, and the pooled ones, most recently used last.
+    ``watch``: the task that runs the health checks.
     """
 
     __slots__ = ("active", "failures", "group", "health", "idle", "spec", "successes", "watch")
@@ -62,7 +67,7 @@ class Target:
         self.watch: asyncio.Task[None] | None = None
 
     def take_idle(self) -> TargetConnection | None:
-        """A connection that is still good, if there is one."""
+        """Take a reusable connection from the pool, if any, closing broken ones along the way."""
         while self.idle:
             connection = self.idle.pop()
             if connection.quiet():
@@ -72,25 +77,25 @@ class Target:
         return None
 
     async def connect(self, source: str) -> TargetConnection:
-        """A new connection. Raises ``OSError`` (``TimeoutError`` after ten seconds)."""
+        """Open a new connection. Raises ``OSError`` (``TimeoutError`` after ten seconds)."""
         loop = asyncio.get_running_loop()
-        link = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
+        sock = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         try:
-            link.setblocking(False)
-            link.bind((source, 0))
+            sock.setblocking(False)
+            sock.bind((source, 0))
             async with asyncio.timeout(CONNECT_TIMEOUT):
-                await loop.sock_connect(link, (self.spec.id, self.spec.port))
+                await loop.sock_connect(sock, (self.spec.id, self.spec.port))
         except BaseException:
-            link.close()
+            sock.close()
             raise
         _, connection = await loop.create_connection(
-            lambda: TargetConnection(self, link), sock=link
+            lambda: TargetConnection(self, sock), sock=sock
         )
         self.active.add(connection)
         return connection
 
     def give_back(self, connection: TargetConnection) -> None:
-        """The exchange is over and the connection may serve another."""
+        """Return a connection to the pool, or close it if the target has been deregistered."""
         self.active.discard(connection)
         connection.exchange = None
         if self.health is DRAINING or self.health is GONE:
@@ -99,36 +104,44 @@ class Target:
             connection.rest()
             self.idle.append(connection)
 
-    def close_idle(self, before: float | None = None) -> None:
-        """Close the connections that nobody uses (since ``before``, if given)."""
-        stale = [one for one in self.idle if before is None or one.touched < before]
-        self.idle = [one for one in self.idle if one not in stale]
+    def close_idle(self, cutoff: float | None = None) -> None:
+        """Close the pooled connections: all of them, or those that were last used before
+        ``cutoff``."""
+        stale = [
+            connection
+            for connection in self.idle
+            if cutoff is None or connection.last_active < cutoff
+        ]
+        self.idle = [connection for connection in self.idle if connection not in stale]
         for connection in stale:
             connection.close()
 
     def cut_tunnels(self) -> None:
-        """Close the WebSockets."""
+        """Abort the target's WebSockets and TCP streams."""
         for connection in list(self.active):
             if connection.exchange is not None and connection.exchange.tunnel:
                 connection.abort()
 
     def cut(self) -> None:
-        """Close everything, now."""
+        """Close all connections immediately, including those with a request in progress."""
         self.close_idle()
         for connection in list(self.active):
             connection.abort()
 
 
 class Borrower(Protocol):
-    """The exchange that uses a connection to a target. ``tunnel``: it is a WebSocket."""
+    """The HTTP exchange or TCP stream that is using a connection to a target.
+
+    ``tunnel``: whether it relays raw bytes, as for a WebSocket, instead of a single request.
+    """
 
     tunnel: bool
 
     def from_target(self, data: bytes) -> None:
-        """Take more of the response."""
+        """Handle bytes received from the target."""
 
     def target_lost(self) -> None:
-        """The target's side is closed."""
+        """Handle the loss of the connection to the target."""
 
     def hold_client(self, paused: bool) -> None:
         """Pause or resume reading the request, because the target is slow or has caught up."""
@@ -137,23 +150,23 @@ class Borrower(Protocol):
 class TargetConnection(asyncio.Protocol):
     """The load balancer's side of a connection to a target."""
 
-    __slots__ = ("_link", "_paused", "exchange", "target", "touched", "transport")
+    __slots__ = ("_paused", "_socket", "exchange", "last_active", "target", "transport")
 
     transport: asyncio.Transport
 
     def __init__(self, target: Target, link: socket.socket) -> None:
         self.target = target
         self.exchange: Borrower | None = None
-        self.touched = time.monotonic()
-        self._link = link
+        self.last_active = time.monotonic()
+        self._socket = link
         self._paused = False
 
     def quiet(self) -> bool:
-        """Still open, as far as the kernel knows, and nothing unasked for has come."""
+        """Whether the connection is open and has no unexpected data, so that a read would block."""
         if self.transport.is_closing():
             return False
         try:
-            self._link.recv(1, socket.MSG_PEEK)
+            self._socket.recv(1, socket.MSG_PEEK)
         except (BlockingIOError, InterruptedError):
             return True
         except OSError:
@@ -161,12 +174,12 @@ class TargetConnection(asyncio.Protocol):
         return False
 
     def rest(self) -> None:
-        """Back to the idle ones."""
-        self.touched = time.monotonic()
+        """Restart the idle timer and resume reading, before the connection returns to the pool."""
+        self.last_active = time.monotonic()
         self.hold(False)
 
     def hold(self, paused: bool) -> None:
-        """Stop or go on reading, because the client is slow or has caught up."""
+        """Pause or resume reading from the target, because the client is slow or has caught up."""
         if paused is not self._paused and not self.transport.is_closing():
             self._paused = paused
             if paused:
@@ -175,13 +188,13 @@ class TargetConnection(asyncio.Protocol):
                 self.transport.resume_reading()
 
     def close(self) -> None:
-        """Close after what is written has left."""
+        """Close the connection after flushing pending writes, without notifying the exchange."""
         self.target.active.discard(self)
         self.exchange = None
         self.transport.close()
 
     def abort(self) -> None:
-        """Close now; the exchange learns of it as of a lost connection."""
+        """Close the connection immediately. The exchange is notified through ``target_lost``."""
         self.transport.abort()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -190,9 +203,9 @@ class TargetConnection(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         if self.exchange is None:
-            self.transport.abort()  # an answer to nothing
+            self.transport.abort()  # the target sent data without a request
             return
-        self.touched = time.monotonic()
+        self.last_active = time.monotonic()
         self.exchange.from_target(data)
 
     def connection_lost(self, exc: Exception | None) -> None:
@@ -204,72 +217,88 @@ class TargetConnection(asyncio.Protocol):
             exchange.target_lost()
 
     def pause_writing(self) -> None:
+        """Stop reading from the client while the target's write buffer is full."""
         if self.exchange is not None:
             self.exchange.hold_client(True)
 
     def resume_writing(self) -> None:
+        """Resume reading from the client, now that the target has caught up."""
         if self.exchange is not None:
             self.exchange.hold_client(False)
 
 
-# Health checks, as the target group says: a new connection each, closed after the answer.
+# Health checks. Each check opens a new connection, and closes it after the response.
 #
-# A fresh target is `initial` until one check succeeds ("after your target is registered, it must
-# pass one health check to be considered healthy") or `unhealthy` many fail in a row. The interval
-# is AWS's time and scaled. The timeout is not: the target that answers is a real process on a busy
-# machine. For the same reason a refused connection is no failure in a fresh target's first
-# :data:`REAL_START` seconds: its process is still starting. And after a healthy target has timed
-# out, the interval is real too, so that it has as long to recover as on AWS.
+# A new target is `initial` until one check succeeds ("after your target is registered, it must pass
+# one health check to be considered healthy"), or its consecutive failures reach the unhealthy
+# threshold. The interval is in simulated time, but the timeout is in real time, because the target
+# is a real process on a busy machine. For the same reason, a refused connection doesn't count
+# during a new target's `STARTUP_GRACE_SECONDS`. After a healthy target times out, the next interval
+# is also in real time, so that the target has as long to recover as on AWS.
 
 
 SHORTEST_INTERVAL = 0.1
 REAL_START = 60.0
-"""Real seconds a process may take until it listens. Beside five busy programs on two cores, a node
-of a sample needed 13."""
-_ENOUGH = 65536
+"""Real seconds that a process may take to start listening. A sample's node needed 13 when it shared
+two cores with five busy programs."""
+_MAX_RESPONSE_BYTES = 65536
 
 Verdict = tuple[str, str, str]
+"""A health state, reason and description."""
 REFUSED: Verdict = "unhealthy", "Target.FailedHealthChecks", "Health checks failed"
 TIMED_OUT: Verdict = "unhealthy", "Target.Timeout", "Request timed out"
 
 
 async def watch(target: Target) -> None:
-    """Check ``target`` until cancelled. The time an answer takes does not put off the next check,
-    unless it takes longer than the interval."""
+    """Check the target's health at its group's interval, until cancelled.
+
+    The interval runs from the start of a check, so only a check that outlasts it delays the next.
+    """
     loop = asyncio.get_running_loop()
-    start = Limit(REAL_START, interval=target.group.spec.health.interval / target.group.speed)
+    startup_grace = Limit(
+        REAL_START, interval=target.group.spec.health.interval / target.group.speed
+    )
     while True:
         began = loop.time()
         check, speed = target.group.spec.health, target.group.speed
-        verdict = await ask(target.spec, check, target.group.source, check.timeout)
-        starting = target.health[0] == "initial" and not start.is_over()
-        if verdict != REFUSED or not starting:
-            note(target, verdict)
-        is_late = verdict == TIMED_OUT and target.health == HEALTHY
-        interval = check.interval if is_late else max(check.interval / speed, SHORTEST_INTERVAL)
+        result = await ask(target.spec, check, target.group.source, check.timeout)
+        starting = target.health[0] == "initial" and not startup_grace.is_over()
+        if result != REFUSED or not starting:
+            note(target, result)
+        needs_recovery_time = result == TIMED_OUT and target.health == HEALTHY
+        interval = (
+            check.interval
+            if needs_recovery_time
+            else max(check.interval / speed, SHORTEST_INTERVAL)
+        )
         await asyncio.sleep(max(0.0, began + interval - loop.time()))
 
 
-def note(target: Target, verdict: Verdict) -> None:
-    """Count one outcome and change the target's health when its thresholds say so."""
-    check, now = target.group.spec.health, target.health[0]
-    if verdict == HEALTHY:
+def note(target: Target, result: Verdict) -> None:
+    """Count a health check's result, and update the target's health if it reaches a threshold.
+
+    If the target is already unhealthy, a different failure only updates the reason.
+    """
+    check, current_state = target.group.spec.health, target.health[0]
+    if result == HEALTHY:
         target.failures = 0
         target.successes += 1
-        if now == "initial" or (now == "unhealthy" and target.successes >= check.healthy):
+        if current_state == "initial" or (
+            current_state == "unhealthy" and target.successes >= check.healthy
+        ):
             target.group.changed(target, HEALTHY)
         return
     target.successes = 0
     target.failures += 1
-    if now == "unhealthy":
-        if verdict != target.health:
-            target.group.changed(target, verdict)
+    if current_state == "unhealthy":
+        if result != target.health:
+            target.group.changed(target, result)
     elif target.failures >= check.unhealthy:
-        target.group.changed(target, verdict)
+        target.group.changed(target, result)
 
 
 async def ask(spec: state.Target, check: state.HealthCheck, source: str, timeout: float) -> Verdict:
-    """One check: ``HEALTHY``, or what DescribeTargetHealth gives as the reason."""
+    """Run one TCP or HTTP health check, and return ``HEALTHY`` or the details of the failure."""
     port = check.port or spec.port
     try:
         async with asyncio.timeout(timeout):
@@ -277,18 +306,19 @@ async def ask(spec: state.Target, check: state.HealthCheck, source: str, timeout
                 _, writer = await asyncio.open_connection(spec.id, port, local_addr=(source, 0))
                 writer.close()
                 return HEALTHY
-            status = await _get(spec.id, port, check.path, source)
+            status = await _fetch_status(spec.id, port, check.path, source)
     except TimeoutError:
         return TIMED_OUT
     except (OSError, ValueError):
         return REFUSED
     if matches(check.codes, status):
         return HEALTHY
-    described = f"Health checks failed with these codes: [{status}]"
-    return "unhealthy", "Target.ResponseCodeMismatch", described
+    description = f"Health checks failed with these codes: [{status}]"
+    return "unhealthy", "Target.ResponseCodeMismatch", description
 
 
-async def _get(address: str, port: int, path: str, source: str) -> int:
+async def _fetch_status(address: str, port: int, path: str, source: str) -> int:
+    """Send a GET request, and return the status code. Raises ``ValueError`` if it's malformed."""
     reader, writer = await asyncio.open_connection(address, port, local_addr=(source, 0))
     try:
         writer.write(
@@ -300,14 +330,14 @@ async def _get(address: str, port: int, path: str, source: str) -> int:
         if not version.startswith(b"HTTP/1."):
             raise ValueError("no HTTP answer")
         code = int(status)
-        await reader.read(_ENOUGH)
+        await reader.read(_MAX_RESPONSE_BYTES)
         return code
     finally:
         writer.close()
 
 
 def matches(codes: str, status: int) -> bool:
-    """AWS's matcher: ``200``, ``200,202``, ``200-299``."""
+    """Whether the status satisfies an AWS matcher, such as ``200``, ``200,202`` or ``200-299``."""
     for part in codes.split(","):
         low, _, high = part.partition("-")
         if int(low) <= status <= int(high or low):
@@ -315,21 +345,25 @@ def matches(codes: str, status: int) -> bool:
     return False
 
 
-# A target group at work: who may be asked next.
+# Choosing a target within a group.
 #
-# ALB's rules: requests go round robin to the healthy targets; when none is healthy, to all the
-# unhealthy ones (it fails open); a group never helps out for another. A target that has not passed
-# its first check yet gets nothing, even then (AWS does not say): a group that holds no others
-# answers 503, as an empty one does. A target that drains gets no new request.
+# As on an ALB, requests go round robin to the healthy targets, or to the unhealthy ones if none is
+# healthy (fail-open). They never fail over to another group, and a draining target gets no new
+# requests. An `initial` target gets none either, even when failing open (AWS doesn't document
+# this), so a group with only such targets returns 503, like an empty group.
 
 
 Report = Callable[[Target], None]
 
-_POLL_SECONDS = 0.02
+_DRAIN_POLL_SECONDS = 0.02
 
 
 class Group:
-    """``targets``: by (address, registration), the draining ones included."""
+    """A running target group, which calls ``report`` whenever a target's health changes.
+
+    ``targets``: all targets, including draining ones, by (address, port, registration number).
+    ``spec.used``: whether any listener forwards to the group.
+    """
 
     def __init__(self, spec: state.Group, source: str, speed: float, report: Report) -> None:
         self.spec = spec
@@ -338,107 +372,116 @@ class Group:
         self.counters = GroupCounters()
         self.targets: dict[tuple[str, int, int], Target] = {}
         self._report = report
-        self._ready: list[Target] = []
+        self._ready: list[Target] = []  # the targets that can receive new requests
         self._turn = 0
 
     def apply(self, spec: state.Group) -> None:
-        """Become ``spec``: begin with new targets, drain those that are no longer named."""
+        """Apply a new configuration: add new targets, and drain those that are no longer listed."""
         self.spec = spec
-        named = {(one.id, one.port, one.registration): one for one in spec.targets}
+        desired = {
+            (target_spec.id, target_spec.port, target_spec.registration): target_spec
+            for target_spec in spec.targets
+        }
         for key, target in self.targets.items():
-            if key not in named and target.health is not DRAINING:
+            if key not in desired and target.health is not DRAINING:
                 self._drain(target)
-        for key, one in named.items():
+        for key, target_spec in desired.items():
             if key not in self.targets:
-                self.targets[key] = Target(self, one)
+                self.targets[key] = Target(self, target_spec)
                 if not spec.used:
                     self._report(self.targets[key])
-            self._use(self.targets[key], spec.used)
-        self._refresh()
+            self._sync_health_checks(self.targets[key], spec.used)
+        self._update_routable_targets()
 
     def pick(self, tried: Collection[Target] = ()) -> Target | None:
-        """The next target that is not among ``tried``; ``None`` when there is no other."""
-        ready = self._ready
-        for _ in ready:
+        """Return the next target in round-robin order that isn't in ``tried``, or ``None``."""
+        routable = self._ready
+        for _ in routable:
             self._turn += 1
-            target = ready[self._turn % len(ready)]
+            target = routable[self._turn % len(routable)]
             if target not in tried:
                 return target
         return None
 
     def find(self, name: str) -> Target | None:
-        """The target that a cookie names (see :func:`name_of`), if it still takes requests."""
+        """Return the target that a sticky cookie names, if it can still receive requests."""
         return next((target for target in self._ready if name_of(target) == name), None)
 
     def changed(self, target: Target, health: tuple[str, str, str]) -> None:
-        """A target's health is another from now on; all who care learn of it."""
+        """Set a target's health, update the routing and the metrics, and report the change."""
         target.health = health
-        self._refresh()
+        self._update_routable_targets()
         self.sample()
         self._report(target)
 
     def sample(self) -> None:
-        """Note how many targets are healthy now; a group without targets reports nothing."""
+        """Record the healthy and unhealthy host counts, unless the group is empty or unused."""
         states = [target.health[0] for target in self.targets.values()]
         if self.spec.used and self.spec.targets:
             self.counters.healthy.add(states.count("healthy"))
             self.counters.unhealthy.add(states.count("unhealthy"))
 
     def close(self) -> None:
-        """The group is no more."""
+        """Remove all targets without draining them, because the group has been deleted."""
         for target in list(self.targets.values()):
-            self._finish(target)
+            self._remove_target(target)
 
-    def sweep(self, idle: float) -> None:
-        """Close connections that have been idle for so many seconds."""
-        before = time.monotonic() - idle
+    def sweep(self, idle_seconds: float) -> None:
+        """Close the pooled connections that have been idle for longer than this."""
+        cutoff = time.monotonic() - idle_seconds
         for target in self.targets.values():
-            target.close_idle(before)
+            target.close_idle(cutoff)
 
-    def _use(self, target: Target, used: bool) -> None:
+    def _sync_health_checks(self, target: Target, used: bool) -> None:
+        """Start or stop a target's health checks, which run only while a listener uses the
+        group."""
         if used and target.watch is None:
             target.successes = target.failures = 0
             self.changed(target, INITIAL)
             target.watch = asyncio.get_running_loop().create_task(watch(target))
         elif not used and target.watch is not None:
-            self._unwatch(target)
+            self._stop_health_checks(target)
             self.changed(target, UNUSED)
 
-    def _unwatch(self, target: Target) -> None:
+    def _stop_health_checks(self, target: Target) -> None:
         if target.watch is not None:
             target.watch.cancel()
             target.watch = None
 
     def _drain(self, target: Target) -> None:
-        """No new requests; those under way may finish until the delay is over. ALB shows the
-        target as draining for the whole delay, even if nothing is under way.
+        """Stop routing to a target, and schedule its removal after the deregistration delay.
 
-        The delay is scaled, requests take real time: they alone may go on until the unscaled delay
-        is over.
+        As on an ALB, the target is ``draining`` for the whole delay, even if it's idle. The delay
+        is in simulated time, but requests in progress get the same number of real seconds to
+        finish.
         """
-        self._unwatch(target)
+        self._stop_health_checks(target)
         self.changed(target, DRAINING)
         target.close_idle()
         loop = asyncio.get_running_loop()
         delay = self.spec.delay if self.spec.used else 0.0
         loop.call_later(delay / self.speed, self._end_drain, target, loop.time() + delay)
 
-    def _end_drain(self, target: Target, latest: float) -> None:
+    def _end_drain(self, target: Target, deadline: float) -> None:
+        """Abort the target's tunnels, and remove it when its requests end or the deadline
+        passes."""
         loop = asyncio.get_running_loop()
         target.cut_tunnels()
-        if target.active and loop.time() < latest:
-            loop.call_later(_POLL_SECONDS, self._end_drain, target, latest)
+        if target.active and loop.time() < deadline:
+            loop.call_later(_DRAIN_POLL_SECONDS, self._end_drain, target, deadline)
         else:
-            self._finish(target)
+            self._remove_target(target)
 
-    def _finish(self, target: Target) -> None:
+    def _remove_target(self, target: Target) -> None:
+        """Remove a target and close its connections, unless it has already been removed."""
         if self.targets.get((target.spec.id, target.spec.port, target.spec.registration)) is target:
-            self._unwatch(target)
+            self._stop_health_checks(target)
             del self.targets[target.spec.id, target.spec.port, target.spec.registration]
             self.changed(target, GONE)
             target.cut()
 
-    def _refresh(self) -> None:
+    def _update_routable_targets(self) -> None:
+        """Route to the healthy targets, or fail open to the unhealthy ones if there are none."""
         by_state: dict[str, list[Target]] = {"healthy": [], "unhealthy": []}
         for target in self.targets.values():
             by_state.setdefault(target.health[0], []).append(target)
@@ -446,6 +489,6 @@ class Group:
 
 
 def name_of(target: Target) -> str:
-    """What a cookie calls a target."""
+    """Return the string that identifies a target in a sticky cookie."""
     spec = target.spec
     return f"{target.group.spec.arn}|{spec.id}:{spec.port}|{spec.registration}"

@@ -1,4 +1,5 @@
-"""The heads of requests and responses: read once, passed on with what a proxy must change."""
+"""Parses the *head* of an HTTP message (its start line and headers), and rewrites it to proxy
+it."""
 
 from __future__ import annotations
 
@@ -6,16 +7,23 @@ from dataclasses import dataclass, field
 
 from awsstage.elb.balancer.framing import Chunked, Framing, Length, NoBody, UntilClose
 
-LONGEST_HEAD = 65536  # ALB's limit for a whole request head
+LONGEST_HEAD = 65536  # an ALB's limit for a whole request head
 
-# Never passed on: they speak of one connection, not of the message (RFC 9110, section 7.6.1).
-_HOP = frozenset((b"connection", b"keep-alive", b"proxy-connection", b"te", b"upgrade"))
-_READ = _HOP | {b"content-length", b"transfer-encoding", b"host", b"cookie", b"x-forwarded-for"}
-_OWN = frozenset((b"x-forwarded-proto", b"x-forwarded-port"))
+# Hop-by-hop headers apply to one connection, and are never forwarded (RFC 9110, section 7.6.1).
+_HOP_BY_HOP = frozenset((b"connection", b"keep-alive", b"proxy-connection", b"te", b"upgrade"))
+_READ = _HOP_BY_HOP | {
+    b"content-length",
+    b"transfer-encoding",
+    b"host",
+    b"cookie",
+    b"x-forwarded-for",
+}
+_REPLACED_HEADERS = frozenset((b"x-forwarded-proto", b"x-forwarded-port"))
 
 
 class BadHead(ValueError):
-    """``status``: what to answer, when it was a request's."""
+    """A head is malformed or unsupported. For a request, ``status`` is the error to respond
+    with."""
 
     def __init__(self, status: int, message: str) -> None:
         super().__init__(message)
@@ -24,8 +32,14 @@ class BadHead(ValueError):
 
 @dataclass(slots=True)
 class Request:
-    """``fields``: the header lines to pass on. ``keep``: the client wants its connection kept.
-    ``upgrade``: the protocol it asks for (``websocket``), or empty."""
+    """A parsed request head.
+
+    ``target``: the path and query string.
+    ``fields``: the header lines to forward.
+    ``keep_alive``: whether the client wants its connection to stay open.
+    ``upgrade``: the protocol to switch to, such as ``websocket``, or empty.
+    ``forwarded``: the incoming ``X-Forwarded-For`` value.
+    """
 
     method: bytes
     target: bytes
@@ -39,14 +53,15 @@ class Request:
     forwarded: bytes
 
     def to_target(self, client: bytes, port: bytes) -> bytes:
-        """The head as the target gets it."""
-        came = self.forwarded + b", " + client if self.forwarded else client
+        """Serialize the head for the target, adding the client's address and the listener's port in
+        ``X-Forwarded-*`` headers."""
+        forwarded_for = self.forwarded + b", " + client if self.forwarded else client
         if self.upgrade:
-            link = b"\r\nConnection: Upgrade\r\nUpgrade: " + self.upgrade
+            connection_headers = b"\r\nConnection: Upgrade\r\nUpgrade: " + self.upgrade
         elif self.modern:
-            link = b""
+            connection_headers = b""
         else:
-            link = b"\r\nConnection: close"
+            connection_headers = b"\r\nConnection: close"
         return b"".join(
             (
                 self.method,
@@ -55,16 +70,16 @@ class Request:
                 b" HTTP/1.1\r\n" if self.modern else b" HTTP/1.0\r\n",
                 b"\r\n".join(self.fields),
                 b"\r\nX-Forwarded-For: " if self.fields else b"X-Forwarded-For: ",
-                came,
+                forwarded_for,
                 b"\r\nX-Forwarded-Proto: http\r\nX-Forwarded-Port: ",
                 port,
-                link,
+                connection_headers,
                 b"\r\n\r\n",
             )
         )
 
     def header(self, name: bytes) -> bytes:
-        """The value of a header, for rules; empty when it is not there."""
+        """Return the value of the header with this lowercase name, or ``b""`` if it's missing."""
         for line in self.fields:
             key, _, value = line.partition(b":")
             if key.lower() == name:
@@ -74,7 +89,12 @@ class Request:
 
 @dataclass(slots=True)
 class Response:
-    """``reusable``: the target keeps the connection. ``endless``: the body ends when it closes."""
+    """A parsed response head.
+
+    ``line``, ``fields``: the status line, and the header lines to forward.
+    ``reusable``: whether the connection to the target can carry another request.
+    ``ends_on_close``: whether the body has no length, and ends when the connection closes.
+    """
 
     status: int
     line: bytes
@@ -84,21 +104,24 @@ class Response:
     upgrade: bytes
     endless: bool
 
-    def to_client(self, keep: bool, modern: bool, cookies: list[bytes]) -> bytes:
-        """The head as the client gets it. ``keep``: its connection stays open."""
+    def to_client(self, keep_alive: bool, is_http_11: bool, cookies: list[bytes]) -> bytes:
+        """Serialize the head for the client, adding the cookies and any ``Connection`` header that
+        its HTTP version needs."""
         lines = [self.line, *self.fields]
         lines += [b"Set-Cookie: " + cookie for cookie in cookies]
         if self.status == 101:
             lines += [b"Connection: Upgrade", b"Upgrade: " + self.upgrade]
-        elif not keep:
+        elif not keep_alive:
             lines.append(b"Connection: close")
-        elif not modern:
+        elif not is_http_11:
             lines.append(b"Connection: keep-alive")
         return b"\r\n".join(lines) + b"\r\n\r\n"
 
 
 @dataclass(slots=True)
-class _Fields:
+class _Headers:
+    """The header lines to forward (``passed``), and the values that the proxy itself needs."""
+
     passed: list[bytes] = field(default_factory=list)
     length: bytes | None = None
     coding: bytes = b""
@@ -110,117 +133,133 @@ class _Fields:
 
 
 def read_request(head: bytes) -> Request:
-    """Raises :class:`BadHead` with 400, 501 or 505, as ALB answers them."""
-    first, *lines = head.split(b"\r\n")
-    words = first.split(b" ")
+    """Parse a request head. Raises :class:`BadHead` with status 400, 501 or 505, like an ALB."""
+    start_line, *lines = head.split(b"\r\n")
+    words = start_line.split(b" ")
     if len(words) != 3 or not words[0] or not words[1]:
         raise BadHead(400, "the request line is malformed")
     method, target, version = words
     if version not in (b"HTTP/1.1", b"HTTP/1.0"):
         raise BadHead(505, "only HTTP/1.0 and HTTP/1.1 are spoken here")
-    modern = version == b"HTTP/1.1"
-    read = _read(lines)
-    if modern and not read.host:
+    is_http_11 = version == b"HTTP/1.1"
+    headers = _parse_headers(lines)
+    if is_http_11 and not headers.host:
         raise BadHead(400, "the header Host is missing")
-    connection = read.connection.lower()
+    connection = headers.connection.lower()
     return Request(
         method,
         target,
-        modern,
-        read.passed,
-        _body(read, NoBody()),
-        b"close" not in connection if modern else b"keep-alive" in connection,
-        read.upgrade if b"upgrade" in connection else b"",
-        read.host,
-        read.cookie,
-        read.forwarded,
+        is_http_11,
+        headers.passed,
+        _choose_framing(headers, NoBody()),
+        b"close" not in connection if is_http_11 else b"keep-alive" in connection,
+        headers.upgrade if b"upgrade" in connection else b"",
+        headers.host,
+        headers.cookie,
+        headers.forwarded,
     )
 
 
 def read_response(head: bytes, method: bytes) -> Response:
-    """``method``: what was asked; the answer to HEAD has no body. Raises :class:`BadHead`."""
-    first, *lines = head.split(b"\r\n")
-    version, _, rest = first.partition(b" ")
+    """Parse the head of the response to a request with this ``method``. Raises :class:`BadHead`."""
+    start_line, *lines = head.split(b"\r\n")
+    version, _, rest = start_line.partition(b" ")
     code = rest[:3]
     if not version.startswith(b"HTTP/1.") or len(code) != 3 or not code.isdigit():
         raise BadHead(502, "the target's status line is malformed")
     status = int(code)
-    read = _read(lines)
+    headers = _parse_headers(lines)
     bodiless = method == b"HEAD" or status in (204, 304) or status < 200
-    framing = NoBody() if bodiless else _body(read, UntilClose())
-    connection = read.connection.lower()
-    kept = b"keep-alive" in connection if version == b"HTTP/1.0" else b"close" not in connection
-    endless = isinstance(framing, UntilClose)
+    framing = NoBody() if bodiless else _choose_framing(headers, UntilClose())
+    connection = headers.connection.lower()
+    keep_alive = (
+        b"keep-alive" in connection if version == b"HTTP/1.0" else b"close" not in connection
+    )
+    ends_on_close = isinstance(framing, UntilClose)
     return Response(
         status,
         b"HTTP/1.1 " + rest,
-        read.passed,
+        headers.passed,
         framing,
-        kept and not endless,
-        read.upgrade,
-        endless,
+        keep_alive and not ends_on_close,
+        headers.upgrade,
+        ends_on_close,
     )
 
 
-def _read(lines: list[bytes]) -> _Fields:
-    read = _Fields()
-    passed = read.passed
+def _parse_headers(lines: list[bytes]) -> _Headers:
+    """Validate the header lines, extract the proxy's values, and select the lines to forward."""
+    headers = _Headers()
+    passed = headers.passed
     for line in lines:
         name, colon, value = line.partition(b":")
         if not colon or not name or name[:1] in b" \t" or name[-1:] in b" \t":
             raise BadHead(400, "a header line is malformed")
         key = name.lower()
         if key in _READ:
-            _note(read, key, value.strip(), line)
-        elif key not in _OWN:
+            _record_header(headers, key, value.strip(), line)
+        elif key not in _REPLACED_HEADERS:
             passed.append(line)
-    _drop_nominated(read)
-    return read
+    _drop_connection_options(headers)
+    return headers
 
 
-def _note(read: _Fields, key: bytes, value: bytes, line: bytes) -> None:
+def _record_header(headers: _Headers, key: bytes, value: bytes, line: bytes) -> None:
+    """Store the value of one of the ``_PARSED_HEADERS``, merging or rejecting duplicates.
+
+    The line is also forwarded, unless it's hop-by-hop or ``X-Forwarded-For``, which is rebuilt
+    later.
+    """
     if key == b"content-length":
-        if not value.isdigit() or (read.length is not None and read.length != value):
+        if not value.isdigit() or (headers.length is not None and headers.length != value):
             raise BadHead(400, "Content-Length is no number, or there are two")
-        if read.length is None:
-            read.passed.append(line)
-        read.length = value
+        if headers.length is None:
+            headers.passed.append(line)
+        headers.length = value
         return
     if key == b"transfer-encoding":
-        read.coding = read.coding + b"," + value if read.coding else value
+        headers.coding = headers.coding + b"," + value if headers.coding else value
     elif key == b"connection":
-        read.connection = read.connection + b"," + value if read.connection else value
+        headers.connection = headers.connection + b"," + value if headers.connection else value
     elif key == b"upgrade":
-        read.upgrade = value
+        headers.upgrade = value
     elif key == b"host":
-        if read.host:
+        if headers.host:
             raise BadHead(400, "there are two Host headers")
-        read.host = value
+        headers.host = value
     elif key == b"cookie":
-        read.cookie = read.cookie + b"; " + value if read.cookie else value
+        headers.cookie = headers.cookie + b"; " + value if headers.cookie else value
     elif key == b"x-forwarded-for":
-        read.forwarded = read.forwarded + b", " + value if read.forwarded else value
+        headers.forwarded = headers.forwarded + b", " + value if headers.forwarded else value
         return
-    if key not in _HOP:
-        read.passed.append(line)
+    if key not in _HOP_BY_HOP:
+        headers.passed.append(line)
 
 
-def _drop_nominated(read: _Fields) -> None:
-    """Headers that ``Connection`` names are for this hop alone."""
-    if not read.connection or read.connection.lower() in (b"keep-alive", b"close", b"upgrade"):
+def _drop_connection_options(headers: _Headers) -> None:
+    """Drop the headers listed in ``Connection``, which apply only to this hop. Those needed to
+    frame and route the message always stay."""
+    if not headers.connection or headers.connection.lower() in (
+        b"keep-alive",
+        b"close",
+        b"upgrade",
+    ):
         return
-    named = {word.strip().lower() for word in read.connection.split(b",")}
-    named -= {b"content-length", b"transfer-encoding", b"host"}
-    read.passed[:] = [line for line in read.passed if line.partition(b":")[0].lower() not in named]
+    hop_headers = {word.strip().lower() for word in headers.connection.split(b",")}
+    hop_headers -= {b"content-length", b"transfer-encoding", b"host"}
+    headers.passed[:] = [
+        line for line in headers.passed if line.partition(b":")[0].lower() not in hop_headers
+    ]
 
 
-def _body(read: _Fields, otherwise: Framing) -> Framing:
-    if read.coding:
-        if read.length is not None:
+def _choose_framing(headers: _Headers, default: Framing) -> Framing:
+    """Return the framing that the headers specify for the body, or ``default`` if there is none."""
+    if headers.coding:
+        if headers.length is not None:
             raise BadHead(400, "both Content-Length and Transfer-Encoding: which is meant?")
-        if read.coding.lower() != b"chunked":
+        if headers.coding.lower() != b"chunked":
             raise BadHead(501, "the only transfer coding spoken here is chunked")
         return Chunked()
-    if read.length is not None:
-        return Length(int(read.length)) if read.length.strip(b"0") else NoBody()
-    return otherwise
+    if headers.length is not None:
+        return Length(int(headers.length)) if headers.length.strip(b"0") else NoBody()
+    return default

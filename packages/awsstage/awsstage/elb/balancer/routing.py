@@ -1,9 +1,9 @@
-"""Which rule, which group, which target: decided anew for every request.
+"""Chooses the listener rule, target group and target for each request.
 
-Weights hold per request, drawn at random as AWS describes them (a fixed pattern would give one
-group all the writes of a client that alternates). A weight of 0 gets nothing. AWS does not say
-whether AWSALBTG still holds a client on a group whose weight went to 0; here it does not, because
-that group is about to be removed.
+As AWS describes, each request's group is drawn at random by weight. (A fixed pattern would send one
+group all the writes of a client that alternates reads and writes.) A group with weight 0 gets no
+requests. AWS doesn't document whether the AWSALBTG cookie keeps a client on such a group. Here it
+doesn't, because that group is about to be removed.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from awsstage.elb.balancer.heads import Request
 
 
 class Forward:
-    """A rule's action, with its groups at hand."""
+    """A rule's action, with its target group ARNs resolved to the running groups."""
 
     def __init__(self, action: state.Action, groups: Mapping[str, Group]) -> None:
         self.action = action
@@ -34,45 +34,50 @@ class Forward:
         self._sticky = bool(action.sticky)
 
     def choose(self, request: Request | None) -> Group | None:
-        """The group for this request, or for a TCP connection; ``None`` when every weight is 0."""
+        """Return the group that the sticky cookie names, or else a random group by weight.
+
+        ``request`` is ``None`` for a TCP connection. Returns ``None`` if no group has any weight.
+        """
         shares = self._shares
         if len(shares) == 1:
             return shares[0][0]
         if not shares:
             return None
         if self._sticky and request and request.cookie:
-            held = read_cookie(request.cookie, GROUP_COOKIE)
+            sticky_arn = read_cookie(request.cookie, GROUP_COOKIE)
             for group, _ in shares:
-                if group.spec.arn == held:
+                if group.spec.arn == sticky_arn:
                     return group
         drawn = random.random() * self._sums[-1]
-        for (group, _), until in zip(shares, self._sums, strict=True):
-            if drawn < until:
+        for (group, _), upper_bound in zip(shares, self._sums, strict=True):
+            if drawn < upper_bound:
                 return group
         return shares[-1][0]
 
     def cookies(self, target: Target, speed: float) -> list[bytes]:
-        """What the answer of ``target`` has to set; durations are AWS's time."""
-        made = []
+        """Return the sticky cookies to set on the target's response. Their durations are in
+        simulated seconds, so they're divided by the clock's ``speed``."""
+        cookies = []
         spec = target.group.spec
         if spec.sticky:
-            made.append(make_cookie(TARGET_COOKIE, name_of(target), spec.sticky / speed))
+            cookies.append(make_cookie(TARGET_COOKIE, name_of(target), spec.sticky / speed))
         if self._sticky:
-            made.append(make_cookie(GROUP_COOKIE, spec.arn, self.action.sticky / speed))
-        return made
+            cookies.append(make_cookie(GROUP_COOKIE, spec.arn, self.action.sticky / speed))
+        return cookies
 
 
 def choose_target(group: Group, request: Request) -> Target | None:
-    """The client's own target when a cookie names one that is well, else the next in turn."""
+    """Return the target in the sticky cookie if it's still available, or else the next in turn."""
     if group.spec.sticky and request.cookie:
         name = read_cookie(request.cookie, TARGET_COOKIE)
-        if name is not None and (held := group.find(name)) is not None:
-            return held
+        if name is not None and (sticky_target := group.find(name)) is not None:
+            return sticky_target
     return group.pick()
 
 
 class Router:
-    """A listener's rules."""
+    """Matches requests against a listener's rules, which are in priority order, the default
+    last."""
 
     def __init__(self, rules: tuple[state.Rule, ...], groups: Mapping[str, Group]) -> None:
         self._rules = [(rule.conditions, Forward(rule.action, groups)) for rule in rules]
@@ -83,37 +88,37 @@ class Router:
         return self._rules[-1][1]
 
     def route(self, request: Request) -> Forward | None:
-        """The action of the first rule that holds."""
+        """Return the action of the first rule whose conditions all match the request."""
         for conditions, forward in self._rules:
-            if all(_holds(condition, request) for condition in conditions):
+            if all(_matches_condition(condition, request) for condition in conditions):
                 return forward
         return None
 
 
-def _holds(condition: state.Condition, request: Request) -> bool:
+def _matches_condition(condition: state.Condition, request: Request) -> bool:
     if condition.field == "path-pattern":
-        return _match(condition.values, request.target.partition(b"?")[0], exact_case=True)
+        return _matches_any(condition.values, request.target.partition(b"?")[0], exact_case=True)
     if condition.field == "host-header":
-        return _match(condition.values, request.host.partition(b":")[0])
+        return _matches_any(condition.values, request.host.partition(b":")[0])
     if condition.field == "http-request-method":
         return request.method.decode("latin-1") in condition.values
-    return _match(condition.values, request.header(condition.header.lower().encode()))
+    return _matches_any(condition.values, request.header(condition.header.lower().encode()))
 
 
-def _match(patterns: tuple[str, ...], value: bytes, exact_case: bool = False) -> bool:
+def _matches_any(patterns: tuple[str, ...], value: bytes, exact_case: bool = False) -> bool:
     text = value.decode("latin-1")
     flags = re.DOTALL | (0 if exact_case else re.IGNORECASE)
-    return any(re.fullmatch(_pattern(one), text, flags) for one in patterns)
+    return any(re.fullmatch(_wildcard_to_regex(pattern), text, flags) for pattern in patterns)
 
 
-def _pattern(wild: str) -> str:
-    return "".join({"*": ".*", "?": "."}.get(letter, re.escape(letter)) for letter in wild)
+def _wildcard_to_regex(pattern: str) -> str:
+    return "".join({"*": ".*", "?": "."}.get(char, re.escape(char)) for char in pattern)
 
 
-# The cookies of sticky sessions: `AWSALB` holds a client on a target, `AWSALBTG` on a group.
+# Sticky session cookies: `AWSALB` binds a client to a target, and `AWSALBTG` to a target group.
 #
-# AWS encrypts theirs and documents only that clients must not read them; these are plain, for
-# nothing here is secret. The value carries its own end, in real seconds of the wall clock.
+# AWS encrypts its cookies, and documents only that clients must not read them. Nothing is secret
+# here, so ours are `EXPIRY|VALUE` in unpadded base64, where the expiry is a real Unix timestamp.
 
 
 TARGET_COOKIE = b"AWSALB"
@@ -121,23 +126,24 @@ GROUP_COOKIE = b"AWSALBTG"
 
 
 def make_cookie(name: bytes, value: str, seconds: float) -> bytes:
-    """The value of a ``Set-Cookie`` header that lasts ``seconds``."""
-    ends = time.time() + seconds
-    packed = base64.urlsafe_b64encode(f"{ends:.3f}|{value}".encode()).rstrip(b"=")
-    expires = email.utils.formatdate(math.ceil(ends), usegmt=True).encode()
-    return b"".join((name, b"=", packed, b"; Expires=", expires, b"; Path=/"))
+    """Return a ``Set-Cookie`` value that expires after this many real seconds."""
+    expires_at = time.time() + seconds
+    encoded = base64.urlsafe_b64encode(f"{expires_at:.3f}|{value}".encode()).rstrip(b"=")
+    expires = email.utils.formatdate(math.ceil(expires_at), usegmt=True).encode()
+    return b"".join((name, b"=", encoded, b"; Expires=", expires, b"; Path=/"))
 
 
 def read_cookie(header: bytes, name: bytes) -> str | None:
-    """The value given to :func:`make`; ``None`` when it is absent, stale or not ours."""
+    """Decode a cookie from :func:`make_cookie`. Return ``None`` if missing, expired or
+    malformed."""
     for pair in header.split(b";"):
-        key, _, packed = pair.strip().partition(b"=")
+        key, _, encoded = pair.strip().partition(b"=")
         if key != name:
             continue
         try:
-            text = base64.urlsafe_b64decode(packed + b"=" * (-len(packed) % 4)).decode()
-            ends, _, value = text.partition("|")
-            return value if float(ends) > time.time() else None
+            text = base64.urlsafe_b64decode(encoded + b"=" * (-len(encoded) % 4)).decode()
+            expires_at, _, value = text.partition("|")
+            return value if float(expires_at) > time.time() else None
         except ValueError:
             return None
     return None

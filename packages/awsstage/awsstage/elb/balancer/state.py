@@ -1,7 +1,7 @@
-"""What the load balancer is told to be: one frozen value, sent whole whenever anything changes.
+"""The balancer process's desired state, which is immutable and is sent in full on every change.
 
-Times are AWS's seconds, which the process scales, except ``idle_timeout``: requests and answers
-take real time in a stage, so what bounds them is real too.
+Durations are in simulated seconds, except for ``idle_timeout`` and a health check's ``timeout``.
+Those are in real seconds, because requests take real time.
 """
 
 from __future__ import annotations
@@ -13,9 +13,13 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True)
 class HealthCheck:
-    """How a group's targets are asked. ``port`` 0 is the port that takes the traffic.
-    ``codes`` is AWS's matcher: ``200``, ``200,204`` or ``200-299``. ``tcp``: a connection is
-    enough."""
+    """A target group's health check settings.
+
+    ``port``: the port to check, or 0 for the traffic port.
+    ``healthy``, ``unhealthy``: how many consecutive results put a target in that state.
+    ``codes``: AWS's matcher, such as ``200``, ``200,204`` or ``200-299``.
+    ``tcp``: whether a successful connection is enough to pass.
+    """
 
     path: str
     port: int
@@ -29,8 +33,8 @@ class HealthCheck:
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """``registration`` counts how often this address was registered anew: one that comes back
-    starts over."""
+    """A registered address. ``registration`` increases each time it's registered again, so that its
+    health starts over."""
 
     id: str
     port: int
@@ -39,9 +43,12 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """A target group. ``used``: some listener forwards to it, if only with weight 0; only then
-    are its targets checked. ``delay``: the deregistration delay. ``sticky``: seconds that the
-    cookie AWSALB holds a client on a target, 0 for never."""
+    """A target group.
+
+    ``used``: whether a listener forwards to it, even with weight 0. Health checks run only if so.
+    ``delay``: the deregistration delay.
+    ``sticky``: the duration of the AWSALB cookie, or 0 if target stickiness is disabled.
+    """
 
     arn: str
     name: str
@@ -63,8 +70,11 @@ class Share:
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """``shares``: forward by these weights, with the cookie AWSALBTG for ``sticky`` seconds (0:
-    none). Without shares: answer ``status`` and ``body``."""
+    """A forward action or, if there are no ``shares``, a fixed response with ``status`` and
+    ``body``.
+
+    ``sticky``: the duration of the AWSALBTG cookie, or 0 if group stickiness is disabled.
+    """
 
     shares: tuple[Share, ...]
     sticky: float
@@ -75,8 +85,11 @@ class Action:
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """``field``: path-pattern, host-header, http-request-method or http-header (then ``header``
-    names it). One of ``values`` must match; ``*`` and ``?`` are wild cards."""
+    """A rule's condition, which is met if any of ``values`` matches. ``*`` and ``?`` are wildcards.
+
+    ``field``: ``path-pattern``, ``host-header``, ``http-request-method`` or ``http-header``.
+    ``header``: the header's name, for ``http-header``.
+    """
 
     field: str
     header: str
@@ -85,7 +98,7 @@ class Condition:
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """The first rule of a listener whose conditions all hold decides; the default has none."""
+    """A listener rule, which applies if all its conditions are met. The default rule has none."""
 
     conditions: tuple[Condition, ...]
     action: Action
@@ -93,8 +106,10 @@ class Rule:
 
 @dataclass(frozen=True, slots=True)
 class Listener:
-    """``rules`` in the order of their priorities, the default last. ``tcp``: it passes connections
-    on, not requests."""
+    """A listener, with its ``rules`` in priority order and the default rule last.
+
+    ``tcp``: whether it relays whole connections instead of HTTP requests.
+    """
 
     arn: str
     balancer: str
@@ -106,36 +121,37 @@ class Listener:
 
 @dataclass(frozen=True, slots=True)
 class Desired:
-    """Everything at once; applied between two requests, never half."""
+    """All listeners and target groups. A request never sees a partly applied state."""
 
     listeners: tuple[Listener, ...]
     groups: tuple[Group, ...]
 
 
 def read_desired(value: Mapping[str, Any]) -> Desired:
-    """From what ``dataclasses.asdict`` made of it, through JSON."""
+    """Rebuild the state from its JSON form, which ``dataclasses.asdict`` produced."""
     return Desired(
         tuple(
-            Listener(**_with(one, rules=tuple(map(_rule, one["rules"]))))
-            for one in value["listeners"]
+            Listener(**_override(listener, rules=tuple(map(_parse_rule, listener["rules"]))))
+            for listener in value["listeners"]
         ),
-        tuple(map(_group, value["groups"])),
+        tuple(map(_parse_group, value["groups"])),
     )
 
 
-def _with(value: Mapping[str, Any], **changed: Any) -> dict[str, Any]:
-    return {**value, **changed}
+def _override(value: Mapping[str, Any], **overrides: Any) -> dict[str, Any]:
+    return {**value, **overrides}
 
 
-def _group(value: Mapping[str, Any]) -> Group:
+def _parse_group(value: Mapping[str, Any]) -> Group:
     targets = tuple(Target(**target) for target in value["targets"])
-    return Group(**_with(value, health=HealthCheck(**value["health"]), targets=targets))
+    return Group(**_override(value, health=HealthCheck(**value["health"]), targets=targets))
 
 
-def _rule(value: Mapping[str, Any]) -> Rule:
+def _parse_rule(value: Mapping[str, Any]) -> Rule:
     action = value["action"]
     shares = tuple(Share(**share) for share in action["shares"])
     conditions = tuple(
-        Condition(**_with(one, values=tuple(one["values"]))) for one in value["conditions"]
+        Condition(**_override(condition, values=tuple(condition["values"])))
+        for condition in value["conditions"]
     )
-    return Rule(conditions, Action(**_with(action, shares=shares)))
+    return Rule(conditions, Action(**_override(action, shares=shares)))

@@ -1,4 +1,4 @@
-"""Passes a connection of a Network Load Balancer's TCP listener on to one target, byte for byte."""
+"""Relays a connection from a Network Load Balancer's TCP listener to one target, unchanged."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from awsstage.elb.balancer.groups import Group, TargetConnection
 
 
 class Stream(asyncio.Protocol):
-    """The client's side. It lasts until either side closes, or its target has drained."""
+    """A client's TCP connection, which lasts until either side closes or the target has drained."""
 
     tunnel = True
     _client: asyncio.Transport
@@ -17,8 +17,8 @@ class Stream(asyncio.Protocol):
     def __init__(self, group: Group | None) -> None:
         self._group = group
         self._target: TargetConnection | None = None
-        self._early = b""
-        self._ended = False
+        self._pending_data = b""
+        self._client_sent_eof = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
@@ -26,6 +26,7 @@ class Stream(asyncio.Protocol):
         self._connecting = asyncio.get_running_loop().create_task(self._connect())
 
     async def _connect(self) -> None:
+        """Connect to a target and forward what has arrived so far, or else abort the client."""
         target = self._group.pick() if self._group else None
         try:
             if target is None:
@@ -35,21 +36,21 @@ class Stream(asyncio.Protocol):
             self._client.abort()
             return
         self._target.exchange = self
-        self._target.transport.write(self._early)
-        if self._ended:
+        self._target.transport.write(self._pending_data)
+        if self._client_sent_eof:
             self._target.transport.write_eof()
 
     def data_received(self, data: bytes) -> None:
         if self._target is None:
-            self._early += data  # early Python 3.11 ignores a pause in connection_made
+            self._pending_data += data  # early Python 3.11 ignores a pause in connection_made
         else:
             self._target.transport.write(data)
 
     def eof_received(self) -> bool:
-        self._ended = True
+        self._client_sent_eof = True
         if self._target is not None:
             self._target.transport.write_eof()
-        return True  # the answer may still come
+        return True  # stay half-open, because the target may still respond
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._connecting.cancel()
@@ -57,19 +58,21 @@ class Stream(asyncio.Protocol):
             self._target.close()
 
     def pause_writing(self) -> None:
+        """Stop reading from the target while the client's write buffer is full."""
         if self._target is not None:
             self._target.hold(True)
 
     def resume_writing(self) -> None:
+        """Resume reading from the target, now that the client has caught up."""
         if self._target is not None:
             self._target.hold(False)
 
     def from_target(self, data: bytes) -> None:
-        """Pass it on."""
+        """Forward the target's bytes to the client."""
         self._client.write(data)
 
     def target_lost(self) -> None:
-        """Close the client's side too."""
+        """Close the client's connection, because the target has disconnected."""
         self._client.close()
 
     def hold_client(self, paused: bool) -> None:
