@@ -36,7 +36,8 @@ class Scaler:
         self._target = target
         self._policies = policies
         self._lock = threading.Lock()
-        self._out: tuple[float, int] = (0.0, 0)
+        self._scale_out_cooldown_end = 0.0
+        self._count_before_scale_out = 0
         self._scale_in_cooldown_end = 0.0
         self._scale_in_proposals: dict[str, int] = {}
 
@@ -76,13 +77,14 @@ class Scaler:
     def _scale_out(self, policy: Any, capacity: Capacity, proposed: int, cause: str) -> None:
         """Raise the desired count if needed, unless scale-out is suspended. This restarts the
         scale-out cooldown, and ends any scale-in cooldown."""
-        until, before = self._out
-        in_cooldown = time.monotonic() < until
-        count = tracking.more(capacity, proposed, before if in_cooldown else None)
+        in_cooldown = time.monotonic() < self._scale_out_cooldown_end
+        before = self._count_before_scale_out if in_cooldown else None
+        count = tracking.more(capacity, proposed, before)
         if count is None or self._is_suspended("DynamicScalingOutSuspended"):
             return
-        cooldown_end = self._compute_cooldown_end(policy, "ScaleOutCooldown")
-        self._out = cooldown_end, before if in_cooldown else capacity.running
+        self._scale_out_cooldown_end = self._compute_cooldown_end(policy, "ScaleOutCooldown")
+        if not in_cooldown:
+            self._count_before_scale_out = capacity.running
         self._scale_in_cooldown_end = 0.0
         self._set(capacity, count, cause)
 

@@ -107,7 +107,8 @@ def install(world: World) -> None:
 
 def _create(request: Json) -> _ChangeSet:
     """Store a new change set, by comparing the stack with a scratch stack for the new inputs."""
-    stack, name = _select_stack(request), request["ChangeSetName"]
+    stack = _select_stack(request)
+    name = request["ChangeSetName"]
     if _find(request):
         raise _AlreadyExists(f"ChangeSet [{name}] already exists")
     inputs = _read_inputs(request, stack)

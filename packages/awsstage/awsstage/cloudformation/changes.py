@@ -75,7 +75,8 @@ def _ignore(world: World, change: Change) -> None:
 
 def _update_function(world: World, change: Change) -> None:
     """Update a Lambda function's code, reserved concurrency and configuration, where changed."""
-    client, name = world.client("lambda"), change.physical_id
+    client = world.client("lambda")
+    name = change.physical_id
     changed = change.new_values(_FUNCTION_DEFAULTS)
     if changed.pop("Code", None):
         code = prepare.function_code(change.after, world.client)["Code"]
@@ -92,7 +93,8 @@ def _update_function(world: World, change: Change) -> None:
 def _update_role(world: World, change: Change) -> None:
     """Update a role's trust policy, description and inline policies. Its tags are validated by
     ``conflicts.check_tags``, and aren't stored."""
-    client, name = world.client("iam"), change.physical_id
+    client = world.client("iam")
+    name = change.physical_id
     if "AssumeRolePolicyDocument" in change.differing:
         trust = json.dumps(change.after["AssumeRolePolicyDocument"])
         client.update_assume_role_policy(RoleName=name, PolicyDocument=trust)
@@ -167,7 +169,8 @@ def _update_deployment_group(world: World, change: Change) -> None:
 
 
 def _update_listener_rule(world: World, change: Change) -> None:
-    client, arn = world.client("elbv2"), change.physical_id
+    client = world.client("elbv2")
+    arn = change.physical_id
     _call_api(world, "elbv2", "ModifyRule", {**change.after, "RuleArn": arn})
     priority = int(change.after["Priority"])
     if client.describe_rules(RuleArns=[arn])["Rules"][0]["Priority"] != str(priority):

@@ -86,7 +86,8 @@ def _parse_response(response: Json) -> tuple[str, Json]:
 
 def _ask(world: World, logical_id: str, request_type: str, **fields: Any) -> Json:
     """Invoke the resource's function, and return the response that it uploaded to S3."""
-    s3, request_id = world.client("s3"), str(uuid.uuid4())
+    s3 = world.client("s3")
+    request_id = str(uuid.uuid4())
     s3.create_bucket(Bucket=_BUCKET)
     location = {"Bucket": _BUCKET, "Key": request_id}
     event = {

@@ -119,9 +119,8 @@ def queue_policy(properties: Properties, _: Clients) -> Properties:
 def scalable_target(_: Any, request: Properties) -> tuple[str, Properties]:
     """Return a new scalable target's physical ID and its (empty) attributes. As on AWS, the ID is
     ``ResourceId|ScalableDimension|ServiceNamespace``."""
-    return "|".join(
-        request[part] for part in ("ResourceId", "ScalableDimension", "ServiceNamespace")
-    ), {}
+    parts = ("ResourceId", "ScalableDimension", "ServiceNamespace")
+    return "|".join(request[part] for part in parts), {}
 
 
 def scaling_policy(properties: Properties, _: Clients) -> Properties:

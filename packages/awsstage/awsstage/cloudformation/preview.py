@@ -42,7 +42,8 @@ def list_changes(stack: Any, proposed: Any) -> list[Json]:
                 "Details": details,
             }
     changes |= {name: {"Action": "Remove"} for name in old.keys() - new.keys()}
-    definitions, models = old | new, stack.resource_map._parsed_resources
+    definitions = old | new
+    models = stack.resource_map._parsed_resources
     return [
         {
             "LogicalResourceId": name,

@@ -120,8 +120,9 @@ def _deploy(world: World, assembly: Path, name: str, artifact: dict[str, Any]) -
     stack = properties.get("stackName", name)
     client = world.client("cloudformation")
     existing = set(client.get_paginator("describe_stacks").paginate().search("Stacks[].StackName"))
+    create_or_update = client.update_stack if stack in existing else client.create_stack
     try:
-        (client.update_stack if stack in existing else client.create_stack)(
+        create_or_update(
             StackName=stack,
             **_template(assembly, properties),
             Parameters=[

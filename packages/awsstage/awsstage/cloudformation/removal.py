@@ -76,7 +76,8 @@ def _revoke(operation: str) -> Removal:
 
 def _delete_service(world: World, arn: str, properties: Properties) -> None:
     """Delete an ECS service with its task sets, and wait until it is no longer DRAINING."""
-    ecs, cluster = world.client("ecs"), properties.get("Cluster", "default")
+    ecs = world.client("ecs")
+    cluster = properties.get("Cluster", "default")
     service = ecs.delete_service(cluster=cluster, service=arn, force=True)["service"]
     limit = Limit(DRAIN_SECONDS)
     while service["status"] != "INACTIVE":

@@ -100,7 +100,8 @@ class StackUpdate:
         for resource in created:
             self._models.pop(resource.logical_id, None)
         for logical_id, model in self._replaced_models.items():
-            self._models[logical_id], self._current[logical_id] = model, self._old[logical_id]
+            self._models[logical_id] = model
+            self._current[logical_id] = self._old[logical_id]
         updated_in_place = self._updated - self._replaced_models.keys()
         try:
             for logical_id in self._old:

@@ -102,7 +102,8 @@ def _validate_routing(routing: Mapping[str, Any]) -> None:
     if kind == "AllAtOnce":
         return
     prefix = key_prefixes.get(str(kind), "")
-    details = routing.get(str(kind)[:1].lower() + str(kind)[1:], {})
+    details_key = str(kind)[:1].lower() + str(kind)[1:]  # such as timeBasedLinear
+    details = routing.get(details_key, {})
     percentage = details.get(f"{prefix}Percentage", 0)
     if not prefix or not 1 <= percentage <= 99 or details.get(f"{prefix}Interval", 0) < 1:
         raise refuse(

@@ -131,7 +131,12 @@ class Run(Actor):
 
     def _say(self, name: str, progress: str) -> None:
         """Add a lifecycle event's progress to the simulator's event log."""
-        kind = "hook" if name in HOOKS else "traffic" if "Traffic" in name else "deployment"
+        if name in HOOKS:
+            kind = "hook"
+        elif "Traffic" in name:
+            kind = "traffic"
+        else:
+            kind = "deployment"
         self.world.events.say(
             kind,
             f"{name} {progress}",

@@ -66,7 +66,8 @@ class Reader:
         """Convert a listener, with its supported rules by priority and its default action last."""
         location = f"listener {listener.port} of {balancer}"
         tcp = listener.protocol in _TCP_PROTOCOLS
-        if listener.protocol != (plain := "TCP" if tcp else "HTTP"):
+        plain = "TCP" if tcp else "HTTP"
+        if listener.protocol != plain:
             self.troubles.append(f"{location}: {listener.protocol} is served as plain {plain}")
         moto_rules = sorted(
             listener._non_default_rules.values(), key=lambda rule: int(rule.priority)

@@ -11,7 +11,7 @@ import time
 from collections import deque
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from awsstage.core.loud import NotStaged, Refused
 from awsstage.core.world import ACCOUNT, REGION, World
@@ -256,6 +256,11 @@ def _describe_port_error(address: str, port: int, error: str) -> str:
 # upper bound for that delay.
 
 
+class _RuleChange(NamedTuple):
+    changed_at: float
+    rules: tuple[Rule, ...]
+
+
 class Delays:
     """Delays changes to listeners' rules.
 
@@ -264,7 +269,7 @@ class Delays:
 
     def __init__(self) -> None:
         self.seconds: dict[int, float] = {}
-        self._rule_history: dict[str, deque[tuple[float, tuple[Rule, ...]]]] = {}
+        self._rule_history: dict[str, deque[_RuleChange]] = {}
 
     def in_force(self, desired: Desired, now: float, speed: float) -> Desired:
         """Return ``desired`` with the rules that are in effect at the monotonic time ``now``."""
@@ -283,13 +288,14 @@ class Delays:
         ``groups``.
         """
         history = self._rule_history.setdefault(listener.arn, deque())
-        if not history or history[-1][1] != listener.rules:
-            history.append((now, listener.rules))
+        if not history or history[-1].rules != listener.rules:
+            history.append(_RuleChange(now, listener.rules))
         while (
-            len(history) > 1 and history[1][0] + self.seconds.get(listener.port, 0) / speed <= now
+            len(history) > 1
+            and history[1].changed_at + self.seconds.get(listener.port, 0) / speed <= now
         ):
             history.popleft()
-        rules = history[0][1]
+        rules = history[0].rules
         deleted_groups = {share.group for rule in rules for share in rule.action.shares} - groups
         return listener if deleted_groups else replace(listener, rules=rules)
 

@@ -41,7 +41,8 @@ def send(world: World, route: str, shares: Mapping[str, int]) -> None:
     if sticky is not None:
         config["TargetGroupStickinessConfig"] = sticky
     actions = [{"Type": "forward", "ForwardConfig": config}]
-    elb, listener = world.client("elbv2"), _listener(world, route)
+    elb = world.client("elbv2")
+    listener = _listener(world, route)
     if listener:
         elb.modify_listener(ListenerArn=listener, DefaultActions=actions)
     else:

@@ -51,7 +51,9 @@ def put_balancer_metrics(world: World, desired: Desired, message: Mapping[str, A
 
 def _list_group_metrics(counters: Mapping[str, Any]) -> list[Datum]:
     """Convert a target group's counters to metrics, leaving out those with nothing to report."""
-    data = [("RequestCount", _single_sample(counters["requests"]), "Count")]
+    data = []
+    if counters["requests"]:
+        data.append(("RequestCount", _single_sample(counters["requests"]), "Count"))
     if counters["time"]["count"]:
         data.append(("TargetResponseTime", counters["time"], "Seconds"))
     data += [
@@ -69,7 +71,7 @@ def _list_group_metrics(counters: Mapping[str, Any]) -> list[Datum]:
         data.append(
             ("RequestCountPerTarget", _single_sample(counters["requests"] / targets), "Count")
         )
-    return [datum for datum in data if datum[0] != "RequestCount" or counters["requests"]]
+    return data
 
 
 def _list_balancer_metrics(counters: Mapping[str, Any]) -> list[Datum]:

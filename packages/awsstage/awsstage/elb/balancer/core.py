@@ -128,7 +128,8 @@ class Balancer:
             balancers[name] = counters.to_json()
             counters.requests = 0
             counters.own = {}
-        lag, self._loop_lag = self._loop_lag.to_json(), Statistic()
+        lag = self._loop_lag.to_json()
+        self._loop_lag = Statistic()
         metrics = {"groups": groups, "balancers": balancers, "late": lag}
         self._send_message({"kind": "metrics", "bucket": bucket, **metrics})
 

@@ -279,7 +279,8 @@ def note(target: Target, result: Verdict) -> None:
 
     If the target is already unhealthy, a different failure only updates the reason.
     """
-    check, current_state = target.group.spec.health, target.health[0]
+    check = target.group.spec.health
+    current_state = target.health[0]
     if result == HEALTHY:
         target.failures = 0
         target.successes += 1

@@ -146,13 +146,14 @@ def read_request(head: bytes) -> Request:
     if is_http_11 and not headers.host:
         raise BadHead(400, "the header Host is missing")
     connection = headers.connection.lower()
+    keep_alive = b"close" not in connection if is_http_11 else b"keep-alive" in connection
     return Request(
         method,
         target,
         is_http_11,
         headers.passed,
         _choose_framing(headers, NoBody()),
-        b"close" not in connection if is_http_11 else b"keep-alive" in connection,
+        keep_alive,
         headers.upgrade if b"upgrade" in connection else b"",
         headers.host,
         headers.cookie,
