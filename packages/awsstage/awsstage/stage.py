@@ -1,4 +1,4 @@
-"""A stage: everything that moves, behind one endpoint. The contract that others build on."""
+"""The public API: ``Stage`` runs all simulated services behind one endpoint."""
 
 from __future__ import annotations
 
@@ -20,15 +20,15 @@ from awsstage.server import EmbeddedAws
 
 
 class Stage:
-    """A context: everything that it starts is ended when it is left, however it is left. One a
-    process, as moto's state is global to it.
+    """A context manager that starts the simulation, and always stops all its processes on exit. A
+    process can have only one, because moto's state is global.
 
-    ``folder``: logs and disks of tasks; it must be there. ``speed``: how many of AWS's seconds pass
-    in a real one; requests and answers take real time.
+    ``folder``: an existing directory for logs and task disks.
+    ``speed``: simulated seconds per real second. Requests still take real time.
     """
 
     def __init__(self, folder: Path, speed: float = 60.0) -> None:
-        """Take the addresses; nothing is started yet. Raises ``CannotStart``."""
+        """Reserve loopback addresses, without starting the services. Raises ``CannotStart``."""
         self.world = World(block=take_block(), speed=speed, directory=folder)
         self.ecs = EcsEngine(self.world)
         self.aws = EmbeddedAws(
@@ -64,22 +64,22 @@ class Stage:
 
     @property
     def endpoint(self) -> str:
-        """Where every service answers, as a URL."""
+        """The URL of the simulated AWS API."""
         return self.world.endpoint
 
     @property
     def variables(self) -> dict[str, str]:
-        """What makes any AWS client talk to this stage."""
+        """The environment variables that point any AWS client at the simulation."""
         region = dict.fromkeys(("AWS_REGION", "AWS_DEFAULT_REGION"), REGION)
         return {**CREDENTIALS, "AWS_ENDPOINT_URL": self.endpoint, **region}
 
     @property
     def balancer(self) -> str:
-        """The address at which the load balancers' listeners listen."""
+        """The address that all load balancers listen on."""
         return self.world.block.balancer
 
     def client(self, service: str) -> Any:
-        """A botocore client of this stage."""
+        """Return a botocore client for a simulated service."""
         return self.world.client(service)
 
     def push(
@@ -89,8 +89,8 @@ class Stage:
         module: str,
         environment: Mapping[str, str] = MappingProxyType({}),
     ) -> str:
-        """Put an image into ECR: what ``python -m module`` runs, with its environment. Returns the
-        reference with its digest."""
+        """Push an image that runs ``python -m module`` to ECR, and return its reference by
+        digest."""
         return images.push(self.world, repository, tag, module, environment)
 
     def push_program(
@@ -100,19 +100,19 @@ class Stage:
         entrypoint: Sequence[str],
         environment: Mapping[str, str] = MappingProxyType({}),
     ) -> str:
-        """Put an image into ECR whose tasks run any program: ``entrypoint``, and then the
-        container's command. Returns the reference with its digest."""
+        """Push an image that runs ``entrypoint``, followed by the container's command, to ECR.
+        Return its reference by digest."""
         return images.push_program(self.world, repository, tag, entrypoint, environment)
 
     def calls(self) -> list[Call]:
-        """Every call of the API so far, in order."""
+        """Return the API calls so far, in order."""
         return self.aws.calls.all()
 
     def events(self, kind: str | None = None) -> list[Event]:
-        """What has happened so far, in order; of one kind, or of all."""
+        """Return the events so far in order, optionally only those of one kind."""
         return self.world.events.all(kind)
 
     def listen(self, listener: Callable[[Event], None]) -> None:
-        """Call ``listener`` for each event from now on, in the reporting thread; it must be
-        quick."""
+        """Call ``listener`` with each new event. It runs in the thread that logs the event, so it
+        must be quick."""
         self.world.events.listen(listener)

@@ -1,4 +1,4 @@
-"""Cloud Map: moto keeps namespaces, services and instances; this makes DNS answers of them.
+"""Turns the Cloud Map namespaces, services and instances that moto stores into DNS records.
 
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/service-discovery.html
 """
@@ -15,13 +15,17 @@ from awsstage.core.loud import NotStaged
 from awsstage.core.world import ACCOUNT, REGION, World
 
 MOST_ADDRESSES = 8
-"""In one answer (Route 53 developer guide, multivalue answer routing)."""
+"""See the Route 53 developer guide, multivalue answer routing."""
 ADDRESS = "AWS_INSTANCE_IPV4"
 
 
 class CloudMap:
-    """``hosts``: the file from which Python programs resolve the names of private DNS namespaces.
-    ``etc``: the folder with the same for other programs; it exists once such a namespace does."""
+    """Registers instances in Cloud Map, and publishes their DNS names in hosts files.
+
+    ``hosts``: the file from which Python programs resolve names in private DNS namespaces.
+    ``etc``: the folder of /etc files for other programs. It's created with the first such
+    namespace.
+    """
 
     def __init__(self, world: World) -> None:
         self.hosts = world.directory / FILE
@@ -32,16 +36,17 @@ class CloudMap:
         self._published: object = None
 
     def check(self, registry_arn: str) -> None:
-        """Check that ECS can register tasks there. Raises ``LookupError`` and ``NotStaged``."""
-        service = _service(registry_arn)
+        """Check that ECS can register tasks in a Cloud Map service. Raises ``LookupError`` if the
+        service doesn't exist, and ``NotStaged`` if its DNS settings aren't supported."""
+        service = _find_service(registry_arn)
         if service is None:
             raise LookupError(f"No Service Discovery registry found for {registry_arn}.")
         dns = service.dns_config or {}
-        kinds = {record["Type"] for record in dns.get("DnsRecords", [])}
+        types = {record["Type"] for record in dns.get("DnsRecords", [])}
         policy = dns.get("RoutingPolicy", "MULTIVALUE")
-        if kinds - {"A"} or policy != "MULTIVALUE":
+        if types - {"A"} or policy != "MULTIVALUE":
             raise NotStaged(
-                f"Cloud Map service {service.name} has {', '.join(sorted(kinds))} records with"
+                f"Cloud Map service {service.name} has {', '.join(sorted(types))} records with"
                 f" {policy} routing; use A records with MULTIVALUE routing"
             )
 
@@ -52,7 +57,7 @@ class CloudMap:
         Map service, every instance counts as healthy."""
         from moto.servicediscovery.models import ServiceInstance
 
-        if (service := _service(registry_arn)) is None:
+        if (service := _find_service(registry_arn)) is None:
             return
         instance: Any = ServiceInstance(service.id, instance_id, attributes=dict(attributes))
         if not healthy and service.health_check_custom_config is not None:
@@ -60,20 +65,21 @@ class CloudMap:
         self._replace(service, instance_id, [instance])
 
     def deregister(self, registry_arn: str, instance_id: str) -> None:
-        """Remove an instance. One that is not registered is no error."""
-        service = _service(registry_arn)
-        if service and any(each.instance_id == instance_id for each in service.instances):
+        """Remove an instance, if it's registered."""
+        service = _find_service(registry_arn)
+        if service and any(instance.instance_id == instance_id for instance in service.instances):
             self._replace(service, instance_id, [])
 
     def resolve(self, name: str) -> list[str]:
-        """Answer a DNS query: at most eight addresses in random order; none without a record."""
-        return _answer(_records().get(name.lower().removesuffix("."), []))
+        """Answer a DNS query with up to eight addresses in random order, or none for an unknown
+        name."""
+        return _sample_addresses(_records().get(name.lower().removesuffix("."), []))
 
     def cannot_mount(self, cause: str) -> None:
-        """Report, once, that the kernel does not let programs have the files of ``etc``."""
+        """Warn, only once, that the kernel refused to mount the files in ``etc`` for a task."""
         with self._lock:
-            warned, self._warned = self._warned, True
-        if not warned:
+            already_warned, self._warned = self._warned, True
+        if not already_warned:
             self._world.events.say(
                 "warning",
                 f"tasks cannot have their own /etc/hosts ({cause}). Unless an image is prepared for"
@@ -82,55 +88,63 @@ class CloudMap:
             )
 
     def publish(self) -> None:
-        """Write the hosts files if they would change."""
+        """Rewrite the hosts files if the records or namespaces have changed."""
         with self._lock:
-            records, zones = _records(), list(_zones().values())
+            records, zones = _records(), list(_get_private_zones().values())
             if (records, zones) == self._published:
                 return
             write_hosts(self.hosts, records, zones)
             if zones:
-                write_etc(self.etc, {name: _answer(found) for name, found in records.items()})
+                write_etc(
+                    self.etc,
+                    {name: _sample_addresses(addresses) for name, addresses in records.items()},
+                )
             self._published = (records, zones)
 
-    def _replace(self, service: Any, instance_id: str, new: list[Any]) -> None:
-        """In one step: moto's own calls would show a new instance as healthy for a moment."""
+    def _replace(self, service: Any, instance_id: str, replacements: list[Any]) -> None:
+        """Replace an instance, or remove it if ``replacements`` is empty, and publish the records.
+        This bypasses moto's operations, which would briefly show a new instance as healthy."""
         with self._lock:
             revisions = service.instances_revision
             revisions[instance_id] = revisions.get(instance_id, 0) + 1
-            others = [each for each in service.instances if each.instance_id != instance_id]
-            service.instances = others + new
+            others = [
+                instance for instance in service.instances if instance.instance_id != instance_id
+            ]
+            service.instances = others + replacements
             self.publish()
 
 
-def _answer(addresses: list[str]) -> list[str]:
+def _sample_addresses(addresses: list[str]) -> list[str]:
     return random.sample(addresses, min(len(addresses), MOST_ADDRESSES))
 
 
-def _backend() -> Any:
+def _get_backend() -> Any:
     from moto.servicediscovery.models import servicediscovery_backends
 
     return servicediscovery_backends[ACCOUNT][REGION]
 
 
-def _service(arn: str) -> Any:
-    return _backend().services.get(arn.rpartition("/")[2])
+def _find_service(arn: str) -> Any:
+    return _get_backend().services.get(arn.rpartition("/")[2])
 
 
-def _zones() -> dict[str, str]:
+def _get_private_zones() -> dict[str, str]:
     """Return the names of the private DNS namespaces, by id."""
-    namespaces = list(_backend().namespaces.values())
-    return {each.id: each.name.lower() for each in namespaces if each.type == "DNS_PRIVATE"}
+    namespaces = list(_get_backend().namespaces.values())
+    return {zone.id: zone.name.lower() for zone in namespaces if zone.type == "DNS_PRIVATE"}
 
 
 def _records() -> dict[str, list[str]]:
     """Return the healthy addresses of each name. If none is healthy, Route 53 answers with the
     unhealthy ones (developer guide, multivalue answer routing)."""
-    zones, records = _zones(), {}
-    for service in list(_backend().services.values()):
+    zones, records = _get_private_zones(), {}
+    for service in list(_get_backend().services.values()):
         dns = service.dns_config or {}
         if dns and (zone := zones.get(service.namespace_id or dns.get("NamespaceId", ""))):
-            instances = [each for each in service.instances if ADDRESS in each.attributes]
-            healthy = [each for each in instances if each.health_status == "HEALTHY"]
+            instances = [
+                instance for instance in service.instances if ADDRESS in instance.attributes
+            ]
+            healthy = [instance for instance in instances if instance.health_status == "HEALTHY"]
             name = f"{service.name.lower()}.{zone}"
-            records[name] = [each.attributes[ADDRESS] for each in healthy or instances]
+            records[name] = [instance.attributes[ADDRESS] for instance in healthy or instances]
     return records

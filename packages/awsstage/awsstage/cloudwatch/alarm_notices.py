@@ -1,6 +1,7 @@
-"""What CloudWatch publishes when an alarm changes: the message to SNS, and the event.
+"""Builds the SNS message and the EventBridge event for an alarm's state change.
 
-Shapes: "Alarm events and EventBridge" (AWS) and the SNS messages that alarms send.
+The formats follow "Alarm events and EventBridge" (AWS) and the SNS messages that alarms send.
+Alarms, metrics and queries are moto's objects.
 """
 
 from __future__ import annotations
@@ -12,23 +13,27 @@ from typing import Any
 from awsstage.core.world import ACCOUNT, REGION
 
 
-def sns_message(alarm: Any, before: str) -> str:
-    """JSON text for the topics; ``before`` is the former state."""
+def sns_message(alarm: Any, previous_state: str) -> str:
+    """Return the JSON message that an alarm publishes to its SNS topics."""
     message = {
         "AlarmName": alarm.name,
         "AlarmDescription": alarm.description,
         "AWSAccountId": ACCOUNT,
         "NewStateValue": alarm.state_value,
         "NewStateReason": alarm.state_reason,
-        "StateChangeTime": _stamp(alarm),
+        "StateChangeTime": _format_state_change_time(alarm),
         "Region": REGION,
         "AlarmArn": alarm.alarm_arn,
-        "OldStateValue": before,
+        "OldStateValue": previous_state,
         "OKActions": alarm.ok_actions,
         "AlarmActions": alarm.alarm_actions,
         "InsufficientDataActions": alarm.insufficient_data_actions,
         "Trigger": {
-            **(_math(alarm) if alarm.metric_data_queries else _metric(alarm)),
+            **(
+                _build_math_trigger(alarm)
+                if alarm.metric_data_queries
+                else _build_metric_trigger(alarm)
+            ),
             "EvaluationPeriods": alarm.evaluation_periods,
             "DatapointsToAlarm": alarm.datapoints_to_alarm or alarm.evaluation_periods,
             "ComparisonOperator": alarm.comparison_operator,
@@ -40,74 +45,93 @@ def sns_message(alarm: Any, before: str) -> str:
     return json.dumps(message)
 
 
-def event_detail(alarm: Any, before: Mapping[str, str]) -> dict[str, Any]:
-    """``detail`` of ``CloudWatch Alarm State Change``; ``before``: the former state as the event
-    has it (value, reason, reasonData, timestamp)."""
+def event_detail(alarm: Any, previous_state: Mapping[str, str]) -> dict[str, Any]:
+    """Return the ``detail`` of a ``CloudWatch Alarm State Change`` event. ``previous_state`` is
+    already in the event's format (value, reason, reasonData, timestamp)."""
     return {
         "alarmName": alarm.name,
         "configuration": {
             "description": alarm.description,
-            "metrics": [_query(one) for one in alarm.metric_data_queries]
+            "metrics": [_build_event_query(query) for query in alarm.metric_data_queries]
             or [
-                {"id": "m1", "metricStat": _stat(alarm, alarm, alarm.statistic), "returnData": True}
+                {
+                    "id": "m1",
+                    "metricStat": _build_event_stat(alarm, alarm, alarm.statistic),
+                    "returnData": True,
+                }
             ],
         },
-        "previousState": dict(before),
+        "previousState": dict(previous_state),
         "state": {
             "reason": alarm.state_reason,
             "reasonData": alarm.state_reason_data,
-            "timestamp": _stamp(alarm),
+            "timestamp": _format_state_change_time(alarm),
             "value": alarm.state_value,
         },
     }
 
 
-def _metric(alarm: Any) -> dict[str, Any]:
+def _build_metric_trigger(alarm: Any) -> dict[str, Any]:
+    """Return the SNS message's ``Trigger`` fields for an alarm on a single metric."""
     return {
         "MetricName": alarm.metric_name,
         "Namespace": alarm.namespace,
         "StatisticType": "Statistic",
         "Statistic": (alarm.statistic or "").upper(),
         "Unit": alarm.unit,
-        "Dimensions": _dimensions(alarm),
+        "Dimensions": _list_dimensions(alarm),
         "Period": alarm.period,
     }
 
 
-def _math(alarm: Any) -> dict[str, Any]:
-    """The same of an alarm on metric math."""
+def _build_math_trigger(alarm: Any) -> dict[str, Any]:
+    """Return the SNS message's ``Trigger`` fields for an alarm on metric math."""
     queries = []
-    for one in alarm.metric_data_queries:
-        query = {"Id": one.id, "Label": one.label, "ReturnData": one.return_data is not False}
-        if one.metric_stat is None:
-            queries.append({"Expression": one.expression, **query})
+    for query in alarm.metric_data_queries:
+        common_fields = {
+            "Id": query.id,
+            "Label": query.label,
+            "ReturnData": query.return_data is not False,
+        }
+        if query.metric_stat is None:
+            queries.append({"Expression": query.expression, **common_fields})
             continue
-        metric = one.metric_stat.metric
+        metric = query.metric_stat.metric
         names = {"MetricName": metric.metric_name, "Namespace": metric.namespace}
-        stat = {"Metric": {"Dimensions": _dimensions(metric), **names}}
-        stat |= {"Period": one.metric_stat.period, "Stat": one.metric_stat.stat}
-        queries.append({"MetricStat": stat, **query})
+        stat = {"Metric": {"Dimensions": _list_dimensions(metric), **names}}
+        stat |= {"Period": query.metric_stat.period, "Stat": query.metric_stat.stat}
+        queries.append({"MetricStat": stat, **common_fields})
     return {"Metrics": queries}
 
 
-def _dimensions(of: Any) -> list[dict[str, str]]:
-    return [{"value": one.value, "name": one.name} for one in of.dimensions]
+def _list_dimensions(metric: Any) -> list[dict[str, str]]:
+    return [{"value": dimension.value, "name": dimension.name} for dimension in metric.dimensions]
 
 
-def _query(one: Any) -> dict[str, Any]:
-    query = {"id": one.id, "label": one.label, "returnData": one.return_data is not False}
-    if one.metric_stat is None:
-        return {"expression": one.expression, **query}
-    stat = _stat(one.metric_stat.metric, one.metric_stat, one.metric_stat.stat)
-    return {"metricStat": stat, **query}
+def _build_event_query(query: Any) -> dict[str, Any]:
+    common_fields = {
+        "id": query.id,
+        "label": query.label,
+        "returnData": query.return_data is not False,
+    }
+    if query.metric_stat is None:
+        return {"expression": query.expression, **common_fields}
+    stat = _build_event_stat(query.metric_stat.metric, query.metric_stat, query.metric_stat.stat)
+    return {"metricStat": stat, **common_fields}
 
 
-def _stat(metric: Any, of: Any, statistic: str) -> dict[str, Any]:
+def _build_event_stat(metric: Any, period_source: Any, statistic: str) -> dict[str, Any]:
+    """Return an event's ``metricStat``. An alarm on a single metric serves as both ``metric`` and
+    ``period_source``."""
     names = {"name": metric.metric_name, "namespace": metric.namespace}
-    dimensions = {one.name: one.value for one in metric.dimensions}
-    return {"metric": {"dimensions": dimensions, **names}, "period": of.period, "stat": statistic}
+    dimensions = {dimension.name: dimension.value for dimension in metric.dimensions}
+    return {
+        "metric": {"dimensions": dimensions, **names},
+        "period": period_source.period,
+        "stat": statistic,
+    }
 
 
-def _stamp(alarm: Any) -> str:
+def _format_state_change_time(alarm: Any) -> str:
     at = alarm.state_updated_timestamp
     return f"{at:%Y-%m-%dT%H:%M:%S}.{at.microsecond // 1000:03d}+0000"

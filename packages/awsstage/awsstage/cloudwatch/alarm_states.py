@@ -1,8 +1,9 @@
-"""Which state an alarm is in: CloudWatch's rules, as one function of the data points.
+"""Decides an alarm's state from its data points, following CloudWatch's rules.
 
-Source: "Alarm evaluation" and "Configuring how CloudWatch alarms treat missing data" (AWS). More
-data points are read than are evaluated, five for three there, and so two more here: when enough of
-them exist, the latest existing ones decide, and missing data is filled in for the rest alone.
+Source: "Alarm evaluation" and "Configuring how CloudWatch alarms treat missing data" (AWS).
+CloudWatch retrieves more data points than it evaluates. AWS's example retrieves five to evaluate
+three, so we retrieve two extra. The latest existing points decide, and missing data is filled in
+only if there are too few of them.
 """
 
 from __future__ import annotations
@@ -22,13 +23,15 @@ COMPARISONS: dict[str, tuple[Callable[[float, float], bool], str]] = {
     "LessThanThreshold": (lambda value, limit: value < limit, "less than"),
     "LessThanOrEqualToThreshold": (lambda value, limit: value <= limit, "less than or equal to"),
 }
+"""For each operator, the test for a breach and its wording in a state reason."""
 
 TREATMENTS = ("missing", "ignore", "breaching", "notBreaching")
 
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """``needed`` of ``periods`` data points must breach ("M out of N")."""
+    """When an alarm fires: ``needed`` out of ``periods`` data points must breach the threshold ("M
+    out of N"). ``missing`` is the alarm's ``TreatMissingData``."""
 
     comparison: str
     threshold: float
@@ -39,75 +42,89 @@ class Terms:
 
 @dataclass(frozen=True, slots=True)
 class Judgement:
-    """``state`` is ``None`` when the alarm stays as it is. ``used``: the existing data points that
-    decided, the oldest first. ``filled``: how many missing ones were filled in."""
+    """The result of evaluating an alarm.
+
+    ``state``: the new state, or ``None`` to keep the current state.
+    ``used``: the existing data points that were evaluated, oldest first.
+    ``filled``: the number of missing data points that were filled in.
+    """
 
     state: str | None
     used: tuple[float, ...]
     filled: int
 
 
-def judge(points: Sequence[float | None], terms: Terms) -> Judgement:
-    """``points``: one a period, the oldest first, ``None`` where there is no data; as many as
-    ``terms.periods + MARGIN``."""
-    breaches = COMPARISONS[terms.comparison][0]
+def judge(points: Sequence[float | None], criteria: Terms) -> Judgement:
+    """Evaluate an alarm. ``points`` covers the last ``criteria.periods + EXTRA_PERIODS`` periods,
+    oldest first, with ``None`` for each period without data."""
+    breaches = COMPARISONS[criteria.comparison][0]
     existing = [point for point in points if point is not None]
-    used = tuple(existing[-terms.periods :])
-    filled = terms.periods - len(used)
-    bad = sum(breaches(point, terms.threshold) for point in used)
-    return Judgement(_state(points, used, bad, filled, terms), used, filled)
-
-
-def _state(
-    points: Sequence[float | None], used: Sequence[float], bad: int, filled: int, terms: Terms
-) -> str | None:
-    if terms.missing == "breaching":
-        return ALARM if bad + filled >= terms.needed else OK
-    if bad >= terms.needed:
-        return ALARM
-    if terms.missing == "notBreaching":
-        return OK
-    if not used:
-        return None if terms.missing == "ignore" else INSUFFICIENT
-    if bad < len(used):
-        return OK
-    if terms.missing == "ignore":
-        return None
-    # All that exists breaches, but it is less than needed. The alarm goes off when the oldest of
-    # it is at least as old as the number needed: waiting longer could not tell anything else.
-    age = len(points) - next(at for at, point in enumerate(points) if point is not None)
-    return ALARM if age >= terms.needed else None
-
-
-def reason(judgement: Judgement, terms: Terms, before: str, times: Sequence[str]) -> str:
-    """A state change in CloudWatch's words. ``times``: of the data points in ``used``."""
-    total = terms.periods
-    if judgement.state == INSUFFICIENT:
-        return f"Insufficient Data: {_count(total, 'datapoint')} {_were(total)} unknown."
-    if not judgement.used:
-        return (
-            f"Threshold Crossed: no datapoints were received for {_count(total, 'period')} and"
-            f" {_count(judgement.filled, 'missing datapoint')} {_were(judgement.filled)} treated"
-            f" as [{'Breaching' if terms.missing == 'breaching' else 'NonBreaching'}]."
-        )
-    breaches, words = COMPARISONS[terms.comparison]
-    alarm = judgement.state == ALARM
-    shown = [
-        (point, at)
-        for point, at in zip(judgement.used, times, strict=True)
-        if breaches(point, terms.threshold) is alarm
-    ]
-    listed = ", ".join(f"{point!r} ({at})" for point, at in reversed(shown))
-    negation = "" if alarm else "not "
-    least = terms.needed if alarm else terms.periods - terms.needed + 1
-    return (
-        f"Threshold Crossed: {len(shown)} out of the last {_count(total, 'datapoint')} [{listed}]"
-        f" {_were(len(shown))} {negation}{words} the threshold ({terms.threshold!r}) (minimum"
-        f" {_count(least, 'datapoint')} for {before} -> {judgement.state} transition)."
+    used = tuple(existing[-criteria.periods :])
+    missing_count = criteria.periods - len(used)
+    breach_count = sum(breaches(point, criteria.threshold) for point in used)
+    return Judgement(
+        _state(points, used, breach_count, missing_count, criteria), used, missing_count
     )
 
 
-def _count(number: int, noun: str) -> str:
+def _state(
+    points: Sequence[float | None],
+    used: Sequence[float],
+    breach_count: int,
+    missing_count: int,
+    criteria: Terms,
+) -> str | None:
+    """Return the alarm's new state, or ``None`` to keep the current state."""
+    if criteria.missing == "breaching":
+        return ALARM if breach_count + missing_count >= criteria.needed else OK
+    if breach_count >= criteria.needed:
+        return ALARM
+    if criteria.missing == "notBreaching":
+        return OK
+    if not used:
+        return None if criteria.missing == "ignore" else INSUFFICIENT
+    if breach_count < len(used):
+        return OK
+    if criteria.missing == "ignore":
+        return None
+    # Every existing point breaches, but there are fewer than needed. The alarm fires once the
+    # oldest point is at least `needed` periods old, because waiting longer would reveal nothing.
+    age = len(points) - next(index for index, point in enumerate(points) if point is not None)
+    return ALARM if age >= criteria.needed else None
+
+
+def reason(
+    evaluation: Judgement, criteria: Terms, previous_state: str, times: Sequence[str]
+) -> str:
+    """Explain a state change in CloudWatch's wording. ``times`` has the time of each data point in
+    ``evaluation.used``."""
+    total = criteria.periods
+    if evaluation.state == INSUFFICIENT:
+        return f"Insufficient Data: {_pluralize(total, 'datapoint')} {_were(total)} unknown."
+    if not evaluation.used:
+        return (
+            f"Threshold Crossed: no datapoints were received for {_pluralize(total, 'period')} and"
+            f" {_pluralize(evaluation.filled, 'missing datapoint')} {_were(evaluation.filled)} treated"
+            f" as [{'Breaching' if criteria.missing == 'breaching' else 'NonBreaching'}]."
+        )
+    breaches, wording = COMPARISONS[criteria.comparison]
+    is_alarm = evaluation.state == ALARM
+    deciding_points = [
+        (point, at)
+        for point, at in zip(evaluation.used, times, strict=True)
+        if breaches(point, criteria.threshold) is is_alarm
+    ]
+    points_text = ", ".join(f"{point!r} ({at})" for point, at in reversed(deciding_points))
+    negation = "" if is_alarm else "not "
+    min_points = criteria.needed if is_alarm else criteria.periods - criteria.needed + 1
+    return (
+        f"Threshold Crossed: {len(deciding_points)} out of the last {_pluralize(total, 'datapoint')} [{points_text}]"
+        f" {_were(len(deciding_points))} {negation}{wording} the threshold ({criteria.threshold!r}) (minimum"
+        f" {_pluralize(min_points, 'datapoint')} for {previous_state} -> {evaluation.state} transition)."
+    )
+
+
+def _pluralize(number: int, noun: str) -> str:
     return f"{number} {noun}{'' if number == 1 else 's'}"
 
 

@@ -1,12 +1,13 @@
-"""CloudWatch's alarms, evaluated once in every scaled minute.
+"""Evaluates CloudWatch alarms once per simulated minute, and implements GetMetricData.
 
-While the machine is so busy that the load balancer comes too late to its own work, what it
-measures is the machine's doing and no target's: then no alarm on it fires, and the story
-says so.
+Simulated minutes are identified by number: Unix time divided by the real length of a simulated
+minute. A period's *age* is the number of periods that have ended since, so the latest has age 0.
 
-An alarm that cannot be evaluated here (percentiles, anomaly bands, composite rules, most functions
-of metric math, periods that are no whole minutes) is logged once and stays in
-INSUFFICIENT_DATA.
+While the machine is so overloaded that the load balancer falls behind, its metrics reflect the
+machine rather than the targets. Alarms on those metrics don't fire then, and the event log says so.
+
+An unsupported alarm (percentiles, anomaly bands, composite rules, most metric math functions,
+periods that aren't whole minutes) is logged once and stays in INSUFFICIENT_DATA.
 """
 
 from __future__ import annotations
@@ -43,13 +44,13 @@ from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.core.wrapping import wrap
 from awsstage.eventbridge.events import emit
 
-_LATEST = 0.25
-_REPORT_BUSY_EVERY = 10.0
+_MAX_EVALUATION_LAG_SECONDS = 0.25
+_OVERLOAD_REPORT_SECONDS = 10.0
 BUSY_SECONDS = 0.02
-"""Mean lateness of the balancer from which on its measures say nothing of a target. It is 1 to 5 ms
-on two cores that have nothing else to do, and 10 to 450 ms beside 24 busy processes."""
+"""The load balancer's mean lateness at which its metrics stop reflecting the targets. Lateness is 1
+to 5 ms on two otherwise idle cores, and 10 to 450 ms alongside 24 busy processes."""
 _MEAN_RESPONSE_TIME = ("TargetResponseTime", "Average")
-_SCALING = ":scalingPolicy:"
+_SCALING_POLICY_MARKER = ":scalingPolicy:"
 _PUT_METRIC_ALARM = (
     "self name namespace metric_name comparison_operator evaluation_periods period threshold"
     " statistic description dimensions alarm_actions metric_data_queries datapoints_to_alarm"
@@ -65,189 +66,220 @@ class AlarmEngine:
         self.world = world
         self._store = MetricStore(world)
         self._told: set[str] = set()
-        self._busy_reported = -_REPORT_BUSY_EVERY
-        self._first: float = 0
-        """The first scaled minute whose data count."""
+        self._overload_reported_at = -_OVERLOAD_REPORT_SECONDS
+        self._first_counted_minute: float = 0
+        """Alarms ignore all data from before this simulated minute."""
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, name="alarms", daemon=True)
 
     def install(self) -> None:
-        """Patch moto: a new alarm begins in INSUFFICIENT_DATA, and one that is put again keeps
-        its state, as on AWS; moto says OK to both."""
+        """Patch moto's PutMetricAlarm and GetMetricData."""
         from moto.cloudwatch.models import CloudWatchBackend
 
         wrap(CloudWatchBackend, "put_metric_alarm", _PUT_METRIC_ALARM, _put_metric_alarm)
         MetricData(self.world).install()
 
     def start(self) -> None:
-        """Begin to evaluate."""
+        """Start evaluating alarms in the background."""
         self._thread.start()
 
     def stop(self) -> None:
-        """Evaluate no more."""
+        """Stop the background thread."""
         self._stopping.set()
         if self._thread.is_alive():
             self._thread.join(3)
 
     def hold(self) -> None:
-        """Let the alarms see no data of the time until :meth:`release`, not even afterwards."""
-        self._first = math.inf
+        """Make alarms permanently ignore all data from before the next call to :meth:`release`."""
+        self._first_counted_minute = math.inf
 
     def release(self) -> None:
-        """Let data count again, from the next scaled minute on."""
-        self._first = time.time() // period(self.world) + 1
+        """Let alarms see new data again, starting with the next simulated minute."""
+        self._first_counted_minute = time.time() // period(self.world) + 1
 
-    def evaluate(self, bucket: int) -> None:
-        """Judge every alarm by the data up to and with the scaled minute ``bucket``."""
-        backend = _backend()
+    def evaluate(self, last_minute: int) -> None:
+        """Update every alarm's state, using the data up to and including ``last_minute``."""
+        backend = _get_backend()
         self._store.update()
         for alarm in list(backend.alarms.values()):
             try:
                 query = read_query(alarm)
             except CannotEvaluate as error:
-                self._refuse(alarm, str(error))
+                self._report_unsupported(alarm, str(error))
                 continue
-            points = [self._point(query, at, bucket) for at in query.ages]
-            judgement = judge(points, query.terms)
-            if judgement.state == ALARM and self._too_busy(query, bucket):
+            points = [self._compute_datapoint(query, age, last_minute) for age in query.ages]
+            evaluation = judge(points, query.terms)
+            if evaluation.state == ALARM and self._detect_overload(query, last_minute):
                 continue
-            if judgement.state is not None and judgement.state != alarm.state_value:
+            if evaluation.state is not None and evaluation.state != alarm.state_value:
                 ages = [
                     age for age, point in zip(query.ages, points, strict=True) if point is not None
                 ][-query.terms.periods :]
-                self._change(alarm, query, judgement, bucket, ages)
+                self._change(alarm, query, evaluation, last_minute, ages)
             if alarm.state_value == ALARM and alarm.actions_enabled:
-                self._scale(alarm, points)
+                self._invoke_scaling_policies(alarm, points)
 
-    def _scale(self, alarm: Any, points: Sequence[float | None]) -> None:
-        """Scaling policies are called anew in every period, while the alarm is in ALARM."""
+    def _invoke_scaling_policies(self, alarm: Any, points: Sequence[float | None]) -> None:
+        """Pass the latest data point to the alarm's scaling policies. Unlike other actions, these
+        run on every evaluation while the alarm is in ALARM."""
         measured = [point for point in points if point is not None]
         for arn in alarm.alarm_actions or ():
-            if _SCALING in arn and measured:
+            if _SCALING_POLICY_MARKER in arn and measured:
                 invoke(arn, alarm, measured[-1])
 
     def _run(self) -> None:
-        length = period(self.world)
-        lag = min(length / 4, _LATEST)  # until the balancer has reported the minute that is over
-        bucket = int(time.time() // length)
-        while not self._stopping.wait(max(0.0, (bucket + 1) * length + lag - time.time())):
-            bucket = int((time.time() - lag) // length) - 1
+        """Evaluate the alarms shortly after each simulated minute ends, until stopped."""
+        minute_seconds = period(self.world)
+        # Give the load balancer time to report the minute that has just ended.
+        lag = min(minute_seconds / 4, _MAX_EVALUATION_LAG_SECONDS)
+        minute = int(time.time() // minute_seconds)
+        while not self._stopping.wait(max(0.0, (minute + 1) * minute_seconds + lag - time.time())):
+            minute = int((time.time() - lag) // minute_seconds) - 1
             try:
-                self.evaluate(bucket)
-            except Exception as error:  # noqa: BLE001 # the alarms must go on, and all must know
-                said = f"failed to evaluate alarms: {type(error).__name__}: {error}"
-                self.world.events.say("error", said)
-            bucket += 1
+                self.evaluate(minute)
+            except Exception as error:  # noqa: BLE001 # log the failure and keep evaluating
+                message = f"failed to evaluate alarms: {type(error).__name__}: {error}"
+                self.world.events.say("error", message)
+            minute += 1
 
-    def _point(self, query: AlarmQuery, age: int, bucket: int) -> float | None:
-        """The data point that ends ``age`` periods before ``bucket`` does."""
-        last = bucket - age * query.minutes
-        minutes = range(last - query.minutes + 1, last + 1)
-        values = {name: self._value(one, minutes) for name, one in query.measures.items()}
+    def _compute_datapoint(self, query: AlarmQuery, age: int, last_minute: int) -> float | None:
+        """Return the data point for the period that ends ``age`` periods before ``last_minute``
+        does."""
+        period_end = last_minute - age * query.minutes
+        minutes = range(period_end - query.minutes + 1, period_end + 1)
+        values = {
+            name: self._compute_metric_value(metric, minutes)
+            for name, metric in query.measures.items()
+        }
         return result(query.expression, values)
 
-    def _value(self, measure: Measure, minutes: range) -> float | None:
-        """Response times are real, so a stall of seconds fills whole scaled minutes. On AWS it is
-        a small part of one. So their mean counts only as far as that of a real period agrees."""
-        found = self._statistic(measure, minutes)
-        if found is None or (measure.metric, measure.statistic) != _MEAN_RESPONSE_TIME:
-            return found
-        return min(found, self._statistic(measure, self._real_period(measure, minutes)) or found)
+    def _compute_metric_value(self, metric: Measure, minutes: range) -> float | None:
+        """Return a metric's value over ``minutes``, or ``None`` if it has no data.
 
-    def _real_period(self, measure: Measure, minutes: range) -> list[int]:
-        """The scaled minutes of an unscaled period that ends with these. It goes back no further
-        than the traffic has lasted: what came before a gap was a trial, or another version."""
+        Responses take real time, so a stall of a few seconds fills whole simulated minutes, whereas
+        on AWS it would be a small part of one. The mean response time is therefore capped at its
+        mean over a real period.
+        """
+        simulated_value = self._read_statistic(metric, minutes)
+        if simulated_value is None or (metric.metric, metric.statistic) != _MEAN_RESPONSE_TIME:
+            return simulated_value
+        return min(
+            simulated_value,
+            self._read_statistic(metric, self._extend_to_real_period(metric, minutes))
+            or simulated_value,
+        )
+
+    def _extend_to_real_period(self, metric: Measure, minutes: range) -> list[int]:
+        """Extend ``minutes`` backwards until they last as long in real time as the period would on
+        AWS. Stop at a gap in the traffic, because earlier requests were tests or went to another
+        version."""
 
         def had_traffic(minute: int) -> bool:
-            which = measure.namespace, "RequestCount", measure.dimensions
-            return self._store.statistic(*which, [minute, minute - 1]) is not None
+            series_key = metric.namespace, "RequestCount", metric.dimensions
+            return self._store.statistic(*series_key, [minute, minute - 1]) is not None
 
         first = minutes.stop - round(len(minutes) * self.world.speed)
         return [*minutes, *itertools.takewhile(had_traffic, reversed(range(first, minutes.start)))]
 
-    def _statistic(self, measure: Measure, minutes: Sequence[int]) -> float | None:
-        counted = (minute for minute in minutes if minute >= self._first)
+    def _read_statistic(self, metric: Measure, minutes: Sequence[int]) -> float | None:
+        """Return the metric's statistic over ``minutes``, except those that :meth:`hold`
+        excluded."""
+        counted = (minute for minute in minutes if minute >= self._first_counted_minute)
         statistic = self._store.statistic(
-            measure.namespace, measure.metric, measure.dimensions, counted
+            metric.namespace, metric.metric, metric.dimensions, counted
         )
-        return value(statistic, measure.statistic) if statistic is not None else None
+        return value(statistic, metric.statistic) if statistic is not None else None
 
-    def _too_busy(self, query: AlarmQuery, bucket: int) -> bool:
-        """Whether the balancer had no time of its own in what ``query`` covers."""
-        if all(one.namespace != NAMESPACE for one in query.measures.values()):
+    def _detect_overload(self, query: AlarmQuery, last_minute: int) -> bool:
+        """Return whether ``query`` uses load balancer metrics from a time when the load balancer
+        was running behind. If so, also log an event, at a limited rate."""
+        if all(metric.namespace != NAMESPACE for metric in query.measures.values()):
             return False
-        first = bucket - (max(query.ages) + 1) * query.minutes + 1
-        late = self._store.statistic(*LATENESS, frozenset(), range(first, bucket + 1))
-        if late is None or (mean := value(late, "Average")) < BUSY_SECONDS:
+        first = last_minute - (max(query.ages) + 1) * query.minutes + 1
+        lateness = self._store.statistic(*LATENESS, frozenset(), range(first, last_minute + 1))
+        if lateness is None or (mean := value(lateness, "Average")) < BUSY_SECONDS:
             return False
-        said = (
+        message = (
             f"this machine is overloaded, and the simulated load balancer is running {mean:.2f} s "
             "behind; its alarms are paused until it catches up"
         )
-        if self._busy_reported + _REPORT_BUSY_EVERY < time.monotonic():
-            self._busy_reported = time.monotonic()
-            self.world.events.say("stage", said)
+        if self._overload_reported_at + _OVERLOAD_REPORT_SECONDS < time.monotonic():
+            self._overload_reported_at = time.monotonic()
+            self.world.events.say("stage", message)
         return True
 
     def _change(
         self,
         alarm: Any,
         query: AlarmQuery,
-        judgement: Judgement,
-        bucket: int,
+        evaluation: Judgement,
+        last_minute: int,
         ages: Sequence[int],
     ) -> None:
-        began = [
+        """Move the alarm to its new state, with the reason that CloudWatch would give. ``ages`` has
+        the age of each data point in ``evaluation.used``."""
+        period_starts = [
             datetime.fromtimestamp(
-                (bucket - (age + 1) * query.minutes + 1) * period(self.world), UTC
+                (last_minute - (age + 1) * query.minutes + 1) * period(self.world), UTC
             )
             for age in ages
         ]
-        why = reason(
-            judgement,
+        state_reason = reason(
+            evaluation,
             query.terms,
             alarm.state_value,
-            [f"{at:%d/%m/%y %H:%M:%S}" for at in began],
+            [f"{at:%d/%m/%y %H:%M:%S}" for at in period_starts],
         )
         data = {
             "version": "1.0",
-            "queryDate": _stamp(datetime.now(UTC)),
-            "startDate": _stamp(began[0]) if began else None,
+            "queryDate": _format_timestamp(datetime.now(UTC)),
+            "startDate": _format_timestamp(period_starts[0]) if period_starts else None,
             "statistic": alarm.statistic,
             "period": query.minutes * MINUTE,
-            "recentDatapoints": list(judgement.used),
+            "recentDatapoints": list(evaluation.used),
             "threshold": query.terms.threshold,
             "evaluatedDatapoints": [
-                {"timestamp": _stamp(at), "value": point}
-                for at, point in zip(reversed(began), reversed(judgement.used), strict=True)
+                {"timestamp": _format_timestamp(at), "value": point}
+                for at, point in zip(
+                    reversed(period_starts), reversed(evaluation.used), strict=True
+                )
             ],
         }
-        assert judgement.state is not None
-        self._set(alarm, judgement.state, why, {k: v for k, v in data.items() if v is not None})
+        assert evaluation.state is not None
+        self._set(
+            alarm, evaluation.state, state_reason, {k: v for k, v in data.items() if v is not None}
+        )
 
-    def _refuse(self, alarm: Any, what: str) -> None:
-        said = f"the simulator can't evaluate alarm {alarm.name}: {what}"
-        if said not in self._told:
-            self._told.add(said)
-            self.world.events.say("error", said, alarm=alarm.name)
+    def _report_unsupported(self, alarm: Any, problem: str) -> None:
+        """Log, only once, why an alarm can't be evaluated, and keep it in INSUFFICIENT_DATA."""
+        message = f"the simulator can't evaluate alarm {alarm.name}: {problem}"
+        if message not in self._told:
+            self._told.add(message)
+            self.world.events.say("error", message, alarm=alarm.name)
         if alarm.state_value != INSUFFICIENT:
-            self._set(alarm, INSUFFICIENT, said, {})
+            self._set(alarm, INSUFFICIENT, message, {})
 
-    def _set(self, alarm: Any, state: str, why: str, data: dict[str, Any]) -> None:
-        before = {
+    def _set(self, alarm: Any, state: str, state_reason: str, reason_data: dict[str, Any]) -> None:
+        """Store and log the new state, run the alarm's actions, and emit the EventBridge event."""
+        previous = {
             "value": alarm.state_value,
             "reason": alarm.state_reason,
             "reasonData": alarm.state_reason_data,
-            "timestamp": _stamp(alarm.state_updated_timestamp),
+            "timestamp": _format_timestamp(alarm.state_updated_timestamp),
         }
-        _backend().set_alarm_state(alarm.name, why, json.dumps(data), state)
-        text = f"{alarm.name}: {before['value']} -> {state}: {why}"
+        _get_backend().set_alarm_state(alarm.name, state_reason, json.dumps(reason_data), state)
+        text = f"{alarm.name}: {previous['value']} -> {state}: {state_reason}"
         self.world.events.say(
-            "alarm", text, alarm=alarm.name, state=state, before=before["value"], reason=why
+            "alarm",
+            text,
+            alarm=alarm.name,
+            state=state,
+            before=previous["value"],
+            reason=state_reason,
         )
         if alarm.actions_enabled:
-            self._act(alarm, before["value"])
-        detail = event_detail(alarm, before)
+            self._run_actions(alarm, previous["value"])
+        detail = event_detail(alarm, previous)
         emit(
             self.world,
             "aws.cloudwatch",
@@ -256,112 +288,124 @@ class AlarmEngine:
             (alarm.alarm_arn,),
         )
 
-    def _act(self, alarm: Any, before: str) -> None:
+    def _run_actions(self, alarm: Any, previous_state: str) -> None:
+        """Notify the SNS topics for the alarm's current state, and log any unsupported action."""
         actions = {
             ALARM: alarm.alarm_actions,
             OK: alarm.ok_actions,
             INSUFFICIENT: alarm.insufficient_data_actions,
         }[alarm.state_value]
         for arn in actions or ():
-            if _SCALING in arn:
-                continue  # :meth:`_scale` does it
+            if _SCALING_POLICY_MARKER in arn:
+                continue  # handled by _invoke_scaling_policies
             if ":sns:" not in arn:
-                said = f"alarm {alarm.name}: the simulator doesn't support the action {arn}"
-                self.world.events.say("error", said, alarm=alarm.name)
+                message = f"alarm {alarm.name}: the simulator doesn't support the action {arn}"
+                self.world.events.say("error", message, alarm=alarm.name)
                 continue
             subject = f'{alarm.state_value}: "{alarm.name}" in {REGION}'[:99]
             try:
                 self.world.client("sns").publish(
-                    TopicArn=arn, Subject=subject, Message=sns_message(alarm, before)
+                    TopicArn=arn, Subject=subject, Message=sns_message(alarm, previous_state)
                 )
-            except Exception as error:  # noqa: BLE001 # one action's trouble is not the others'
-                said = f"alarm {alarm.name}: failed to notify {arn}: {error}"
-                self.world.events.say("error", said, alarm=alarm.name)
+            except Exception as error:  # noqa: BLE001 # the other actions must still run
+                message = f"alarm {alarm.name}: failed to notify {arn}: {error}"
+                self.world.events.say("error", message, alarm=alarm.name)
 
 
-def _put_metric_alarm(original: Any, backend: Any, name: str, *values: Any, **named: Any) -> Any:
-    before = backend.alarms.get(name)
-    alarm = original(name, *values, **named)
-    if before is None:
+def _put_metric_alarm(original: Any, backend: Any, name: str, *args: Any, **kwargs: Any) -> Any:
+    """Start a new alarm in INSUFFICIENT_DATA, and keep an updated alarm's state, as AWS does. moto
+    would set both to OK."""
+    existing = backend.alarms.get(name)
+    alarm = original(name, *args, **kwargs)
+    if existing is None:
         alarm.state_value = INSUFFICIENT
     else:
         for field in ("value", "reason", "reason_data", "updated_timestamp"):
-            setattr(alarm, f"state_{field}", getattr(before, f"state_{field}"))
-        alarm.history = before.history
+            setattr(alarm, f"state_{field}", getattr(existing, f"state_{field}"))
+        alarm.history = existing.history
     return alarm
 
 
-def _backend() -> Any:
+def _get_backend() -> Any:
     from moto.cloudwatch.models import cloudwatch_backends
 
     return cloudwatch_backends[ACCOUNT][REGION]
 
 
-def _stamp(at: datetime) -> str:
+def _format_timestamp(at: datetime) -> str:
     return f"{at:%Y-%m-%dT%H:%M:%S}.{at.microsecond // 1000:03d}+0000"
 
 
-# GetMetricData by AWS's minutes. moto's own counts real ones, and begins them at the start
-# time.
-
-
 class MetricData:
-    """Answers for single metrics. Times are real, as those of the data are."""
+    """Implements GetMetricData for single metrics, with one data point per simulated minute.
+
+    moto's version counts real minutes from the start time. Timestamps are in real time, like those
+    of the stored data.
+    """
 
     def __init__(self, world: World) -> None:
-        self._minute = period(world)
+        self._minute_seconds = period(world)
         self._store = MetricStore(world)
         self._lock = threading.Lock()
 
     def install(self) -> None:
-        """Patch moto."""
+        """Replace moto's GetMetricData."""
         from moto.cloudwatch.models import CloudWatchBackend
 
         parameters = "self queries start_time end_time scan_by"
-        wrap(CloudWatchBackend, "get_metric_data", parameters, self._get)
+        wrap(CloudWatchBackend, "get_metric_data", parameters, self._get_metric_data)
 
-    def _get(
+    def _get_metric_data(
         self, *_: Any, queries: list[Any], start_time: datetime, end_time: datetime, scan_by: str
     ) -> list[dict[str, Any]]:
-        first, last = (int(seconds_of(at) // self._minute) for at in (start_time, end_time))
+        first, last = (int(seconds_of(at) // self._minute_seconds) for at in (start_time, end_time))
         minutes = range(first, last + 1)[:: 1 if scan_by == "TimestampAscending" else -1]
         with self._lock:
             self._store.update()
-            return [self._result(query, minutes) for query in queries]
+            return [self._run_query(query, minutes) for query in queries]
 
-    def _result(self, query: dict[str, Any], minutes: range) -> dict[str, Any]:
-        asked = query.get("MetricStat") or {}
-        if asked.get("Stat") not in STATISTICS or asked["Period"] != AWS_PERIOD:
+    def _run_query(self, query: dict[str, Any], minutes: range) -> dict[str, Any]:
+        """Return one item of ``MetricDataResults``, omitting the minutes without data."""
+        metric_stat = query.get("MetricStat") or {}
+        if metric_stat.get("Stat") not in STATISTICS or metric_stat["Period"] != AWS_PERIOD:
             raise NotStaged(
                 f"the simulated GetMetricData supports only {', '.join(STATISTICS)} with a "
                 "one-minute period"
             )
-        metric = asked["Metric"]
-        dimensions = frozenset((one["Name"], one["Value"]) for one in metric.get("Dimensions", ()))
-        which = metric["Namespace"], metric["MetricName"], dimensions
-        found = {at: one for at in minutes if (one := self._store.statistic(*which, [at]))}
+        metric = metric_stat["Metric"]
+        dimensions = frozenset(
+            (dimension["Name"], dimension["Value"]) for dimension in metric.get("Dimensions", ())
+        )
+        series_key = metric["Namespace"], metric["MetricName"], dimensions
+        by_minute = {
+            minute: statistic
+            for minute in minutes
+            if (statistic := self._store.statistic(*series_key, [minute]))
+        }
         return {
             "id": query["Id"],
             "label": query.get("Label") or metric["MetricName"],
-            "timestamps": [datetime.fromtimestamp(at * self._minute, UTC) for at in found],
-            "values": [value(one, asked["Stat"]) for one in found.values()],
+            "timestamps": [
+                datetime.fromtimestamp(minute * self._minute_seconds, UTC) for minute in by_minute
+            ],
+            "values": [value(statistic, metric_stat["Stat"]) for statistic in by_minute.values()],
             "status_code": "Complete",
         }
 
 
-# What an alarm asks: its metrics and its terms, if the stage knows them all.
+# Parsing an alarm's metrics and criteria.
 
 
 MINUTE = 60
 
 
 class CannotEvaluate(ValueError):
-    """What of the alarm the stage does not know."""
+    """The alarm uses a feature that the simulator doesn't support."""
 
 
 @dataclass(frozen=True, slots=True)
 class Measure:
-    """One metric, and which of its statistics counts."""
+    """A metric, and the statistic of it that an alarm evaluates."""
 
     namespace: str
     metric: str
@@ -371,10 +415,11 @@ class Measure:
 
 @dataclass(frozen=True, slots=True)
 class AlarmQuery:
-    """An alarm's metrics and terms, read and found good.
+    """An alarm's validated metrics and criteria.
 
-    ``measures``: by their ids in ``expression``, which says what is compared with the threshold.
-    ``minutes``: the period's length.
+    ``measures``: the metrics, by their IDs in ``expression``.
+    ``expression``: the metric math whose result is compared with the threshold.
+    ``minutes``: the length of a period.
     """
 
     measures: Mapping[str, Measure]
@@ -384,27 +429,30 @@ class AlarmQuery:
 
     @property
     def ages(self) -> range:
-        """The periods to evaluate, the oldest first; 0 is the one that is just over."""
+        """The ages of the periods to evaluate, oldest first."""
         return range(self.terms.periods + MARGIN - 1, -1, -1)
 
 
 def read_query(alarm: Any) -> AlarmQuery:
-    """Raises :class:`CannotEvaluate`."""
+    """Convert one of moto's alarms to a query. Raises :class:`CannotEvaluate` if it's
+    unsupported."""
     if alarm.rule is not None:
         raise CannotEvaluate("composite alarms are not supported")
-    measures, expression, periods_seconds = _measured(alarm)
-    for one in measures.values():
-        if one.statistic not in STATISTICS:
-            raise CannotEvaluate(f"the {one.statistic} statistic is not supported")
+    measures, expression, periods_seconds = _parse_metrics(alarm)
+    for metric in measures.values():
+        if metric.statistic not in STATISTICS:
+            raise CannotEvaluate(f"the {metric.statistic} statistic is not supported")
     try:
-        result(expression, dict.fromkeys(measures, 1.0))
+        result(expression, dict.fromkeys(measures, 1.0))  # a trial run with dummy values
     except UnknownMath as error:
         raise CannotEvaluate(f"unsupported metric math: {error}") from None
     if alarm.comparison_operator not in COMPARISONS:
         raise CannotEvaluate(f"the {alarm.comparison_operator} operator is not supported")
-    if len(periods_seconds) != 1 or not all(one and one % MINUTE == 0 for one in periods_seconds):
-        told = " and ".join(str(one) for one in sorted(periods_seconds))
-        raise CannotEvaluate(f"the period ({told} s) is not a whole number of minutes")
+    if len(periods_seconds) != 1 or not all(
+        seconds and seconds % MINUTE == 0 for seconds in periods_seconds
+    ):
+        periods_text = " and ".join(str(seconds) for seconds in sorted(periods_seconds))
+        raise CannotEvaluate(f"the period ({periods_text} s) is not a whole number of minutes")
     missing = alarm.treat_missing_data or "missing"
     if missing not in TREATMENTS:
         raise CannotEvaluate(f"treating missing data as {missing} is not supported")
@@ -418,26 +466,32 @@ def read_query(alarm: Any) -> AlarmQuery:
     )
 
 
-def _measured(alarm: Any) -> tuple[dict[str, Measure], str, set[int]]:
-    """The metrics by id, the expression over them, and the lengths of their periods in seconds."""
+def _parse_metrics(alarm: Any) -> tuple[dict[str, Measure], str, set[int]]:
+    """Return an alarm's metrics by ID, its expression, and the metrics' periods in seconds. An
+    alarm on a single metric gets the trivial expression ``m1``."""
     queries = alarm.metric_data_queries
     if not queries:
         statistic = alarm.extended_statistic or alarm.statistic
-        own = Measure(alarm.namespace, alarm.metric_name, _of(alarm.dimensions), statistic)
-        return {"m1": own}, "m1", {int(alarm.period or 0)}
-    asked = [one for one in queries if one.return_data is not False]
-    if len(asked) != 1:
-        raise CannotEvaluate(f"its metric math returns {len(asked)} results instead of one")
-    stats = {one.id: one.metric_stat for one in queries if one.metric_stat is not None}
+        metric = Measure(
+            alarm.namespace, alarm.metric_name, _freeze_dimensions(alarm.dimensions), statistic
+        )
+        return {"m1": metric}, "m1", {int(alarm.period or 0)}
+    outputs = [query for query in queries if query.return_data is not False]
+    if len(outputs) != 1:
+        raise CannotEvaluate(f"its metric math returns {len(outputs)} results instead of one")
+    stats = {query.id: query.metric_stat for query in queries if query.metric_stat is not None}
     measures = {
         name: Measure(
-            one.metric.namespace, one.metric.metric_name, _of(one.metric.dimensions), one.stat
+            stat.metric.namespace,
+            stat.metric.metric_name,
+            _freeze_dimensions(stat.metric.dimensions),
+            stat.stat,
         )
-        for name, one in stats.items()
+        for name, stat in stats.items()
     }
-    periods = {int(one.period or 0) for one in stats.values()}
-    return measures, asked[0].expression or asked[0].id, periods
+    periods = {int(stat.period or 0) for stat in stats.values()}
+    return measures, outputs[0].expression or outputs[0].id, periods
 
 
-def _of(dimensions: Any) -> Dimensions:
-    return frozenset((one.name, one.value) for one in dimensions)
+def _freeze_dimensions(dimensions: Any) -> Dimensions:
+    return frozenset((dimension.name, dimension.value) for dimension in dimensions)

@@ -12,23 +12,23 @@ from awsstage.core.world import ACCOUNT, REGION
 
 
 def extract_metrics(lines: Iterable[str]) -> None:
-    """Put the metrics of these lines. A line that breaks the format stays a plain log line."""
+    """Store the metrics that are embedded in ``lines`` in CloudWatch, skipping malformed lines."""
     from moto.cloudwatch.models import cloudwatch_backends
 
     for line in lines:
         if '"_aws"' not in line:
             continue
         try:
-            found = list(_data(json.loads(line)))
+            metric_data = list(_parse_metric_data(json.loads(line)))
         except (ValueError, LookupError, TypeError, OverflowError):
             continue
-        for namespace, datum in found:
+        for namespace, datum in metric_data:
             cloudwatch_backends[ACCOUNT][REGION].put_metric_data(namespace, [datum])
 
 
-def _data(root: dict[str, Any]) -> Iterator[tuple[str, dict[str, Any]]]:
-    """Each value of each metric, once for each set of dimensions."""
-    at = datetime.fromtimestamp(root["_aws"]["Timestamp"] / 1000, UTC)
+def _parse_metric_data(root: dict[str, Any]) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield a namespace and a datum for each value of each metric, once per set of dimensions."""
+    timestamp = datetime.fromtimestamp(root["_aws"]["Timestamp"] / 1000, UTC)
     for directive in root["_aws"]["CloudWatchMetrics"]:
         for names in directive["Dimensions"] or [[]]:
             for metric in directive["Metrics"]:
@@ -37,7 +37,7 @@ def _data(root: dict[str, Any]) -> Iterator[tuple[str, dict[str, Any]]]:
                     datum = {
                         "MetricName": metric["Name"],
                         "Dimensions": [{"Name": name, "Value": root[name]} for name in names],
-                        "Timestamp": at.replace(tzinfo=None),  # as moto keeps them
+                        "Timestamp": timestamp.replace(tzinfo=None),  # moto stores naive UTC times
                         "Unit": metric.get("Unit"),
                         "Value": float(value),
                     }

@@ -1,7 +1,7 @@
-"""The part of CloudWatch's metric math that a stage knows: numbers, metrics by their ids,
-``+ - * /``, comparisons, and ``IF(condition, then, otherwise)``.
+"""Evaluates a subset of CloudWatch metric math: numbers, metric IDs, ``+ - * /``, comparisons and
+``IF(condition, then, otherwise)``.
 
-Source: "Using metric math" (AWS). It reads like Python, so Python's parser reads it.
+Source: "Using metric math" (AWS). This subset is valid Python syntax, so we use Python's parser.
 """
 
 from __future__ import annotations
@@ -28,36 +28,38 @@ _OPERATORS: dict[type[ast.AST], Callable[[float, float], float]] = {
 
 
 class UnknownMath(ValueError):
-    """What of an expression the stage does not know."""
+    """The expression isn't supported. The message is the unsupported part."""
 
 
 def result(expression: str, values: Values) -> float | None:
-    """The expression's value in one period; ``None`` if a metric that it needs has no data there,
-    or if it divides by zero. Raises :class:`UnknownMath`."""
+    """Return the expression's value for one period, or ``None`` if it divides by zero or needs a
+    metric that has no data. Raises :class:`UnknownMath`."""
     try:
         tree = ast.parse(expression, mode="eval").body
     except SyntaxError:
         raise UnknownMath(expression) from None
-    return _value(tree, values)
+    return _evaluate(tree, values)
 
 
-def _value(node: ast.expr, values: Values) -> float | None:
+def _evaluate(node: ast.expr, values: Values) -> float | None:
     match node:
         case ast.Constant(value=int() | float() as number):
             return float(number)
         case ast.Name(id=name) if name in values:
             return values[name]
-        case ast.BinOp(left=left, op=sign, right=right) if type(sign) in _OPERATORS:
-            return _applied(sign, _value(left, values), _value(right, values))
-        case ast.Compare(left=left, ops=[sign], comparators=[right]) if type(sign) in _OPERATORS:
-            return _applied(sign, _value(left, values), _value(right, values))
+        case ast.BinOp(left=left, op=op, right=right) if type(op) in _OPERATORS:
+            return _apply_operator(op, _evaluate(left, values), _evaluate(right, values))
+        case ast.Compare(left=left, ops=[op], comparators=[right]) if type(op) in _OPERATORS:
+            return _apply_operator(op, _evaluate(left, values), _evaluate(right, values))
         case ast.Call(func=ast.Name(id="IF"), args=[condition, then, otherwise], keywords=[]):
-            holds, yes, no = (_value(one, values) for one in (condition, then, otherwise))
-            return None if holds is None else yes if holds else no
+            test, if_true, if_false = (
+                _evaluate(argument, values) for argument in (condition, then, otherwise)
+            )
+            return None if test is None else if_true if test else if_false
     raise UnknownMath(ast.unparse(node))
 
 
-def _applied(sign: ast.AST, left: float | None, right: float | None) -> float | None:
-    if left is None or right is None or (isinstance(sign, ast.Div) and not right):
+def _apply_operator(op: ast.AST, left: float | None, right: float | None) -> float | None:
+    if left is None or right is None or (isinstance(op, ast.Div) and not right):
         return None
-    return float(_OPERATORS[type(sign)](left, right))
+    return float(_OPERATORS[type(op)](left, right))

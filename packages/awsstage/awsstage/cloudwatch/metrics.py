@@ -1,8 +1,8 @@
-"""Metrics, read by scaled period.
+"""Aggregates CloudWatch metric data by simulated minute.
 
-A minute of AWS's lasts 60 / speed real seconds. Metric data carry real time stamps, and period
-``n`` holds those from ``n * 60 / speed`` on, in seconds since 1970; every process of a stage
-counts alike. So an alarm can watch whatever is in CloudWatch, whoever put it there.
+A simulated minute lasts ``60 / speed`` real seconds. Metric data have real timestamps, and minute
+``n`` starts at Unix time ``n * 60 / speed``. Every process numbers minutes this way, so an alarm
+can watch any metric, regardless of which process published it.
 """
 
 from __future__ import annotations
@@ -21,44 +21,47 @@ Dimensions = frozenset[tuple[str, str]]
 
 
 class MetricStore:
-    """Everything that moto's CloudWatch holds, by scaled period; read in step with it."""
+    """An index of moto's metric data, with a statistic set for each metric and simulated minute."""
 
     def __init__(self, world: World) -> None:
-        self._period = period(world)
-        self._read = 0
+        self._minute_seconds = period(world)
+        self._indexed_count = 0
         self._series: dict[tuple[str, str, Dimensions], dict[int, Statistic]] = {}
 
     def update(self) -> None:
-        """Take in what has come since the last time."""
+        """Index the data that moto has received since the last call."""
         from moto.cloudwatch.models import cloudwatch_backends
 
         data = cloudwatch_backends[ACCOUNT][REGION].metric_data
-        if len(data) < self._read:  # moto was reset
-            self._read = 0
+        if len(data) < self._indexed_count:  # moto was reset
+            self._indexed_count = 0
             self._series.clear()
-        fresh = list(itertools.islice(data, self._read, None))
-        self._read += len(fresh)
-        for datum in fresh:
-            dimensions = frozenset((str(one.name), str(one.value)) for one in datum.dimensions)
+        new_data = list(itertools.islice(data, self._indexed_count, None))
+        self._indexed_count += len(new_data)
+        for datum in new_data:
+            dimensions = frozenset(
+                (str(dimension.name), str(dimension.value)) for dimension in datum.dimensions
+            )
             series = self._series.setdefault((datum.namespace, datum.name, dimensions), {})
-            bucket = int(seconds_of(datum.timestamp) // self._period)
-            _merge(series.setdefault(bucket, Statistic()), datum)
+            minute = int(seconds_of(datum.timestamp) // self._minute_seconds)
+            _add_datum(series.setdefault(minute, Statistic()), datum)
 
     def statistic(
-        self, namespace: str, name: str, dimensions: Dimensions, buckets: Iterable[int]
+        self, namespace: str, name: str, dimensions: Dimensions, minutes: Iterable[int]
     ) -> Statistic | None:
-        """The union of some scaled minutes; ``None`` when there is no datum in them."""
+        """Combine a metric's data over the given simulated minutes. Return ``None`` if it has
+        none."""
         series = self._series.get((namespace, name, dimensions), {})
-        union = Statistic()
-        for bucket in buckets:
-            if bucket in series:
-                one = series[bucket]
-                _join(union, one.sum, one.count, one.minimum, one.maximum)
-        return union if union.count else None
+        combined = Statistic()
+        for minute in minutes:
+            if minute in series:
+                part = series[minute]
+                _add_statistic_set(combined, part.sum, part.count, part.minimum, part.maximum)
+        return combined if combined.count else None
 
 
 def value(statistic: Statistic, name: str) -> float:
-    """One of ``STATISTICS``, of a set that is not empty."""
+    """Return the statistic ``name``, one of ``STATISTICS``, from a non-empty statistic set."""
     values = {
         "Average": statistic.sum / statistic.count,
         "Sum": statistic.sum,
@@ -70,18 +73,19 @@ def value(statistic: Statistic, name: str) -> float:
 
 
 def seconds_of(stamp: datetime) -> float:
-    """Since 1970. moto keeps times in UTC without saying so."""
+    """Convert to Unix time. A naive time is taken as UTC, which is how moto stores times."""
     return (stamp if stamp.tzinfo else stamp.replace(tzinfo=UTC)).timestamp()
 
 
-def _merge(into: Statistic, datum: Any) -> None:
+def _add_datum(into: Statistic, datum: Any) -> None:
+    """Add one of moto's metric data, which is either a statistic set or a single value."""
     if hasattr(datum, "sample_count"):
-        _join(into, datum.sum, int(datum.sample_count), datum.min, datum.max)
+        _add_statistic_set(into, datum.sum, int(datum.sample_count), datum.min, datum.max)
     else:
         into.add(float(datum.value))
 
 
-def _join(into: Statistic, total: float, count: int, low: float, high: float) -> None:
+def _add_statistic_set(into: Statistic, total: float, count: int, low: float, high: float) -> None:
     if not count:
         return
     into.minimum = low if not into.count else min(into.minimum, low)

@@ -1,8 +1,8 @@
-"""CodeBuild: builds go through their phases, and what a commit stands for is pushed under it.
+"""Simulates CodeBuild: a build goes through its phases, and pushes an image tagged with its commit.
 
-There is no Docker and no repository of sources: whoever sets the stage says which commits there
-are and what image each makes (``commits``). A build moves when it is read, by the time that
-has passed at the stage's speed. moto calls every build a success that nothing has built.
+There is no Docker or source repository. Instead, the caller registers each commit in
+``BuildsEngine.commits``. Whenever a build is read, it advances by the simulated time that has
+passed. moto alone would report every build as successful without building anything.
 """
 
 from __future__ import annotations
@@ -21,9 +21,10 @@ from awsstage.core.patching import replace
 from awsstage.core.world import ACCOUNT, REGION, World
 
 Push = Callable[[str], str | Future[str]]
-"""Pushes a commit's image under this tag; its digest. Raises ``RuntimeError`` with what a failed
-build says. If it returns a future, the build stays in its BUILD phase until that is done."""
-_SECONDS = {
+"""Pushes a commit's image with the given tag, and returns its digest. To fail the build, it raises
+``RuntimeError`` with the failure message. If it returns a future, the build stays in its BUILD
+phase until the future is done."""
+_PHASE_SECONDS = {
     "SUBMITTED": 0,
     "QUEUED": 1,
     "PROVISIONING": 10,
@@ -35,8 +36,13 @@ _SECONDS = {
     "UPLOAD_ARTIFACTS": 0,
     "FINALIZING": 2,
 }
-"""Phase → how long it takes, in AWS's seconds."""
-_HONOURED = {"projectName", "sourceVersion", "idempotencyToken", "environmentVariablesOverride"}
+"""The phases in order, with their durations in simulated seconds."""
+_SUPPORTED_PARAMETERS = {
+    "projectName",
+    "sourceVersion",
+    "idempotencyToken",
+    "environmentVariablesOverride",
+}
 _RUNNING = "IN_PROGRESS"
 
 
@@ -50,7 +56,12 @@ class CommandFailed(RuntimeError):
 
 @dataclass(slots=True)
 class _Build:
-    """``done``: phases that have succeeded. ``commit``: what was checked out."""
+    """The state of one build.
+
+    ``commit``: the full ID of the commit that was checked out.
+    ``done``: the phases that have succeeded.
+    ``push``: what the commit's :data:`Push` returned, kept so that it's called only once.
+    """
 
     id: str
     project: str
@@ -67,12 +78,12 @@ class _Build:
 
     @property
     def phase(self) -> str:
-        """The one that it is in, or ended in."""
-        left = [name for name in _SECONDS if name not in self.done]
-        return left[0] if left else "COMPLETED"
+        """The first phase that hasn't succeeded, or COMPLETED."""
+        remaining = [name for name in _PHASE_SECONDS if name not in self.done]
+        return remaining[0] if remaining else "COMPLETED"
 
     def described(self, environment: dict[str, Any]) -> dict[str, Any]:
-        """As BatchGetBuilds returns it."""
+        """Return the build in the format of BatchGetBuilds."""
         phases: list[dict[str, Any]] = [
             {"phaseType": name, "phaseStatus": "SUCCEEDED"} for name in self.done
         ]
@@ -101,7 +112,8 @@ class _Build:
 
 
 class BuildsEngine:
-    """``commits``: whole commit → what pushes its image."""
+    """Runs simulated builds. ``commits`` maps each full commit ID to the function that pushes its
+    image."""
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -111,7 +123,7 @@ class BuildsEngine:
         self._lock = threading.Lock()
 
     def install(self) -> None:
-        """Put these builds in the place of moto's."""
+        """Replace moto's build operations, and add UpdateProject."""
         from moto.codebuild.exceptions import ResourceNotFoundException
         from moto.codebuild.models import CodeBuildBackend
         from moto.codebuild.responses import CodeBuildResponse
@@ -120,16 +132,16 @@ class BuildsEngine:
         engine = self
 
         def start_build(self: Any) -> Any:
-            asked = json.loads(self.body)
-            if unread := set(asked) - _HONOURED:
-                raise NotStaged(f"StartBuild: {', '.join(sorted(unread))} would be ignored")
-            if asked["projectName"] not in self.codebuild_backend.codebuild_projects:
-                return start(self)  # which says so
-            found = engine.start_build(asked, self.codebuild_backend)
-            return ActionResult({"build": engine.tell(found, self.codebuild_backend)})
+            request = json.loads(self.body)
+            if unsupported := set(request) - _SUPPORTED_PARAMETERS:
+                raise NotStaged(f"StartBuild: {', '.join(sorted(unsupported))} would be ignored")
+            if request["projectName"] not in self.codebuild_backend.codebuild_projects:
+                return original_start_build(self)  # moto reports the missing project
+            build_id = engine.start_build(request, self.codebuild_backend)
+            return ActionResult({"build": engine.tell(build_id, self.codebuild_backend)})
 
         def batch_get_builds(self: Any, ids: list[str]) -> list[dict[str, Any]]:
-            return [engine.tell(each, self) for each in ids if each in engine._builds]
+            return [engine.tell(build_id, self) for build_id in ids if build_id in engine._builds]
 
         def list_builds_for_project(self: Any, project_name: str) -> list[str]:
             return list(reversed(self.build_history.get(project_name, [])))
@@ -147,61 +159,64 @@ class BuildsEngine:
             return ActionResult({"project": project.project_metadata})
 
         setattr(CodeBuildResponse, update_project.__name__, update_project)  # moto lacks it
-        start = replace(CodeBuildResponse, "start_build", start_build, "self")
+        original_start_build = replace(CodeBuildResponse, "start_build", start_build, "self")
         replace(CodeBuildBackend, "batch_get_builds", batch_get_builds, "self ids")
         name = "list_builds_for_project"
         replace(CodeBuildBackend, name, list_builds_for_project, "self project_name")
         replace(CodeBuildBackend, "stop_build", stop_build, "self build_id")
 
     def start(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""
 
     def stop(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""
 
-    def start_build(self, asked: dict[str, Any], backend: Any) -> str:
-        """Start one, or find the one that the token started; its id."""
-        token, project = asked.get("idempotencyToken") or uuid.uuid4().hex, asked["projectName"]
+    def start_build(self, request: dict[str, Any], backend: Any) -> str:
+        """Start a build and return its ID. A repeated idempotency token returns the earlier build's
+        ID."""
+        token, project = request.get("idempotencyToken") or uuid.uuid4().hex, request["projectName"]
         with self._lock:
             if token not in self._by_token:
-                source = asked.get("sourceVersion") or ""
-                variables = asked.get("environmentVariablesOverride") or []
-                build = f"{project}:{uuid.uuid4()}"
+                source = request.get("sourceVersion") or ""
+                variables = request.get("environmentVariablesOverride") or []
+                build_id = f"{project}:{uuid.uuid4()}"
                 began = time.monotonic()
-                self._builds[build] = _Build(build, project, source, variables, began)
-                self._by_token[token] = build
-                backend.build_history[project].append(build)
+                self._builds[build_id] = _Build(build_id, project, source, variables, began)
+                self._by_token[token] = build_id
+                backend.build_history[project].append(build_id)
             return self._by_token[token]
 
-    def stop_build(self, build: str) -> None:
-        """End one that runs."""
+    def stop_build(self, build_id: str) -> None:
+        """Stop a build, unless it has already ended."""
         with self._lock:
-            self._move(self._builds[build])
-            if self._builds[build].status == _RUNNING:
-                self._builds[build].status = "STOPPED"
+            self._advance(self._builds[build_id])
+            if self._builds[build_id].status == _RUNNING:
+                self._builds[build_id].status = "STOPPED"
 
-    def tell(self, build: str, backend: Any) -> dict[str, Any]:
-        """How one stands now."""
+    def tell(self, build_id: str, backend: Any) -> dict[str, Any]:
+        """Bring a build up to date, and return it in the format of BatchGetBuilds."""
         with self._lock:
-            found = self._builds[build]
-            self._move(found)
-            project = backend.codebuild_projects[found.project].project_metadata
-            return found.described(project["environment"])
+            build = self._builds[build_id]
+            self._advance(build)
+            project = backend.codebuild_projects[build.project].project_metadata
+            return build.described(project["environment"])
 
-    def _move(self, build: _Build) -> None:
-        passed = (time.monotonic() - build.began) * self.world.speed
+    def _advance(self, build: _Build) -> None:
+        """Finish each phase whose simulated time is up."""
+        elapsed_seconds = (time.monotonic() - build.began) * self.world.speed
         while build.status == _RUNNING:
-            if passed < sum(_SECONDS[name] for name in (*build.done, build.phase)):
+            if elapsed_seconds < sum(_PHASE_SECONDS[name] for name in (*build.done, build.phase)):
                 return
             phase = build.phase
             self._end_phase(build)
-            if build.phase == phase:
+            if build.phase == phase:  # the phase failed, or is waiting for the push
                 return
 
     def _end_phase(self, build: _Build) -> None:
+        """Do the current phase's work and record its result, unless the push is still running."""
         try:
             if build.phase == "DOWNLOAD_SOURCE":
-                build.commit = self._checked_out(build.asked)
+                build.commit = self._resolve_commit(build.asked)
             if build.phase == "BUILD":
                 push = build.push = build.push or self.commits[build.commit](build.commit)
                 if not isinstance(push, str) and not push.done():
@@ -213,19 +228,21 @@ class BuildsEngine:
             build.status, build.said = "FAILED", str(error)
             return
         build.done.append(build.phase)
-        if len(build.done) == len(_SECONDS):
+        if len(build.done) == len(_PHASE_SECONDS):
             build.status = "SUCCEEDED"
 
     def _write_log(self, build: _Build, log: str) -> None:
         group, stream = f"/aws/codebuild/{build.project}", build.id.partition(":")[2]
-        logs, at = self.world.client("logs"), int(time.time() * 1000)
-        events = [{"timestamp": at, "message": line} for line in log.splitlines(keepends=True)]
+        logs, now_ms = self.world.client("logs"), int(time.time() * 1000)
+        events = [{"timestamp": now_ms, "message": line} for line in log.splitlines(keepends=True)]
         logs.create_log_stream(logGroupName=group, logStreamName=stream)
         logs.put_log_events(logGroupName=group, logStreamName=stream, logEvents=events)
         build.logs = {"groupName": group, "streamName": stream}
 
-    def _checked_out(self, asked: str) -> str:
-        found = [commit for commit in self.commits if asked and commit.startswith(asked)]
-        if len(found) != 1:
-            raise RuntimeError(f"reference not found for primary source and source version {asked}")
-        return found[0]
+    def _resolve_commit(self, prefix: str) -> str:
+        matches = [commit for commit in self.commits if prefix and commit.startswith(prefix)]
+        if len(matches) != 1:
+            raise RuntimeError(
+                f"reference not found for primary source and source version {prefix}"
+            )
+        return matches[0]

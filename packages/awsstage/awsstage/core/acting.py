@@ -1,4 +1,4 @@
-"""A thread that acts something out, step by step, until it is done or somebody interrupts it."""
+"""Base classes for a long operation, such as a deployment, that runs in an interruptible thread."""
 
 from __future__ import annotations
 
@@ -15,59 +15,68 @@ POLL_SECONDS = 0.1
 
 
 class StageEnds(Exception):
-    """The world is stopping: no more is done or said."""
+    """The simulation is stopping, so the thread must exit without doing or logging anything
+    more."""
 
 
 @dataclass(kw_only=True, eq=False)
 class Acted:
-    """What is acted out. ``interruption``: why it must not go on. ``final``: no interruption counts
-    any more. ``changed``: notified at each change of what its thread may wait for."""
+    """The state that an operation's thread shares with other threads.
+
+    ``interruption``: the exception to raise in the thread, once it has been interrupted.
+    ``final``: whether interruptions are now ignored.
+    ``changed``: notified whenever something changes that the thread may be waiting for.
+    """
 
     interruption: Exception | None = None
     final: bool = False
     changed: threading.Condition = field(default_factory=threading.Condition, repr=False)
 
-    def interrupt(self, why: Exception) -> bool:
-        """Ask its thread to end; the first reason counts."""
+    def interrupt(self, reason: Exception) -> bool:
+        """Ask the thread to raise ``reason``. Return ``False`` if it has already been
+        interrupted."""
         with self.changed:
             if self.interruption is not None:
                 return False
-            self.interruption = why
+            self.interruption = reason
             self.changed.notify_all()
             return True
 
 
 class Actor:
-    """What its thread does."""
+    """The base class for the code that an operation's thread runs. Its waits can be interrupted."""
 
-    def __init__(self, world: World, acted: Acted) -> None:
+    def __init__(self, world: World, operation: Acted) -> None:
         self.world = world
-        self._acted = acted
+        self._acted = operation
 
     def go_on(self) -> None:
-        """Raises the interruption, or :class:`StageEnds`."""
+        """Raise :class:`StageEnds` if the simulation is stopping, or else any pending
+        interruption."""
         if self.world.stopping.is_set():
             raise StageEnds
         if self._acted.interruption is not None and not self._acted.final:
             raise self._acted.interruption
 
     def wait(self, holds: Callable[[], bool], aws_seconds: float) -> bool:
-        """Whether it held in time. Raises as :meth:`go_on` does."""
+        """Return whether ``predicate`` becomes true within ``aws_seconds`` of simulated time. It's
+        called with the operation's lock held. Raises like :meth:`raise_if_interrupted`."""
         deadline = time.monotonic() + self.world.real(aws_seconds)
         with self._acted.changed:
             while True:
                 self.go_on()
-                left = deadline - time.monotonic()
+                seconds_left = deadline - time.monotonic()
                 if holds():
                     return True
-                if left <= 0:
+                if seconds_left <= 0:
                     return False
-                self._acted.changed.wait(min(left, POLL_SECONDS))
+                self._acted.changed.wait(min(seconds_left, POLL_SECONDS))
 
-    def poll(self, holds: Callable[[], bool], aws_seconds: float = float("inf")) -> bool:
-        """Whether it held in time; ``holds`` may call AWS."""
+    def poll(self, predicate: Callable[[], bool], aws_seconds: float = float("inf")) -> bool:
+        """Like :meth:`wait`, but ``predicate`` runs without the lock, so it may call AWS. The
+        timeout is extended while the machine is overloaded."""
         limit = Limit(self.world.real(aws_seconds))
-        while not holds():
+        while not predicate():
             if limit.is_over():
                 return False
             self.wait(lambda: False, POLL_SECONDS * self.world.speed)

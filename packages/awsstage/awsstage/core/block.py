@@ -1,9 +1,9 @@
-"""The loopback addresses that one stage owns.
+"""Reserves a block of loopback addresses for one simulation.
 
-A stage takes a /24 of 127.0.0.0/8 for itself, so that several can run on one machine. What
-holds it is a name in Linux's abstract namespace of sockets (unix(7)): like the loopback addresses
-it is the network namespace's, so it holds between users, homes and temporary folders alike, and
-the kernel gives it back however the process ends.
+Each simulation takes a /24 of 127.0.0.0/8, so that several can run on one machine. The reservation
+is a socket name in Linux's abstract namespace (unix(7)). Like the loopback addresses, that name
+belongs to the network namespace, so it works across users, home directories and temporary folders.
+The kernel releases it however the process ends.
 """
 
 from __future__ import annotations
@@ -22,49 +22,50 @@ LAST_TASK = 250
 
 
 class Held(Protocol):
-    """Something that is held until it is closed."""
+    """A claim on an address block, which lasts until it's closed."""
 
     def close(self) -> None:
-        """Give it back."""
+        """Release the block."""
 
 
 @dataclass(frozen=True)
 class Block:
-    """127.``a``.``b``.0/24. ``lock`` is held as long as the stage lives."""
+    """A /24 of loopback addresses. ``prefix`` is their first three octets, and ``lock`` reserves
+    them for as long as the simulation runs."""
 
     prefix: str
     lock: Held
 
     @property
     def aws(self) -> str:
-        """The embedded AWS listens here."""
+        """The address of the simulated AWS API."""
         return f"{self.prefix}.1"
 
     @property
     def balancer(self) -> str:
-        """The load balancer listens here."""
+        """The address of the load balancers."""
         return f"{self.prefix}.2"
 
     @property
     def database(self) -> str:
-        """The database listens here, for a service that has one."""
+        """The address of the service's database, if it has one."""
         return f"{self.prefix}.3"
 
     def task(self, number: int) -> str:
-        """The address of the ``number``-th task ever started, from 0; addresses are reused last
-        of all, as on AWS."""
+        """Return the address of the ``number``-th task, counting from 0. As on AWS, addresses are
+        reused as late as possible."""
         return f"{self.prefix}.{FIRST_TASK + number % (LAST_TASK - FIRST_TASK + 1)}"
 
 
 def take_block(check: Callable[[Block], None] = lambda block: None) -> Block:
-    """Lock the first block that is free and passes ``check``, which raises ``CannotStart`` where
-    something else uses addresses of it.
+    """Reserve the first free block that passes ``check``, which should raise ``CannotStart`` if
+    another program is using the block's addresses.
 
-    Raises ``CannotStart``: what was wrong with the first of them, or that all are taken.
+    Raises ``CannotStart`` with the first such error, or because all blocks are reserved.
     """
-    wrong: CannotStart | None = None
+    first_error: CannotStart | None = None
     for number in BLOCKS:
-        lock = _lock(number)
+        lock = _try_reserve(number)
         if lock is None:
             continue
         block = Block(prefix=f"127.72.{number}", lock=lock)
@@ -72,16 +73,17 @@ def take_block(check: Callable[[Block], None] = lambda block: None) -> Block:
             check(block)
         except CannotStart as error:
             lock.close()
-            wrong = wrong or error
+            first_error = first_error or error
             continue
         return block
-    raise wrong or CannotStart(
+    raise first_error or CannotStart(
         f"all {len(BLOCKS)} loopback address blocks are in use by other simulator instances (`ss "
         "-lx` lists them as @awsstage-block-…). Stop one, then try again"
     )
 
 
-def _lock(number: int) -> socket.socket | None:
+def _try_reserve(number: int) -> socket.socket | None:
+    """Return the socket that reserves a block, or ``None`` if the block is taken."""
     lock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
         lock.bind(f"\0awsstage-block-{number}")

@@ -1,7 +1,7 @@
-"""Every API call that reaches the embedded AWS, and who made it.
+"""Records every call to the simulated AWS API, along with its caller.
 
-Who: each execution environment of a function signs with an access key id of its own, and the key
-id is readable in the ``Authorization`` header.
+Each Lambda execution environment signs requests with its own access key ID, so the
+``Authorization`` header identifies the calling function.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ _CREDENTIAL = re.compile(r"Credential=(?P<key>[^/]+)/[^/]+/[^/]+/(?P<service>[^/
 _ERROR_IN_JSON = re.compile(rb'"__type"\s*:\s*"(?:[^"#]*#)?(\w+)')
 _ERROR_IN_XML = re.compile(rb"<Code>([\w.]+)</Code>")
 
-# Where the name that signs a request is not the prefix that IAM knows the service by.
+# Services whose IAM prefix differs from their signing name.
 _IAM_PREFIX = {"monitoring": "cloudwatch"}
-# Where an operation is granted under another name than its own.
+# Operations whose IAM action has a different name.
 _IAM_ACTION = {
     ("lambda", "Invoke"): "InvokeFunction",
     # Amazon S3 User Guide, "Multipart upload API and permissions".
@@ -29,20 +29,25 @@ _IAM_ACTION = {
     ("s3", "ListObjectsV2"): "ListBucket",
     ("s3", "CompleteMultipartUpload"): "PutObject",
 }
-# Where botocore's model of a service has another name than the one that signs.
-_MODEL = {"states": "stepfunctions", "elasticloadbalancing": "elbv2"}
+# Services whose name in botocore differs from their signing name.
+_BOTOCORE_NAME = {"states": "stepfunctions", "elasticloadbalancing": "elbv2"}
 
 
 def iam_action(service: str, operation: str) -> str:
-    """What a policy must grant for an operation: ``lambda:InvokeFunction``."""
+    """Return the IAM action that an operation requires, such as ``lambda:InvokeFunction``."""
     return f"{service}:{_IAM_ACTION.get((service, operation), operation)}"
 
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One call. ``at``: epoch seconds. ``service``: as IAM writes it (``elasticloadbalancing``);
-    ``operation``: as the API does (``DescribeRules``). ``caller``: the function's name, ``""`` for
-    anybody else. ``error``: the error code, ``""`` when it was answered well."""
+    """One API call.
+
+    ``at``: the Unix time of the response.
+    ``service``: the IAM prefix, such as ``elasticloadbalancing``.
+    ``operation``: the API operation, such as ``DescribeRules``.
+    ``caller``: the calling Lambda function's name, or an empty string for any other caller.
+    ``error``: the error code, or an empty string if the call succeeded.
+    """
 
     at: float
     service: str
@@ -52,12 +57,12 @@ class Call:
 
     @property
     def action(self) -> str:
-        """What a policy must grant for it."""
+        """The IAM action that the call requires."""
         return iam_action(self.service, self.operation)
 
 
 class Calls:
-    """The record. Safe to use from any thread."""
+    """A thread-safe log of API calls, which also tracks the owner of each access key."""
 
     def __init__(self) -> None:
         self._calls: list[Call] = []
@@ -66,77 +71,83 @@ class Calls:
         self._lock = threading.Lock()
 
     def name(self, access_key: str, caller: str, role: str = "") -> None:
-        """Calls signed with this access key id are ``caller``'s, who has taken that role."""
+        """Record that an access key ID belongs to ``caller``, which has assumed ``role``."""
         with self._lock:
             self._callers[access_key], self._roles[access_key] = caller, role
 
     def role(self, access_key: str) -> str:
-        """The ARN of the role that this access key id is of; empty: of none."""
+        """Return the ARN of an access key's role, or an empty string if it has none."""
         with self._lock:
             return self._roles.get(access_key, "")
 
     def caller(self, access_key: str) -> str:
-        """Whose access key id it is: a function's name, ``""`` for anybody else."""
+        """Return the name of the Lambda function that owns an access key, or an empty string."""
         with self._lock:
             return self._callers.get(access_key, "")
 
     def add(self, service: str, operation: str, caller: str, error: str) -> None:
-        """Record one call that was answered."""
+        """Record a completed call."""
         with self._lock:
             self._calls.append(Call(time.time(), service, operation, caller, error))
 
     def all(self) -> list[Call]:
-        """The calls so far, in the order of their answers."""
+        """Return the calls so far, in order of completion."""
         with self._lock:
             return list(self._calls)
 
     def count(self, *, functions_only: bool = True) -> int:
-        """How many calls there were; by default those of the functions alone."""
+        """Count the calls so far, by default only those from Lambda functions."""
         return sum(1 for call in self.all() if call.caller or not functions_only)
 
 
 @dataclass(frozen=True, slots=True)
 class Signature:
-    """What the request says of itself: ``signed`` is the service's signing name."""
+    """The access key ID and the service's signing name from a request's signature."""
 
     key: str
     signed: str
 
     @property
     def service(self) -> str:
-        """As IAM writes it."""
+        """The service's IAM prefix."""
         return _IAM_PREFIX.get(self.signed, self.signed)
 
 
 def signature(environ: Mapping[str, Any]) -> Signature:
-    """Read the ``Authorization`` header of a WSGI request; empty fields when unsigned."""
-    found = _CREDENTIAL.search(str(environ.get("HTTP_AUTHORIZATION", "")))
-    return Signature(found["key"], found["service"]) if found else Signature("", "")
+    """Parse a WSGI request's ``Authorization`` header. An unsigned request gives empty fields."""
+    match = _CREDENTIAL.search(str(environ.get("HTTP_AUTHORIZATION", "")))
+    return Signature(match["key"], match["service"]) if match else Signature("", "")
 
 
-def operation(environ: Mapping[str, Any], body: bytes, signed: str) -> str:
-    """The operation's name: from the target header, the ``Action`` field or the path."""
+def operation(environ: Mapping[str, Any], body: bytes, signing_name: str) -> str:
+    """Return a request's operation name, from its target header, ``Action`` field or path. Fall
+    back to the HTTP method and path if the operation is unknown."""
     if target := environ.get("HTTP_X_AMZ_TARGET"):
         return str(target).rpartition(".")[2]
     if str(environ.get("CONTENT_TYPE", "")).startswith("application/x-www-form-urlencoded"):
         action = parse_qs(body.decode("utf-8", "replace")).get("Action")
         if action:
             return action[0]
-    return _routed(environ, signed) or f"{environ['REQUEST_METHOD']} {environ['PATH_INFO']}"
+    return (
+        _match_rest_operation(environ, signing_name)
+        or f"{environ['REQUEST_METHOD']} {environ['PATH_INFO']}"
+    )
 
 
 def error_code(status: int, headers: Mapping[str, str], body: bytes) -> str:
-    """The error code of an answer, ``""`` when it is none. ``headers``: lower-case names."""
+    """Return a response's error code, or an empty string on success. The names in ``headers`` must
+    be in lower case."""
     if status < 400:
         return ""
-    if kind := headers.get("x-amzn-errortype"):
-        return kind.partition(":")[0]
-    found = _ERROR_IN_JSON.search(body) or _ERROR_IN_XML.search(body)
-    return found[1].decode() if found else str(status)
+    if error_type := headers.get("x-amzn-errortype"):
+        return error_type.partition(":")[0]
+    match = _ERROR_IN_JSON.search(body) or _ERROR_IN_XML.search(body)
+    return match[1].decode() if match else str(status)
 
 
-def _routed(environ: Mapping[str, Any], signed: str) -> str:
-    """REST services tell the operation by method and path alone."""
+def _match_rest_operation(environ: Mapping[str, Any], signing_name: str) -> str:
+    """Identify a REST API's operation by method and path. Return an empty string if none
+    matches."""
     from botocore.exceptions import UnknownServiceError
     from moto.core.request import Request
     from moto.core.routing import get_service_router
@@ -144,7 +155,9 @@ def _routed(environ: Mapping[str, Any], signed: str) -> str:
 
     router: Callable[[str], Any] = get_service_router
     try:
-        found, _ = router(_MODEL.get(signed, signed or "s3")).match(Request(dict(environ)))
+        operation_model, _ = router(_BOTOCORE_NAME.get(signing_name, signing_name or "s3")).match(
+            Request(dict(environ))
+        )
     except (HTTPException, NotImplementedError, UnknownServiceError):
         return ""
-    return str(found.name)
+    return str(operation_model.name)

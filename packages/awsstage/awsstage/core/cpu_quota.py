@@ -22,13 +22,16 @@ def cpu_quota(
         group = Path(name.lstrip("/"))
         for folder in (group, *group.parents):
             if not controllers:  # cgroup v2
-                quotas.append(_read(root / folder, "cpu.max"))
+                quotas.append(_read_quota(root / folder, "cpu.max"))
             elif "cpu" in controllers.split(","):
-                quotas.append(_read(root / "cpu" / folder, "cpu.cfs_quota_us", "cpu.cfs_period_us"))
+                quotas.append(
+                    _read_quota(root / "cpu" / folder, "cpu.cfs_quota_us", "cpu.cfs_period_us")
+                )
     return min(quotas)
 
 
-def _read(folder: Path, *files: str) -> float:
+def _read_quota(folder: Path, *files: str) -> float:
+    """Return one cgroup's quota in cores. Together, ``files`` contain the quota and its period."""
     try:
         quota, period = " ".join((folder / file).read_text("ascii") for file in files).split()
     except OSError:  # a container sees only its own part of the hierarchy

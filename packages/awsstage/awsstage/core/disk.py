@@ -1,4 +1,4 @@
-"""A disk without room is called that, and not what it makes of everything else."""
+"""Detects a full disk, so that it's reported instead of the confusing failures that it causes."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from pathlib import Path
 from awsstage.core.preflight import CannotStart
 
 NEEDED = 512 << 20
-"""Bytes that must be free before anything is started: a stage of nine nodes writes half."""
-_FULL = 16 << 20
+"""The space required to start. A simulation with nine nodes writes half as much."""
+_FULL_BELOW_BYTES = 16 << 20
 
 
 def check_room(folder: Path) -> None:
-    """Raises ``CannotStart`` where ``folder`` has too little room for a stage."""
+    """Raise ``CannotStart`` if ``folder`` has too little free space for a simulation."""
     free = shutil.disk_usage(folder).free
     if free < NEEDED:
         raise CannotStart(
@@ -24,12 +24,13 @@ def check_room(folder: Path) -> None:
 
 
 def no_room(error: BaseException, folder: Path) -> str:
-    """Why ``error`` came about, where a full disk is behind it; else empty."""
+    """Return a message if ``error`` was caused by a full disk, or if the disk is nearly full now.
+    Otherwise, return an empty string."""
     cause: BaseException | None = error
     while cause is not None:
         if isinstance(cause, OSError) and cause.errno in (errno.ENOSPC, errno.EDQUOT):
             break
         cause = cause.__cause__ or cause.__context__
-    if cause is None and shutil.disk_usage(folder).free >= _FULL:
+    if cause is None and shutil.disk_usage(folder).free >= _FULL_BELOW_BYTES:
         return ""
     return f"no disk space left in {folder}. Free up space, then try again"

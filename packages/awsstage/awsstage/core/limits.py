@@ -1,7 +1,8 @@
-"""Time limits for real work, which a busy machine does not use up.
+"""Timeouts that don't count the time lost to an overloaded machine.
 
-A stage shortens AWS's limits by its speed, but its tasks and functions get no faster. So a stalled
-second would cost them a minute. A limit counts only the time in which they could run.
+The simulation divides AWS's timeouts by its speed, but tasks and Lambda functions don't run any
+faster, so a one-second stall could cost them a simulated minute. These timeouts count only the time
+in which they could run.
 """
 
 from __future__ import annotations
@@ -19,24 +20,26 @@ from typing import AnyStr
 from awsstage.core.cpu_quota import cpu_quota
 
 POLL_SECONDS = 0.1
-_LONGEST_GAP = 0.5
-"""Real seconds between two polls, beyond which this process itself was stalled."""
-_LEAST_SHARE = 0.1
-"""So that a limit also ends on a machine that stays overloaded."""
+_MAX_POLL_GAP_SECONDS = 0.5
+"""A longer gap between two polls means that this process was itself stalled."""
+_MIN_PROCESSOR_SHARE = 0.1
+"""Ensures that a timeout expires even on a machine that stays overloaded."""
 
 
 def processor_share(load: Path = Path("/proc/loadavg")) -> float:
-    """Return how much of a processor each thread that wants one gets now, at most 1. The file's
-    fourth field begins with their number, which includes the reader (``man proc_loadavg``).
-    They are taken to share the processors that this process may use."""
-    others = int(load.read_text(encoding="ascii").split()[3].partition("/")[0]) - 1
+    """Estimate the fraction of a processor, at most 1, that each runnable thread currently gets.
+
+    The fourth field of ``load`` starts with the number of runnable threads, including the reader
+    (``man proc_loadavg``). We assume that they share the processors that this process may use.
+    """
+    runnable_threads = int(load.read_text(encoding="ascii").split()[3].partition("/")[0]) - 1
     processors = min(len(os.sched_getaffinity(0)), cpu_quota())
-    return max(_LEAST_SHARE, processors / max(processors, others, 1))
+    return max(_MIN_PROCESSOR_SHARE, processors / max(processors, runnable_threads, 1))
 
 
 class Limit:
-    """So many real seconds of a machine that has time. Poll it several times a second, or pass
-    the ``interval`` at which you poll it."""
+    """A timeout in real seconds that runs more slowly while the machine is overloaded. Call
+    :meth:`is_over` several times a second, or pass the ``interval`` between your calls."""
 
     def __init__(
         self,
@@ -47,18 +50,19 @@ class Limit:
         interval: float = 0.0,
     ) -> None:
         self._left, self._clock, self._share = seconds, clock, share
-        self._longest_gap = interval + _LONGEST_GAP
-        self._polled = clock()
+        self._max_gap = interval + _MAX_POLL_GAP_SECONDS
+        self._polled_at = clock()
 
     def is_over(self) -> bool:
-        """Count the time since the last poll, and return whether none is left."""
-        before, self._polled = self._polled, self._clock()
-        self._left -= min(self._polled - before, self._longest_gap) * self._share()
+        """Deduct the usable time since the last poll, and return whether the timeout has
+        expired."""
+        previous_poll, self._polled_at = self._polled_at, self._clock()
+        self._left -= min(self._polled_at - previous_poll, self._max_gap) * self._share()
         return self._left <= 0
 
 
 def wait_on(condition: threading.Condition, predicate: Callable[[], bool], seconds: float) -> bool:
-    """Like ``condition.wait_for``, with a :class:`Limit` as the timeout."""
+    """Like ``condition.wait_for``, but with a :class:`LoadAwareTimeout`."""
     limit = Limit(seconds)
     while not condition.wait_for(predicate, POLL_SECONDS):
         if limit.is_over():
@@ -67,8 +71,8 @@ def wait_on(condition: threading.Condition, predicate: Callable[[], bool], secon
 
 
 def communicate(process: subprocess.Popen[AnyStr], seconds: float) -> tuple[AnyStr, AnyStr]:
-    """Like ``process.communicate``, with a :class:`Limit` as the timeout. Kills the process before
-    it raises ``TimeoutExpired``."""
+    """Like ``process.communicate``, but with a :class:`LoadAwareTimeout`. Kills the process before
+    raising ``TimeoutExpired``."""
     limit = Limit(seconds)
     while not limit.is_over():
         with contextlib.suppress(subprocess.TimeoutExpired):
@@ -79,7 +83,7 @@ def communicate(process: subprocess.Popen[AnyStr], seconds: float) -> tuple[AnyS
 
 @contextlib.asynccontextmanager
 async def within_limit(seconds: float) -> AsyncIterator[None]:
-    """Like ``asyncio.timeout``, with a :class:`Limit` as the timeout."""
+    """Like ``asyncio.timeout``, but with a :class:`LoadAwareTimeout`."""
 
     async def expire(timeout: asyncio.Timeout) -> None:
         limit = Limit(seconds)
@@ -96,27 +100,30 @@ async def within_limit(seconds: float) -> AsyncIterator[None]:
 
 
 class ProcessLimit:
-    """So many real seconds of a process that has a processor of its own, as a function has. The
-    time that its main thread waits for one does not count. Poll it several times a second."""
+    """A timeout in real seconds that excludes the time that a process's main thread waits for a
+    processor, because a real Lambda function has its own. Poll it several times a second."""
 
     def __init__(self, seconds: float, pid: int) -> None:
         self._folder = Path("/proc", str(pid))
-        _, self._waited, _ = self._seen = self._read()
-        self._end = time.monotonic() + seconds
+        _, self._initial_wait, _ = self._last_stats = self._read_scheduler_stats()
+        self._deadline = time.monotonic() + seconds
 
     def is_over(self) -> bool:
-        """Whether none is left. The kernel counts a wait only when it has ended."""
-        before, self._seen = self._seen, self._read()
-        _, waited, wants_processor = self._seen
-        is_waiting = wants_processor and self._seen == before
-        return not is_waiting and time.monotonic() >= self._end + max(0.0, waited - self._waited)
+        """Return whether the timeout has expired. It can't expire while the process is waiting for
+        a processor, because the kernel counts a wait only once it has ended."""
+        previous_stats, self._last_stats = self._last_stats, self._read_scheduler_stats()
+        _, waited, is_runnable = self._last_stats
+        is_waiting = is_runnable and self._last_stats == previous_stats
+        return not is_waiting and time.monotonic() >= self._deadline + max(
+            0.0, waited - self._initial_wait
+        )
 
-    def _read(self) -> tuple[float, float, bool]:
-        """Seconds on a processor, seconds in its queue, and whether it is in either place now
-        (the kernel's Documentation/scheduler/sched-stats.rst)."""
+    def _read_scheduler_stats(self) -> tuple[float, float, bool]:
+        """Return the seconds spent running, the seconds spent waiting for a processor, and whether
+        the process is doing either now (the kernel's Documentation/scheduler/sched-stats.rst)."""
         try:
             ran, waited, _ = (self._folder / "schedstat").read_bytes().split()
             state = (self._folder / "stat").read_bytes().rpartition(b")")[2].split()[0]
-        except OSError:  # it has ended, or the kernel keeps no statistics
+        except OSError:  # the process has ended, or the kernel keeps no statistics
             return 0.0, 0.0, False
         return int(ran) / 1e9, int(waited) / 1e9, state == b"R" and bool(int(ran))

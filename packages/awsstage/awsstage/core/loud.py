@@ -1,8 +1,8 @@
-"""What the embedded AWS cannot do, it says: an error that no client retries and nobody overlooks.
+"""Reports unsupported features with a clear error that clients don't retry.
 
-moto answers an operation it lacks with status 500, which SDKs retry for a while and then report
-as if AWS were ill; and some things it accepts without doing them. Here both become an error of
-the 400 class with a code of its own.
+moto answers an unimplemented operation with status 500, which SDKs retry and then report like an
+AWS outage. It also accepts some requests without carrying them out. The simulator turns both into a
+400 response with a dedicated error code.
 """
 
 from __future__ import annotations
@@ -18,36 +18,40 @@ MISSING = "StageDoesNotImplement"
 BROKEN = "StageBroke"
 
 Answer = tuple[int, list[tuple[str, str]], bytes]
+"""The status, headers and body."""
 
 
 class NotStaged(NotImplementedError):
-    """Something was asked for that the stage does not do. Say what, and where to build it.
+    """The request needs a feature that the simulator lacks. The message should name the feature and
+    where to add it.
 
-    ``blamed``: the message names the resource already."""
+    ``blamed``: whether the message already names the affected resource.
+    """
 
     blamed = False
 
 
 class Refused(Exception):
-    """An answer of the 400 class, with a ``code`` of its own; the message says why."""
+    """The request is rejected with a 400 response that has this exception's ``code`` and
+    message."""
 
     code = "ValidationException"
 
 
 def refuse(environ: Mapping[str, Any], service: str, code: str, message: str) -> Answer:
-    """An error answer in the protocol that the request was made in."""
+    """Return a 400 response in the same protocol as the WSGI request ``environ``."""
     if environ.get("HTTP_X_AMZ_TARGET"):
-        return _json(code, message, "application/x-amz-json-1.1")
+        return _build_json_error(code, message, "application/x-amz-json-1.1")
     if str(environ.get("CONTENT_TYPE", "")).startswith("application/x-www-form-urlencoded"):
-        return _query(service, code, message)
+        return _build_query_protocol_error(service, code, message)
     if service in ("s3", ""):
         inner = f"<Code>{code}</Code><Message>{escape(message)}</Message>"
-        return _xml(f"<Error>{inner}</Error>")
-    return _json(code, message, "application/json")
+        return _build_xml_error(f"<Error>{inner}</Error>")
+    return _build_json_error(code, message, "application/json")
 
 
 def missing(service: str, operation: str, reason: str = "") -> str:
-    """The message for an operation that nobody built."""
+    """Return the error message for an operation that isn't implemented."""
     return (
         f"{service}:{operation} is not supported by the AWS simulator"
         + (f" ({reason})" if reason else "")
@@ -55,27 +59,30 @@ def missing(service: str, operation: str, reason: str = "") -> str:
     )
 
 
-def _json(code: str, message: str, content_type: str) -> Answer:
+def _build_json_error(code: str, message: str, content_type: str) -> Answer:
     body = json.dumps({"__type": code, "message": message}).encode()
     return 400, [("Content-Type", content_type), ("x-amzn-errortype", code)], body
 
 
-def _query(service: str, code: str, message: str) -> Answer:
+def _build_query_protocol_error(service: str, code: str, message: str) -> Answer:
     inner = f"<Code>{code}</Code><Message>{escape(message)}</Message>"
     if service == "ec2":
-        return _xml(f"<Response><Errors><Error>{inner}</Error></Errors></Response>")
-    return _xml(f"<ErrorResponse><Error><Type>Sender</Type>{inner}</Error></ErrorResponse>")
+        return _build_xml_error(f"<Response><Errors><Error>{inner}</Error></Errors></Response>")
+    return _build_xml_error(
+        f"<ErrorResponse><Error><Type>Sender</Type>{inner}</Error></ErrorResponse>"
+    )
 
 
-def _xml(text: str) -> Answer:
+def _build_xml_error(text: str) -> Answer:
     return 400, [("Content-Type", "text/xml")], f'<?xml version="1.0"?>{text}'.encode()
 
 
 class LoudEngine:
-    """Makes an error of what moto accepts and then does not do."""
+    """Raises an error for features that moto would silently ignore."""
 
     def install(self) -> None:
-        """Patch the filter of CloudWatch Logs, which lets everything pass that it cannot read."""
+        """Reject the CloudWatch Logs filter patterns that moto can't parse, and would let match
+        anything."""
         from moto.logs.utils import UnsupportedFilterPattern
 
         def matches(self: Any, message: str) -> bool:
@@ -86,7 +93,7 @@ class LoudEngine:
         replace(UnsupportedFilterPattern, "matches", matches, "self message")
 
     def start(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""
 
     def stop(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""

@@ -1,7 +1,7 @@
-"""AWS out of order: for a while no call of a function is answered.
+"""Simulates an outage in which all AWS API calls from Lambda functions fail.
 
-What AWS does by itself goes on: CodeDeploy's stages and hook invocations, ECS, executions,
-schedules.
+AWS's own activity continues: CodeDeploy's stages and hook invocations, ECS, Step Functions
+executions and schedules.
 """
 
 from __future__ import annotations
@@ -16,39 +16,41 @@ UNAVAILABLE: Answer = (503, [("Content-Type", "text/plain")], b"")
 
 
 class Outage:
-    """``seconds`` are AWS's, as CodeDeploy's hour is."""
+    """Decides which API calls fail, and counts them."""
 
     def __init__(self, world: World) -> None:
         self._world = world
         self._lock = threading.Lock()
         self._until = 0.0
-        self._refused = 0
+        self._failed_calls = 0
         self.unrouted: set[str] = set()
-        """The services that no function reaches, as IAM names them."""
+        """The IAM prefixes of services that Lambda functions can't reach even without an outage."""
 
     def begin(self, seconds: float) -> None:
-        """From now on."""
+        """Start an outage that lasts for ``seconds`` of simulated time."""
         with self._lock:
             self._until = time.monotonic() + self._world.real(seconds)
-        said = f"AWS APIs will be unreachable from Lambda functions for {seconds:.0f} s"
-        self._world.events.say("fault", said)
+        message = f"AWS APIs will be unreachable from Lambda functions for {seconds:.0f} s"
+        self._world.events.say("fault", message)
 
     def answer(self, caller: str, service: str = "") -> Answer | None:
-        """What this caller gets instead of an answer; ``None``: AWS answers. Empty: it is no
-        function."""
+        """Return the error response for a call that must fail, or ``None`` to let the call through.
+        ``caller`` is a Lambda function's name, or empty for other callers, which are never
+        affected."""
         with self._lock:
             is_down = service in self.unrouted or time.monotonic() < self._until
             if not (caller and is_down):
                 return None
-            self._refused += 1
+            self._failed_calls += 1
             return UNAVAILABLE
 
     def end(self) -> int:
-        """Wait for its end; how many calls got no answer."""
-        while (left := self._until - time.monotonic()) > 0:
-            if self._world.stopping.wait(left):
+        """Wait for the outage to end, and return the number of calls that failed."""
+        while (seconds_left := self._until - time.monotonic()) > 0:
+            if self._world.stopping.wait(seconds_left):
                 break
         self._world.events.say(
-            "fault", f"AWS APIs are reachable again; {self._refused} calls failed during the outage"
+            "fault",
+            f"AWS APIs are reachable again; {self._failed_calls} calls failed during the outage",
         )
-        return self._refused
+        return self._failed_calls

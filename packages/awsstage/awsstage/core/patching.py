@@ -1,7 +1,7 @@
-"""Replacing parts of moto, some of them private, without doing it blindly.
+"""Patches moto, including its private functions, after checking that they haven't changed.
 
-Each replacement names the parameters that the replaced part had when it was written against. Where
-moto has another part there now, the embedded AWS does not start, and says what to look at.
+Each patch lists the parameters that its target had when the patch was written. If they differ in
+the installed moto, the simulator refuses to start and names the function to review.
 """
 
 from __future__ import annotations
@@ -12,34 +12,35 @@ from typing import Any
 
 
 class MotoChanged(RuntimeError):
-    """moto is not the one that the stage was written against."""
+    """The installed moto differs from the version that the simulator was written for."""
 
 
 def replace(owner: Any, name: str, replacement: Any, parameters: str) -> Any:
-    """Put ``replacement`` in the place of ``owner.name`` and return what stood there.
+    """Set ``owner.name`` to ``replacement``, and return the original.
 
-    ``parameters``: the names of the replaced callable's parameters, separated by spaces; a method's
-    begin with ``self``. Raises :class:`MotoChanged`.
+    ``parameters`` lists the original's parameter names, separated by spaces and including ``self``.
+    Raises :class:`MotoChanged` if they don't match.
     """
-    there = expect(owner, name, parameters)
+    original = expect(owner, name, parameters)
     if isinstance(inspect.getattr_static(owner, name), staticmethod):
         replacement = staticmethod(replacement)
     setattr(owner, name, replacement)
-    return there
+    return original
 
 
 def expect(owner: Any, name: str, parameters: str) -> Any:
-    """``owner.name``, which must have these parameters. Raises :class:`MotoChanged`."""
-    where = f"{getattr(owner, '__module__', '')}.{getattr(owner, '__name__', owner)}.{name}"
-    there = getattr(owner, name, None)
-    if there is None:
+    """Return ``owner.name``. Raises :class:`MotoChanged` unless it exists and has these
+    parameters."""
+    full_name = f"{getattr(owner, '__module__', '')}.{getattr(owner, '__name__', owner)}.{name}"
+    original = getattr(owner, name, None)
+    if original is None:
         raise MotoChanged(
-            f"moto {version('moto')} has no {where}, which the simulator needs to patch"
+            f"moto {version('moto')} has no {full_name}, which the simulator needs to patch"
         )
-    found = " ".join(inspect.signature(there).parameters)
-    if found != parameters:
+    actual = " ".join(inspect.signature(original).parameters)
+    if actual != parameters:
         raise MotoChanged(
-            f"moto {version('moto')}: {where} has the parameters ({found}), but the simulator "
+            f"moto {version('moto')}: {full_name} has the parameters ({actual}), but the simulator "
             f"expects ({parameters}); compare the two before changing the pinned version"
         )
-    return there
+    return original

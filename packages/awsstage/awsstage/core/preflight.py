@@ -1,4 +1,4 @@
-"""What must be so before anything is started."""
+"""Checks that run before the simulation starts."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ from collections.abc import Iterable
 
 
 class CannotStart(Exception):
-    """The stage cannot run here now; nothing was started."""
+    """The simulation can't currently run on this machine. Nothing was started."""
 
 
-def check_ports(wanted: Iterable[tuple[str, int]]) -> None:
-    """Raise :class:`CannotStart` naming the first of these (address, port) that is taken."""
-    for address, port in wanted:
+def check_ports(endpoints: Iterable[tuple[str, int]]) -> None:
+    """Raise :class:`CannotStart` for the first (address, port) pair that is already in use."""
+    for address, port in endpoints:
         with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
-            # As the servers do: a connection that lingers from an earlier run is no obstacle.
+            # Ignore connections that linger from an earlier run, as the servers do.
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:
                 probe.bind((address, port))

@@ -1,9 +1,9 @@
-"""Child processes that never outlive the stage.
+"""Starts child processes that never outlive the simulation.
 
-Every child asks the kernel to be killed when its parent dies (``PR_SET_PDEATHSIG``), so that even
-SIGKILL leaves nothing behind. The kernel takes "parent" to be the *thread* that started the
-child, hence one thread that lives as long as the process starts them all. A program that is not
-ours does not ask: whoever starts one sees to its end.
+Each of our Python children asks the kernel to kill it when its parent dies (``PR_SET_PDEATHSIG``),
+so even SIGKILL leaves nothing behind. The kernel treats the *thread* that started a child as its
+parent, so a single long-lived thread starts them all. Third-party programs make no such request, so
+the code that starts one must ensure that it stops.
 """
 
 from __future__ import annotations
@@ -22,28 +22,31 @@ from pathlib import Path
 from typing import IO
 
 _PR_SET_PDEATHSIG = 1
-_PARENT = "AWSSTAGE_PARENT"
+_PARENT_PID_VARIABLE = "AWSSTAGE_PARENT"
 
 
 def die_with_parent() -> None:
-    """Called first by every Python child: end when the parent ends."""
+    """Ask the kernel to kill this process when its parent ends. Every Python child calls this
+    first."""
     ctypes.CDLL(None, use_errno=True).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
-    parent = os.environ.get(_PARENT)
+    parent = os.environ.get(_PARENT_PID_VARIABLE)
     if parent is not None and os.getppid() != int(parent):
-        os._exit(1)  # it ended before the kernel knew of our wish
+        os._exit(1)  # the parent ended before the prctl call
 
 
 def environment_of_child(env: Mapping[str, str] | None = None) -> dict[str, str]:
-    """``env``, or this process's own, with what :func:`die_with_parent` looks for in it."""
-    return {**(os.environ if env is None else env), _PARENT: str(os.getpid())}
+    """Return ``env``, or this process's environment, plus our PID for :func:`die_with_parent`."""
+    return {**(os.environ if env is None else env), _PARENT_PID_VARIABLE: str(os.getpid())}
 
 
 class Spawner:
     """Starts children from one thread and ends them all in :meth:`close`."""
 
     def __init__(self) -> None:
-        self._orders: queue.SimpleQueue[tuple[_Order, Future[subprocess.Popen[bytes]]] | None]
-        self._orders = queue.SimpleQueue()
+        self._requests: queue.SimpleQueue[
+            tuple[_SpawnRequest, Future[subprocess.Popen[bytes]]] | None
+        ]
+        self._requests = queue.SimpleQueue()
         self._children: list[subprocess.Popen[bytes]] = []
         self._thread = threading.Thread(target=self._run, name="spawner", daemon=True)
         self._thread.start()
@@ -58,13 +61,16 @@ class Spawner:
         stdout: int | None = None,
         cwd: Path | None = None,
     ) -> subprocess.Popen[bytes]:
-        """Start ``python -m module arguments``; output goes to ``log`` unless ``stdout`` is given.
+        """Start ``python -m module arguments``. Output goes to ``log``, unless ``stdout`` redirects
+        it.
 
-        ``env`` is the child's whole environment, ``None`` this process's own. The child must call
-        :func:`die_with_parent` first.
+        ``env`` is the child's whole environment, and defaults to this process's. The child must
+        call :func:`die_with_parent` first.
         """
         command = [sys.executable, "-m", module, *arguments]
-        return self._start(_Order(command, environment_of_child(env), log, stdin, stdout, cwd))
+        return self._start(
+            _SpawnRequest(command, environment_of_child(env), log, stdin, stdout, cwd)
+        )
 
     def program(
         self,
@@ -76,15 +82,19 @@ class Spawner:
     ) -> subprocess.Popen[bytes]:
         """Start any program from ``env``'s PATH, in a session of its own, where the terminal's
         Ctrl-C does not reach it. Raises ``OSError``."""
-        return self._start(_Order(command, env, log, subprocess.DEVNULL, None, cwd, True, pass_fds))
+        return self._start(
+            _SpawnRequest(command, env, log, subprocess.DEVNULL, None, cwd, True, pass_fds)
+        )
 
-    def _start(self, order: _Order) -> subprocess.Popen[bytes]:
-        done: Future[subprocess.Popen[bytes]] = Future()
-        self._orders.put((order, done))
-        return done.result()
+    def _start(self, request: _SpawnRequest) -> subprocess.Popen[bytes]:
+        """Have the spawner thread start a child, and wait until it has."""
+        future: Future[subprocess.Popen[bytes]] = Future()
+        self._requests.put((request, future))
+        return future.result()
 
     def close(self, grace: float = 3.0) -> None:
-        """SIGTERM to all that still run, SIGKILL after ``grace`` seconds; then none is left."""
+        """Send SIGTERM to all running children, and SIGKILL to any that doesn't exit within
+        ``grace`` seconds. Then stop the spawner thread."""
         running = [child for child in self._children if child.poll() is None]
         for child in running:
             child.terminate()
@@ -94,22 +104,23 @@ class Spawner:
             except subprocess.TimeoutExpired:
                 child.kill()
                 child.wait()
-        self._orders.put(None)
+        self._requests.put(None)
 
     def _run(self) -> None:
-        while (order := self._orders.get()) is not None:
-            what, done = order
+        """Start each requested child, until :meth:`close` queues ``None``."""
+        while (item := self._requests.get()) is not None:
+            request, future = item
             try:
-                child = what.start()
+                child = request.start()
             except Exception as error:  # noqa: BLE001 # raised again in the caller's thread
-                done.set_exception(error)
+                future.set_exception(error)
             else:
                 self._children = [*(c for c in self._children if c.returncode is None), child]
-                done.set_result(child)
+                future.set_result(child)
 
 
 @dataclass(frozen=True, slots=True)
-class _Order:
+class _SpawnRequest:
     command: Sequence[str]
     env: Mapping[str, str]
     log: Path

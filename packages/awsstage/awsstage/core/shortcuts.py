@@ -1,4 +1,4 @@
-"""Has moto work out once what it would work out anew for every request. No answer changes."""
+"""Speeds up moto by caching work that it would repeat for every request. No response changes."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from awsstage.core.patching import replace
 
 @functools.cache
 def take_shortcuts() -> None:
-    """From now on, in the whole process."""
+    """Apply the speed-ups to moto, once for the whole process."""
     from moto.core import responses
     from moto.core.serialize import ResponseSerializer
     from moto.stepfunctions.parser.asl.component.common.path import result_path
@@ -26,27 +26,27 @@ def take_shortcuts() -> None:
     from moto.stepfunctions.parser.asl.parse.asl_parser import AmazonStateLanguageParser
     from moto.stepfunctions.parser.asl.utils import json_path
 
-    replace(responses, "method_names_from_class", _Methods, "clazz")
+    replace(responses, "method_names_from_class", _LazyMethodNames, "clazz")
     replace(json_path, "parse", functools.cache(json_path.parse), "path debug")
-    parse = _reading_once(AmazonStateLanguageParser.parse)
+    parse = _build_caching_parser(AmazonStateLanguageParser.parse)
     replace(AmazonStateLanguageParser, "parse", parse, "definition")
-    pick = _picking(ResponseSerializer.get_value)
-    replace(ResponseSerializer, "get_value", pick, "self value key shape")
+    get_value = _build_caching_getter(ResponseSerializer.get_value)
+    replace(ResponseSerializer, "get_value", get_value, "self value key shape")
     for module in (execute_state, result_path, states, string_expression):
         vars(module)["copy"] = types.SimpleNamespace(**vars(copy) | {"deepcopy": copy_of})
 
 
 def copy_of(value: Any) -> Any:
-    """As ``copy.deepcopy``, and faster for JSON's values. moto copies all data of an execution
-    many times in each state."""
+    """Like ``copy.deepcopy``, but faster for JSON values. moto copies all of a Step Functions
+    execution's data many times in each state."""
     try:
         return marshal.loads(marshal.dumps(value))
-    except ValueError:  # something in it is of another type
+    except ValueError:  # the value contains a type that marshal doesn't support
         return copy.deepcopy(value)
 
 
-class _Methods:
-    """moto lists all methods of a class to learn whether it has one of them."""
+class _LazyMethodNames:
+    """Replaces the list of a class's methods, which moto builds only to test for a single name."""
 
     def __init__(self, owner: type) -> None:
         self._owner = owner
@@ -55,38 +55,43 @@ class _Methods:
         return inspect.isfunction(getattr(self._owner, name, None))
 
 
-def _reading_once(slowly: Any) -> Any:
-    """moto reads a machine's definition again for each execution, which takes up to a second. The
-    syntax tree is kept; the program that is made from it has state, so each execution gets its
-    own."""
+def _build_caching_parser(original: Any) -> Any:
+    """Wrap moto's state machine parser so that it caches syntax trees.
+
+    moto parses the definition for every execution, which takes up to a second. The program that is
+    built from the tree has state, so each execution still gets its own program.
+    """
     from moto.stepfunctions.parser.asl.parse.preprocessor import Preprocessor
 
-    tree_of = functools.lru_cache(maxsize=16)(lambda definition: slowly(definition)[1])
+    parse_tree = functools.lru_cache(maxsize=16)(lambda definition: original(definition)[1])
 
     def parse(definition: str) -> tuple[Any, Any]:
-        tree = tree_of(definition)
+        tree = parse_tree(definition)
         return Preprocessor().visit(tree), tree
 
     return parse
 
 
-def _picking(slowly: Any) -> Any:
-    """moto tries up to twelve names for each field of an answer. In a plain ``dict`` they depend
-    only on the field."""
+def _build_caching_getter(original: Any) -> Any:
+    """Wrap ``get_value`` of moto's response serializer so that it caches each field's possible
+    keys.
+
+    moto tries up to twelve keys for each field. In a plain ``dict``, they depend only on the field.
+    """
     from moto.core.serialize import AttributePickerContext, XFormedAttributePicker
 
     @functools.lru_cache(maxsize=10_000)
-    def names(key: str, shape: Any, operation: Any) -> tuple[str, ...]:
+    def list_possible_keys(key: str, shape: Any, operation: Any) -> tuple[str, ...]:
         field = AttributePickerContext({}, key, shape, operation, operation.service_model, "")
         return tuple(dict.fromkeys(XFormedAttributePicker().get_possible_keys(field)))
 
-    @functools.wraps(slowly)
+    @functools.wraps(original)
     def get_value(self: Any, value: Any, key: str, shape: Any) -> Any:
         picker = self._value_picker
-        plain = type(value) is dict and type(picker) is XFormedAttributePicker
-        if not plain or any(path.endswith(key) for path in picker.response_transformers):
-            return slowly(self, value, key, shape)
-        for name in names(key, shape, self.operation_model):
+        is_plain_dict = type(value) is dict and type(picker) is XFormedAttributePicker
+        if not is_plain_dict or any(path.endswith(key) for path in picker.response_transformers):
+            return original(self, value, key, shape)
+        for name in list_possible_keys(key, shape, self.operation_model):
             if name in value:
                 return value[name]
         return None
@@ -94,7 +99,7 @@ def _picking(slowly: Any) -> Any:
     return get_value
 
 
-# Has threads take turns at Python's parser.
+# Only one thread at a time may use Python's parser.
 #
 # Debian 12's Python 3.11.2 may raise `SystemError` when two threads are in `ast.parse` at once
 # (CPython's issue 106905). moto's routes are parsed at the first call of a service, in the thread
@@ -102,15 +107,15 @@ def _picking(slowly: Any) -> Any:
 
 
 TURN = threading.RLock()
-_PARSE = ast.parse
+_ORIGINAL_AST_PARSE = ast.parse
 
 
-@functools.wraps(_PARSE)
-def _parse_in_turn(*values: Any, **named: Any) -> Any:
+@functools.wraps(_ORIGINAL_AST_PARSE)
+def _parse_with_lock(*args: Any, **kwargs: Any) -> Any:
     with TURN:
-        return _PARSE(*values, **named)
+        return _ORIGINAL_AST_PARSE(*args, **kwargs)
 
 
 def parse_in_turns() -> None:
-    """From now on, in the whole process."""
-    vars(ast)["parse"] = _parse_in_turn
+    """Make every later ``ast.parse`` call in this process take the lock."""
+    vars(ast)["parse"] = _parse_with_lock

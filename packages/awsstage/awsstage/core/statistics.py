@@ -1,4 +1,4 @@
-"""What is counted in a minute of AWS's, and how long that is."""
+"""CloudWatch statistic sets and constants that the load balancer and the alarms share."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ if TYPE_CHECKING:  # the balancer imports this too, and needs no AWS client
 AWS_PERIOD = 60.0
 NAMESPACE = "AWS/ApplicationELB"
 LATENESS = ("Stage", "BalancerLateness")
-"""Namespace and name of what AWS has not: seconds by which the balancer came too late to what was
-due, because the machine had no time for it."""
+"""The namespace and name of a metric that AWS doesn't have: how many seconds the load balancer runs
+behind schedule because the machine is overloaded."""
 
 
 @dataclass(slots=True)
@@ -25,7 +25,7 @@ class Statistic:
     maximum: float = 0.0
 
     def add(self, value: float) -> None:
-        """Count one value."""
+        """Add one sample."""
         if not self.count or value < self.minimum:
             self.minimum = value
         if not self.count or value > self.maximum:
@@ -34,7 +34,6 @@ class Statistic:
         self.count += 1
 
     def to_json(self) -> dict[str, float]:
-        """``{"sum", "count", "minimum", "maximum"}``."""
         return {
             "sum": self.sum,
             "count": self.count,
@@ -44,5 +43,5 @@ class Statistic:
 
 
 def period(world: World) -> float:
-    """A minute of AWS's in real seconds."""
+    """Return the length of a simulated minute in real seconds."""
     return AWS_PERIOD / world.speed

@@ -1,4 +1,4 @@
-"""How a task learns its own address: from the task metadata endpoint, as on Fargate."""
+"""Lets a task read its own address from the task metadata endpoint, as it would on Fargate."""
 
 from __future__ import annotations
 
@@ -12,5 +12,5 @@ VARIABLE = "ECS_CONTAINER_METADATA_URI_V4"
 def own_address() -> str:
     """Return the private address of the task that this process belongs to."""
     without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with without_proxy.open(os.environ[VARIABLE]) as answer:
-        return str(json.load(answer)["Networks"][0]["IPv4Addresses"][0])
+    with without_proxy.open(os.environ[VARIABLE]) as response:
+        return str(json.load(response)["Networks"][0]["IPv4Addresses"][0])

@@ -1,4 +1,4 @@
-"""Times as clients send them."""
+"""Normalizes the timestamps in API requests."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from typing import Any
 
 
 def aware(time: Any) -> datetime | None:
-    """With a time zone, whether moto gives a number, a time, or nothing."""
+    """Convert Unix time or a ``datetime`` from moto to a ``datetime`` with a time zone, by default
+    UTC."""
     if time is None:
         return None
     if not isinstance(time, datetime):

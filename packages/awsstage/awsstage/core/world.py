@@ -1,4 +1,5 @@
-"""What all engines of one stage share."""
+"""The state that all engines of a simulation share. An *engine* adds a service's behaviour to
+moto."""
 
 from __future__ import annotations
 
@@ -19,7 +20,8 @@ REGION = "us-east-1"
 ACCOUNT = "123456789012"
 AWS_PORT = 4566
 LONGEST_CALL = 600
-"""Seconds until an answer comes: a whole stack is created before CreateStack returns."""
+"""The clients' read timeout. It's long because CreateStack returns only once the stack is
+complete."""
 USER_AGENT = "awsstage"
 """Identifies the requests of ``World.client``, which wait until a stack operation has ended."""
 CREDENTIALS = {"AWS_ACCESS_KEY_ID": "rehearsal", "AWS_SECRET_ACCESS_KEY": "rehearsal"}
@@ -27,9 +29,14 @@ CREDENTIALS = {"AWS_ACCESS_KEY_ID": "rehearsal", "AWS_SECRET_ACCESS_KEY": "rehea
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """Something that happened. ``at``: seconds since the world began. ``kind``: who speaks
-    (``task``, ``deployment``, ``hook``, ``traffic``, ``alarm``, ``lambda``, ``notification`` …).
-    ``text``: one line for the operator. ``data``: the same for a program."""
+    """Something that happened in the simulation.
+
+    ``at``: real seconds since the simulation started.
+    ``kind``: the source, such as ``task``, ``deployment``, ``hook``, ``traffic``, ``alarm``,
+    ``lambda`` or ``notification``.
+    ``text``: a one-line description for the operator.
+    ``data``: the same information in structured form.
+    """
 
     at: float
     kind: str
@@ -38,7 +45,8 @@ class Event:
 
 
 class EventLog:
-    """All events, in order. Listeners are called in the thread that speaks; they must be quick."""
+    """All events, in order. Listeners run in the thread that logs the event, so they must be
+    quick."""
 
     def __init__(self) -> None:
         self._began = time.monotonic()
@@ -56,7 +64,7 @@ class EventLog:
             listener(event)
 
     def now(self) -> float:
-        """Seconds since the world began."""
+        """Return the real seconds since the simulation started."""
         return time.monotonic() - self._began
 
     def listen(self, listener: Any) -> None:
@@ -65,19 +73,20 @@ class EventLog:
             self._listeners.append(listener)
 
     def all(self, kind: str | None = None) -> list[Event]:
-        """The events so far, of one kind or of all."""
+        """Return the events so far, optionally only those of one kind."""
         with self._lock:
             return [event for event in self._events if kind is None or event.kind == kind]
 
 
 @dataclass
 class World:
-    """One stage: its addresses, its pace, its folder, its children, its story.
+    """One simulation's addresses, clock speed, folder, child processes and event log.
 
-    ``speed``: how many of AWS's seconds pass in one real second. Raft's own times are real.
-    ``directory``: logs, sockets and data of this run.
-    ``drops_events``: while it is set, EventBridge delivers nothing, and Lambda no success.
-    ``task_roles``: by access key id, the role's ARN and the id of the task that got the key.
+    ``speed``: simulated seconds per real second. Raft's own timers run in real time.
+    ``directory``: holds this run's logs, sockets and data.
+    ``drops_events``: while set, EventBridge delivers nothing, and Lambda skips on-success
+    destinations.
+    ``task_roles``: maps each task's access key ID to its role's ARN and its task ID.
     """
 
     block: Block
@@ -91,31 +100,33 @@ class World:
 
     @property
     def endpoint(self) -> str:
-        """Where the embedded AWS answers."""
+        """The URL of the simulated AWS API."""
         return f"http://{self.block.aws}:{AWS_PORT}"
 
     def real(self, seconds: float) -> float:
-        """Real seconds for so many of AWS's seconds."""
+        """Convert simulated seconds to real seconds."""
         return seconds / self.speed
 
     def sleep(self, aws_seconds: float) -> bool:
-        """Let so many of AWS's seconds pass; ``True`` when the stage is stopping."""
+        """Sleep for ``aws_seconds`` of simulated time. Return ``True`` early if the simulation
+        stops."""
         return self.stopping.wait(self.real(aws_seconds))
 
     def client(self, service: str) -> Any:
-        """A botocore client of the embedded AWS. One a service, safe to share between threads."""
+        """Return the cached botocore client for a simulated service. Threads can share it."""
         return _client(service, self.endpoint)
 
 
 _session = functools.cache(botocore.session.get_session)
-"""One for all clients: each new one lists botocore's models, and builds its endpoints again."""
-_SESSION_IN_USE = threading.Lock()
-"""Clients may be shared between threads, a session may not."""
+"""All clients share one session, because each new one lists botocore's models and endpoints
+again."""
+_SESSION_LOCK = threading.Lock()
+"""Clients are thread-safe, but a session isn't."""
 
 
 @functools.cache
 def _client(service: str, endpoint: str) -> Any:
-    with _SESSION_IN_USE:
+    with _SESSION_LOCK:
         return _session().create_client(
             service,
             region_name=REGION,

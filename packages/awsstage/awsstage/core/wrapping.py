@@ -1,4 +1,4 @@
-"""Putting something around a method of moto's."""
+"""Wraps moto's methods with additional behaviour."""
 
 from __future__ import annotations
 
@@ -9,17 +9,18 @@ from typing import Any
 from awsstage.core.patching import expect
 
 
-def wrap(kind: type, name: str, parameters: str, around: Callable[..., Any]) -> None:
-    """``kind.name`` becomes ``around(original, self, …)``; ``original`` is bound to ``self``.
+def wrap(owner: type, name: str, parameters: str, around: Callable[..., Any]) -> None:
+    """Make ``owner.name`` call ``around(original, self, …)``, with ``original`` bound to ``self``.
 
-    A second world in the same process replaces the first one's wrapping: the original stays
-    moto's own. Raises ``MotoChanged`` unless that has these ``parameters`` (see ``expect``).
+    A second simulation in the same process replaces the first one's wrapper, so ``original`` is
+    always moto's own method. Raises ``MotoChanged`` unless that method has these space-separated
+    ``parameters``.
     """
-    present = expect(kind, name, parameters)
-    original = getattr(present, "__wrapped__", present)
+    current = expect(owner, name, parameters)
+    original = getattr(current, "__wrapped__", current)
 
     @functools.wraps(original)
-    def method(self: Any, *values: Any, **named: Any) -> Any:
-        return around(functools.partial(original, self), self, *values, **named)
+    def method(self: Any, *args: Any, **kwargs: Any) -> Any:
+        return around(functools.partial(original, self), self, *args, **kwargs)
 
-    setattr(kind, name, method)
+    setattr(owner, name, method)

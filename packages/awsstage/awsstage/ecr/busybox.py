@@ -1,4 +1,4 @@
-"""BusyBox, as far as a task needs it: ``httpd -f -p PORT`` answers 404 to everything."""
+"""A minimal BusyBox image. It supports only ``httpd -f -p PORT``, which always returns 404."""
 
 from __future__ import annotations
 
@@ -10,18 +10,17 @@ from awsstage.core.task_metadata import own_address
 
 
 class Handler(BaseHTTPRequestHandler):
-    """There is no file to serve."""
+    """Behaves like an httpd that has no files to serve."""
 
     def do_GET(self) -> None:
-        """404."""
         self.send_error(404)
 
     def log_message(self, format: str, *args: object) -> None:
-        """Quiet, as httpd is."""
+        """Log nothing, like BusyBox's httpd."""
 
 
 def main(arguments: list[str]) -> int:
-    """Serve until killed."""
+    """Run httpd until killed. For any other command, return 127 ("command not found")."""
     die_with_parent()
     match arguments:
         case ["httpd", "-f", "-p", port]:

@@ -1,9 +1,9 @@
-"""Container images: manifests in moto's ECR that say what a task runs.
+"""Simulates container images as manifests in moto's ECR.
 
-There are no layers. What an image *is* stands in its annotations: the Python module or the
-program that is its entry point, and its environment, as ``ENV`` of a Dockerfile sets one.
+Images have no layers. A manifest's annotations specify the Python module or program to run, and its
+environment variables, like ``ENV`` in a Dockerfile.
 
-Of public registries the stage has one image, BusyBox. This machine's shell stands in for its own.
+The only public image is BusyBox, which uses this machine's shell.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ from types import MappingProxyType
 
 from awsstage.core.world import ACCOUNT, REGION, World
 
-_MANIFEST = "application/vnd.oci.image.manifest.v1+json"
-_MODULE = "awsstage.module"
-_ENTRYPOINT = "awsstage.entrypoint"
-_ENVIRONMENT = "awsstage.env."
+_MANIFEST_MEDIA_TYPE = "application/vnd.oci.image.manifest.v1+json"
+_MODULE_KEY = "awsstage.module"
+_ENTRYPOINT_KEY = "awsstage.entrypoint"
+_ENV_KEY_PREFIX = "awsstage.env."
 BUSYBOX = "public.ecr.aws/docker/library/busybox"
 _REFERENCE = re.compile(
     r"(?:(?P<registry>[a-z0-9-]+\.[a-z0-9.-]+)/)?"
@@ -36,9 +36,14 @@ class CannotPull(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Image:
-    """``module`` is run with ``python -m``; ``environment``: what the image sets; ``digest``:
-    ``sha256:…`` of the manifest; ``entrypoint``: a program and its first arguments, in place of a
-    module; ``has_shell``: a container's ``entryPoint`` runs in place of the module."""
+    """What a container runs.
+
+    ``module``: the module to run with ``python -m``.
+    ``environment``: the variables that the image sets.
+    ``digest``: the manifest's ``sha256:…`` digest.
+    ``entrypoint``: a program and its first arguments, to run instead of a module.
+    ``has_shell``: whether a container's ``entryPoint`` can run instead of the module.
+    """
 
     module: str
     environment: Mapping[str, str]
@@ -59,12 +64,11 @@ def push(
     module: str,
     environment: Mapping[str, str] = MappingProxyType({}),
 ) -> str:
-    """Put an image into ECR, making the repository where there is none.
+    """Push an image that runs ``python -m module``, creating the ECR repository if necessary.
 
-    Returns the reference with its digest, ``<registry>/<repository>@sha256:…``. Pushing the same
-    again is no error.
+    Returns the reference ``<registry>/<repository>@sha256:…``. You can push the same image twice.
     """
-    return _push(world, repository, tag, {_MODULE: module}, environment)
+    return _push(world, repository, tag, {_MODULE_KEY: module}, environment)
 
 
 def push_program(
@@ -74,33 +78,39 @@ def push_program(
     entrypoint: Sequence[str],
     environment: Mapping[str, str] = MappingProxyType({}),
 ) -> str:
-    """Put an image into ECR whose tasks run ``entrypoint`` and then the container's command.
+    """Like :func:`push`, but the image runs ``entrypoint`` followed by the container's command.
 
-    The program is looked up on the PATH of ``environment``, or else on the stage's. Returns as
-    :func:`push` does. Raises ``ValueError`` unless ``entrypoint`` is a list of words.
+    The program is looked up on the PATH in ``environment``, or else on the simulator's. Raises
+    ``ValueError`` if ``entrypoint`` is empty or a single string.
     """
     if isinstance(entrypoint, str) or not entrypoint:
         raise ValueError(
             f"{repository}:{tag}: the entrypoint is {entrypoint!r}; give a list of the program"
             " and its arguments"
         )
-    return _push(world, repository, tag, {_ENTRYPOINT: json.dumps(list(entrypoint))}, environment)
+    return _push(
+        world, repository, tag, {_ENTRYPOINT_KEY: json.dumps(list(entrypoint))}, environment
+    )
 
 
 def _push(
-    world: World, repository: str, tag: str, runs: dict[str, str], environment: Mapping[str, str]
+    world: World,
+    repository: str,
+    tag: str,
+    command_annotations: dict[str, str],
+    environment: Mapping[str, str],
 ) -> str:
-    sets = {f"{_ENVIRONMENT}{name}": value for name, value in environment.items()}
-    manifest = _manifest(runs | sets)
+    env_annotations = {f"{_ENV_KEY_PREFIX}{name}": value for name, value in environment.items()}
+    manifest = _build_manifest(command_annotations | env_annotations)
     digest = "sha256:" + hashlib.sha256(manifest.encode()).hexdigest()
     ecr = world.client("ecr")
     with contextlib.suppress(ecr.exceptions.RepositoryAlreadyExistsException):
         ecr.create_repository(repositoryName=repository)
-    with contextlib.suppress(ecr.exceptions.ImageAlreadyExistsException):  # the same, same tag
+    with contextlib.suppress(ecr.exceptions.ImageAlreadyExistsException):  # a repeated push
         ecr.put_image(
             repositoryName=repository,
             imageManifest=manifest,
-            imageManifestMediaType=_MANIFEST,
+            imageManifestMediaType=_MANIFEST_MEDIA_TYPE,
             imageTag=tag,
             imageDigest=digest,
         )
@@ -115,44 +125,51 @@ def pull(world: World, reference: str) -> Image:
     if re.split("[:@]", reference)[0] == BUSYBOX:
         digest = hashlib.sha256(reference.partition("@")[0].encode()).hexdigest()
         return Image("awsstage.ecr.busybox", {}, f"sha256:{digest}", has_shell=True)
-    found = _REFERENCE.fullmatch(reference)
-    if found is None or found["registry"] not in (None, registry()):
+    match = _REFERENCE.fullmatch(reference)
+    if match is None or match["registry"] not in (None, registry()):
         raise CannotPull(f"{reference} is not in {registry()}; push it there")
     image_id = (
-        {"imageDigest": found["digest"]}
-        if found["digest"]
-        else {"imageTag": found["tag"] or "latest"}
+        {"imageDigest": match["digest"]}
+        if match["digest"]
+        else {"imageTag": match["tag"] or "latest"}
     )
     ecr = world.client("ecr")
     try:
-        images = ecr.batch_get_image(repositoryName=found["repository"], imageIds=[image_id])
+        response = ecr.batch_get_image(repositoryName=match["repository"], imageIds=[image_id])
     except ecr.exceptions.RepositoryNotFoundException:
-        raise CannotPull(f"{reference}: there is no repository {found['repository']}") from None
-    if not images["images"]:
-        raise CannotPull(f"{reference}: not found; push it to {found['repository']} first")
-    image = images["images"][0]
-    says = json.loads(image["imageManifest"]).get("annotations", {})
-    if _MODULE not in says and _ENTRYPOINT not in says:
-        raise CannotPull(f"{reference}: its manifest has no annotation {_MODULE} or {_ENTRYPOINT}")
-    sets = {
-        name.removeprefix(_ENVIRONMENT): value
-        for name, value in says.items()
-        if name.startswith(_ENVIRONMENT)
+        raise CannotPull(f"{reference}: there is no repository {match['repository']}") from None
+    if not response["images"]:
+        raise CannotPull(f"{reference}: not found; push it to {match['repository']} first")
+    image = response["images"][0]
+    image_annotations = json.loads(image["imageManifest"]).get("annotations", {})
+    if _MODULE_KEY not in image_annotations and _ENTRYPOINT_KEY not in image_annotations:
+        raise CannotPull(
+            f"{reference}: its manifest has no annotation {_MODULE_KEY} or {_ENTRYPOINT_KEY}"
+        )
+    environment = {
+        name.removeprefix(_ENV_KEY_PREFIX): value
+        for name, value in image_annotations.items()
+        if name.startswith(_ENV_KEY_PREFIX)
     }
-    entrypoint = tuple(json.loads(says.get(_ENTRYPOINT, "[]")))
-    return Image(says.get(_MODULE, ""), sets, image["imageId"]["imageDigest"], entrypoint)
+    entrypoint = tuple(json.loads(image_annotations.get(_ENTRYPOINT_KEY, "[]")))
+    return Image(
+        image_annotations.get(_MODULE_KEY, ""),
+        environment,
+        image["imageId"]["imageDigest"],
+        entrypoint,
+    )
 
 
-def _manifest(says: dict[str, str]) -> str:
-    empty = {"mediaType": "application/vnd.oci.empty.v1+json", "size": 2}
-    empty["digest"] = "sha256:" + hashlib.sha256(b"{}").hexdigest()
+def _build_manifest(image_annotations: dict[str, str]) -> str:
+    empty_config = {"mediaType": "application/vnd.oci.empty.v1+json", "size": 2}
+    empty_config["digest"] = "sha256:" + hashlib.sha256(b"{}").hexdigest()
     return json.dumps(
         {
             "schemaVersion": 2,
-            "mediaType": _MANIFEST,
-            "config": empty,
+            "mediaType": _MANIFEST_MEDIA_TYPE,
+            "config": empty_config,
             "layers": [],
-            "annotations": says,
+            "annotations": image_annotations,
         },
         sort_keys=True,
     )

@@ -1,6 +1,4 @@
-"""ECR: an image whose last tag is pushed to another image stays, untagged.
-
-moto 5.2 deletes it."""
+"""Keeps an ECR image, untagged, when its last tag moves to another image. moto 5.2 deletes it."""
 
 from __future__ import annotations
 
@@ -10,17 +8,17 @@ from awsstage.core.patching import replace
 
 
 class TagsEngine:
-    """Keeps such an image."""
+    """Restores the images that moto's PutImage deletes."""
 
     def install(self) -> None:
         """Patch PutImage."""
         from moto.ecr.models import ECRBackend
 
-        def put_image(backend: Any, repository_name: str, *more: Any, **named: Any) -> Any:
+        def put_image(backend: Any, repository_name: str, *args: Any, **kwargs: Any) -> Any:
             repository = backend.repositories.get(repository_name)
-            before = list(repository.images) if repository else []
-            image = original(backend, repository_name, *more, **named)
-            for untagged in (one for one in before if one not in repository.images):
+            old_images = list(repository.images) if repository else []
+            image = original(backend, repository_name, *args, **kwargs)
+            for untagged in (old for old in old_images if old not in repository.images):
                 untagged.image_tag, untagged.image_tags = None, []
                 repository.images.append(untagged)
             return image
@@ -29,7 +27,7 @@ class TagsEngine:
         original = replace(ECRBackend, "put_image", put_image, parameters)
 
     def start(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""
 
     def stop(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""

@@ -1,8 +1,8 @@
-"""``cron(…)`` of EventBridge Scheduler: what it may say, and on which days and times that is.
+"""Parses EventBridge Scheduler's ``cron(…)`` expressions, and matches them against dates.
 
-Six fields: minutes, hours, days of the month, months, days of the week (1 is Sunday), years.
-Grammar and limits are the EventBridge Scheduler User Guide's ("Schedule types", "Cron-based
-schedules"). What it does not document is refused.
+The six fields are minutes, hours, day of month, month, day of week (1 is Sunday) and year. The
+grammar and limits come from the EventBridge Scheduler User Guide ("Schedule types", "Cron-based
+schedules"). Syntax that the guide doesn't document is rejected.
 """
 
 from __future__ import annotations
@@ -13,16 +13,16 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import date, time
 
-_FORM = re.compile(r"cron\(([^()]*)\)")
-_MONTHS = {name.upper(): number for number, name in enumerate(calendar.month_abbr) if name}
-_WEEKDAYS = {
+_CRON_PATTERN = re.compile(r"cron\(([^()]*)\)")
+_MONTH_NUMBERS = {name.upper(): number for number, name in enumerate(calendar.month_abbr) if name}
+_WEEKDAY_NUMBERS = {
     name: number for number, name in enumerate(("SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"), 1)
 }
 
 
 @dataclass(frozen=True, slots=True)
 class _Field:
-    """Its place in words, and the values that it may have."""
+    """A cron field's label in error messages, its range, and any names for its values."""
 
     what: str
     low: int
@@ -32,9 +32,9 @@ class _Field:
 
 _MINUTES = _Field("minutes (field 1)", 0, 59, {})
 _HOURS = _Field("hours (field 2)", 0, 23, {})
-_DAYS = _Field("days of the month (field 3)", 1, 31, {})
-_MONTH = _Field("months (field 4)", 1, 12, _MONTHS)
-_WEEK = _Field("days of the week (field 5)", 1, 7, _WEEKDAYS)
+_DAY_OF_MONTH = _Field("days of the month (field 3)", 1, 31, {})
+_MONTH = _Field("months (field 4)", 1, 12, _MONTH_NUMBERS)
+_DAY_OF_WEEK = _Field("days of the week (field 5)", 1, 7, _WEEKDAY_NUMBERS)
 _YEARS = _Field("years (field 6)", 1970, 2199, {})
 
 
@@ -43,9 +43,14 @@ _NONE: frozenset[int] = frozenset()
 
 @dataclass(frozen=True, slots=True)
 class Days:
-    """Of a month or of a week. ``last``: ``L``; ``near``: ``15W``, the weekday nearest to that day
-    in its month (0: not so); ``nth``: ``3#2``, the second Tuesday, or ``6L``, the last Friday:
-    weekday and which one, 0 for the last."""
+    """The days that an expression selects. Only one field is set.
+
+    ``of_month``, ``of_week``: plain lists of days.
+    ``last``: ``L``, the last day of the month.
+    ``near``: the 15 in ``15W``, which selects the nearest weekday in the same month.
+    ``nth``: a day of the week and its occurrence in the month, where 0 means the last. ``3#2`` (the
+    second Tuesday) is ``(3, 2)``, and ``6L`` (the last Friday) is ``(6, 0)``.
+    """
 
     of_month: frozenset[int] = _NONE
     of_week: frozenset[int] = _NONE
@@ -54,17 +59,19 @@ class Days:
     nth: tuple[int, int] | None = None
 
     def include(self, day: date) -> bool:
-        """Whether ``day`` is one of them."""
-        length = calendar.monthrange(day.year, day.month)[1]
+        """Return whether ``day`` is selected."""
+        days_in_month = calendar.monthrange(day.year, day.month)[1]
         weekday = day.isoweekday() % 7 + 1
         if self.last:
-            return day.day == length
+            return day.day == days_in_month
         if self.near:
-            return day.day == _nearest_weekday(day, self.near, length)
+            return day.day == _nearest_weekday(day, self.near, days_in_month)
         if self.nth is not None:
-            wanted, which = self.nth
-            there = (day.day - 1) // 7 + 1 == which if which else day.day > length - 7
-            return weekday == wanted and there
+            target_weekday, occurrence = self.nth
+            is_in_target_week = (
+                (day.day - 1) // 7 + 1 == occurrence if occurrence else day.day > days_in_month - 7
+            )
+            return weekday == target_weekday and is_in_target_week
         return day.day in self.of_month or weekday in self.of_week
 
 
@@ -79,20 +86,20 @@ class Cron:
     days: Days
 
     def falls_on(self, day: date) -> bool:
-        """Whether it fires on ``day``."""
+        """Return whether the schedule fires on ``day``."""
         return day.year in self.years and day.month in self.months and self.days.include(day)
 
     def times(self) -> tuple[time, ...]:
-        """At what times of such a day, in order."""
+        """Return the times of day at which the schedule fires, in order."""
         return tuple(
             time(hour, minute) for hour in sorted(self.hours) for minute in sorted(self.minutes)
         )
 
 
 def read_cron(expression: str) -> Cron:
-    """Raises ``ValueError`` for what EventBridge Scheduler would refuse, with the rule."""
-    found = _FORM.fullmatch(expression.strip())
-    fields = found[1].upper().split() if found else []
+    """Parse an expression. Raises ``ValueError`` if EventBridge Scheduler would reject it."""
+    match = _CRON_PATTERN.fullmatch(expression.strip())
+    fields = match[1].upper().split() if match else []
     if len(fields) != 6:
         raise ValueError(
             f"must be a six-field expression such as cron(0 4 ? * MON-FRI *), not {expression!r}. "
@@ -105,65 +112,70 @@ def read_cron(expression: str) -> Cron:
             f"EventBridge Scheduler requires. Found {days!r} and {weekdays!r}"
         )
     return Cron(
-        minutes=_numbers(minutes, _MINUTES),
-        hours=_numbers(hours, _HOURS),
-        months=_numbers(months, _MONTH),
-        years=_numbers(years, _YEARS),
-        days=_of_week(weekdays) if days == "?" else _of_month(days),
+        minutes=_parse_values(minutes, _MINUTES),
+        hours=_parse_values(hours, _HOURS),
+        months=_parse_values(months, _MONTH),
+        years=_parse_values(years, _YEARS),
+        days=_parse_day_of_week(weekdays) if days == "?" else _parse_day_of_month(days),
     )
 
 
-def _of_month(text: str) -> Days:
+def _parse_day_of_month(text: str) -> Days:
     if text == "L":
         return Days(last=True)
     if text.endswith("W"):
-        return Days(near=_number(text[:-1], text, _DAYS))
-    return Days(of_month=_numbers(text, _DAYS))
+        return Days(near=_parse_value(text[:-1], text, _DAY_OF_MONTH))
+    return Days(of_month=_parse_values(text, _DAY_OF_MONTH))
 
 
-def _of_week(text: str) -> Days:
-    weekday, numbered, which = text.partition("#")
-    if numbered:
-        if which not in ("1", "2", "3", "4", "5"):
+def _parse_day_of_week(text: str) -> Days:
+    weekday, has_hash, occurrence = text.partition("#")
+    if has_hash:
+        if occurrence not in ("1", "2", "3", "4", "5"):
             raise ValueError(
                 f"has an invalid day of the week, {text!r}. The number after # must be 1 to 5"
             )
-        return Days(nth=(_number(weekday, text, _WEEK), int(which)))
+        return Days(nth=(_parse_value(weekday, text, _DAY_OF_WEEK), int(occurrence)))
     if text == "L":
-        return Days(of_week=frozenset({_WEEK.high}))
+        return Days(of_week=frozenset({_DAY_OF_WEEK.high}))
     if text.endswith("L"):
-        return Days(nth=(_number(text[:-1], text, _WEEK), 0))
-    return Days(of_week=_numbers(text, _WEEK))
+        return Days(nth=(_parse_value(text[:-1], text, _DAY_OF_WEEK), 0))
+    return Days(of_week=_parse_values(text, _DAY_OF_WEEK))
 
 
-def _numbers(text: str, field: _Field) -> frozenset[int]:
-    """``*``, ``5``, ``1-5``, each of them with ``/2``, and lists of them."""
-    chosen: set[int] = set()
+def _parse_values(text: str, field: _Field) -> frozenset[int]:
+    """Parse a comma-separated list of ``*``, ``5`` or ``1-5``, each with an optional step such as
+    ``/2``. A plain ``*`` must be the whole field."""
+    values: set[int] = set()
     for part in text.split(","):
-        span, stepped, step = part.partition("/")
-        first, ranged, last = span.partition("-")
-        if span == "*" and (stepped or part == text):
+        span, has_step, step = part.partition("/")
+        first, is_range, last = span.partition("-")
+        if span == "*" and (has_step or part == text):
             low, high = field.low, field.high
         else:
-            low = _number(first, text, field)
-            high = field.high if stepped else low
-            high = _number(last, text, field) if ranged else high
+            low = _parse_value(first, text, field)
+            high = field.high if has_step else low
+            high = _parse_value(last, text, field) if is_range else high
         if low > high:
             raise ValueError(
                 f"has a descending range, {text!r}, in {field.what}. Split it into two "
                 "ascending ranges separated by a comma"
             )
-        chosen.update(range(low, high + 1, _step(step, text, field) if stepped else 1))
-    return frozenset(chosen)
+        values.update(range(low, high + 1, _step(step, text, field) if has_step else 1))
+    return frozenset(values)
 
 
-def _number(word: str, text: str, field: _Field) -> int:
+def _parse_value(word: str, text: str, field: _Field) -> int:
+    """Parse a number or a name such as ``MON``. ``text`` is the whole field, for the error
+    message."""
     number = field.names.get(word, int(word) if re.fullmatch("[0-9]{1,4}", word) else -1)
     if not field.low <= number <= field.high:
-        named = f" or {next(iter(field.names))} to {list(field.names)[-1]}" if field.names else ""
+        names_hint = (
+            f" or {next(iter(field.names))} to {list(field.names)[-1]}" if field.names else ""
+        )
         raise ValueError(
             f"has an invalid value, {text!r}, in {field.what}. Use {field.low} to "
-            f"{field.high}{named}"
+            f"{field.high}{names_hint}"
         )
     return number
 
@@ -177,13 +189,14 @@ def _step(word: str, text: str, field: _Field) -> int:
     return int(word)
 
 
-def _nearest_weekday(day: date, wanted: int, length: int) -> int:
-    """The day of the month, Monday to Friday, nearest to ``wanted`` and in the same month."""
-    if wanted > length:
+def _nearest_weekday(month: date, target: int, days_in_month: int) -> int:
+    """Return the day of ``month`` that is a Monday to Friday and nearest to day ``target``, or 0 if
+    the month is too short to have that day."""
+    if target > days_in_month:
         return 0
-    weekday = day.replace(day=wanted).isoweekday()
-    if weekday == 6:
-        return wanted - 1 if wanted > 1 else wanted + 2
-    if weekday == 7:
-        return wanted + 1 if wanted < length else wanted - 2
-    return wanted
+    weekday = month.replace(day=target).isoweekday()
+    if weekday == 6:  # Saturday
+        return target - 1 if target > 1 else target + 2
+    if weekday == 7:  # Sunday
+        return target + 1 if target < days_in_month else target - 2
+    return target

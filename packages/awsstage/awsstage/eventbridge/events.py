@@ -1,8 +1,8 @@
-"""EventBridge: events of AWS services and of ``PutEvents``, delivered to the rules' targets.
+"""Delivers events from AWS services and ``PutEvents`` to the targets of EventBridge rules.
 
-moto matches patterns but delivers to queues and log groups alone. Delivery here is at once and
-asynchronous for the target, as on AWS; a target that cannot be reached is logged and goes to
-its dead-letter queue, where it has one.
+moto matches patterns, but delivers only to queues and log groups. Here, delivery is immediate, and
+the target runs asynchronously, as on AWS. A failed delivery is logged, and the event goes to the
+target's dead-letter queue if it has one.
 """
 
 from __future__ import annotations
@@ -20,7 +20,8 @@ from awsstage.core.world import ACCOUNT, REGION, World
 
 _NO_SCHEDULES = "scheduled rules are not supported; use EventBridge Scheduler"
 _PLACEHOLDER = re.compile(r"<([\w.-]+)>")
-_STEP = re.compile(r"\.([\w-]+)|\[(\d+)\]|\['([^']+)'\]")
+_PATH_SEGMENT = re.compile(r"\.([\w-]+)|\[(\d+)\]|\['([^']+)'\]")
+"""One segment of a JSONPath: ``.name``, ``[0]`` or ``['name']``."""
 
 
 def emit(
@@ -30,8 +31,9 @@ def emit(
     detail: dict[str, Any],
     resources: Sequence[str] = (),
 ) -> None:
-    """An AWS service (``source``: ``aws.codedeploy``) notifies the default bus that something
-    happened. Never raises: whoever emits has done its work already."""
+    """Put an event from an AWS service, such as ``aws.codedeploy``, on the default bus. A failed
+    delivery to a target is logged instead of raised, because the service has already done its work.
+    """
     from moto.events.models import events_backends
 
     event = {
@@ -50,7 +52,8 @@ def emit(
 
 
 def deliver(world: World, rule: Any, event: dict[str, Any]) -> None:
-    """Give the event to each target of the rule, if the rule is enabled and its pattern fits."""
+    """Send the event to each of the rule's targets, if the rule is enabled and its pattern
+    matches."""
     if world.drops_events.is_set():
         return
     if rule.state == "DISABLED" or not rule.event_pattern.get_pattern():
@@ -60,71 +63,75 @@ def deliver(world: World, rule: Any, event: dict[str, Any]) -> None:
     for target in list(rule.targets):
         try:
             send(target["Arn"], target_input(target, event))
-        except Exception as error:  # noqa: BLE001 # one target's trouble is not the others'
-            said = f"rule {rule.name}: delivery to {target['Arn']} failed: {error}"
-            world.events.say("error", said, rule=rule.name)
+        except Exception as error:  # noqa: BLE001 # the other targets must still get the event
+            message = f"rule {rule.name}: delivery to {target['Arn']} failed: {error}"
+            world.events.say("error", message, rule=rule.name)
             if queue := target.get("DeadLetterConfig", {}).get("Arn"):
                 send(queue, json.dumps(event))
 
 
 def target_input(target: dict[str, Any], event: dict[str, Any]) -> str:
-    """What a target is given: its constant, a part of the event, a text made from it, or all."""
+    """Return a target's input: a constant, part of the event, a filled template or the whole
+    event."""
     if "Input" in target:
         return str(target["Input"])
     if "InputPath" in target:
-        return json.dumps(_at(event, target["InputPath"]))
+        return json.dumps(_get_at_path(event, target["InputPath"]))
     if "InputTransformer" in target:
         transformer = target["InputTransformer"]
         values = {
-            name: _at(event, path) for name, path in transformer.get("InputPathsMap", {}).items()
+            name: _get_at_path(event, path)
+            for name, path in transformer.get("InputPathsMap", {}).items()
         }
         values["aws.events.event.json"] = values["aws.events.event"] = event
-        return _filled(transformer["InputTemplate"], values)
+        return _fill_template(transformer["InputTemplate"], values)
     return json.dumps(event)
 
 
-def _filled(template: str, values: dict[str, Any]) -> str:
-    """Placeholders inside quotes become plain text, the others JSON."""
-    done, last = [], 0
-    for found in _PLACEHOLDER.finditer(template):
-        if found[1] not in values:
-            raise NotStaged(f"the input template's <{found[1]}> is not in its InputPathsMap")
-        before = template[: found.start()].replace('\\"', "")
-        value = values[found[1]]
-        if before.count('"') % 2:
+def _fill_template(template: str, values: dict[str, Any]) -> str:
+    """Replace each ``<name>`` with its value: as escaped text inside a string, and as JSON
+    elsewhere."""
+    pieces, position = [], 0
+    for match in _PLACEHOLDER.finditer(template):
+        if match[1] not in values:
+            raise NotStaged(f"the input template's <{match[1]}> is not in its InputPathsMap")
+        preceding_text = template[: match.start()].replace('\\"', "")
+        value = values[match[1]]
+        if preceding_text.count('"') % 2:  # an unclosed quote means that we're inside a string
             text = value if isinstance(value, str) else json.dumps(value)
             text = json.dumps(text)[1:-1]
         else:
             text = json.dumps(value)
-        done += [template[last : found.start()], text]
-        last = found.end()
-    return "".join([*done, template[last:]])
+        pieces += [template[position : match.start()], text]
+        position = match.end()
+    return "".join([*pieces, template[position:]])
 
 
-def _at(event: Any, path: str) -> Any:
-    """The value at a JSONPath of names and indexes; ``None`` where there is none."""
+def _get_at_path(event: Any, path: str) -> Any:
+    """Return the value at a JSONPath of names and indexes, or ``None`` if there is no such
+    value."""
     value = event
     rest = path.removeprefix("$")
     while rest:
-        step = _STEP.match(rest)
-        if step is None:
+        segment = _PATH_SEGMENT.match(rest)
+        if segment is None:
             raise NotStaged(f"the JSONPath {path!r} of an event is more than names and indexes")
-        key = step[1] or step[3] or int(step[2])
+        key = segment[1] or segment[3] or int(segment[2])
         try:
             value = value[key]
         except (KeyError, IndexError, TypeError):
             return None
-        rest = rest[step.end() :]
+        rest = rest[segment.end() :]
     return value
 
 
 def send(arn: str, body: str) -> None:
-    """Give ``body`` to the resource, as EventBridge and Scheduler do. Raises for one that does
-    not exist, and :class:`NotStaged` for a kind that nobody built."""
-    _sender(arn)(arn, body)
+    """Deliver ``body`` to a resource, as EventBridge and Scheduler do. Raises moto's error if the
+    resource doesn't exist, and :class:`NotStaged` if its type isn't supported."""
+    _get_sender(arn)(arn, body)
 
 
-def _sender(arn: str) -> Callable[[str, str], None]:
+def _get_sender(arn: str) -> Callable[[str, str], None]:
     service = arn.split(":")[2]
     if service not in _SENDERS:
         raise NotStaged(
@@ -134,32 +141,32 @@ def _sender(arn: str) -> Callable[[str, str], None]:
     return _SENDERS[service]
 
 
-def _to_function(arn: str, body: str) -> None:
+def _send_to_function(arn: str, body: str) -> None:
     from moto.awslambda.models import lambda_backends
 
     function = lambda_backends[ACCOUNT][REGION].get_function(arn)
     function.invoke(body, {"x-amz-invocation-type": "Event"}, {})
 
 
-def _to_topic(arn: str, body: str) -> None:
+def _send_to_topic(arn: str, body: str) -> None:
     from moto.sns.models import sns_backends
 
-    sns_backends[ACCOUNT][REGION].publish(message=_text(body), arn=arn)
+    sns_backends[ACCOUNT][REGION].publish(message=_unquote_json_string(body), arn=arn)
 
 
-def _to_queue(arn: str, body: str) -> None:
+def _send_to_queue(arn: str, body: str) -> None:
     from moto.sqs.models import sqs_backends
 
     sqs_backends[ACCOUNT][REGION].send_message(arn.rpartition(":")[2], body)
 
 
-def _to_machine(arn: str, body: str) -> None:
+def _send_to_state_machine(arn: str, body: str) -> None:
     from moto.stepfunctions.responses import get_backend
 
     get_backend(ACCOUNT, REGION).start_execution(arn, str(uuid.uuid4()), body)
 
 
-def _to_log_group(arn: str, body: str) -> None:
+def _send_to_log_group(arn: str, body: str) -> None:
     from moto.logs.models import logs_backends
 
     logs, group = logs_backends[ACCOUNT][REGION], arn.split(":log-group:")[1].removesuffix(":*")
@@ -169,16 +176,17 @@ def _to_log_group(arn: str, body: str) -> None:
 
 
 _SENDERS = {
-    "lambda": _to_function,
-    "logs": _to_log_group,
-    "sns": _to_topic,
-    "sqs": _to_queue,
-    "states": _to_machine,
+    "lambda": _send_to_function,
+    "logs": _send_to_log_group,
+    "sns": _send_to_topic,
+    "sqs": _send_to_queue,
+    "states": _send_to_state_machine,
 }
 
 
-def _text(body: str) -> str:
-    """A topic is given a JSON string without its quotes."""
+def _unquote_json_string(body: str) -> str:
+    """Decode ``body`` if it's a JSON string, because SNS topics receive those without the
+    quotes."""
     try:
         value = json.loads(body)
     except ValueError:
@@ -187,23 +195,24 @@ def _text(body: str) -> str:
 
 
 def from_epoch(seconds: float) -> str:
-    """As :func:`iso` has it."""
+    """Format Unix time like :func:`format_event_time`."""
     return iso(datetime.fromtimestamp(seconds, UTC))
 
 
 def iso(time: datetime) -> str:
-    """``2026-08-16T23:18:51Z``."""
+    """Format a UTC time as EventBridge does: ``2026-08-16T23:18:51Z``."""
     return time.strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 class EventsEngine:
-    """Puts this delivery in the place of moto's."""
+    """Replaces moto's event delivery with this module's."""
 
     def __init__(self, world: World) -> None:
         self.world = world
 
     def install(self) -> None:
-        """Patch the rules."""
+        """Patch moto's rules to use :func:`deliver`, and to reject unsupported targets and
+        schedules."""
         from moto.events.models import Rule
 
         world = self.world
@@ -216,40 +225,40 @@ class EventsEngine:
 
         def put_targets(self: Any, targets: list[dict[str, Any]]) -> None:
             for target in targets:
-                _sender(target["Arn"])
-            put(self, targets)
+                _get_sender(target["Arn"])  # raises for an unsupported type of target
+            original_put_targets(self, targets)
 
         replace(Rule, "send_to_targets", send_to_targets, "self original_event transform_input")
-        put = replace(Rule, "put_targets", put_targets, "self targets")
+        original_put_targets = replace(Rule, "put_targets", put_targets, "self targets")
         _refuse_scheduled_rules()
 
     def drop(self) -> None:
-        """From now on no rule's target gets an event, and those that happen are lost: AWS calls its
-        own events best effort. Schedules go on."""
+        """Discard all events until :meth:`restore`, since AWS documents the delivery of its own
+        events as best effort. Schedules keep firing."""
         self.world.drops_events.set()
         self.world.events.say("fault", "EventBridge is dropping all events")
 
     def restore(self) -> None:
-        """Events are delivered again."""
+        """Resume delivering events. Dropped events stay lost."""
         self.world.drops_events.clear()
         self.world.events.say("fault", "EventBridge is delivering events again")
 
     def start(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""
 
     def stop(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""
 
 
 def _refuse_scheduled_rules() -> None:
     from moto.events.models import EventsBackend
 
-    def put_rule(self: Any, name: str, *rest: Any, **more: Any) -> Any:
-        if more.get("scheduled_expression") and more.get("state") != "DISABLED":
+    def put_rule(self: Any, name: str, *args: Any, **kwargs: Any) -> Any:
+        if kwargs.get("scheduled_expression") and kwargs.get("state") != "DISABLED":
             raise NotStaged(f"rule {name}: {_NO_SCHEDULES}")
-        return put(self, name, *rest, **more)
+        return original(self, name, *args, **kwargs)
 
-    put = replace(EventsBackend, "put_rule", put_rule, _PUT_RULE)
+    original = replace(EventsBackend, "put_rule", put_rule, _PUT_RULE)
 
 
 _PUT_RULE = "self name description event_bus_arn event_pattern role_arn scheduled_expression"

@@ -1,10 +1,10 @@
-"""EventBridge Scheduler: schedules fire, on a clock that runs at the stage's speed.
+"""Fires EventBridge Scheduler's schedules, which moto only stores.
 
-moto stores schedules and never fires them. The clock shows the real time when the engine starts,
-and from then on goes as fast as everything else: at speed 60 a day passes in 24 minutes. It can be
-set to shortly before a schedule's next time. A schedule can be held: its times pass.
+Schedules follow a simulated clock that starts at the real time and runs at the simulation's speed.
+At speed 60, a day passes in 24 minutes. You can *hold* a schedule so that it doesn't fire, and move
+the clock forward to shortly before a schedule's next invocation.
 
-A one-time schedule goes by the real time, as do its creator and ECS's timestamps.
+One-time schedules use real time, as do the code that creates them and ECS's timestamps.
 """
 
 from __future__ import annotations
@@ -28,12 +28,17 @@ from awsstage.eventbridge.events import send
 
 _TICK_SECONDS = 0.05
 _UPDATE_SERVICE = "arn:aws:scheduler:::aws-sdk:ecs:updateService"
-"""The only universal target."""
+"""The only universal target that the simulator supports."""
 
 
 @dataclass(slots=True)
-class _Planned:
-    """``seen``: the schedule as it was when ``due`` (on the grid) and ``fires`` were found."""
+class _NextInvocation:
+    """When a schedule fires next. Both times are ``None`` if it never will.
+
+    ``fingerprint``: the schedule's settings when this was computed, to detect changes.
+    ``due``: the time that the expression specifies.
+    ``fires``: ``due`` plus a random delay within the flexible time window.
+    """
 
     seen: tuple[Any, ...]
     times: Times
@@ -42,28 +47,31 @@ class _Planned:
 
 
 class SchedulesEngine:
-    """Polls moto's schedules and fires what is due, unless it is held."""
+    """Polls moto's schedules, and fires those that are due and not held."""
 
     def __init__(self, world: World) -> None:
         self.world = world
         self.clock = ScheduleClock(world.speed)
-        self._planned: dict[str, _Planned] = {}
+        self._next_invocations: dict[str, _NextInvocation] = {}
         self._held: set[str] = set()
         self._lock = threading.Lock()
         self._thread = threading.Thread(target=self._run, name="schedules", daemon=True)
 
     def install(self) -> None:
-        """Refuse what would never fire."""
+        """Make CreateSchedule reject invalid expressions, and the unsupported start and end
+        dates."""
         from moto.scheduler.models import EventBridgeSchedulerBackend
 
-        def create_schedule(self: Any, *rest: Any, **more: Any) -> Any:
-            parse(more["schedule_expression"], more.get("schedule_expression_timezone") or "UTC")
-            for unread in ("start_date", "end_date"):
-                if more.get(unread):
-                    raise NotStaged(f"schedule {more['name']}: {unread} would be ignored")
-            return create(self, *rest, **more)
+        def create_schedule(self: Any, *args: Any, **kwargs: Any) -> Any:
+            parse(
+                kwargs["schedule_expression"], kwargs.get("schedule_expression_timezone") or "UTC"
+            )
+            for unsupported in ("start_date", "end_date"):
+                if kwargs.get(unsupported):
+                    raise NotStaged(f"schedule {kwargs['name']}: {unsupported} would be ignored")
+            return original(self, *args, **kwargs)
 
-        create = replace(
+        original = replace(
             EventBridgeSchedulerBackend, "create_schedule", create_schedule, _CREATE_SCHEDULE
         )
 
@@ -77,89 +85,106 @@ class SchedulesEngine:
         self._thread.join(timeout=5)
 
     def hold(self, name: str) -> None:
-        """Let the schedule ``name``, which need not be there yet, not fire until its next time is
-        approached."""
+        """Keep a schedule from firing until :meth:`approach` is called for it. It needn't exist
+        yet."""
         with self._lock:
             self._held.add(name)
 
     def approach(self, name: str, seconds: float) -> None:
-        """Set the clock to so many of its seconds before the schedule ``name`` fires next, as its
-        expression, time zone and window say. Raises ``LookupError`` when it never will."""
+        """Move the clock forward to ``seconds`` before a schedule next fires, and stop holding that
+        schedule. Raises ``LookupError`` if it will never fire."""
         with self._lock:
             now = self.clock.now()
-            found = [each for group in _groups() for each in group.schedules.values()]
-            schedule = next((each for each in found if each.name == name), None)
-            fires = self._plan(schedule, now).fires if schedule else None
-            own = schedule.arn if schedule else ""
-            if fires is None:
+            schedules = [
+                candidate
+                for group in _list_schedule_groups()
+                for candidate in group.schedules.values()
+            ]
+            schedule = next((candidate for candidate in schedules if candidate.name == name), None)
+            fires_at = self._plan_invocation(schedule, now).fires if schedule else None
+            schedule_arn = schedule.arn if schedule else ""
+            if fires_at is None:
                 raise LookupError(
                     f"schedule {name} will not fire, because it is missing or disabled"
                 )
-            shown = max(now, fires - timedelta(seconds=seconds))
-            if shown > now:  # who sleeps through a time is not called once for each
-                self._planned = {arn: one for arn, one in self._planned.items() if arn == own}
-            self.clock.run_from(shown)
+            new_time = max(now, fires_at - timedelta(seconds=seconds))
+            if new_time > now:  # replan other schedules, so they don't fire for skipped times
+                self._next_invocations = {
+                    arn: invocation
+                    for arn, invocation in self._next_invocations.items()
+                    if arn == schedule_arn
+                }
+            self.clock.run_from(new_time)
             self._held.discard(name)
-        said = f"the simulated time is {shown:%A %H:%M} UTC; {name} will fire at {fires:%H:%M}"
-        self.world.events.say("schedule", said, schedule=name)
+        message = (
+            f"the simulated time is {new_time:%A %H:%M} UTC; {name} will fire at {fires_at:%H:%M}"
+        )
+        self.world.events.say("schedule", message, schedule=name)
 
     def _run(self) -> None:
         while not self.world.stopping.wait(_TICK_SECONDS):
             with self._lock:
-                self._look()
+                self._fire_due_schedules()
 
-    def _look(self) -> None:
+    def _fire_due_schedules(self) -> None:
         now = self.clock.now()
-        for group in _groups():
+        for group in _list_schedule_groups():
             for schedule in list(group.schedules.values()):
                 if schedule.name in self._held:
                     continue
-                planned = self._plan(schedule, now)
-                if planned.due is None or planned.fires is None or planned.fires > now:
+                invocation = self._plan_invocation(schedule, now)
+                if invocation.due is None or invocation.fires is None or invocation.fires > now:
                     continue
                 self._fire(schedule)
-                planned.due = None if planned.times.once else planned.times.after(planned.due)
-                planned.fires = _within(schedule, planned.due)
-                if planned.due is None and schedule.action_after_completion == "DELETE":
+                invocation.due = (
+                    None if invocation.times.once else invocation.times.after(invocation.due)
+                )
+                invocation.fires = _pick_time_in_window(schedule, invocation.due)
+                if invocation.due is None and schedule.action_after_completion == "DELETE":
                     group.delete_schedule(schedule.name)
 
-    def _plan(self, schedule: Any, now: datetime) -> _Planned:
+    def _plan_invocation(self, schedule: Any, now: datetime) -> _NextInvocation:
+        """Return a schedule's next invocation, recomputing it if the schedule is new or has
+        changed."""
         zone = schedule.schedule_expression_timezone
-        seen = (schedule.creation_date, schedule.state, schedule.schedule_expression, zone)
-        planned = self._planned.get(schedule.arn)
-        if planned is None or planned.seen != seen:
+        fingerprint = (schedule.creation_date, schedule.state, schedule.schedule_expression, zone)
+        invocation = self._next_invocations.get(schedule.arn)
+        if invocation is None or invocation.seen != fingerprint:
             times = parse(schedule.schedule_expression, zone)
             due = times.first(now) if schedule.state == "ENABLED" else None
             if times.once and schedule.state == "ENABLED":
                 due = self.clock.shown_at(times.once) if times.first(datetime.now(UTC)) else None
-            planned = _Planned(seen, times, due, _within(schedule, due))
-            self._planned[schedule.arn] = planned
-        return planned
+            invocation = _NextInvocation(
+                fingerprint, times, due, _pick_time_in_window(schedule, due)
+            )
+            self._next_invocations[schedule.arn] = invocation
+        return invocation
 
     def _fire(self, schedule: Any) -> None:
+        """Invoke the schedule's target. On failure, try the dead-letter queue and log an error."""
         arn, body = schedule.target["Arn"], schedule.target.get("Input", "{}")
         self.world.events.say("schedule", f"{schedule.name} fired", schedule=schedule.name)
-        if why := _deliver(self.world, schedule, arn, body):
-            said = f"schedule {schedule.name}: delivery to {arn} failed: {why}"
+        if failure := _try_deliver(self.world, schedule, arn, body):
+            message = f"schedule {schedule.name}: delivery to {arn} failed: {failure}"
             queue = schedule.target.get("DeadLetterConfig", {}).get("Arn")
-            if queue and (why := _deliver(self.world, schedule, queue, body)):
-                said += f"; delivery to the dead-letter queue {queue} also failed: {why}"
-            self.world.events.say("error", said, schedule=schedule.name)
+            if queue and (failure := _try_deliver(self.world, schedule, queue, body)):
+                message += f"; delivery to the dead-letter queue {queue} also failed: {failure}"
+            self.world.events.say("error", message, schedule=schedule.name)
 
 
-def _deliver(world: World, schedule: Any, arn: str, body: str) -> str:
-    """Give it to the target in the name of the schedule's role; empty, or why it was not taken.
-    Whatever is wrong: the next time must come all the same."""
+def _try_deliver(world: World, schedule: Any, arn: str, body: str) -> str:
+    """Send ``body`` to ``arn``, if the schedule's role allows it. Return why the delivery failed,
+    or an empty string on success."""
     action = "ecs:UpdateService" if arn == _UPDATE_SERVICE else _ACTIONS.get(arn.split(":")[2], "")
     try:
-        why = denial(schedule.target["RoleArn"], schedule.name, action) if action else ""
-        if not why and arn == _UPDATE_SERVICE:
+        failure = denial(schedule.target["RoleArn"], schedule.name, action) if action else ""
+        if not failure and arn == _UPDATE_SERVICE:
             _update_service(world, json.loads(body))
-        elif not why:
+        elif not failure:
             send(arn, body)
-    except Exception as error:  # noqa: BLE001 # see above
+    except Exception as error:  # noqa: BLE001 # no failure may prevent the next invocation
         return str(error)
-    return why
+    return failure
 
 
 def _update_service(world: World, request: dict[str, Any]) -> None:
@@ -170,14 +195,15 @@ def _update_service(world: World, request: dict[str, Any]) -> None:
     world.client("ecs").update_service(**parameters)
 
 
-def _groups() -> list[Any]:
+def _list_schedule_groups() -> list[Any]:
     from moto.scheduler.models import scheduler_backends
 
     return list(scheduler_backends[ACCOUNT][REGION].schedule_groups.values())
 
 
-def _within(schedule: Any, due: datetime | None) -> datetime | None:
-    """Some time in the flexible window that begins when it is due."""
+def _pick_time_in_window(schedule: Any, due: datetime | None) -> datetime | None:
+    """Return a random time in the flexible window that starts at ``due``, or ``due`` if there is no
+    window."""
     window = schedule.flexible_time_window
     if due is None or window.get("Mode") != "FLEXIBLE":
         return due
@@ -190,7 +216,7 @@ _ACTIONS = {
     "sqs": "sqs:SendMessage",
     "states": "states:StartExecution",
 }
-"""What the role must grant for a target of this service; what is of another cannot be one."""
+"""The IAM action that a schedule's role needs, by the target's service."""
 _CREATE_SCHEDULE = "self description end_date flexible_time_window group_name kms_key_arn name"
 _CREATE_SCHEDULE += " schedule_expression schedule_expression_timezone start_date state target"
 _CREATE_SCHEDULE += " action_after_completion"
@@ -199,20 +225,21 @@ _CREATE_SCHEDULE += " action_after_completion"
 # When a schedule fires: EventBridge Scheduler's `rate()`, `cron()` and `at()`.
 #
 # Grammar and behaviour are the EventBridge Scheduler User Guide's ("Schedule types"): a time that
-# does not exist, because the clocks go forward, is skipped; one that comes twice fires the first
-# time alone.
+# doesn't exist, because the clocks go forward, is skipped. A time that occurs twice fires only the
+# first time.
 
 
-_FORM = re.compile(r"(rate|cron|at)\((.+)\)")
+_EXPRESSION = re.compile(r"(rate|cron|at)\((.+)\)")
 _RATE = re.compile(r"([1-9][0-9]*)\s+(minute|hour|day)s?")
-_UNITS = {"minute": 60, "hour": 3600, "day": 86400}
-_YEARS_AHEAD = 9
-"""From one 29th of February to the next at the turn of a century that has none."""
+_UNIT_SECONDS = {"minute": 60, "hour": 3600, "day": 86400}
+_MAX_SEARCH_YEARS = 9
+"""Enough to reach the next 29 February, even across a century year that isn't a leap year."""
 
 
 @dataclass(frozen=True, slots=True)
 class Times:
-    """``seconds``: of a rate. ``once``: of ``at()``. ``cron``: of ``cron()``, in ``zone``."""
+    """A parsed schedule expression. ``rate()`` sets ``seconds``, ``at()`` sets ``once``, and
+    ``cron()`` sets ``cron``, which is evaluated in ``zone``."""
 
     zone: ZoneInfo
     seconds: int = 0
@@ -220,72 +247,71 @@ class Times:
     cron: Cron | None = None
 
     def first(self, created: datetime) -> datetime | None:
-        """The first time. A rate without a start date begins at once."""
+        """Return when a new schedule is first due. A rate without a start date is due
+        immediately."""
         return created if self.seconds else self.after(created)
 
     def after(self, moment: datetime) -> datetime | None:
-        """The next time after ``moment`` (aware); ``None`` when there is none."""
+        """Return the next due time after ``moment``, which must have a time zone, or ``None``."""
         if self.seconds:
             return moment + timedelta(seconds=self.seconds)
         if self.cron is not None:
-            return self._next(self.cron, moment)
+            return self._find_next_cron_time(self.cron, moment)
         return self.once if self.once and self.once > moment else None
 
-    def _next(self, cron: Cron, moment: datetime) -> datetime | None:
+    def _find_next_cron_time(self, cron: Cron, moment: datetime) -> datetime | None:
         day = moment.astimezone(self.zone).date()
-        for _ in range(366 * _YEARS_AHEAD):
+        for _ in range(366 * _MAX_SEARCH_YEARS):
             if cron.falls_on(day):
                 for time in cron.times():
                     local = datetime.combine(day, time, self.zone)
-                    at = local.astimezone(UTC)
-                    if at > moment and at.astimezone(self.zone).time() == time:
-                        return at
+                    utc = local.astimezone(UTC)
+                    # A local time that daylight saving skips doesn't survive the round trip.
+                    if utc > moment and utc.astimezone(self.zone).time() == time:
+                        return utc
             day += timedelta(days=1)
         return None
 
 
 def parse(expression: str, zone: str = "UTC") -> Times:
-    """Read a schedule's expression. Raises :class:`Refused` for what AWS would refuse."""
-    found = _FORM.fullmatch(expression.strip())
-    if found is None:
+    """Parse ``rate()``, ``cron()`` or ``at()``. Raises :class:`Refused` if AWS would reject it."""
+    match = _EXPRESSION.fullmatch(expression.strip())
+    if match is None:
         raise Refused(f"the schedule expression {expression!r} is none of rate, cron and at")
-    where = ZoneInfo(zone or "UTC")
+    time_zone = ZoneInfo(zone or "UTC")
     try:
-        if found[1] == "cron":
-            return Times(where, cron=read_cron(expression))
-        if found[1] == "at":
-            return Times(where, once=datetime.fromisoformat(found[2]).replace(tzinfo=where))
+        if match[1] == "cron":
+            return Times(time_zone, cron=read_cron(expression))
+        if match[1] == "at":
+            return Times(time_zone, once=datetime.fromisoformat(match[2]).replace(tzinfo=time_zone))
     except ValueError as error:
         raise Refused(f"the schedule expression {expression!r} {error}") from None
-    rate = _RATE.fullmatch(found[2].strip())
+    rate = _RATE.fullmatch(match[2].strip())
     if rate is None:
         raise Refused(f"the rate {expression!r} is no number of minutes, hours or days")
-    return Times(where, seconds=int(rate[1]) * _UNITS[rate[2]])
-
-
-# The clock that schedules are fired by.
+    return Times(time_zone, seconds=int(rate[1]) * _UNIT_SECONDS[rate[2]])
 
 
 class ScheduleClock:
-    """Begins with the real time and goes ``speed`` times as fast. Safe to use from any thread."""
+    """A thread-safe clock that starts at the real time and runs ``speed`` times as fast."""
 
     def __init__(self, speed: float) -> None:
         self._speed = speed
         self._lock = threading.Lock()
-        self._shown = datetime.now(UTC)
-        self._since = time.monotonic()
+        self._start_time = datetime.now(UTC)
+        self._set_at = time.monotonic()
 
     def now(self) -> datetime:
-        """What it shows."""
+        """Return the simulated time."""
         with self._lock:
-            passed = time.monotonic() - self._since
-            return self._shown + timedelta(seconds=passed * self._speed)
+            elapsed = time.monotonic() - self._set_at
+            return self._start_time + timedelta(seconds=elapsed * self._speed)
 
     def shown_at(self, real: datetime) -> datetime:
-        """Return what it will show at a real time."""
+        """Convert a real time to the simulated time that the clock will show then."""
         return self.now() + (real - datetime.now(UTC)) * self._speed
 
-    def run_from(self, shown: datetime) -> None:
-        """Set it."""
+    def run_from(self, new_time: datetime) -> None:
+        """Set the clock to ``new_time``, from which it keeps running."""
         with self._lock:
-            self._shown, self._since = shown, time.monotonic()
+            self._start_time, self._set_at = new_time, time.monotonic()

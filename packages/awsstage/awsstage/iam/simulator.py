@@ -1,7 +1,7 @@
-"""IAM's SimulatePrincipalPolicy for roles, which moto lacks.
+"""Implements IAM's SimulatePrincipalPolicy for roles, which moto lacks.
 
-It compares actions, resources and the usual conditions, in the role's policies and in those of the
-organization. As on AWS, a key that only the organization's policy misses is not named.
+It evaluates actions, resources and common conditions in the role's and the organization's policies.
+As on AWS, a context key that only the organization's policy needs isn't reported as missing.
 """
 
 from __future__ import annotations
@@ -21,20 +21,21 @@ _OPERATORS = ("StringEquals", "StringLike", "ArnEquals", "ArnLike", "Bool")
 
 
 class SimulatorEngine:
-    """``organization``: the statements that its service control policies add to "allow all"."""
+    """Evaluates IAM policies. ``organization`` holds the statements that service control policies
+    add to the default "allow all"."""
 
     def __init__(self) -> None:
         self.organization: list[Json] = []
 
     def install(self) -> None:
-        """Let moto answer it."""
+        """Add the operation to moto."""
         from moto.core.responses import ActionResult
         from moto.iam.responses import IamResponse
 
         def simulate(call: Any) -> ActionResult:
             role = call.backend.get_role(call._get_param("PolicySourceArn").rpartition("/")[2])
             entries = call._get_param("ContextEntries", [])
-            context = {one["ContextKeyName"]: one["ContextKeyValues"] for one in entries}
+            context = {entry["ContextKeyName"]: entry["ContextKeyValues"] for entry in entries}
             results = [
                 self.result(role.arn, action, resource, context)
                 for action in call._get_param("ActionNames")
@@ -45,27 +46,49 @@ class SimulatorEngine:
         IamResponse.simulate_principal_policy = simulate  # ty: ignore[missing-attribute] # new
 
     def start(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""
 
     def stop(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""
 
     def result(self, role: str, action: str, resource: str, context: Context) -> Json:
-        """One item of ``EvaluationResults``."""
+        """Evaluate one action on one resource, and return an item of ``EvaluationResults``."""
         context = {"aws:ResourceAccount": [ACCOUNT], **context}
-        own = [one for text in policies_of(role) for one in listed(json.loads(text)["Statement"])]
-        about = [one for one in own if _is_about(one, action, resource)]
-        effects = {one["Effect"] for one in about if _holds(one, context)}
-        ruling = (one for one in self.organization if _is_about(one, action, resource))
-        forbidden = any(one["Effect"] == "Deny" and _holds(one, context) for one in ruling)
+        role_statements = [
+            statement
+            for policy in policies_of(role)
+            for statement in listed(json.loads(policy)["Statement"])
+        ]
+        applicable = [
+            statement for statement in role_statements if _applies_to(statement, action, resource)
+        ]
+        effects = {
+            statement["Effect"]
+            for statement in applicable
+            if _are_conditions_met(statement, context)
+        }
+        organization_statements = (
+            statement for statement in self.organization if _applies_to(statement, action, resource)
+        )
+        organization_denies = any(
+            statement["Effect"] == "Deny" and _are_conditions_met(statement, context)
+            for statement in organization_statements
+        )
         decision = "allowed" if effects else "implicitDeny"
-        keys = {key for one in about for each in one.get("Condition", {}).values() for key in each}
+        condition_keys = {
+            key
+            for statement in applicable
+            for condition in statement.get("Condition", {}).values()
+            for key in condition
+        }
         return {
             "EvalActionName": action,
             "EvalResourceName": resource,
-            "EvalDecision": "explicitDeny" if forbidden or "Deny" in effects else decision,
-            "MissingContextValues": sorted(keys - context.keys()),
-            "OrganizationsDecisionDetail": {"AllowedByOrganizations": not forbidden},
+            "EvalDecision": "explicitDeny"
+            if organization_denies or "Deny" in effects
+            else decision,
+            "MissingContextValues": sorted(condition_keys - context.keys()),
+            "OrganizationsDecisionDetail": {"AllowedByOrganizations": not organization_denies},
         }
 
 
@@ -74,35 +97,42 @@ def role_allows(role: str, action: str, resource: str) -> bool:
     return bool(SimulatorEngine().result(role, action, resource, {})["EvalDecision"] == "allowed")
 
 
-def _is_about(statement: Json, action: str, resource: str) -> bool:
-    def names(key: str, value: str) -> bool:
+def _applies_to(statement: Json, action: str, resource: str) -> bool:
+    """Return whether a statement covers the action and the resource, ignoring its conditions."""
+
+    def covers(key: str, value: str) -> bool:
+        """Match ``value`` against the element ``key``, or against its inverse, such as
+        ``NotAction``."""
         patterns = listed(statement.get(key) or statement.get(f"Not{key}") or "*")
         if key == "Action":
-            patterns, value = [one.lower() for one in patterns], value.lower()
+            patterns, value = [pattern.lower() for pattern in patterns], value.lower()
         return _matches(value, patterns) != (f"Not{key}" in statement)
 
-    return names("Action", action) and names("Resource", resource)
+    return covers("Action", action) and covers("Resource", resource)
 
 
-def _holds(statement: Json, context: Context) -> bool:
+def _are_conditions_met(statement: Json, context: Context) -> bool:
     return all(
-        _is_met(operator, context.get(key), listed(wanted))
+        _is_condition_met(operator, context.get(key), listed(policy_values))
         for operator, keys in statement.get("Condition", {}).items()
-        for key, wanted in keys.items()
+        for key, policy_values in keys.items()
     )
 
 
-def _is_met(operator: str, given: list[str] | None, wanted: list[str]) -> bool:
-    """A key that is missing fails a comparison, and passes its negation (IAM User Guide, "IAM JSON
-    policy elements: Condition operators")."""
+def _is_condition_met(
+    operator: str, request_values: list[str] | None, policy_values: list[str]
+) -> bool:
+    """Evaluate one condition. If the request lacks the key, ``request_values`` is ``None``, which
+    fails a comparison and passes its negation (IAM User Guide, "IAM JSON policy elements: Condition
+    operators")."""
     quantifier, _, name = operator.rpartition(":")
     if name.replace("Not", "").removesuffix("IfExists") not in _OPERATORS:
         raise NotStaged(f"the condition operator {operator}")
-    if given is None:
+    if request_values is None:
         return "Not" in name or name.endswith("IfExists") or quantifier == "ForAllValues"
-    each = (_matches(one, wanted) != ("Not" in name) for one in given)
-    return all(each) if quantifier == "ForAllValues" else any(each)
+    results = (_matches(value, policy_values) != ("Not" in name) for value in request_values)
+    return all(results) if quantifier == "ForAllValues" else any(results)
 
 
 def _matches(value: str, patterns: Iterable[str]) -> bool:
-    return any(fnmatch.fnmatchcase(value, one) for one in patterns)
+    return any(fnmatch.fnmatchcase(value, pattern) for pattern in patterns)

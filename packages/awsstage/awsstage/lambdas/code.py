@@ -1,7 +1,7 @@
-"""The packages of functions, unpacked where their execution environments find them.
+"""Unpacks Lambda deployment packages for their execution environments.
 
-Lambda compiles what it imports anew in each environment. Here the packages share most of their
-files, and each is compiled once a stage.
+Lambda compiles imported modules again in each environment. Our packages share most of their files,
+so each file is compiled only once per simulation.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _UNCHECKED_HASH = (1).to_bytes(4, "little")
 
 
 def packed(files: Mapping[str, str]) -> bytes:
-    """A package of a function. ``files``: path → source."""
+    """Return a deployment package that contains ``files``, which maps paths to source code."""
     package = io.BytesIO()
     with zipfile.ZipFile(package, "w") as archive:
         for path, source in files.items():
@@ -30,7 +30,7 @@ def packed(files: Mapping[str, str]) -> bytes:
 
 
 class Unpacked:
-    """Packages, each unpacked once under ``folder``. Safe to use from any thread."""
+    """Unpacks each deployment package once, under ``folder``. It's thread-safe."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
@@ -38,20 +38,21 @@ class Unpacked:
         self._compiled: dict[bytes, bytes] = {}
 
     def of(self, function: Any) -> Path:
-        """The folder with the function's code; functions of one package share it."""
+        """Return the folder with a function's code, unpacking and compiling it on first use.
+        Functions with the same package share a folder."""
         digest = base64.b64decode(function.code_sha_256).hex()[:16]
         folder = self._folder / f"code-{digest}"
         with self._lock:
             if not folder.exists():
-                fresh = folder.with_suffix(".new")
+                draft = folder.with_suffix(".new")
                 with zipfile.ZipFile(io.BytesIO(function.code_bytes)) as package:
-                    package.extractall(fresh)
-                for source in fresh.rglob("*.py"):
+                    package.extractall(draft)
+                for source in draft.rglob("*.py"):
                     if bytecode := self._compile(source):
-                        place = Path(importlib.util.cache_from_source(str(source)))
-                        place.parent.mkdir(parents=True, exist_ok=True)
-                        place.write_bytes(bytecode)
-                fresh.rename(folder)
+                        pyc_path = Path(importlib.util.cache_from_source(str(source)))
+                        pyc_path.parent.mkdir(parents=True, exist_ok=True)
+                        pyc_path.write_bytes(bytecode)
+                draft.rename(folder)
         return folder
 
     def precompile(self, sources: Iterable[Path]) -> None:

@@ -24,7 +24,7 @@ def cache_dataclass_methods(folder: Path) -> None:
         exec(_compile_cached(source, folder), *namespaces)
 
     folder.mkdir(exist_ok=True)
-    vars(dataclasses)["exec"] = execute
+    vars(dataclasses)["exec"] = execute  # shadows the built-in in that module only
 
 
 def _compile_cached(source: str, folder: Path) -> CodeType:

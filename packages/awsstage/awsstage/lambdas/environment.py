@@ -1,4 +1,5 @@
-"""One execution environment of a function, seen from the engine's side."""
+"""Controls a Lambda execution environment: a process, forked by ``runtime``, that runs one
+function."""
 
 from __future__ import annotations
 
@@ -34,9 +35,13 @@ _KEY_LETTERS = string.ascii_uppercase + string.digits
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """``payload``: JSON, the result or ``{"errorMessage", "errorType", …}`` when ``failed``.
-    ``log``: what the function wrote, with Lambda's own lines around it. ``in_lambda``: it is Lambda
-    that failed; the function may have run or not."""
+    """The result of an invocation, as its caller sees it.
+
+    ``payload``: the JSON result, or ``{"errorMessage", "errorType", …}`` if ``failed``.
+    ``log``: the function's output, surrounded by Lambda's own log lines.
+    ``in_lambda``: whether the Lambda service itself failed. If so, the function may or may not have
+    run.
+    """
 
     payload: str
     failed: bool
@@ -46,8 +51,11 @@ class Outcome:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What one invocation came to. ``dead``: the environment must not be used again, with the line
-    that the log gets for it."""
+    """An execution environment's response to one invocation.
+
+    ``dead``: ``None`` if the environment can be reused. Otherwise, the line to log, which may be
+    empty.
+    """
 
     payload: str
     failed: bool = False
@@ -55,16 +63,16 @@ class Answer:
     dead: str | None = None
 
 
-def dead(kind: str, said: str) -> Answer:
-    """The answer for an environment that ended before it gave one."""
-    payload = json.dumps({"errorMessage": said, "errorType": kind})
-    return Answer(payload, failed=True, dead=said)
+def dead(error_type: str, message: str) -> Answer:
+    """Return the error response for an environment that timed out or exited without responding."""
+    payload = json.dumps({"errorMessage": message, "errorType": error_type})
+    return Answer(payload, failed=True, dead=message)
 
 
-def failed_in_lambda(kind: str, said: str) -> Outcome:
-    """The outcome of an invocation whose answer Lambda, or the way to it, lost. ``kind``: the
-    error's name as Step Functions has it, such as ``Lambda.ServiceException``."""
-    payload = json.dumps({"errorMessage": said, "errorType": kind})
+def failed_in_lambda(error_type: str, message: str) -> Outcome:
+    """Return the outcome of an invocation whose response was lost by Lambda or the network.
+    ``error_type`` is the error's name in Step Functions, such as ``Lambda.ServiceException``."""
+    payload = json.dumps({"errorMessage": message, "errorType": error_type})
     return Outcome(payload, failed=True, log="", in_lambda=True)
 
 
@@ -73,7 +81,8 @@ class Died(Exception):
 
 
 def identity(function: Any) -> tuple[str, ...]:
-    """What an environment is made from: another identity needs another environment."""
+    """Return a function's code hash, handler and variables. If any changes, it needs a new
+    environment."""
     return (
         str(function.code_sha_256),
         str(function.handler),
@@ -82,11 +91,12 @@ def identity(function: Any) -> tuple[str, ...]:
 
 
 class Environment:
-    """One process of one function; it runs one invocation at a time and stays warm.
+    """A process that runs one invocation of a function at a time, and stays warm in between.
 
-    ``name``: the function's. ``key``: the access key id that it signs its calls with. ``killed``:
-    whether its process was asked to end. Raises :class:`Died` when the runtime could not fork it,
-    ``OSError`` when the runtime is gone.
+    ``name``: the function's name.
+    ``group``, ``stream``: the log group and log stream.
+    ``key``: the access key ID with which the process signs its calls.
+    ``killed``: whether :meth:`kill` has been called.
     """
 
     def __init__(
@@ -97,34 +107,38 @@ class Environment:
         endpoint: str,
         fork: Callable[[int, int], None],
     ) -> None:
+        """Start the process with ``fork(socket_fd, log_fd)``. ``code`` and ``log`` are folders.
+
+        Raises :class:`Died` if the runtime couldn't fork, and ``OSError`` if the runtime is gone.
+        """
         self.name: str = function.function_name
         self.identity = identity(function)
         self.group: str = function.logs_group_name
-        # In another group, a stream has the function's name (Lambda Developer Guide, "Configuring
-        # CloudWatch log groups").
-        whose = "" if self.group == f"/aws/lambda/{self.name}" else self.name
-        self.stream = f"{time.strftime('%Y/%m/%d')}/{whose}[$LATEST]{uuid.uuid4().hex}"
+        # In a custom log group, stream names include the function's name (Lambda Developer Guide,
+        # "Configuring CloudWatch log groups").
+        stream_prefix = "" if self.group == f"/aws/lambda/{self.name}" else self.name
+        self.stream = f"{time.strftime('%Y/%m/%d')}/{stream_prefix}[$LATEST]{uuid.uuid4().hex}"
         self.key = "ASIA" + "".join(secrets.choice(_KEY_LETTERS) for _ in range(16))
         self.killed = False
         self._hosts = log.parent / hosts.FILE  # ``log`` is in the stage's folder
         self._pidfd = -1
         self._ending = threading.Lock()
-        self.connection, theirs = socket.socketpair()
+        self.connection, child_socket = socket.socketpair()
         path = log / f"{function.function_name}.{self.stream[-8:]}.log"
-        with theirs, path.open("ab") as sink:
-            fork(theirs.fileno(), sink.fileno())
+        with child_socket, path.open("ab") as log_file:
+            fork(child_socket.fileno(), log_file.fileno())
         self._log = path.open("rb", buffering=0)
         self.connection.settimeout(FORK_SECONDS)
-        send(self.connection, self._specification(function, code, endpoint))
+        send(self.connection, self._build_init_message(function, code, endpoint))
         try:
             self._pid = int(self._receive()["pid"])
             self._pidfd = open_process(self._pid)
         except ProcessLookupError as error:
             raise Died from error
 
-    def _specification(self, function: Any, code: Path, endpoint: str) -> dict[str, Any]:
-        # Only in a VPC do Cloud Map's names resolve.
-        names = {hosts.VARIABLE: str(self._hosts)} if function.vpc_config else {}
+    def _build_init_message(self, function: Any, code: Path, endpoint: str) -> dict[str, Any]:
+        # Only functions in a VPC can resolve Cloud Map names.
+        resolver_variables = {hosts.VARIABLE: str(self._hosts)} if function.vpc_config else {}
         return {
             "name": function.function_name,
             "arn": function.function_arn,
@@ -132,10 +146,10 @@ class Environment:
             "memoryMb": int(function.memory_size),
             "code": str(code),
             "variables": {
-                **_variables(function, code),
+                **_build_lambda_variables(function, code),
                 "AWS_ACCESS_KEY_ID": self.key,
                 "AWS_ENDPOINT_URL": endpoint,
-                **names,
+                **resolver_variables,
                 "AWS_LAMBDA_LOG_GROUP_NAME": self.group,
                 "AWS_LAMBDA_LOG_STREAM_NAME": self.stream,
                 **{name: str(value) for name, value in function.environment_vars.items()},
@@ -143,66 +157,72 @@ class Environment:
         }
 
     def ready(self) -> Answer | None:
-        """Wait until the code is imported; the error's answer if it could not be."""
+        """Wait until the function's code is imported. Return ``None``, or an error response on
+        failure."""
         try:
-            failed = self._receive_within(ProcessLimit(INIT_SECONDS, self._pid)).get("failed")
+            import_error = self._receive_within(ProcessLimit(INIT_SECONDS, self._pid)).get("failed")
         except TimeoutError:
-            said = f"Error: the code was not imported within {INIT_SECONDS:.0f} seconds"
-            return dead("Sandbox.Timedout", said)
+            message = f"Error: the code was not imported within {INIT_SECONDS:.0f} seconds"
+            return dead("Sandbox.Timedout", message)
         except Died:
             return dead("Runtime.ExitError", "Error: Runtime exited without providing a reason")
-        return None if failed is None else Answer(json.dumps(failed), failed=True, dead="")
+        return (
+            None if import_error is None else Answer(json.dumps(import_error), failed=True, dead="")
+        )
 
     def run(self, request: str, event: Any, seconds: float, ports: Mapping[str, Any]) -> Answer:
-        """One invocation, ended after ``seconds``. ``ports``: the open ones of each task."""
+        """Run one invocation, with a timeout of ``seconds``. ``ports`` maps each task's address to
+        the port ranges that the function can reach."""
         limit = ProcessLimit(seconds, self._pid)
         try:
             send(
                 self.connection, {"id": request, "event": event, "seconds": seconds, "ports": ports}
             )
-            answer = self._receive_within(limit)
+            response = self._receive_within(limit)
         except TimeoutError:
-            said = f"RequestId: {request} Error: Task timed out after {seconds:.2f} seconds"
-            return dead("Sandbox.Timedout", said)
+            message = f"RequestId: {request} Error: Task timed out after {seconds:.2f} seconds"
+            return dead("Sandbox.Timedout", message)
         except (Died, OSError):
-            said = f"RequestId: {request} Error: Runtime exited without providing a reason"
-            return dead("Runtime.ExitError", said)
-        return Answer(answer["payload"], answer["failed"], answer["peakMb"])
+            message = f"RequestId: {request} Error: Runtime exited without providing a reason"
+            return dead("Runtime.ExitError", message)
+        return Answer(response["payload"], response["failed"], response["peakMb"])
 
     def _receive_within(self, limit: ProcessLimit) -> Mapping[str, Any]:
-        """Raises ``TimeoutError``. On AWS no other program takes a function's processor."""
-        arrived = select.poll()
-        arrived.register(self.connection, select.POLLIN)
-        while not arrived.poll(_POLL_MILLISECONDS):
+        """Return the next message, or raise ``TimeoutError``. ``limit`` excludes time spent waiting
+        for a processor, because on AWS no other program competes for it."""
+        poller = select.poll()
+        poller.register(self.connection, select.POLLIN)
+        while not poller.poll(_POLL_MILLISECONDS):
             if limit.is_over():
                 raise TimeoutError
         return self._receive()
 
     def _receive(self) -> Mapping[str, Any]:
         try:
-            answer = receive(self.connection)
+            message = receive(self.connection)
         except ConnectionError as error:
             raise Died from error
-        if answer is None:
+        if message is None:
             raise Died
-        return answer
+        return message
 
     def written(self) -> list[str]:
-        """The lines that the function has written since this was last asked."""
+        """Return the lines that the function has written since the last call."""
         return self._log.read().decode("utf-8", "replace").splitlines()
 
     def kill(self) -> None:
-        """End the process, whatever it is doing; who waits for its answer sees that it died."""
+        """Kill the process. A thread that is waiting for its response sees it exit."""
         self.killed = True
         with self._ending:
             if self._pidfd >= 0:
-                with contextlib.suppress(ProcessLookupError):  # it has ended by itself
+                with contextlib.suppress(ProcessLookupError):  # it has already exited
                     kill_process(self._pidfd)
 
     def end(self) -> None:
-        """Kill, and forget. Only for who holds the environment."""
+        """Kill the process and close its descriptors. Only the environment's current user may call
+        this."""
         self.kill()
-        with self._ending:  # the number of a closed descriptor may soon be another process's
+        with self._ending:  # a closed descriptor may be reused for another process
             if self._pidfd >= 0:
                 os.close(self._pidfd)
                 self._pidfd = -1
@@ -210,8 +230,8 @@ class Environment:
         self._log.close()
 
 
-def _variables(function: Any, code: Path) -> dict[str, str]:
-    """What Lambda sets."""
+def _build_lambda_variables(function: Any, code: Path) -> dict[str, str]:
+    """Return the standard environment variables that Lambda sets."""
     return {
         "_HANDLER": str(function.handler),
         "AWS_DEFAULT_REGION": REGION,
@@ -232,18 +252,18 @@ def _variables(function: Any, code: Path) -> dict[str, str]:
     }
 
 
-# Descriptors of processes: unlike a process id, one never comes to mean another process.
+# Process file descriptors (pidfds). Unlike a PID, an open pidfd never refers to another process.
 #
 # `os.pidfd_open` is missing in a Python that was built for old kernels, as conda-forge's is. So the
 # kernel is asked directly (pidfd_open(2), pidfd_send_signal(2); Linux 5.3).
 
 
 _SEND_SIGNAL, _OPEN = 424, 434
-"""The same on x86-64 and arm64."""
+"""System call numbers, which are the same on x86-64 and arm64."""
 
 
 def open_process(pid: int) -> int:
-    """A descriptor, which children do not inherit. Raises ``ProcessLookupError``."""
+    """Return a pidfd, which child processes don't inherit. Raises ``ProcessLookupError``."""
     return _system_call(_OPEN, pid, 0)
 
 

@@ -1,5 +1,8 @@
-"""Lambda's queue of asynchronous invocations: what is tried again, for how long, and what becomes
-of an event that is given up (Lambda developer guide, "Asynchronous invocation").
+"""Runs asynchronous Lambda invocations, with their retries, maximum event age and destinations
+(Lambda developer guide, "Asynchronous invocation").
+
+Durations are in simulated seconds. ``Outcome.in_lambda`` means that the Lambda service failed,
+rather than the function.
 """
 
 from __future__ import annotations
@@ -20,19 +23,20 @@ from awsstage.eventbridge.events import send
 from awsstage.lambdas.environment import Outcome
 
 RETRY_SECONDS = (60.0, 120.0)
-"""AWS's pauses before the two retries after an error of the function's."""
+"""The pauses before the two retries after a function error."""
 OLDEST_SECONDS = 6 * 3600.0
-"""AWS's seconds for which an event is kept while Lambda itself fails."""
-FIRST_PAUSE, LONGEST_PAUSE = 1.0, 300.0
-"""AWS's seconds between two tries while Lambda itself fails; doubled each time."""
+"""How long an event is kept, by default, while the Lambda service is failing."""
+FIRST_PAUSE = 1.0
+LONGEST_PAUSE = 300.0
+"""While the Lambda service is failing, the pause between attempts doubles up to this limit."""
 
 Invoke = Callable[[Any, Any, str], Outcome]
 
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """A function's own: retries, AWS's seconds that an event is kept, and where it goes then.
-    ``on_success``: who hears of an event that went well."""
+    """A function's settings for asynchronous invocation. ``destination`` and ``on_success`` are the
+    ARNs of its on-failure and on-success destinations."""
 
     retries: int = len(RETRY_SECONDS)
     oldest: float = OLDEST_SECONDS
@@ -42,21 +46,22 @@ class Terms:
     @classmethod
     def of(cls, function: Any) -> Terms:
         """Read the function's event invoke configuration."""
-        terms = cls()
-        for configuration in function.event_invoke_config:
-            told = configuration.config
-            to = told.get("DestinationConfig") or {}
-            terms = cls(
-                int(told.get("MaximumRetryAttempts", terms.retries)),
-                float(told.get("MaximumEventAgeInSeconds", terms.oldest)),
-                (to.get("OnFailure") or {}).get("Destination"),
-                (to.get("OnSuccess") or {}).get("Destination"),
+        config = cls()
+        for entry in function.event_invoke_config:
+            settings = entry.config
+            destinations = settings.get("DestinationConfig") or {}
+            config = cls(
+                int(settings.get("MaximumRetryAttempts", config.retries)),
+                float(settings.get("MaximumEventAgeInSeconds", config.oldest)),
+                (destinations.get("OnFailure") or {}).get("Destination"),
+                (destinations.get("OnSuccess") or {}).get("Destination"),
             )
-        return terms
+        return config
 
 
 class AsyncQueue:
-    """One thread an event. ``invoke(function, event, request id)`` runs it."""
+    """Processes each event in its own thread, by calling ``invoke(function, event,
+    request_id)``."""
 
     def __init__(self, world: World, calls: Calls, invoke: Invoke) -> None:
         self._world = world
@@ -64,61 +69,72 @@ class AsyncQueue:
         self._invoke = invoke
 
     def put(self, function: Any, event: Any) -> None:
-        """Invoke in the background. As on Lambda a failure is tried again after a minute, and
-        after two more, unless the function's configuration says otherwise; and for hours while it
-        is Lambda that fails."""
+        """Invoke a function in the background. By default, as on Lambda, a function error is
+        retried after one minute and again after two more, and a service failure is retried for
+        hours."""
         threading.Thread(
             target=self._run, args=(function, event), name="lambda-event", daemon=True
         ).start()
 
     def _run(self, function: Any, event: Any) -> None:
-        terms, request = Terms.of(function), str(uuid.uuid4())
-        deadline = time.monotonic() + self._world.real(terms.oldest)
+        """Invoke the function until it succeeds or the event is discarded, then notify the
+        destination."""
+        config, request_id = Terms.of(function), str(uuid.uuid4())
+        deadline = time.monotonic() + self._world.real(config.oldest)
         attempts = 0
-        for pause in (*RETRY_SECONDS[: terms.retries], None):
-            outcome = self._through_outages(function, event, request, deadline)
+        for pause in (*RETRY_SECONDS[: config.retries], None):
+            outcome = self._invoke_with_backoff(function, event, request_id, deadline)
             attempts += not outcome.in_lambda
             if not outcome.failed:
-                lost = self._world.drops_events.is_set() or self._world.stopping.is_set()
-                if terms.on_success and not lost:
-                    record = _record(function, request, "Success", attempts, event, outcome)
-                    self._send(function.function_name, terms.on_success, record)
+                is_dropped = self._world.drops_events.is_set() or self._world.stopping.is_set()
+                if config.on_success and not is_dropped:
+                    record = _build_invocation_record(
+                        function, request_id, "Success", attempts, event, outcome
+                    )
+                    self._send_record(function.function_name, config.on_success, record)
                 return
             if outcome.in_lambda or pause is None or self._world.sleep(pause):
                 break
         if self._world.stopping.is_set():
             return
-        name, why = function.function_name, "RetriesExhausted"
-        said = f"{name}: discarded an asynchronous event after {attempts} attempts"
+        name, condition = function.function_name, "RetriesExhausted"
+        message = f"{name}: discarded an asynchronous event after {attempts} attempts"
         if outcome.in_lambda:
-            why = "EventAgeExceeded"
-            said = f"{name}: discarded an asynchronous event older than {terms.oldest:.0f} s"
-        self._world.events.say("lambda", said, function=name, gaveUp=True)
-        if terms.destination:
-            record = _record(function, request, why, attempts, event, outcome)
-            self._send(function.function_name, terms.destination, record)
+            condition = "EventAgeExceeded"
+            message = f"{name}: discarded an asynchronous event older than {config.oldest:.0f} s"
+        self._world.events.say("lambda", message, function=name, gaveUp=True)
+        if config.destination:
+            record = _build_invocation_record(
+                function, request_id, condition, attempts, event, outcome
+            )
+            self._send_record(function.function_name, config.destination, record)
 
-    def _through_outages(self, function: Any, event: Any, request: str, deadline: float) -> Outcome:
-        """The function's own outcome, or Lambda's failure once the event is too old."""
+    def _invoke_with_backoff(
+        self, function: Any, event: Any, request_id: str, deadline: float
+    ) -> Outcome:
+        """Invoke the function, retrying service failures until ``deadline``. Return the last
+        outcome."""
         pause = FIRST_PAUSE
         while True:
-            outcome = self._invoke(function, event, request)
+            outcome = self._invoke(function, event, request_id)
             if not outcome.in_lambda or time.monotonic() > deadline or self._world.sleep(pause):
                 return outcome
             pause = min(2 * pause, LONGEST_PAUSE)
 
-    def _send(self, function: str, destination: str, record: dict[str, Any]) -> None:
-        """To a destination, a function or a queue, in the name of the function that ran:
-        its role must grant that."""
+    def _send_record(self, function: str, destination: str, record: dict[str, Any]) -> None:
+        """Send an invocation record to a function or a queue, and log any failure. The call is made
+        on behalf of ``function``, whose role must allow it."""
         service = destination.split(":")[2]
         operation = "SendMessage" if service == "sqs" else "Invoke"
-        if why := refusal(function, iam_action(service, operation)):
-            self._world.events.say("error", f"{why}; the invocation record was not delivered")
+        if denial := refusal(function, iam_action(service, operation)):
+            self._world.events.say("error", f"{denial}; the invocation record was not delivered")
             return
         self._calls.add(service, operation, function, "")
         if service != "sqs" and ":function:" not in destination:
-            said = f"cannot deliver the invocation record to unsupported destination {destination}"
-            self._world.events.say("error", said)
+            message = (
+                f"cannot deliver the invocation record to unsupported destination {destination}"
+            )
+            self._world.events.say("error", message)
             return
         try:
             if service == "sqs":
@@ -127,22 +143,25 @@ class AsyncQueue:
                 self._world.client("lambda").invoke(
                     FunctionName=destination, InvocationType="Event", Payload=json.dumps(record)
                 )
-        except Exception as error:  # noqa: BLE001 # its stack may be deleted; Lambda only counts that
-            said = f"{function}: failed to deliver the invocation record to {destination}: {error}"
-            self._world.events.say("lambda", said, function=function)
+        except Exception as error:  # noqa: BLE001 # Lambda only counts failed deliveries
+            # The destination's stack may have been deleted.
+            message = (
+                f"{function}: failed to deliver the invocation record to {destination}: {error}"
+            )
+            self._world.events.say("lambda", message, function=function)
 
 
-def _record(
-    function: Any, request: str, why: str, attempts: int, event: Any, outcome: Outcome
+def _build_invocation_record(
+    function: Any, request_id: str, condition: str, attempts: int, event: Any, outcome: Outcome
 ) -> dict[str, Any]:
-    """What Lambda sends to a destination; without a response where there was none."""
+    """Return the record for a destination. It has no response if the Lambda service failed."""
     record: dict[str, Any] = {
         "version": "1.0",
         "timestamp": datetime.now(UTC).isoformat(),
         "requestContext": {
-            "requestId": request,
+            "requestId": request_id,
             "functionArn": f"{function.function_arn}:$LATEST",
-            "condition": why,
+            "condition": condition,
             "approximateInvokeCount": attempts,
         },
         "requestPayload": event,

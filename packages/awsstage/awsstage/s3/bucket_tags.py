@@ -1,4 +1,5 @@
-"""S3: a bucket gets the tags in CreateBucket, where Terraform sends them. moto 5.2 drops them."""
+"""Applies the tags in S3's CreateBucket request, where Terraform sends them. moto 5.2 drops
+them."""
 
 from __future__ import annotations
 
@@ -9,7 +10,7 @@ from awsstage.core.wrapping import wrap
 
 
 class BucketTagsEngine:
-    """Keeps those tags."""
+    """Tags a bucket when it's created."""
 
     def install(self) -> None:
         """Patch CreateBucket."""
@@ -18,16 +19,17 @@ class BucketTagsEngine:
         wrap(S3Response, "_bucket_response_put", "self request bucket_name querystring", _put)
 
     def start(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""
 
     def stop(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""
 
 
 def _put(original: Any, call: Any, request: Any, bucket_name: str, querystring: Any) -> Any:
-    answer = original(request, bucket_name, querystring)
+    """Let moto handle a PUT request for a bucket, then store the tags if it was CreateBucket."""
+    response = original(request, bucket_name, querystring)
     if call.data.get("Action") == "CreateBucket" and call.body:
-        given = ET.fromstring(call.body).iterfind("{*}Tags/{*}Tag")
-        if tags := {tag.findtext("{*}Key"): tag.findtext("{*}Value") for tag in given}:
+        elements = ET.fromstring(call.body).iterfind("{*}Tags/{*}Tag")
+        if tags := {tag.findtext("{*}Key"): tag.findtext("{*}Value") for tag in elements}:
             call.backend.put_bucket_tagging(bucket_name, tags)
-    return answer
+    return response

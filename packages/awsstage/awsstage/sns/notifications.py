@@ -1,6 +1,6 @@
-"""SNS: what is published is shown, whoever publishes it. Nothing leaves the machine.
+"""Logs every message that is published to SNS. Nothing leaves the machine.
 
-A subject that SNS refuses is refused: moto takes a hundred characters and whatever they are.
+It also rejects the subjects that SNS would reject. moto accepts any 100 characters.
 """
 
 from __future__ import annotations
@@ -23,27 +23,27 @@ class NotificationsEngine:
         self.world = world
 
     def install(self) -> None:
-        """Observe every message of every topic."""
+        """Patch moto's topics to validate and log each message."""
         from moto.sns.models import Topic
 
         world = self.world
 
         def report_and_publish(
-            self: Any, message: str, subject: str | None = None, *rest: Any, **more: Any
+            self: Any, message: str, subject: str | None = None, *args: Any, **kwargs: Any
         ) -> Any:
             if subject is not None and (len(subject) > 99 or not subject.isprintable()):
                 raise _InvalidParameter(f"Invalid parameter: Subject: {subject!r}")
-            said = subject or message.partition("\n")[0]
+            summary = subject or message.partition("\n")[0]
             world.events.say(
-                "notification", said, message=message, subject=subject, topic=self.name
+                "notification", summary, message=message, subject=subject, topic=self.name
             )
-            return publish(self, message, subject, *rest, **more)
+            return original(self, message, subject, *args, **kwargs)
 
-        names = "self message subject message_attributes group_id deduplication_id"
-        publish = replace(Topic, "publish", report_and_publish, f"{names} message_structure")
+        parameters = "self message subject message_attributes group_id deduplication_id"
+        original = replace(Topic, "publish", report_and_publish, f"{parameters} message_structure")
 
     def start(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""
 
     def stop(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""

@@ -1,6 +1,6 @@
-"""SQS: a message is kept for its queue's retention period, in AWS's time.
+"""Expires SQS messages after their queue's retention period, in simulated time.
 
-moto 5.2 never deletes an old message, and a receiver that meets one misses the younger ones.
+moto 5.2 never deletes an expired message, and a receiver that encounters one misses newer messages.
 """
 
 from __future__ import annotations
@@ -13,26 +13,30 @@ from awsstage.core.world import World
 
 
 class QueuesEngine:
-    """Puts this retention in the place of moto's."""
+    """Replaces moto's handling of the retention period."""
 
     def __init__(self, world: World) -> None:
         self.world = world
 
     def install(self) -> None:
-        """Patch which messages a queue offers."""
+        """Patch moto's queues to hide expired messages."""
         from moto.sqs.models import Queue, SQSBackend
 
-        offered: Any = Queue.messages
+        original: Any = Queue.messages
 
         def messages(queue: Any) -> list[Any]:
-            oldest = time.time() - self.world.real(queue.message_retention_period)
-            return [one for one in offered.__get__(queue) if one.sent_timestamp / 1000 > oldest]
+            cutoff = time.time() - self.world.real(queue.message_retention_period)
+            return [
+                message
+                for message in original.__get__(queue)
+                if message.sent_timestamp / 1000 > cutoff
+            ]
 
         expect(SQSBackend, "is_message_valid_based_on_retention_period", "self queue_name message")
         setattr(Queue, "messages", property(messages))  # noqa: B010 # it has no setter
 
     def start(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""
 
     def stop(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""

@@ -1,7 +1,7 @@
-"""States that send a task token to a queue and wait for it (``sqs:sendMessage.waitForTaskToken``).
+"""Supports states that send a task token to SQS and wait (``sqs:sendMessage.waitForTaskToken``).
 
-They wait in AWS's time. A token works once, and only while its state waits; after that
-SendTaskSuccess says ``TaskTimedOut`` (its API reference), where moto 5.2 succeeds.
+They wait in simulated time. A token works once, and only while its state is waiting. After that,
+SendTaskSuccess fails with ``TaskTimedOut`` (see its API reference), whereas moto 5.2 succeeds.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from awsstage.core.world import ACCOUNT, REGION, World
 
 
 class TaskTimedOut(Refused):
-    """Nobody waits for the token any more."""
+    """The token's state is no longer waiting."""
 
     code = "TaskTimedOut"
 
@@ -28,6 +28,7 @@ def install(world: World) -> None:
 
 
 def _patch_sending() -> None:
+    """Make SQS Task states send their message directly to moto's SQS backend."""
     from botocore.exceptions import ClientError
     from moto.sqs.exceptions import QueueDoesNotExist
     from moto.sqs.models import sqs_backends
@@ -46,33 +47,34 @@ def _patch_sending() -> None:
         body = normalised_parameters["MessageBody"]
         text = body if isinstance(body, str) else json.dumps(body)
         try:
-            sent = sqs_backends[ACCOUNT][REGION].send_message(queue, text)
+            message = sqs_backends[ACCOUNT][REGION].send_message(queue, text)
         except QueueDoesNotExist as error:
-            said = {"Code": "QueueDoesNotExist", "Message": f"There is no queue {queue}."}
-            raise ClientError({"Error": said}, "SendMessage") from error
-        env.stack.append({"MessageId": sent.id})
+            details = {"Code": "QueueDoesNotExist", "Message": f"There is no queue {queue}."}
+            raise ClientError({"Error": details}, "SendMessage") from error
+        env.stack.append({"MessageId": message.id})
 
-    names = "self env resource_runtime_part normalised_parameters state_credentials"
+    parameters = "self env resource_runtime_part normalised_parameters state_credentials"
     task = state_task_service_sqs.StateTaskServiceSqs
-    replace(task, "_eval_service_task", _eval_service_task, names)
+    replace(task, "_eval_service_task", _eval_service_task, parameters)
 
 
 def _patch_waiting(world: World) -> None:
+    """Make the wait use simulated time, and reject the token once the wait has ended."""
     from moto.stepfunctions.parser.asl.eval.callback.callback import CallbackEndpoint
 
-    closing = threading.Lock()
+    token_lock = threading.Lock()
 
     def wait(self: Any, timeout: float | None = None) -> Any:
-        block(self, None if timeout is None else world.real(timeout))
-        with closing:
-            self.interrupt_all()
+        original_wait(self, None if timeout is None else world.real(timeout))
+        with token_lock:
+            self.interrupt_all()  # sets _notify_event, which invalidates the token
             return self.get_outcome()
 
     def notify(self: Any, outcome: Any) -> None:
-        with closing:
+        with token_lock:
             if self._notify_event.is_set():
                 raise TaskTimedOut("Provided task does not exist anymore")
-            tell(self, outcome)
+            original_notify(self, outcome)
 
-    block = replace(CallbackEndpoint, "wait", wait, "self timeout")
-    tell = replace(CallbackEndpoint, "notify", notify, "self outcome")
+    original_wait = replace(CallbackEndpoint, "wait", wait, "self timeout")
+    original_notify = replace(CallbackEndpoint, "notify", notify, "self outcome")

@@ -1,13 +1,15 @@
-"""Step Functions: moto's interpreter, made to keep the stage's time and to behave like AWS
-where it does not.
+"""Runs state machines on moto's interpreter, patched to use simulated time and to behave like AWS.
 
-What moto 5.2 gets wrong and is put right here: Wait and Retry take AWS's time; an execution without
-a name gets one; StopExecution takes effect at once, keeps its error and cause, and is never
-overwritten by what the interrupted state still does; RedriveExecution is there; status changes
-reach EventBridge; it is as strict as AWS (``step_functions_strict``), and a history and the data of
-a state end where AWS ends them. Lambda functions are called directly, and run on when their
-execution ends. State and machine timeouts are real time, as
-Lambda's are, except where a state waits for a task token (``callbacks``).
+The patches make these changes to moto 5.2:
+
+- Wait and Retry use simulated time. State and machine timeouts use real time, like Lambda's, except
+  in a state that waits for a task token (``callbacks``).
+- An execution without a name gets one.
+- StopExecution takes effect immediately, and the interrupted state can't overwrite its error and
+  cause.
+- RedriveExecution is supported, and status changes are sent to EventBridge.
+- Errors are handled as strictly as on AWS (``strict``), and AWS's history and payload limits apply.
+- Lambda functions are called directly, and keep running after their execution ends.
 """
 
 from __future__ import annotations
@@ -33,18 +35,18 @@ STATUS_CHANGE = "Step Functions Execution Status Change"
 
 
 class StepFunctionsEngine:
-    """Runs state machines for real."""
+    """Executes state machines, which moto only stores by default."""
 
     def __init__(self, world: World, lambdas: LambdaEngine) -> None:
         self.world = world
         self.lambdas = lambdas
-        self.starting = threading.RLock()  # a rule may start another execution on the way
-        self.ending = threading.Lock()
+        self.starting = threading.RLock()  # reentrant: a start event may start another execution
+        self.ending = threading.Lock()  # held while an execution ends or is redriven
         self.delay: Callable[[str, Any], float] = lambda _name, _input: 0.0
-        """A Task state's name and input → the real seconds that pass before it begins."""
+        """Given a Task state's name and input, returns the real seconds to delay its start."""
 
     def install(self) -> None:
-        """Make moto execute, and patch its interpreter."""
+        """Enable and patch moto's interpreter."""
         from moto.core.config import default_user_config
 
         default_user_config["stepfunctions"] = {"execute_state_machine": True}
@@ -60,13 +62,13 @@ class StepFunctionsEngine:
         step_functions_redrive.install(self.ending, self.changed)
 
     def start(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""
 
     def stop(self) -> None:
-        """Executions end with the process."""
+        """Do nothing, because executions end with the process."""
 
     def invoke(self, arn: str, payload: bytes) -> Outcome:
-        """Run the function that a Task state names."""
+        """Invoke a Task state's Lambda function. A missing function gives a failed outcome."""
         from moto.awslambda.models import lambda_backends
         from moto.core.exceptions import JsonRESTError, ServiceException
 
@@ -74,21 +76,21 @@ class StepFunctionsEngine:
         try:
             function = lambda_backends[account][region].get_function(arn)
         except (JsonRESTError, ServiceException) as error:
-            answer = {"errorType": "Lambda.ResourceNotFoundException", "errorMessage": str(error)}
-            return Outcome(json.dumps(answer), failed=True, log="")
+            failure = {"errorType": "Lambda.ResourceNotFoundException", "errorMessage": str(error)}
+            return Outcome(json.dumps(failure), failed=True, log="")
         return self.lambdas.invoke(function, json.loads(payload))
 
     def changed(self, execution: Any) -> None:
-        """The status has changed: for the live view, and for EventBridge's rules."""
+        """Report an execution's new status to the event log and to EventBridge."""
         status, machine = execution.status, execution.state_machine.name
-        said = f"{machine} {execution.name}: {status}"
-        redriven = step_functions_redrive.described(execution)
-        if status == RUNNING and redriven["redriveCount"]:
-            said += f" (redriven, {redriven['redriveCount']})"
+        message = f"{machine} {execution.name}: {status}"
+        redrive_fields = step_functions_redrive.described(execution)
+        if status == RUNNING and redrive_fields["redriveCount"]:
+            message += f" (redriven, {redrive_fields['redriveCount']})"
         if execution.error:
-            said += f" ({execution.error})"
+            message += f" ({execution.error})"
         self.world.events.say(
-            "execution", said, machine=machine, execution=execution.name, status=status
+            "execution", message, machine=machine, execution=execution.name, status=status
         )
         output = json.dumps(execution.output) if status == "SUCCEEDED" else None
         detail = {
@@ -96,25 +98,26 @@ class StepFunctionsEngine:
             "stateMachineArn": execution.state_machine_arn,
             "name": execution.name,
             "status": status,
-            "startDate": _milliseconds(execution.start_date),
-            "stopDate": _milliseconds(execution.stop_date),
+            "startDate": _to_epoch_milliseconds(execution.start_date),
+            "stopDate": _to_epoch_milliseconds(execution.stop_date),
             "input": execution.execution_input,
             "inputDetails": {"included": True},
             "output": output,
             "outputDetails": {"included": True} if output else None,
             "error": execution.error,
             "cause": execution.cause,
-            **redriven,
-            "redriveDate": _milliseconds(redriven["redriveDate"]),
+            **redrive_fields,
+            "redriveDate": _to_epoch_milliseconds(redrive_fields["redriveDate"]),
         }
         emit(self.world, "aws.states", STATUS_CHANGE, detail, [execution.exec_arn])
 
 
-def _milliseconds(time: datetime.datetime | None) -> int | None:
+def _to_epoch_milliseconds(time: datetime.datetime | None) -> int | None:
     return None if time is None else int(time.timestamp() * 1000)
 
 
 def _patch_time(world: World) -> None:
+    """Make Wait states and the pauses between retries use simulated time."""
     from moto.stepfunctions.parser.asl.component.common.retry import retrier_decl
     from moto.stepfunctions.parser.asl.component.state.wait.wait_function import wait_function
 
@@ -123,7 +126,7 @@ def _patch_time(world: World) -> None:
             env.program_state_event.wait(world.real(wait_seconds))
 
     class Clock:
-        """Stands where the module ``time`` stood, which is used for the pause alone."""
+        """Replaces the ``time`` module in moto's retrier, which uses it only to sleep."""
 
         @staticmethod
         def sleep(seconds: float) -> None:
@@ -131,21 +134,23 @@ def _patch_time(world: World) -> None:
 
     replace(wait_function.WaitFunction, "_wait_interval", _wait_interval, "self env wait_seconds")
     expect(retrier_decl.RetrierDecl, "_eval_body", "self env")
-    setattr(retrier_decl, "time", Clock)  # noqa: B010 # a module's name that is not for others
+    setattr(retrier_decl, "time", Clock)  # noqa: B010 # the module doesn't export this name
 
 
 def _patch_delay(engine: StepFunctionsEngine) -> None:
+    """Make each Task state wait for ``engine.delay`` before it starts."""
     from moto.stepfunctions.parser.asl.component.state.exec.execute_state import ExecutionState
 
     def _evaluate_with_timeout(self: Any, env: Any) -> None:
         if seconds := engine.delay(self.name, env.states.get_input()):
             env.program_state_event.wait(seconds)
-        evaluate(self, env)
+        original(self, env)
 
-    evaluate = replace(ExecutionState, "_evaluate_with_timeout", _evaluate_with_timeout, "self env")
+    original = replace(ExecutionState, "_evaluate_with_timeout", _evaluate_with_timeout, "self env")
 
 
 def _patch_tasks(engine: StepFunctionsEngine) -> None:
+    """Make Task states invoke Lambda functions directly through the engine."""
     from moto.stepfunctions.parser.asl.component.state.exec.state_task import lambda_eval_utils
 
     def _invoke_lambda_function(
@@ -161,6 +166,7 @@ def _patch_tasks(engine: StepFunctionsEngine) -> None:
 
 
 def _patch_starting(engine: StepFunctionsEngine) -> None:
+    """Make StartExecution check the input's size, generate a missing name and report the start."""
     from moto.stepfunctions.parser.api import ExecutionStatus
     from moto.stepfunctions.parser.backend.execution import Execution
     from moto.stepfunctions.parser.models import StepFunctionsParserBackend
@@ -174,39 +180,47 @@ def _patch_starting(engine: StepFunctionsEngine) -> None:
     ) -> Any:
         sizes.refuse_input(execution_input)
         name = name or str(uuid.uuid4())
-        with engine.starting:  # two with the same name must see each other
-            return begin(self, state_machine_arn, name, execution_input, trace_header)
+        with engine.starting:  # so that concurrent calls can't both use the same name
+            return original_start_execution(
+                self, state_machine_arn, name, execution_input, trace_header
+            )
 
     def start(self: Any) -> None:
         self.exec_status = ExecutionStatus.RUNNING
         engine.changed(self)
-        run(self)
+        original_start(self)
 
     names = "self state_machine_arn name execution_input trace_header"
-    begin = replace(StepFunctionsParserBackend, "start_execution", start_execution, names)
-    run = replace(Execution, "start", start, "self")
+    original_start_execution = replace(
+        StepFunctionsParserBackend, "start_execution", start_execution, names
+    )
+    original_start = replace(Execution, "start", start, "self")
 
 
 def _patch_ending(engine: StepFunctionsEngine) -> None:
+    """Make StopExecution immediate, and report the end of each execution exactly once."""
     from moto.core.responses import ActionResult
     from moto.stepfunctions.parser.api import ExecutionStatus, HistoryEventType
     from moto.stepfunctions.parser.asl.eval import environment, program_state
     from moto.stepfunctions.parser.backend import execution as executions
     from moto.stepfunctions.responses import StepFunctionResponse
 
-    ended = (program_state.ProgramStopped, program_state.ProgramTimedOut)
+    final_states = (program_state.ProgramStopped, program_state.ProgramTimedOut)
 
     def set_error(self: Any, error: Any) -> None:
-        if not isinstance(self.program_state(), ended):
-            fail(self, error)
+        """Record a failure, unless the execution has already been stopped or has timed out."""
+        if not isinstance(self.program_state(), final_states):
+            original_set_error(self, error)
 
     def terminated(self: Any) -> None:
+        """Record the result when an interpreter exits, unless its execution was stopped or
+        redriven."""
         execution = self.execution
         with engine.ending:
-            current = execution.exec_worker._execution_communication is self
-            if execution.status != RUNNING or not current:  # it was stopped; or redriven, too
+            is_current_worker = execution.exec_worker._execution_communication is self
+            if execution.status != RUNNING or not is_current_worker:
                 return
-            reflect(self)
+            original_terminated(self)
             if execution.status == "TIMED_OUT":
                 history.end(execution.exec_worker.env, HistoryEventType.ExecutionTimedOut)
         engine.changed(execution)
@@ -215,10 +229,10 @@ def _patch_ending(engine: StepFunctionsEngine) -> None:
         with engine.ending:
             if self.status != RUNNING:
                 return
-            env = _environment(self)
+            env = _wait_for_environment(self)
             env.set_stop(stop_date=stop_date, error=error, cause=cause)
-            why = {"executionAbortedEventDetails": {"error": error, "cause": cause}}
-            history.end(env, HistoryEventType.ExecutionAborted, why)
+            details = {"executionAbortedEventDetails": {"error": error, "cause": cause}}
+            history.end(env, HistoryEventType.ExecutionAborted, details)
             self.exec_status = ExecutionStatus.ABORTED
             self.stop_date, self.error, self.cause = stop_date, error, cause
         engine.changed(self)
@@ -230,15 +244,16 @@ def _patch_ending(engine: StepFunctionsEngine) -> None:
         execution.stop(now, self._get_param("error"), self._get_param("cause"))
         return ActionResult({"stopDate": execution.stop_date})
 
-    fail = replace(environment.Environment, "set_error", set_error, "self error")
-    reports = executions.BaseExecutionWorkerCommunication
-    reflect = replace(reports, "terminated", terminated, "self")
+    original_set_error = replace(environment.Environment, "set_error", set_error, "self error")
+    worker_channel = executions.BaseExecutionWorkerCommunication
+    original_terminated = replace(worker_channel, "terminated", terminated, "self")
     replace(executions.Execution, "stop", stop, "self stop_date error cause")
     replace(StepFunctionResponse, "stop_execution", stop_execution, "self")
 
 
-def _environment(execution: Any) -> Any:
-    """The interpreter's, which its thread makes in the first milliseconds."""
+def _wait_for_environment(execution: Any) -> Any:
+    """Return the interpreter's environment, which the execution's thread creates just after it
+    starts."""
     pause = threading.Event()
     while True:
         env = execution.exec_worker.env if execution.exec_worker else None

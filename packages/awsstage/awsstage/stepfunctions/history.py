@@ -1,10 +1,14 @@
-"""The history of an execution: sent to the live view as it is made, and read as on AWS.
+"""Makes execution histories behave as on AWS, and copies state transitions to the event log.
 
-moto's GetExecutionHistory ignores order and page size, and its DescribeExecution leaves out when an
-execution timed out. It knows no end of a history, which AWS ends at 25,000 events, and the
-execution with it. Its history of an execution that was stopped or timed out goes on until the
-function at hand is done; here it ends when the execution does, as on AWS, though the function runs
-on.
+The patches fix these differences in moto:
+
+- GetExecutionHistory ignores the order and page size.
+- DescribeExecution omits the stop date of an execution that timed out.
+- Histories are unlimited, whereas AWS fails an execution at 25,000 events.
+- After a stop or a timeout, the history grows until the current Lambda function returns. On AWS, it
+  ends with the execution, although the function keeps running.
+
+``env`` is the state of moto's interpreter, and its ``event_manager`` holds the history.
 """
 
 from __future__ import annotations
@@ -18,12 +22,12 @@ from awsstage.core.world import World
 
 MOST_EVENTS = 25_000
 """AWS Step Functions Developer Guide, "Service quotas", Standard workflows."""
-_PAGE = 1000
+_DEFAULT_PAGE_SIZE = 1000
 _VERBS = {"stateEnteredEventDetails": "entered", "stateExitedEventDetails": "left"}
 
 
 class TooManyEvents(Exception):
-    """No history is longer; the execution fails, and nothing can catch that."""
+    """The history is full. The execution fails, and no Catch can prevent that."""
 
 
 def install(world: World) -> None:
@@ -33,17 +37,21 @@ def install(world: World) -> None:
 
 
 def _patch_reporting(world: World) -> None:
+    """Enforce the history limit, ignore events once a history is closed, and log state
+    transitions."""
     from moto.stepfunctions.parser.asl.eval.event.event_manager import EventManager
     from moto.stepfunctions.parser.backend.execution_worker import ExecutionWorker
 
     def _get_evaluation_environment(self: Any) -> Any:
-        env = prepare(self)
+        """Complete the ``$$.Execution`` context object, and add our attributes to the event
+        manager."""
+        env = original_get_environment(self)
         execution = self._evaluation_details.execution_details
         machine = self._evaluation_details.state_machine_details
-        about = env.states.context_object.context_object_data["Execution"]
-        about |= {"StartTime": iso(execution.start_time), "RedriveCount": 0}
+        execution_context = env.states.context_object.context_object_data["Execution"]
+        execution_context |= {"StartTime": iso(execution.start_time), "RedriveCount": 0}
         events = env.event_manager
-        events.told, events.closed = (machine.name, execution.name), False
+        events.machine_and_execution, events.closed = (machine.name, execution.name), False
         events.closing = threading.RLock()
         return env
 
@@ -58,9 +66,11 @@ def _patch_reporting(world: World) -> None:
         with self.closing:
             if self.closed:
                 return int(context.last_published_event_id)
-            _refuse_one_too_many(self, event_type)
+            _check_history_limit(self, event_type)
             return int(
-                add(self, context, event_type, event_details, timestamp, update_source_event_id)
+                original_add_event(
+                    self, context, event_type, event_details, timestamp, update_source_event_id
+                )
             )
 
     def _publish_history_event(
@@ -71,30 +81,34 @@ def _patch_reporting(world: World) -> None:
         timestamp: Any,
         event_details: Any,
     ) -> None:
-        publish(self, event_id, source_event_id, event_type, timestamp, event_details)
-        _report(world, self.told, event_details or {})
+        original_publish(self, event_id, source_event_id, event_type, timestamp, event_details)
+        _log_state_transition(world, self.machine_and_execution, event_details or {})
 
-    prepare = replace(
+    original_get_environment = replace(
         ExecutionWorker, "_get_evaluation_environment", _get_evaluation_environment, "self"
     )
-    names = "self context event_type event_details timestamp update_source_event_id"
-    add = replace(EventManager, "add_event", add_event, names)
-    names = "self event_id source_event_id event_type timestamp event_details"
-    publish = replace(EventManager, "_publish_history_event", _publish_history_event, names)
+    parameters = "self context event_type event_details timestamp update_source_event_id"
+    original_add_event = replace(EventManager, "add_event", add_event, parameters)
+    parameters = "self event_id source_event_id event_type timestamp event_details"
+    original_publish = replace(
+        EventManager, "_publish_history_event", _publish_history_event, parameters
+    )
 
 
-def _refuse_one_too_many(events: Any, event_type: Any) -> None:
-    """The last one reports the execution's end. What raises here raises for every further event,
-    so no Retry and no Catch can hold it."""
-    ends = event_type.name.startswith("Execution") and event_type.name != "ExecutionRedriven"
-    if len(events._history_event_list) >= MOST_EVENTS - 1 and not ends:
+def _check_history_limit(events: Any, event_type: Any) -> None:
+    """Raise :class:`TooManyEvents` if the history has room only for the event that ends the
+    execution. Every later event raises again, so neither Retry nor Catch can recover."""
+    ends_execution = (
+        event_type.name.startswith("Execution") and event_type.name != "ExecutionRedriven"
+    )
+    if len(events._history_event_list) >= MOST_EVENTS - 1 and not ends_execution:
         raise TooManyEvents(
             f"The execution reached the maximum number of history events ({MOST_EVENTS})."
         )
 
 
 def end(env: Any, event_type: Any, event_details: Any = None) -> None:
-    """The history ends with this event, unless it has ended; nothing is added any more."""
+    """Add a final event to the history and close it, unless it's already closed."""
     events = env.event_manager
     with events.closing:
         env.event_history_context.source_event_id = 0
@@ -102,21 +116,21 @@ def end(env: Any, event_type: Any, event_details: Any = None) -> None:
         events.closed = True
 
 
-def go_on(old: Any, env: Any) -> None:
-    """The history of ``old`` goes on in ``env``, and in it alone."""
-    before, events = old.event_manager, env.event_manager
-    with before.closing:
-        before.closed = True
-        events._history_event_list = before._history_event_list
-        events._event_id_gen = before._event_id_gen
-    last = before._history_event_list[-1]["id"]
-    env.event_history_context.source_event_id = last
-    env.event_history_context.last_published_event_id = last
+def go_on(old_env: Any, env: Any) -> None:
+    """Continue the history of ``old_env`` in ``env``, and stop ``old_env`` from adding to it."""
+    old_events, events = old_env.event_manager, env.event_manager
+    with old_events.closing:
+        old_events.closed = True
+        events._history_event_list = old_events._history_event_list
+        events._event_id_gen = old_events._event_id_gen
+    last_event_id = old_events._history_event_list[-1]["id"]
+    env.event_history_context.source_event_id = last_event_id
+    env.event_history_context.last_published_event_id = last_event_id
 
 
-def _report(world: World, whose: tuple[str, str], details: Any) -> None:
-    """For the live view: states entered and left."""
-    machine, execution = whose
+def _log_state_transition(world: World, names: tuple[str, str], details: Any) -> None:
+    """If a history event enters or leaves a state, add it to the event log for the live view."""
+    machine, execution = names
     for key, verb in _VERBS.items():
         if key in details:
             state = details[key]["name"]
@@ -131,12 +145,15 @@ def _report(world: World, whose: tuple[str, str], details: Any) -> None:
 
 
 def _patch_reading() -> None:
+    """Add ordering and pagination to GetExecutionHistory, and the stop date to
+    DescribeExecution."""
     from moto.core.responses import ActionResult
     from moto.stepfunctions.parser.asl.eval.event.event_manager import EventManager
     from moto.stepfunctions.responses import StepFunctionResponse
 
     def get_event_history(self: Any) -> list[Any]:
-        """Nobody changes an event; moto copies each, with all it holds, whenever one is read."""
+        """Return a shallow copy. Events never change, so moto's deep copy on every read is
+        unnecessary."""
         with self._mutex:
             return list(self._history_event_list)
 
@@ -145,20 +162,23 @@ def _patch_reading() -> None:
         events = list(self.stepfunction_backend.get_execution_history(arn)["events"])
         # A token counts from the oldest event. Counted from the newest, it would move with a
         # history that grows, and the next page would repeat events.
-        token, size = self._get_param("nextToken"), int(self._get_param("maxResults") or _PAGE)
+        token, size = (
+            self._get_param("nextToken"),
+            int(self._get_param("maxResults") or _DEFAULT_PAGE_SIZE),
+        )
         if self._get_param("reverseOrder"):
-            left = events[: int(token or len(events))][::-1]
-            following = len(left) - size
+            remaining = events[: int(token or len(events))][::-1]
+            next_token = len(remaining) - size
         else:
-            left = events[int(token or 0) :]
-            following = int(token or 0) + size
-        answer: dict[str, Any] = {"events": left[:size]}
-        if len(left) > size:
-            answer["nextToken"] = str(following)
-        return ActionResult(answer)
+            remaining = events[int(token or 0) :]
+            next_token = int(token or 0) + size
+        response: dict[str, Any] = {"events": remaining[:size]}
+        if len(remaining) > size:
+            response["nextToken"] = str(next_token)
+        return ActionResult(response)
 
     def describe_execution(self: Any) -> Any:
-        result = describe(self)
+        result = original_describe(self)
         arn = self._get_param("executionArn")
         execution = self.stepfunction_backend.describe_execution(arn)
         if execution.stop_date is not None:
@@ -167,9 +187,11 @@ def _patch_reading() -> None:
 
     replace(EventManager, "get_event_history", get_event_history, "self")
     replace(StepFunctionResponse, "get_execution_history", get_execution_history, "self")
-    describe = replace(StepFunctionResponse, "describe_execution", describe_execution, "self")
+    original_describe = replace(
+        StepFunctionResponse, "describe_execution", describe_execution, "self"
+    )
 
 
 def iso(time: datetime.datetime) -> str:
-    """As the context object has it: ``2026-11-22T20:14:13.192Z``."""
+    """Format a time as in the context object: ``2026-11-22T20:14:13.192Z``."""
     return time.astimezone(datetime.UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")

@@ -1,7 +1,7 @@
-"""Step Functions' histories without HTTP, for a live view in the process of the embedded AWS.
+"""Reads Step Functions executions without HTTP, for a live view in the simulator's own process.
 
-It polls several times a second. Each call of a client goes through some twenty turns of the
-interpreter's lock, which waits behind whatever else the process does.
+The view polls several times a second. Each call through a real client would acquire the GIL about
+twenty times, waiting each time for the process's other threads.
 """
 
 from __future__ import annotations
@@ -15,25 +15,25 @@ from awsstage.core.world import ACCOUNT, REGION
 
 
 class NearStepFunctions:
-    """Answers two operations as ``world.client("stepfunctions")`` does, with the same errors."""
+    """Implements two operations of ``world.client("stepfunctions")``, with the same errors."""
 
-    def describe_execution(self, **asked: Any) -> dict[str, Any]:
-        """DescribeExecution."""
-        return _answer("describe_execution", asked)
+    def describe_execution(self, **parameters: Any) -> dict[str, Any]:
+        return _call_moto("describe_execution", parameters)
 
-    def get_execution_history(self, **asked: Any) -> dict[str, Any]:
-        """GetExecutionHistory."""
-        return _answer("get_execution_history", asked)
+    def get_execution_history(self, **parameters: Any) -> dict[str, Any]:
+        return _call_moto("get_execution_history", parameters)
 
 
-def _answer(operation: str, asked: dict[str, Any]) -> dict[str, Any]:
+def _call_moto(operation: str, parameters: dict[str, Any]) -> dict[str, Any]:
+    """Call moto's handler with a minimal stand-in for the request, and raise errors as botocore
+    does."""
     from moto.core.exceptions import AWSError
     from moto.stepfunctions.responses import StepFunctionResponse, get_backend
 
     backend = get_backend(ACCOUNT, REGION)
-    request = SimpleNamespace(_get_param=asked.get, stepfunction_backend=backend)
+    request = SimpleNamespace(_get_param=parameters.get, stepfunction_backend=backend)
     try:
         return dict(getattr(StepFunctionResponse, operation)(request).result)
     except AWSError as error:
-        told = {"Code": str(error.TYPE), "Message": error.message}
-        raise ClientError({"Error": told}, operation) from error
+        details = {"Code": str(error.TYPE), "Message": error.message}
+        raise ClientError({"Error": details}, operation) from error

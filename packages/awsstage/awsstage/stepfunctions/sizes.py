@@ -1,7 +1,7 @@
-"""How large the data of a state may be, measured as AWS does: bytes of its compact JSON in UTF-8.
+"""Enforces Step Functions' payload limit, measured as on AWS: in bytes of compact UTF-8 JSON.
 
-moto measures with a space behind each comma and colon and everything but ASCII escaped, and leaves
-the execution's input out.
+moto adds a space after each comma and colon, escapes non-ASCII characters, and doesn't check an
+execution's input.
 """
 
 from __future__ import annotations
@@ -13,40 +13,39 @@ from awsstage.core.loud import Refused
 from awsstage.core.patching import replace
 
 LARGEST = 262_144
-"""Bytes (AWS Step Functions Developer Guide, "Service quotas": maximum input or output size)."""
+"""AWS Step Functions Developer Guide, "Service quotas": maximum input or output size."""
 
-_WRAPPED = {"StatusCode", "Payload"}
-"""Lambda's answer, of which only the payload is a state's data."""
+_LAMBDA_RESPONSE_KEYS = {"StatusCode", "Payload"}
+"""Identifies a response from Lambda, in which only the payload counts towards the limit."""
 
 
 class InputTooLarge(Refused):
-    """As AWS says it."""
+    """An execution's input exceeds the payload limit."""
 
     code = "ValidationException"
 
 
 def size(value: Any) -> int:
-    """Bytes."""
     return len(json.dumps(value, separators=(",", ":"), ensure_ascii=False, default=str).encode())
 
 
 def install() -> None:
-    """Patch moto's measure, wherever it is used."""
+    """Replace moto's size check in each module that uses it."""
     from moto.stepfunctions.parser.asl.component.state import state
     from moto.stepfunctions.parser.asl.component.state.exec.state_task import state_task_lambda
 
     def is_within_size_quota(value: Any) -> bool:
-        wrapped = isinstance(value, dict) and value.keys() == _WRAPPED
-        return size(value["Payload"] if wrapped else value) <= LARGEST
+        is_lambda_response = isinstance(value, dict) and value.keys() == _LAMBDA_RESPONSE_KEYS
+        return size(value["Payload"] if is_lambda_response else value) <= LARGEST
 
     for module in (state, state_task_lambda):
         replace(module, "is_within_size_quota", is_within_size_quota, "value")
 
 
-def refuse_input(given: str | None) -> None:
-    """Raises :class:`InputTooLarge` for the input of an execution."""
-    if given is not None and len(given.encode()) > LARGEST:
+def refuse_input(execution_input: str | None) -> None:
+    """Raise :class:`InputTooLarge` if an execution's input exceeds the limit."""
+    if execution_input is not None and len(execution_input.encode()) > LARGEST:
         raise InputTooLarge(
-            f"1 validation error detected: the input has {len(given.encode())} bytes and may have "
-            f"{LARGEST}"
+            f"1 validation error detected: the input has {len(execution_input.encode())} bytes "
+            f"and may have {LARGEST}"
         )

@@ -1,4 +1,4 @@
-"""A real load balancer process with real targets around it, for tests."""
+"""A test rig that runs the load balancer process with real HTTP servers as its targets."""
 
 from __future__ import annotations
 
@@ -24,7 +24,12 @@ LISTENER = "arn:listener"
 
 @dataclass
 class Backend:
-    """A target: answers its name, counts, and misbehaves when told to."""
+    """An HTTP server that acts as a target.
+
+    ``status``: the status of its health check responses.
+    ``delay``, ``held_until``: the seconds and the event that other HTTP requests wait for.
+    ``seen``: the headers and path of each of those requests.
+    """
 
     name: str
     address: str
@@ -54,6 +59,8 @@ class Backend:
         return web.Response(status=self.status, text=self.name)
 
     async def _serve(self, request: web.Request) -> web.StreamResponse:
+        """Echo the request's body, or return the target's name if it's empty. ``/stream`` returns a
+        megabyte in chunks instead, and ``/cut`` aborts the connection."""
         body = await request.read()
         self.seen.append({**request.headers, "path": request.path})
         if self.held_until is not None:
@@ -62,12 +69,12 @@ class Backend:
             await asyncio.sleep(self.delay)
         self.served += 1
         if request.path == "/stream":
-            answer = web.StreamResponse()
-            answer.enable_chunked_encoding()
-            await answer.prepare(request)
-            for at in range(20):
-                await answer.write(bytes([at]) * 50_000)
-            return answer
+            response = web.StreamResponse()
+            response.enable_chunked_encoding()
+            await response.prepare(request)
+            for index in range(20):
+                await response.write(bytes([index]) * 50_000)
+            return response
         if request.path == "/cut":
             assert request.transport is not None
             request.transport.abort()
@@ -75,16 +82,21 @@ class Backend:
         return web.Response(body=body or self.name.encode(), headers=headers)
 
     async def _socket(self, request: web.Request) -> web.WebSocketResponse:
-        link = web.WebSocketResponse()
-        await link.prepare(request)
-        await link.send_str(self.name)
-        async for message in link:
-            await link.send_str(message.data)
-        return link
+        """Send the target's name, then echo every message."""
+        websocket = web.WebSocketResponse()
+        await websocket.prepare(request)
+        await websocket.send_str(self.name)
+        async for message in websocket:
+            await websocket.send_str(message.data)
+        return websocket
 
 
 class Rig:
-    """The process, its standard input, and all its output."""
+    """Runs the load balancer process, and configures it through its standard input.
+
+    ``said``: every JSON message that the process has written.
+    ``version``: the number of the last configuration that :meth:`apply` sent.
+    """
 
     def __init__(self, folder: Path, speed: float = 60) -> None:
         self.world = World(block=take_block(), speed=speed, directory=folder)
@@ -94,7 +106,7 @@ class Rig:
         self.said: list[dict[str, Any]] = []
         self.version = 0
         self.backends: list[Backend] = []
-        self._heard = asyncio.Condition()
+        self._new_message = asyncio.Condition()
 
     async def __aenter__(self) -> Rig:
         self.process = self.world.processes.python(
@@ -132,15 +144,21 @@ class Rig:
     def url(self) -> str:
         return f"http://{self.world.block.balancer}:{PORT}"
 
-    async def backend(self, number: int, name: str, **how: Any) -> Backend:
-        backend = Backend(name, self.world.block.task(number), **how)
+    async def backend(self, number: int, name: str, **overrides: Any) -> Backend:
+        """Start a target at the ``number``-th task address. ``overrides`` sets fields of
+        ``Backend``."""
+        backend = Backend(name, self.world.block.task(number), **overrides)
         self.backends.append(backend)
         await backend.start()
         return backend
 
-    def group(self, name: str, *addresses: str, **how: Any) -> None:
+    def group(self, name: str, *addresses: str, **overrides: Any) -> None:
+        """Define a target group for the next :meth:`apply`. ``overrides`` sets the group's fields,
+        except that ``again`` sets the first target's registration number."""
         health = state.HealthCheck("/health", 0, 30.0, 5.0, 2, 3, "200")
-        targets = tuple(state.Target(address, PORT, how.pop("again", 1)) for address in addresses)
+        targets = tuple(
+            state.Target(address, PORT, overrides.pop("again", 1)) for address in addresses
+        )
         values: dict[str, Any] = {
             "arn": name,
             "name": name,
@@ -151,54 +169,65 @@ class Rig:
             "health": health,
             "targets": targets,
         }
-        self.groups[name] = state.Group(**(values | how))
+        self.groups[name] = state.Group(**(values | overrides))
 
     def weights(self, sticky: float = 0.0, **weights: int) -> None:
+        """Define a single rule that forwards to the named target groups with these weights.
+        ``sticky`` is the duration of target group stickiness."""
         shares = tuple(state.Share(name, weight) for name, weight in weights.items())
         action = state.Action(shares, sticky, 0, "", "")
         self.rules = (state.Rule((), action),)
 
     async def apply(self, listeners: bool = True) -> None:
-        """Send the desired state and wait until it is in force."""
+        """Send the desired state, and wait until the load balancer has applied it."""
         self.version += 1
         listener = state.Listener(LISTENER, "app/lb/1", PORT, self.idle_timeout, self.rules)
         desired = state.Desired((listener,) if listeners else (), tuple(self.groups.values()))
-        order = {"version": self.version, "desired": dataclasses.asdict(desired)}
+        request = {"version": self.version, "desired": dataclasses.asdict(desired)}
         assert self.process.stdin is not None
-        self.process.stdin.write(json.dumps(order).encode() + b"\n")
+        self.process.stdin.write(json.dumps(request).encode() + b"\n")
         self.process.stdin.flush()
         await self.until(lambda: self.applied() is not None)
 
     def applied(self) -> dict[str, Any] | None:
-        return next((one for one in self.heard("applied") if one["version"] == self.version), None)
+        """Return the load balancer's acknowledgement of the latest configuration, if it has
+        arrived."""
+        return next(
+            (message for message in self.heard("applied") if message["version"] == self.version),
+            None,
+        )
 
     def heard(self, kind: str) -> list[dict[str, Any]]:
+        """Return the load balancer's messages of one kind so far."""
         return [message for message in self.said if message["kind"] == kind]
 
     def health(self, address: str) -> list[str]:
-        """The states that a target went through."""
-        return [one["state"] for one in self.heard("health") if one["id"] == address]
+        """Return the health states that a target has been through, in order."""
+        return [message["state"] for message in self.heard("health") if message["id"] == address]
 
     async def healthy(self, *addresses: str) -> None:
+        """Wait until all of these targets are healthy."""
         for address in addresses:
-            await self.until(functools.partial(self._well, address))
+            await self.until(functools.partial(self._is_healthy, address))
 
-    def _well(self, address: str) -> bool:
+    def _is_healthy(self, address: str) -> bool:
         return self.health(address)[-1:] == ["healthy"]
 
     async def until(self, holds: Any, seconds: float = 60) -> None:
-        async with asyncio.timeout(seconds), self._heard:
-            await self._heard.wait_for(holds)
+        """Wait until ``predicate()`` is true, checking after each message from the load
+        balancer."""
+        async with asyncio.timeout(seconds), self._new_message:
+            await self._new_message.wait_for(holds)
 
     async def _listen(self, reader: asyncio.StreamReader) -> None:
         while line := await reader.readline():
-            async with self._heard:
+            async with self._new_message:
                 self.said.append(json.loads(line))
-                self._heard.notify_all()
+                self._new_message.notify_all()
 
 
 def listen(address: str, port: int) -> socket.socket:
-    """Somebody else who listens there."""
+    """Listen on a port, to simulate another program that is using it."""
     holder = socket.socket()
     holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     holder.bind((address, port))

@@ -1,4 +1,4 @@
-"""Deployments of a :class:`Stage`'s service, and who answers their hooks."""
+"""Test helpers for CodeDeploy deployments of the sample service, and for their lifecycle hooks."""
 
 from __future__ import annotations
 
@@ -27,7 +27,12 @@ ENDED = ("Succeeded", "Failed", "Stopped")
 
 @dataclass
 class Group:
-    """A deployment group of a running service, and what the operator would do with it."""
+    """A CodeDeploy deployment group, with shortcuts for an operator's API calls.
+
+    ``stage``: the sample service to deploy.
+    ``alarm``: the name of the alarm that stops a deployment.
+    ``hooks``: the Lambda function for each lifecycle event in the AppSpec.
+    """
 
     stage: Stage
     alarm: str
@@ -38,6 +43,7 @@ class Group:
         return self.stage.world.client("codedeploy")
 
     def create(self, termination_minutes: int = 0) -> None:
+        """Create the application, the alarm and a deployment group with automatic rollbacks."""
         world, name = self.stage.world, self.stage.name
         self.api.create_application(applicationName=name, computePlatform="ECS")
         self.set_alarm("OK")
@@ -63,7 +69,7 @@ class Group:
             loadBalancerInfo={
                 "targetGroupPairInfoList": [
                     {
-                        "targetGroups": [{"name": n} for n in groups],
+                        "targetGroups": [{"name": group_name} for group_name in groups],
                         "prodTrafficRoute": {"listenerArns": [self.stage.production]},
                         "testTrafficRoute": {"listenerArns": [self.stage.test]},
                     }
@@ -80,6 +86,7 @@ class Group:
         )
 
     def set_alarm(self, state: str) -> None:
+        """Set the alarm's state. Setting it to OK also creates the alarm if necessary."""
         cloudwatch = self.stage.world.client("cloudwatch")
         if state == "OK":
             cloudwatch.put_metric_alarm(
@@ -110,7 +117,9 @@ class Group:
             }
         )
 
-    def deploy(self, behaviour: str = "normal", **more: Any) -> str:
+    def deploy(self, behaviour: str = "normal", **overrides: Any) -> str:
+        """Start deploying a new ``tiny_task`` image with this behaviour, and return the
+        deployment's ID."""
         content = self.appspec(self.stage.definition(behaviour))
         revision = {
             "revisionType": "AppSpecContent",
@@ -125,7 +134,7 @@ class Group:
                     "applicationName": self.stage.name,
                     "deploymentGroupName": self.stage.name,
                     "revision": revision,
-                    **more,
+                    **overrides,
                 }
             )["deploymentId"]
         )
@@ -135,62 +144,80 @@ class Group:
 
     def target(self, deployment: str) -> dict[str, Any]:
         name = f"{self.stage.name}:{self.stage.name}"
-        found = self.api.get_deployment_target(deploymentId=deployment, targetId=name)
-        return dict(found["deploymentTarget"]["ecsTarget"])
+        response = self.api.get_deployment_target(deploymentId=deployment, targetId=name)
+        return dict(response["deploymentTarget"]["ecsTarget"])
 
     def events(self, deployment: str) -> dict[str, dict[str, Any]]:
-        return {e["lifecycleEventName"]: e for e in self.target(deployment)["lifecycleEvents"]}
+        """Return a deployment's lifecycle events by name."""
+        return {
+            event["lifecycleEventName"]: event
+            for event in self.target(deployment)["lifecycleEvents"]
+        }
 
     def end(self, deployment: str, status: str) -> dict[str, Any]:
+        """Wait for a deployment to end, assert that it has ``status``, and return its
+        description."""
         until(lambda: self.info(deployment)["status"] in ENDED)
         info = self.info(deployment)
         assert info["status"] == status, info
         return info
 
     def undone(self, deployment: str) -> None:
-        """The rollback of ``deployment`` succeeds, and blue is as it was."""
-        back = self.info(deployment)["rollbackInfo"]["rollbackDeploymentId"]
-        undo = self.end(back, "Succeeded")
-        assert undo["creator"] == "codeDeployRollback"
-        assert undo["rollbackInfo"]["rollbackTriggeringDeploymentId"] == deployment
+        """Wait for a deployment's rollback to succeed, and assert that only blue remains and serves
+        traffic."""
+        rollback_id = self.info(deployment)["rollbackInfo"]["rollbackDeploymentId"]
+        rollback = self.end(rollback_id, "Succeeded")
+        assert rollback["creator"] == "codeDeployRollback"
+        assert rollback["rollbackInfo"]["rollbackTriggeringDeploymentId"] == deployment
         assert self.weights(self.stage.production) == {self.stage.blue: 100, self.stage.green: 0}
         assert self.weights(self.stage.test)[self.stage.blue] > 0
-        (left,) = self.stage.task_sets()
-        assert left["status"] == "PRIMARY"
-        assert left["loadBalancers"][0]["targetGroupArn"] == self.stage.blue
+        (task_set,) = self.stage.task_sets()
+        assert task_set["status"] == "PRIMARY"
+        assert task_set["loadBalancers"][0]["targetGroupArn"] == self.stage.blue
 
     def weights(self, listener: str) -> dict[str, int]:
-        (found,) = self.stage.elb.describe_listeners(ListenerArns=[listener])["Listeners"]
-        groups = found["DefaultActions"][0]["ForwardConfig"]["TargetGroups"]
+        """Return a listener's weights by target group ARN."""
+        (description,) = self.stage.elb.describe_listeners(ListenerArns=[listener])["Listeners"]
+        groups = description["DefaultActions"][0]["ForwardConfig"]["TargetGroups"]
         return {g["TargetGroupArn"]: g["Weight"] for g in groups}
 
     def green(self) -> dict[str, Any] | None:
+        """Return the task set that isn't primary, if there is one."""
         return next((s for s in self.stage.task_sets() if s["status"] == "ACTIVE"), None)
 
     def protect(self, task_set: dict[str, Any], on: bool = True) -> None:
+        """Turn task protection on or off for every task in a task set."""
         tasks = [t["taskArn"] for t in self.stage.tasks() if t["startedBy"] == task_set["id"]]
         assert not self.stage.protect(tasks, on)["failures"]
 
 
 @pytest.fixture
 def group(world: World, aws: EmbeddedAws, monkeypatch: pytest.MonkeyPatch) -> Iterator[Group]:
+    """A running service with one task. The test calls ``create`` to create its deployment group."""
     monkeypatch.setattr(world, "speed", 300)
     engine = next(e for e in aws.engines if isinstance(e, EcsEngine))
-    made = Group(stage(world, engine), f"alarm-{uuid.uuid4().hex[:6]}")
-    made.stage.create(desired=1)
-    made.stage.steady()
-    yield made
-    made.stage.end()
+    deployment_group = Group(stage(world, engine), f"alarm-{uuid.uuid4().hex[:6]}")
+    deployment_group.stage.create(desired=1)
+    deployment_group.stage.steady()
+    yield deployment_group
+    deployment_group.stage.end()
 
 
 def listen(group: Group) -> Callable[[], list[dict[str, Any]]]:
-    """A rule on CodeDeploy's events of this application; what its queue has received so far."""
+    """Capture the application's CodeDeploy events, and return a function that lists those so
+    far."""
     pattern = {"source": ["aws.codedeploy"], "detail": {"application": [group.stage.name]}}
     return heard(group.stage.world, pattern)
 
 
 class HookCalls:
-    """Stands in the place of the functions: records what each hook is asked, and answers."""
+    """Replaces the hooks' Lambda functions: records each invocation, and reports a status to
+    CodeDeploy.
+
+    ``asked``: the function name and payload of each invocation.
+    ``answers``: the status that each function reports, ``Succeeded`` by default. A function with
+    ``None`` never reports.
+    """
 
     def __init__(self, group: Group, monkeypatch: pytest.MonkeyPatch) -> None:
         self.asked: list[tuple[str, dict[str, str]]] = []
@@ -203,12 +230,13 @@ class HookCalls:
         assert InvocationType == "Event"
         ids = json.loads(Payload)
         self.asked.append((FunctionName, ids))
-        answer = self.answers.get(FunctionName, "Succeeded")
-        if answer is not None:
-            threading.Thread(target=self.answer, args=(ids, answer)).start()
+        status = self.answers.get(FunctionName, "Succeeded")
+        if status is not None:
+            threading.Thread(target=self.answer, args=(ids, status)).start()
         return {"StatusCode": 202}
 
     def answer(self, ids: dict[str, str], status: str) -> None:
+        """Report a hook's status to CodeDeploy. ``ids`` is the payload that the hook received."""
         self._group.api.put_lifecycle_event_hook_execution_status(
             deploymentId=ids["DeploymentId"],
             lifecycleEventHookExecutionId=ids["LifecycleEventHookExecutionId"],
@@ -218,4 +246,5 @@ class HookCalls:
 
 @pytest.fixture
 def questions(group: Group, monkeypatch: pytest.MonkeyPatch) -> HookCalls:
+    """Intercepts the deployment group's hook invocations."""
     return HookCalls(group, monkeypatch)

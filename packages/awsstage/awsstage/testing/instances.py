@@ -1,4 +1,4 @@
-"""A rolling service on container instances."""
+"""Test helpers for a service with rolling deployments on EC2 container instances."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ from awsstage.testing.service import PORT, Stage, until
 
 
 class OnInstances:
-    """``instances``: those of the stage's cluster, in its two zones in turn."""
+    """Runs the sample service ``stage`` on ``count`` instances, which alternate between its two
+    zones."""
 
     def __init__(self, stage: Stage, count: int) -> None:
         self.stage = stage
@@ -18,23 +19,26 @@ class OnInstances:
             self.add()
 
     def add(self) -> Instance:
-        """Launch one more."""
+        """Launch another container instance."""
         stage, network = self.stage, self.stage.network["awsvpcConfiguration"]
         subnet = network["subnets"][len(self.instances) % 2]
-        made = stage.engine.add_instance(stage.name, subnet, *network["securityGroups"])
-        self.instances.append(made)
-        return made
+        instance = stage.engine.add_instance(stage.name, subnet, *network["securityGroups"])
+        self.instances.append(instance)
+        return instance
 
     def create(self, mode: str, desired: int, host_port: int) -> None:
-        """Create the service. ``host_port``: 0 for a dynamic one."""
+        """Create the service with the network mode ``mode``. A ``host_port`` of 0 means a dynamic
+        port."""
         stage, mapping = self.stage, {"containerPort": PORT, "hostPort": host_port}
-        usual = stage.definition(portMappings=[mapping])
-        found = stage.ecs.describe_task_definition(taskDefinition=usual)["taskDefinition"]
+        fargate_arn = stage.definition(portMappings=[mapping])
+        definition = stage.ecs.describe_task_definition(taskDefinition=fargate_arn)[
+            "taskDefinition"
+        ]
         stage.ecs.register_task_definition(
             family=stage.name,
             networkMode=mode,
             memory="512",
-            containerDefinitions=found["containerDefinitions"],
+            containerDefinitions=definition["containerDefinitions"],
         )
         stage.ecs.create_service(
             cluster=stage.name,
@@ -45,29 +49,31 @@ class OnInstances:
         )
 
     def running(self, count: int) -> list[dict[str, Any]]:
-        """Wait until so many tasks should run, and are healthy."""
+        """Wait until the service has exactly ``count`` tasks, all healthy, and return them."""
         until(lambda: [t["healthStatus"] for t in self.stage.tasks()] == ["HEALTHY"] * count)
         return self.stage.tasks()
 
     def stopped(self) -> dict[str, str]:
-        """ARN → reason."""
+        """Return each stopped task's stop reason, by task ARN."""
         tasks = self.stage.tasks(desiredStatus="STOPPED")
-        return {one["taskArn"]: one["stoppedReason"] for one in tasks}
+        return {task["taskArn"]: task["stoppedReason"] for task in tasks}
 
     def instance_of(self, task: dict[str, Any]) -> Instance:
-        """Of a described task."""
-        return next(one for one in self.instances if one.arn == task["containerInstanceArn"])
+        """Return the instance that runs a task from DescribeTasks."""
+        return next(
+            instance for instance in self.instances if instance.arn == task["containerInstanceArn"]
+        )
 
     def address_of(self, task: dict[str, Any]) -> str:
-        """Of a task's instance, as EC2 has it."""
+        """Return the private address that EC2 reports for a task's instance."""
         ids = [self.instance_of(task).id]
-        found = self.stage.world.client("ec2").describe_instances(InstanceIds=ids)
-        return str(found["Reservations"][0]["Instances"][0]["PrivateIpAddress"])
+        response = self.stage.world.client("ec2").describe_instances(InstanceIds=ids)
+        return str(response["Reservations"][0]["Instances"][0]["PrivateIpAddress"])
 
     def drain(self, *tasks: dict[str, Any]) -> None:
-        """The instances of these."""
+        """Start draining the instances that run these tasks."""
         self.stage.ecs.update_container_instances_state(
             cluster=self.stage.name,
-            containerInstances=[one["containerInstanceArn"] for one in tasks],
+            containerInstances=[task["containerInstanceArn"] for task in tasks],
             status="DRAINING",
         )

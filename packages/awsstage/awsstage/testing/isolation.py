@@ -13,8 +13,8 @@ NO_ACCOUNT = MappingProxyType(
         "AWS_EC2_METADATA_DISABLED": "true",
     }
 )
-"""With these variables botocore reads no file of the user's, and does not ask the instance metadata
-service for credentials. Add them wherever a test builds a process's environment from nothing."""
+"""These variables stop botocore from reading the user's files or asking the instance metadata
+service for credentials. Add them wherever a test builds a process's environment from scratch."""
 
 
 def isolate_from_aws() -> None:

@@ -1,4 +1,4 @@
-"""A function that is the lifecycle hook of ECS's own deployments, and says what it is told to."""
+"""A Lambda function with scripted responses, for testing the lifecycle hooks of ECS deployments."""
 
 from __future__ import annotations
 
@@ -35,68 +35,75 @@ def answer(event, context):
 
 
 class Hooks:
-    """One function for all hooks of a test. Each hook brings its answers, the last for ever; in a
-    rollback all say the same."""
+    """Creates one Lambda function that serves all of a test's hooks."""
 
     def __init__(self, service: Shifting, functions: Functions, lambdas: LambdaEngine) -> None:
         self._lambdas = lambdas
         self._service = service
         self._name = functions(SOURCE, "answer", BACK="SUCCEEDED")["answer"]
 
-    def __call__(self, stage: str, *answers: str, **more: Any) -> dict[str, Any]:
+    def __call__(self, stage: str, *answers: str, **overrides: Any) -> dict[str, Any]:
+        """Return the configuration of a hook for a lifecycle stage.
+
+        The hook returns the statuses in ``answers`` in order, and then repeats the last. ``raise``
+        makes it crash. During a rollback, every hook returns the status from :meth:`answer_back`
+        instead.
+        """
         return {
             "hookTargetArn": function_arn(self._name),
             "roleArn": self._service.role,
             "lifecycleStages": [stage],
             "hookDetails": {"answers": [*answers]},
-            **more,
+            **overrides,
         }
 
     @contextlib.contextmanager
     def held(self) -> Iterator[None]:
-        """Meanwhile no hook answers, so that no deployment gets past its first one."""
-        over = threading.Event()
+        """Block all hook invocations inside this context, so that no deployment passes its first
+        hook."""
+        released = threading.Event()
 
-        def later(_: Any, proceed: Callable[[], Outcome]) -> Outcome:
-            over.wait()
+        def wait_for_release(_: Any, proceed: Callable[[], Outcome]) -> Outcome:
+            released.wait()
             return proceed()
 
-        self._lambdas.around(self._name, later)
+        self._lambdas.around(self._name, wait_for_release)
         try:
             yield
         finally:
-            over.set()
+            released.set()
 
     def answer_back(self, status: str) -> None:
-        """From now on, in a rollback."""
+        """Set the status that hooks return during a rollback. The default is SUCCEEDED."""
         self._service.stage.world.client("lambda").update_function_configuration(
             FunctionName=self._name, Environment={"Variables": {"BACK": status}}
         )
 
     def asked(self) -> list[dict[str, Any]]:
-        """Every event that the function was given, in order."""
+        """Return every event that the function has received, in order, from its log."""
         logs = self._service.stage.world.client("logs")
         group = f"/aws/lambda/{self._name}"
         if not logs.describe_log_groups(logGroupNamePrefix=group)["logGroups"]:
             return []
-        found = logs.filter_log_events(logGroupName=group, limit=10000)
-        lines = [event["message"] for event in found["events"]]
+        response = logs.filter_log_events(logGroupName=group, limit=10000)
+        lines = [event["message"] for event in response["events"]]
         return [json.loads(line[6:]) for line in lines if line.startswith("asked ")]
 
     def weights(self, stage: str) -> list[tuple[list[int], list[int]]]:
-        """Test and production weights that the hook of a stage received, the target's first."""
-        told = []
+        """Return the test and production weights in each invocation of a stage's hook. Each list
+        starts with the target revision's weight."""
+        invocations = []
         for event in self.asked():
             if event["lifecycleStage"] == stage:
                 details = event["executionDetails"]
-                maps = (details["testTrafficWeights"], details["productionTrafficWeights"])
+                weight_maps = (details["testTrafficWeights"], details["productionTrafficWeights"])
                 target = details["targetServiceRevisionArn"]
                 test, production = (
-                    [each[arn] for arn in sorted(each, key=lambda arn: arn != target)]
-                    for each in maps
+                    [by_revision[arn] for arn in sorted(by_revision, key=lambda arn: arn != target)]
+                    for by_revision in weight_maps
                 )
-                told.append((test, production))
-        return told
+                invocations.append((test, production))
+        return invocations
 
 
 @pytest.fixture

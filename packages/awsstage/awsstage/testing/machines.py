@@ -1,4 +1,4 @@
-"""State machines on the embedded AWS: made, started and waited for."""
+"""Test helpers that start Step Functions executions in the simulator, and wait for them."""
 
 from __future__ import annotations
 
@@ -11,25 +11,29 @@ from awsstage.core.world import World
 from awsstage.testing.made import function_arn
 
 Machines = Callable[..., str]
+"""The type of the ``machine`` fixture."""
 
 
-def start(world: World, machine: str, data: Any = None, **more: Any) -> str:
-    answer = world.client("stepfunctions").start_execution(
-        stateMachineArn=machine, input=json.dumps(data or {}), **more
+def start(world: World, machine: str, data: Any = None, **parameters: Any) -> str:
+    """Start an execution with the input ``data``, and return its ARN."""
+    response = world.client("stepfunctions").start_execution(
+        stateMachineArn=machine, input=json.dumps(data or {}), **parameters
     )
-    return str(answer["executionArn"])
+    return str(response["executionArn"])
 
 
 def ended(world: World, execution: str) -> dict[str, Any]:
+    """Wait for an execution to end, and return its description."""
     client = world.client("stepfunctions")
     deadline = time.monotonic() + 20
-    while (now := client.describe_execution(executionArn=execution))["status"] == "RUNNING":
+    while (description := client.describe_execution(executionArn=execution))["status"] == "RUNNING":
         assert time.monotonic() < deadline
         time.sleep(0.01)
-    return dict(now)
+    return dict(description)
 
 
 def run(world: World, machine: str, data: Any = None) -> dict[str, Any]:
+    """Run an execution to its end, and return its description."""
     return ended(world, start(world, machine, data))
 
 
@@ -38,5 +42,6 @@ def kinds(world: World, execution: str) -> list[str]:
     return [event["type"] for event in history["events"]]
 
 
-def task(name: str, **more: Any) -> dict[str, Any]:
-    return {"Type": "Task", "Resource": function_arn(name), **more}
+def task(name: str, **fields: Any) -> dict[str, Any]:
+    """Return a Task state that invokes the Lambda function ``name``."""
+    return {"Type": "Task", "Resource": function_arn(name), **fields}

@@ -1,4 +1,4 @@
-"""What tests of a stage make, and how it is called."""
+"""Test helpers for IAM roles and Lambda function ARNs."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from awsstage.core.world import ACCOUNT, REGION, World
 
 
 def make_role(world: World, *actions: str) -> str:
-    """A role that grants ``actions``; its ARN."""
+    """Create a role that allows ``actions`` on all resources, and return its ARN."""
     iam, name = world.client("iam"), f"role-{uuid.uuid4().hex[:8]}"
     iam.create_role(RoleName=name, AssumeRolePolicyDocument="{}")
     statement = {"Effect": "Allow", "Action": list(actions), "Resource": "*"}
@@ -19,5 +19,4 @@ def make_role(world: World, *actions: str) -> str:
 
 
 def function_arn(name: str) -> str:
-    """The ARN of a function."""
     return f"arn:aws:lambda:{REGION}:{ACCOUNT}:function:{name}"

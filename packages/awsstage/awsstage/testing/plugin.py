@@ -1,5 +1,8 @@
-"""Fixtures for pytest (``-p awsstage.testing.plugin``): one embedded AWS for all tests of a
-process, as moto's state is global to it. What takes long to import is imported by who asks."""
+"""Fixtures for pytest (``-p awsstage.testing.plugin``).
+
+All tests in a process share one simulation, because moto's state is global. Slow imports are inside
+the fixtures that need them.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,7 @@ Functions = Callable[..., dict[str, str]]
 
 @pytest.fixture(scope="session")
 def aws(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedAws]:
-    """The embedded AWS with every engine, an AWS minute a second."""
+    """The simulated AWS with all engines, running at one simulated minute per second."""
     from awsstage.cloudwatch.alarms import AlarmEngine
     from awsstage.codedeploy.engine import CodeDeployEngine
     from awsstage.core.block import take_block
@@ -44,14 +47,14 @@ def aws(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedAws]:
 
 @pytest.fixture(scope="session")
 def world(aws: EmbeddedAws) -> World:
-    """The world of the embedded AWS, which is up."""
+    """The running simulation's shared state."""
     return aws.world
 
 
 @pytest.fixture(scope="module")
 def role(world: World) -> str:
-    """A role's ARN, for whatever asks for one; it may do everything. Each module gets its own,
-    because moto's ``mock_aws`` in another module forgets every record, also those of the stage."""
+    """The ARN of a role that allows everything. Each test module gets its own, because ``mock_aws``
+    in another module resets all of moto's state, including the simulation's."""
     from awsstage.testing.made import make_role
 
     return make_role(world, "*")
@@ -59,18 +62,18 @@ def role(world: World) -> str:
 
 @pytest.fixture
 def functions(world: World, role: str) -> Functions:
-    """``functions(source, "one", "two", timeout=3)``: a package with one module, and a function for
-    each of its handlers. Returns their names, which are unique, by handler."""
+    """A factory for Lambda functions. ``functions(source, "one", "two", timeout=3)`` creates a
+    function for each named handler in ``source``, and returns their unique names by handler."""
     from awsstage.lambdas.code import packed
 
     def make(source: str, *handlers: str, timeout: int = 60, **variables: str) -> dict[str, str]:
-        # A package may shadow the standard library.
+        # Include code.py, because a package may shadow a module of the standard library.
         package = packed({"code.py": "", "handlers.py": source})
-        made = {}
+        names = {}
         for handler in handlers:
-            made[handler] = f"{handler}-{uuid.uuid4().hex[:8]}"
+            names[handler] = f"{handler}-{uuid.uuid4().hex[:8]}"
             world.client("lambda").create_function(
-                FunctionName=made[handler],
+                FunctionName=names[handler],
                 Role=role,
                 Runtime="python3.12",
                 Handler=f"handlers.{handler}",
@@ -78,24 +81,25 @@ def functions(world: World, role: str) -> Functions:
                 Timeout=timeout,
                 Environment={"Variables": variables},
             )
-        return made
+        return names
 
     return make
 
 
 @pytest.fixture
 def machine(world: World, role: str) -> Callable[..., str]:
-    """``machine(states, timeout)``: a state machine that starts at the first of its states."""
+    """A factory for state machines. ``machine(states, timeout)`` creates one that starts at the
+    first of ``states``, and returns its ARN."""
 
     def make(states: dict[str, Any], timeout: int | None = None) -> str:
         definition: dict[str, Any] = {"StartAt": next(iter(states)), "States": states}
         if timeout is not None:
             definition["TimeoutSeconds"] = timeout
-        made = world.client("stepfunctions").create_state_machine(
+        response = world.client("stepfunctions").create_state_machine(
             name=f"machine-{uuid.uuid4().hex[:8]}",
             definition=json.dumps(definition),
             roleArn=role,
         )
-        return str(made["stateMachineArn"])
+        return str(response["stateMachineArn"])
 
     return make

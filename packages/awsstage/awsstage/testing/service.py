@@ -1,4 +1,5 @@
-"""A service with its load balancer: names are new each time, so that one stage serves all tests."""
+"""A load-balanced sample ECS service for tests. Each has unique names, so tests can share a
+simulation."""
 
 from __future__ import annotations
 
@@ -22,19 +23,24 @@ PORT = 8080
 _listener_ports = itertools.count(18080, 2)
 
 
-def until(holds: Callable[[], Any], seconds: float = 60.0) -> Any:
-    """Wait until ``holds()`` is true and return it; fail loudly after ``seconds`` real ones."""
+def until(predicate: Callable[[], Any], seconds: float = 60.0) -> Any:
+    """Wait until ``predicate()`` is truthy, and return its result. Fail after ``seconds`` of real
+    time."""
     deadline = time.monotonic() + seconds
-    while not (found := holds()):
-        assert time.monotonic() < deadline, f"did not happen within {seconds} s: {holds}"
+    while not (result := predicate()):
+        assert time.monotonic() < deadline, f"did not happen within {seconds} s: {predicate}"
         time.sleep(0.03)
-    return found
+    return result
 
 
 @dataclass
 class Stage:
-    """One service. ``blue``, ``green``: ARNs of the target groups; ``production``, ``test``: of
-    the listeners."""
+    """An ECS service and its infrastructure, with shortcuts for API calls.
+
+    ``name``: the name of the service, its cluster and its task definition family.
+    ``blue``, ``green``: the target groups' ARNs.
+    ``production``, ``test``: the listeners' ARNs.
+    """
 
     world: World
     engine: EcsEngine
@@ -47,7 +53,6 @@ class Stage:
 
     @property
     def arn(self) -> str:
-        """The service's."""
         return f"arn:aws:ecs:{REGION}:{ACCOUNT}:service/{self.name}/{self.name}"
 
     @property
@@ -61,13 +66,14 @@ class Stage:
     def definition(
         self, behaviour: str = "normal", execution_role: str = "", **container: Any
     ) -> str:
-        """Push an image and register a task definition with it; its ARN. ``None`` leaves a key
-        of the container out."""
+        """Push a ``tiny_task`` image with this behaviour, register a task definition for it, and
+        return the ARN. ``container`` overrides keys of the container definition, and ``None``
+        removes a key."""
         tag = uuid.uuid4().hex[:8]
         image = images.push(
             self.world, self.name, tag, MODULE, {"VERSION": tag, "BEHAVIOUR": behaviour}
         )
-        check = {
+        health_check = {
             "command": ["CMD-SHELL", f"curl -f http://localhost:{PORT}/health || exit 1"],
             "interval": 5,
             "retries": 2,
@@ -76,11 +82,11 @@ class Stage:
             "name": "app",
             "image": image,
             "portMappings": [{"containerPort": PORT}],
-            "healthCheck": check,
+            "healthCheck": health_check,
             "stopTimeout": 2,
             **container,
         }
-        described = self.ecs.register_task_definition(
+        response = self.ecs.register_task_definition(
             family=self.name,
             networkMode="awsvpc",
             requiresCompatibilities=["FARGATE"],
@@ -89,7 +95,7 @@ class Stage:
             containerDefinitions=[{key: value for key, value in app.items() if value is not None}],
             **({"executionRoleArn": execution_role} if execution_role else {}),
         )
-        return str(described["taskDefinition"]["taskDefinitionArn"])
+        return str(response["taskDefinition"]["taskDefinitionArn"])
 
     def create(
         self,
@@ -98,7 +104,7 @@ class Stage:
         strategy: list[dict[str, Any]] | None = None,
         **definition: Any,
     ) -> None:
-        """Create the service; its first tasks go behind blue."""
+        """Create the service, with its tasks in the blue target group."""
         launch = {"capacityProviderStrategy": strategy} if strategy else {"launchType": "FARGATE"}
         self.ecs.create_service(
             cluster=self.name,
@@ -114,31 +120,29 @@ class Stage:
         )
 
     def subnets(self) -> list[dict[str, Any]]:
-        """As EC2 describes them."""
-        wanted = self.network["awsvpcConfiguration"]["subnets"]
-        found = self.world.client("ec2").describe_subnets(SubnetIds=wanted)
-        return list(found["Subnets"])
+        """Return the service's subnets from DescribeSubnets."""
+        subnet_ids = self.network["awsvpcConfiguration"]["subnets"]
+        response = self.world.client("ec2").describe_subnets(SubnetIds=subnet_ids)
+        return list(response["Subnets"])
 
     def described(self) -> dict[str, Any]:
-        """As DescribeServices answers it."""
-        found = self.ecs.describe_services(cluster=self.name, services=[self.name])
-        return dict(found["services"][0])
+        """Return the service from DescribeServices."""
+        response = self.ecs.describe_services(cluster=self.name, services=[self.name])
+        return dict(response["services"][0])
 
     def events(self, part: str) -> list[str]:
-        """The messages of its events that contain ``part``, the newest first."""
+        """Return the service's event messages that contain ``part``, newest first."""
         return [e["message"] for e in self.described()["events"] if part in e["message"]]
 
     def update(self, **change: Any) -> None:
-        """As the operator does."""
         self.ecs.update_service(cluster=self.name, service=self.name, **change)
 
     def scale(self, desired: int) -> None:
-        """As the operator does."""
         self.update(desiredCount=desired)
 
-    def add_task_set(self, percent: float = 100.0, **more: Any) -> dict[str, Any]:
-        """A second one, behind green, as CodeDeploy makes it."""
-        made = self.ecs.create_task_set(
+    def add_task_set(self, percent: float = 100.0, **overrides: Any) -> dict[str, Any]:
+        """Create a second task set in the green target group, as CodeDeploy does."""
+        response = self.ecs.create_task_set(
             **{
                 "cluster": self.name,
                 "service": self.name,
@@ -150,13 +154,13 @@ class Stage:
                     {"targetGroupArn": self.green, "containerName": "app", "containerPort": PORT}
                 ],
                 "scale": {"value": percent, "unit": "PERCENT"},
-                **more,
+                **overrides,
             }
         )
-        return dict(made["taskSet"])
+        return dict(response["taskSet"])
 
     def steady(self) -> None:
-        """Wait until all task sets are."""
+        """Wait until the service has task sets, and all are in a steady state."""
         until(
             lambda: (
                 (sets := self.task_sets())
@@ -165,10 +169,11 @@ class Stage:
         )
 
     def task_sets(self) -> list[dict[str, Any]]:
-        described = self.ecs.describe_services(cluster=self.name, services=[self.name])
-        return list(described["services"][0]["taskSets"])
+        response = self.ecs.describe_services(cluster=self.name, services=[self.name])
+        return list(response["services"][0]["taskSets"])
 
     def tasks(self, **filters: Any) -> list[dict[str, Any]]:
+        """Describe the service's tasks. ``filters`` is passed to ListTasks."""
         arns = self.ecs.list_tasks(cluster=self.name, serviceName=self.name, **filters)["taskArns"]
         if not arns:
             return []
@@ -177,11 +182,12 @@ class Stage:
     def protect(
         self, tasks: list[str], on: bool = True, minutes: int = MOST_MINUTES
     ) -> dict[str, Any]:
-        """By default for as long as ECS allows, so that it does not end while a test runs."""
-        extra = {"expiresInMinutes": minutes} if on else {}
+        """Turn task protection on or off. It lasts as long as ECS allows by default, so that it
+        doesn't expire during a test."""
+        expiry = {"expiresInMinutes": minutes} if on else {}
         return dict(
             self.ecs.update_task_protection(
-                cluster=self.name, tasks=tasks, protectionEnabled=on, **extra
+                cluster=self.name, tasks=tasks, protectionEnabled=on, **expiry
             )
         )
 
@@ -192,7 +198,7 @@ class Stage:
 
 
 def address(task: dict[str, Any]) -> str:
-    """The private address of a described task."""
+    """Return the private address of a task from DescribeTasks."""
     return next(
         str(detail["value"])
         for detail in task["attachments"][0]["details"]
@@ -201,25 +207,28 @@ def address(task: dict[str, Any]) -> str:
 
 
 def stage(world: World, engine: EcsEngine) -> Stage:
-    """Network, load balancer, target groups, listeners, cluster and log; no service yet."""
+    """Create a network, load balancer, target groups, listeners and cluster, but not yet the
+    service."""
     name = f"svc-{uuid.uuid4().hex[:6]}"
     ec2, elb = world.client("ec2"), world.client("elbv2")
     vpc = ec2.create_vpc(CidrBlock="10.0.0.0/16")["Vpc"]["VpcId"]
     subnets = [
-        ec2.create_subnet(VpcId=vpc, CidrBlock=f"10.0.{n}.0/24", AvailabilityZone=f"us-east-1{z}")[
-            "Subnet"
-        ]["SubnetId"]
-        for n, z in enumerate("ab")
+        ec2.create_subnet(
+            VpcId=vpc, CidrBlock=f"10.0.{index}.0/24", AvailabilityZone=f"us-east-1{zone}"
+        )["Subnet"]["SubnetId"]
+        for index, zone in enumerate("ab")
     ]
-    group = ec2.create_security_group(GroupName=name, Description=name, VpcId=vpc)["GroupId"]
+    security_group = ec2.create_security_group(GroupName=name, Description=name, VpcId=vpc)[
+        "GroupId"
+    ]
     nat = ec2.create_nat_gateway(SubnetId=subnets[0], ConnectivityType="private")["NatGateway"]
     (table,) = ec2.describe_route_tables(Filters=[{"Name": "vpc-id", "Values": [vpc]}])[
         "RouteTables"
     ]
-    way_out = {"DestinationCidrBlock": "0.0.0.0/0", "NatGatewayId": nat["NatGatewayId"]}
-    ec2.create_route(RouteTableId=table["RouteTableId"], **way_out)
+    default_route = {"DestinationCidrBlock": "0.0.0.0/0", "NatGatewayId": nat["NatGatewayId"]}
+    ec2.create_route(RouteTableId=table["RouteTableId"], **default_route)
     balancer = elb.create_load_balancer(Name=name, Subnets=subnets, Type="application")
-    groups = [
+    target_groups = [
         elb.create_target_group(
             Name=f"{name}-{colour}",
             Protocol="HTTP",
@@ -232,7 +241,7 @@ def stage(world: World, engine: EcsEngine) -> Stage:
         )["TargetGroups"][0]["TargetGroupArn"]
         for colour in ("blue", "green")
     ]
-    for arn in groups:
+    for arn in target_groups:
         elb.modify_target_group_attributes(
             TargetGroupArn=arn,
             Attributes=[{"Key": "deregistration_delay.timeout_seconds", "Value": "5"}],
@@ -242,33 +251,38 @@ def stage(world: World, engine: EcsEngine) -> Stage:
         elb.create_listener(
             LoadBalancerArn=balancer["LoadBalancers"][0]["LoadBalancerArn"],
             Protocol="HTTP",
-            Port=port + n,
+            Port=port + index,
             DefaultActions=[
                 {
                     "Type": "forward",
-                    "ForwardConfig": {"TargetGroups": [{"TargetGroupArn": groups[0], "Weight": 1}]},
+                    "ForwardConfig": {
+                        "TargetGroups": [{"TargetGroupArn": target_groups[0], "Weight": 1}]
+                    },
                 }
             ],
         )["Listeners"][0]["ListenerArn"]
-        for n in (0, 1)
+        for index in (0, 1)
     ]
     world.client("ecs").create_cluster(
         clusterName=name, capacityProviders=["FARGATE", "FARGATE_SPOT"]
     )
-    network = {"awsvpcConfiguration": {"subnets": subnets, "securityGroups": [group]}}
-    return Stage(world, engine, name, network, groups[0], groups[1], listeners[0], listeners[1])
+    network = {"awsvpcConfiguration": {"subnets": subnets, "securityGroups": [security_group]}}
+    return Stage(
+        world, engine, name, network, target_groups[0], target_groups[1], listeners[0], listeners[1]
+    )
 
 
 @pytest.fixture
 def engine(aws: EmbeddedAws) -> EcsEngine:
-    """The embedded ECS, for its doors."""
+    """The ECS engine, for the controls that the AWS API doesn't offer, such as injecting faults."""
     return next(engine for engine in aws.engines if isinstance(engine, EcsEngine))
 
 
 @pytest.fixture
 def service(world: World, engine: EcsEngine, monkeypatch: pytest.MonkeyPatch) -> Iterator[Stage]:
-    """All around a service, ten of AWS's minutes a second; the test creates it."""
+    """The infrastructure for a service, at ten simulated minutes per second. The test calls
+    ``create``."""
     monkeypatch.setattr(world, "speed", 600)
-    made = stage(world, engine)
-    yield made
-    made.end()
+    sample = stage(world, engine)
+    yield sample
+    sample.end()

@@ -1,4 +1,4 @@
-"""A :class:`Stage`'s service that ECS itself deploys, with rules for both kinds of traffic."""
+"""Test helpers for deployments of the sample service in which ECS itself shifts the traffic."""
 
 from __future__ import annotations
 
@@ -15,12 +15,17 @@ from awsstage.testing.service import PORT, Stage, stage, until
 
 ENDED = ("SUCCESSFUL", "STOPPED", "ROLLBACK_SUCCESSFUL", "ROLLBACK_FAILED")
 SPEED = 600
-"""AWS's seconds in a real one: a minute of baking is 0.1 s."""
+"""Simulated seconds per real second, so a one-minute bake takes 0.1 s."""
 
 
 @dataclass
 class Shifting:
-    """``production``, ``test``: ARNs of the rules. ``role``: may do everything."""
+    """A service that uses the ECS deployment controller, with shortcuts for API calls.
+
+    ``stage``: the underlying sample service.
+    ``production``, ``test``: the listener rules' ARNs.
+    ``role``: the ARN of a role that allows everything.
+    """
 
     stage: Stage
     production: str
@@ -32,6 +37,8 @@ class Shifting:
         return self.stage.ecs
 
     def balancer(self, **advanced: str) -> dict[str, Any]:
+        """Return the service's ``loadBalancers`` entry, with overrides for its advanced
+        configuration."""
         return {
             "targetGroupArn": self.stage.blue,
             "containerName": "app",
@@ -45,9 +52,9 @@ class Shifting:
             },
         }
 
-    def create(self, **more: Any) -> str:
-        """Create the service; the ARN of its first deployment."""
-        made = self.ecs.create_service(
+    def create(self, **overrides: Any) -> str:
+        """Create the service, and return the ARN of its first deployment."""
+        response = self.ecs.create_service(
             **{
                 "cluster": self.stage.name,
                 "serviceName": self.stage.name,
@@ -58,97 +65,102 @@ class Shifting:
                 "deploymentConfiguration": {"strategy": "BLUE_GREEN", "bakeTimeInMinutes": 0},
                 "networkConfiguration": self.stage.network,
                 "loadBalancers": [self.balancer()],
-                **more,
+                **overrides,
             }
         )
-        return str(made["service"]["currentServiceDeployment"])
+        return str(response["service"]["currentServiceDeployment"])
 
     def update(self, **change: Any) -> str:
-        """Update it; the ARN of its newest deployment."""
+        """Update the service, and return the ARN of its newest deployment."""
         name = self.stage.name
-        made = self.ecs.update_service(cluster=name, service=name, **change)
-        return str(made["service"]["currentServiceDeployment"])
+        response = self.ecs.update_service(cluster=name, service=name, **change)
+        return str(response["service"]["currentServiceDeployment"])
 
     def deploy(self, behaviour: str = "normal", **configuration: Any) -> str:
-        """Another task definition; the ARN of the deployment."""
-        asked = {"strategy": "BLUE_GREEN", "bakeTimeInMinutes": 0, **configuration}
+        """Start deploying a new ``tiny_task`` image with this behaviour, and return the
+        deployment's ARN."""
+        settings = {"strategy": "BLUE_GREEN", "bakeTimeInMinutes": 0, **configuration}
         definition = self.stage.definition(behaviour)
-        return self.update(taskDefinition=definition, deploymentConfiguration=asked)
+        return self.update(taskDefinition=definition, deploymentConfiguration=settings)
 
     def look(self, deployment: str) -> dict[str, Any]:
-        found = self.ecs.describe_service_deployments(serviceDeploymentArns=[deployment])
-        return dict(found["serviceDeployments"][0])
+        """Return a deployment's current description."""
+        response = self.ecs.describe_service_deployments(serviceDeploymentArns=[deployment])
+        return dict(response["serviceDeployments"][0])
 
     def at(self, deployment: str, stage: str) -> dict[str, Any]:
-        """Wait until it is at this stage."""
+        """Wait until a deployment is in a lifecycle stage, and return its description."""
         until(lambda: self.look(deployment).get("lifecycleStage") == stage)
         return self.look(deployment)
 
     def end(self, deployment: str, status: str = "SUCCESSFUL") -> dict[str, Any]:
-        """Wait for its end, which must be this."""
+        """Wait for a deployment to end, assert that it has ``status``, and return its
+        description."""
         until(lambda: self.look(deployment)["status"] in ENDED)
-        found = self.look(deployment)
-        assert found["status"] == status, found
-        return found
+        description = self.look(deployment)
+        assert description["status"] == status, description
+        return description
 
     def stages(self, deployment: str) -> list[str]:
-        """Those that have begun, in order."""
+        """Return the lifecycle stages that a deployment has started, in order."""
         events = self.stage.world.events.all("deployment")
-        mine = [event for event in events if event.data["deployment"] == deployment]
+        deployment_events = [event for event in events if event.data["deployment"] == deployment]
         return [
             event.data["stage"]
-            for event in mine
+            for event in deployment_events
             if event.text.endswith(f" {event.data['stage']} started")
         ]
 
     def weights(self, rule: str) -> tuple[int, int]:
-        """Of the target groups blue and green."""
-        (found,) = self.stage.elb.describe_rules(RuleArns=[rule])["Rules"]
-        groups = found["Actions"][0]["ForwardConfig"]["TargetGroups"]
+        """Return a listener rule's weights for the blue and green target groups."""
+        (description,) = self.stage.elb.describe_rules(RuleArns=[rule])["Rules"]
+        groups = description["Actions"][0]["ForwardConfig"]["TargetGroups"]
         weights = {group["TargetGroupArn"]: group["Weight"] for group in groups}
         return weights[self.stage.blue], weights[self.stage.green]
 
     def weigh(self, rule: str, blue: int, green: int) -> None:
-        """As the operator does."""
+        """Set a listener rule's weights directly, as an operator would."""
         shares = [(self.stage.blue, blue), (self.stage.green, green)]
         groups = [{"TargetGroupArn": group, "Weight": weight} for group, weight in shares]
         action = {"Type": "forward", "ForwardConfig": {"TargetGroups": groups}}
         self.stage.elb.modify_rule(RuleArn=rule, Actions=[action])
 
     def tasks(self, revision: str) -> list[dict[str, Any]]:
-        """The tasks of a service revision."""
+        """Return the tasks of the service revision with this ARN."""
         started_by = f"ecs-svc/{revision.rpartition('/')[2]}"
         return [task for task in self.stage.tasks() if task["startedBy"] == started_by]
 
 
 def shifting(world: World, engine: EcsEngine, role: str) -> Shifting:
-    """All around a service; none yet."""
-    made = stage(world, engine)
+    """Create the infrastructure and the production and test listener rules, but not yet the
+    service."""
+    sample = stage(world, engine)
     rules = []
-    for listener in (made.production, made.test):
+    for listener in (sample.production, sample.test):
         groups = [
-            {"TargetGroupArn": made.blue, "Weight": 1},
-            {"TargetGroupArn": made.green, "Weight": 0},
+            {"TargetGroupArn": sample.blue, "Weight": 1},
+            {"TargetGroupArn": sample.green, "Weight": 0},
         ]
-        rule = made.elb.create_rule(
+        rule = sample.elb.create_rule(
             ListenerArn=listener,
             Priority=1,
             Conditions=[{"Field": "path-pattern", "Values": ["/*"]}],
             Actions=[{"Type": "forward", "ForwardConfig": {"TargetGroups": groups}}],
         )
         rules.append(rule["Rules"][0]["RuleArn"])
-    return Shifting(made, rules[0], rules[1], role)
+    return Shifting(sample, rules[0], rules[1], role)
 
 
 @pytest.fixture(scope="module")
 def service(world: World, aws: EmbeddedAws, role: str) -> Iterator[Shifting]:
-    """One service for all tests of a module, deployed once; each test leaves it idle."""
-    speed, world.speed = world.speed, SPEED
+    """A deployed service that a module's tests share. Each test must leave no deployment
+    running."""
+    original_speed, world.speed = world.speed, SPEED
     engine = next(engine for engine in aws.engines if isinstance(engine, EcsEngine))
-    made = shifting(world, engine, role)
+    shared_service = shifting(world, engine, role)
     try:
-        made.end(made.create())
-        yield made
-        made.stage.end()
+        shared_service.end(shared_service.create())
+        yield shared_service
+        shared_service.stage.end()
     finally:
-        world.speed = speed
+        world.speed = original_speed

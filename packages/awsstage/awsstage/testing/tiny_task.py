@@ -1,7 +1,8 @@
-"""The smallest image: an HTTP server that answers ``/health`` and reports its environment.
+"""A minimal task for tests: an HTTP server that answers ``/health`` and reports its environment.
 
-Behaviours: ``exit`` ends at once, ``unhealthy`` answers 500, ``stubborn`` ignores SIGTERM. A child
-process runs beside it, as a service's database would.
+The BEHAVIOUR variable selects a fault: ``exit`` exits immediately, ``unhealthy`` returns status
+500, and ``stubborn`` ignores SIGTERM. A child process runs alongside, as a service's database
+would.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(body.encode())
 
     def log_message(self, format: str, *args: object) -> None:
-        """Quiet."""
+        """Don't log requests."""
 
 
 def main() -> None:

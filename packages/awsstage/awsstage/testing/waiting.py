@@ -1,4 +1,4 @@
-"""Waiting for what a stage says."""
+"""Test helpers that wait for the simulation's events, and capture EventBridge events."""
 
 from __future__ import annotations
 
@@ -11,22 +11,24 @@ from typing import Any
 from awsstage.core.world import Event, World
 
 ECHO = "import json\ndef echo(event, context): print('seen ' + json.dumps(event))\n"
-"""The source of a function that prints what it is given."""
+"""The source of a Lambda function that prints its event."""
 
 
-def waited_for(world: World, kind: str, holds: Callable[[Event], bool]) -> Event:
-    """The first event of this kind for which it holds."""
+def waited_for(world: World, kind: str, predicate: Callable[[Event], bool]) -> Event:
+    """Return the first event of this kind that satisfies ``predicate``, waiting up to ten
+    seconds."""
     deadline = time.monotonic() + 10
     while True:
         for event in world.events.all(kind):
-            if holds(event):
+            if predicate(event):
                 return event
         assert time.monotonic() < deadline, f"no such {kind}"
         time.sleep(0.02)
 
 
 def heard(world: World, pattern: dict[str, Any]) -> Callable[[], list[dict[str, Any]]]:
-    """A rule with this pattern, made now; each call answers all that its queue has received."""
+    """Create an EventBridge rule with this pattern, and return a function that lists all the events
+    that the rule has matched so far."""
     sqs, events = world.client("sqs"), world.client("events")
     name = f"heard-{uuid.uuid4().hex[:8]}"
     queue = sqs.create_queue(QueueName=name)["QueueUrl"]

@@ -1,8 +1,9 @@
-"""What a function in a VPC can reach: AWS by routes and endpoints, and tasks by security groups.
+"""Decides which AWS APIs and tasks a Lambda function in a VPC can reach.
 
-Programs listen on loopback addresses, so a rule for an address range is compared with the range of
-the other side's subnet. Network ACLs, prefix lists and the policies of endpoints are not compared.
-A function may get an interface in any of its subnets, so each one must have the way.
+Routes, VPC endpoints and security groups are evaluated, but network ACLs, prefix lists and endpoint
+policies aren't. Programs really listen on loopback addresses, so a rule's CIDR range is compared
+with the range of the peer's subnet. Lambda may use any of a function's subnets, so all of them need
+a network path.
 """
 
 from __future__ import annotations
@@ -16,8 +17,9 @@ from awsstage.core.wrapping import wrap
 
 _HTTPS, _ANYWHERE = 443, "0.0.0.0/0"
 _ENDPOINTS = {"cloudwatch": "monitoring", "ecr": "ecr.api"}
-"""Where the name of an endpoint is not the prefix in IAM."""
+"""The services whose VPC endpoint name differs from their IAM prefix."""
 Ports = list[tuple[int, int]]
+"""Inclusive port ranges."""
 
 
 class Interface(NamedTuple):
@@ -29,14 +31,14 @@ class Interface(NamedTuple):
 
 @runtime_checkable
 class HasTasks(Protocol):
-    """The engine of ECS."""
+    """The part of the ECS engine that this module needs."""
 
     def interfaces(self) -> Iterable[tuple[str, Interface]]:
-        """The address and the interface of each task."""
+        """Return each task's address and network interface."""
 
 
 class NetworkEngine:
-    """Decides by moto's records of EC2."""
+    """Checks a function's connectivity against the EC2 resources that moto stores."""
 
     def __init__(self, engines: Sequence[HasTasks] = ()) -> None:
         self._engines = engines
@@ -46,35 +48,37 @@ class NetworkEngine:
         from moto.ec2.responses.vpcs import VPCs
 
         def modify(original: Callable[[], Any], call: Any) -> Any:
-            answer = original()
+            response = original()
             if (enabled := call._get_param("PrivateDnsEnabled")) is not None:
                 _ec2().vpc_end_points[
                     call._get_param("VpcEndpointId")
                 ].private_dns_enabled = enabled
-            return answer
+            return response
 
         wrap(VPCs, "modify_vpc_endpoint", "self", modify)
 
     def start(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""
 
     def stop(self) -> None:
-        """Nothing of its own runs."""
+        """Do nothing, because this engine has no background work."""
 
     def open_ports(self, function: Any) -> dict[str, Ports]:
-        """Address of each task → the TCP ports that this function reaches there."""
-        own = list(_interfaces(function))
-        found: dict[str, Ports] = {}
+        """Return the TCP ports that a function can reach, by task address. The result is empty for
+        a function that isn't in a VPC."""
+        sources = list(_list_interfaces(function))
+        ports: dict[str, Ports] = {}
         for address, task in (
-            one for engine in self._engines if own for one in engine.interfaces()
+            source for engine in self._engines if sources for source in engine.interfaces()
         ):
-            found[address] = [(0, 65535)]
-            for one in own:
-                found[address] = _both(found[address], ports_between(one, task))
-        return found
+            ports[address] = [(0, 65535)]
+            for entry in sources:
+                ports[address] = _intersect_ports(ports[address], ports_between(entry, task))
+        return ports
 
     def why_unreached(self, name: str, service: str) -> str:
-        """Why the function of this name gets no answer from an API; empty: it gets one."""
+        """Return why the function ``name`` can't reach a service's API, or an empty string if it
+        can."""
         from moto.awslambda.exceptions import UnknownFunctionException
         from moto.awslambda.models import lambda_backends
 
@@ -82,34 +86,47 @@ class NetworkEngine:
             function = lambda_backends[ACCOUNT][REGION].get_function(name)
         except UnknownFunctionException:
             return ""
-        return next(filter(None, (why_no_way(one, service) for one in _interfaces(function))), "")
+        return next(
+            filter(None, (why_no_way(source, service) for source in _list_interfaces(function))), ""
+        )
 
 
 def ports_between(source: Interface, target: Interface) -> Ports:
-    """The TCP ports that the groups of both sides allow."""
-    return _both(
-        _allowed(source, target, "egress_rules"), _allowed(target, source, "ingress_rules")
+    """Return the TCP ports that both sides' security groups allow from ``source`` to ``target``."""
+    return _intersect_ports(
+        _list_allowed_ports(source, target, "egress_rules"),
+        _list_allowed_ports(target, source, "ingress_rules"),
     )
 
 
 def why_no_way(source: Interface, service: str) -> str:
-    """Why an interface without a public address cannot call an API; empty: it can."""
+    """Return why an interface without a public address can't reach a service's API, or an empty
+    string if it can."""
     ec2 = _ec2()
-    vpc, table = ec2.get_subnet(source.subnet).vpc_id, _route_table(source.subnet)
+    vpc, table = ec2.get_subnet(source.subnet).vpc_id, _find_route_table(source.subnet)
     name = f"com.amazonaws.{REGION}.{_ENDPOINTS.get(service, service)}"
-    ours = (one for one in list(ec2.vpc_end_points.values()) if one.vpc_id == vpc)
-    endpoints = [one for one in ours if one.service_name == name and one.state == "available"]
-    for one in endpoints:
-        if one.vpc_endpoint_type == "Interface" and one.private_dns_enabled:  # whatever the routes
-            target = Interface(one.subnet_ids[0], one.security_group_ids)
+    vpc_endpoints = (
+        endpoint for endpoint in list(ec2.vpc_end_points.values()) if endpoint.vpc_id == vpc
+    )
+    endpoints = [
+        endpoint
+        for endpoint in vpc_endpoints
+        if endpoint.service_name == name and endpoint.state == "available"
+    ]
+    for endpoint in endpoints:
+        # With private DNS, calls go to the interface endpoint regardless of the routes.
+        if endpoint.vpc_endpoint_type == "Interface" and endpoint.private_dns_enabled:
+            target = Interface(endpoint.subnet_ids[0], endpoint.security_group_ids)
             is_open = _has_https(ports_between(source, target))
-            return "" if is_open else f"security groups block access to VPC endpoint {one.id}"
-    if not _has_https(_allowed(source, None, "egress_rules")):
+            return "" if is_open else f"security groups block access to VPC endpoint {endpoint.id}"
+    if not _has_https(_list_allowed_ports(source, None, "egress_rules")):
         return "its security groups don't allow outbound HTTPS"
-    if any(table.id in (one.route_table_ids or ()) for one in endpoints):
-        return ""
-    default = (one for one in table.routes if one.destination_cidr_block == _ANYWHERE)
-    if any(one.nat_gateway or one.transit_gateway or one.instance for one in default):
+    if any(table.id in (endpoint.route_table_ids or ()) for endpoint in endpoints):
+        return ""  # through a gateway endpoint
+    default_routes = (route for route in table.routes if route.destination_cidr_block == _ANYWHERE)
+    if any(
+        route.nat_gateway or route.transit_gateway or route.instance for route in default_routes
+    ):
         return ""
     return f"{source.subnet} has no route to a NAT gateway, and no endpoint {name}"
 
@@ -120,39 +137,53 @@ def _ec2() -> Any:
     return ec2_backends[ACCOUNT][REGION]
 
 
-def _interfaces(function: Any) -> Iterator[Interface]:
-    given = function.vpc_config or {}
-    return (Interface(one, given["SecurityGroupIds"]) for one in given.get("SubnetIds") or ())
+def _list_interfaces(function: Any) -> Iterator[Interface]:
+    config = function.vpc_config or {}
+    return (
+        Interface(subnet, config["SecurityGroupIds"]) for subnet in config.get("SubnetIds") or ()
+    )
 
 
-def _route_table(subnet: str) -> Any:
+def _find_route_table(subnet: str) -> Any:
+    """Return the route table that is associated with a subnet, or else the VPC's main route
+    table."""
     vpc = _ec2().get_subnet(subnet).vpc_id
-    tables = [one for one in list(_ec2().route_tables.values()) if one.vpc_id == vpc]
-    own = (t for t in tables if any(one.get("SubnetId") == subnet for one in t.associations))
-    return next(own, None) or next(one for one in tables if one.main_association_id)
+    tables = [table for table in list(_ec2().route_tables.values()) if table.vpc_id == vpc]
+    associated = (
+        table
+        for table in tables
+        if any(association.get("SubnetId") == subnet for association in table.associations)
+    )
+    return next(associated, None) or next(table for table in tables if table.main_association_id)
 
 
-def _allowed(own: Interface, peer: Interface | None, direction: str) -> Ports:
-    """``peer``: ``None`` is an address outside the VPC."""
-    cidr = _ec2().get_subnet(peer.subnet).cidr_block if peer else _ANYWHERE
+def _list_allowed_ports(interface: Interface, peer: Interface | None, direction: str) -> Ports:
+    """Return the TCP ports that an interface's security groups allow to or from ``peer``, which is
+    ``None`` for an address outside the VPC. ``direction`` is ``egress_rules`` or ``ingress_rules``.
+    """
+    peer_cidr = _ec2().get_subnet(peer.subnet).cidr_block if peer else _ANYWHERE
 
-    def fits(rule: Any) -> bool:
-        if given := rule.ip_range.get("CidrIp"):
-            wider = ipaddress.IPv4Network(given, strict=False)
-            return ipaddress.IPv4Network(cidr).subnet_of(wider)
+    def covers_peer(rule: Any) -> bool:
+        if rule_cidr := rule.ip_range.get("CidrIp"):
+            rule_network = ipaddress.IPv4Network(rule_cidr, strict=False)
+            return ipaddress.IPv4Network(peer_cidr).subnet_of(rule_network)
         return bool(peer and rule.source_group.get("GroupId") in peer.groups)
 
-    groups = filter(None, map(_ec2().get_security_group_from_id, own.groups))
-    rules = (rule for one in groups for rule in list(getattr(one, direction)))
+    groups = filter(None, map(_ec2().get_security_group_from_id, interface.groups))
+    rules = (rule for group in groups for rule in list(getattr(group, direction)))
     return [
         (0, 65535) if rule.ip_protocol == "-1" else (rule.from_port, rule.to_port)
         for rule in rules
-        if rule.ip_protocol in ("-1", "tcp") and fits(rule)
+        if rule.ip_protocol in ("-1", "tcp") and covers_peer(rule)  # -1 means all protocols
     ]
 
 
-def _both(some: Ports, others: Ports) -> Ports:
-    common = {(max(a, c), min(b, d)) for a, b in some for c, d in others}
+def _intersect_ports(ranges: Ports, other_ranges: Ports) -> Ports:
+    common = {
+        (max(low, other_low), min(high, other_high))
+        for low, high in ranges
+        for other_low, other_high in other_ranges
+    }
     return sorted((first, last) for first, last in common if first <= last)
 
 
