@@ -27,7 +27,9 @@ def _check_libc_result(result: int) -> None:
 def _mount_privately(folder: str, volumes: list[str]) -> None:
     """Enter new user and mount namespaces, then bind-mount the files in ``folder`` and the volumes.
     ``volumes`` alternates between source and target paths."""
-    libc, user, group = ctypes.CDLL(None, use_errno=True), os.geteuid(), os.getegid()
+    libc = ctypes.CDLL(None, use_errno=True)
+    user = os.geteuid()
+    group = os.getegid()
     _check_libc_result(libc.unshare(_CLONE_NEWUSER | _CLONE_NEWNS))
     id_maps = {"setgroups": "deny", "uid_map": f"{user} {user} 1", "gid_map": f"{group} {group} 1"}
     for name, text in id_maps.items():

@@ -78,7 +78,8 @@ class CloudMap:
     def cannot_mount(self, cause: str) -> None:
         """Warn, only once, that the kernel refused to mount the files in ``etc`` for a task."""
         with self._lock:
-            already_warned, self._warned = self._warned, True
+            already_warned = self._warned
+            self._warned = True
         if not already_warned:
             self._world.events.say(
                 "warning",
@@ -90,7 +91,8 @@ class CloudMap:
     def publish(self) -> None:
         """Rewrite the hosts files if the records or namespaces have changed."""
         with self._lock:
-            records, zones = _records(), list(_get_private_zones().values())
+            records = _records()
+            zones = list(_get_private_zones().values())
             if (records, zones) == self._published:
                 return
             write_hosts(self.hosts, records, zones)
@@ -137,7 +139,8 @@ def _get_private_zones() -> dict[str, str]:
 def _records() -> dict[str, list[str]]:
     """Return the healthy addresses of each name. If none is healthy, Route 53 answers with the
     unhealthy ones (developer guide, multivalue answer routing)."""
-    zones, records = _get_private_zones(), {}
+    zones = _get_private_zones()
+    records = {}
     for service in list(_get_backend().services.values()):
         dns = service.dns_config or {}
         if dns and (zone := zones.get(service.namespace_id or dns.get("NamespaceId", ""))):

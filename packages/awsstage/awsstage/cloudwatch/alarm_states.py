@@ -104,7 +104,8 @@ def reason(
     if not evaluation.used:
         return (
             f"Threshold Crossed: no datapoints were received for {_pluralize(total, 'period')} and"
-            f" {_pluralize(evaluation.filled, 'missing datapoint')} {_were(evaluation.filled)} treated"
+            f" {_pluralize(evaluation.filled, 'missing datapoint')}"
+            f" {_were(evaluation.filled)} treated"
             f" as [{'Breaching' if criteria.missing == 'breaching' else 'NonBreaching'}]."
         )
     breaches, wording = COMPARISONS[criteria.comparison]
@@ -118,9 +119,11 @@ def reason(
     negation = "" if is_alarm else "not "
     min_points = criteria.needed if is_alarm else criteria.periods - criteria.needed + 1
     return (
-        f"Threshold Crossed: {len(deciding_points)} out of the last {_pluralize(total, 'datapoint')} [{points_text}]"
-        f" {_were(len(deciding_points))} {negation}{wording} the threshold ({criteria.threshold!r}) (minimum"
-        f" {_pluralize(min_points, 'datapoint')} for {previous_state} -> {evaluation.state} transition)."
+        f"Threshold Crossed: {len(deciding_points)} out of the last"
+        f" {_pluralize(total, 'datapoint')} [{points_text}] {_were(len(deciding_points))}"
+        f" {negation}{wording} the threshold ({criteria.threshold!r})"
+        f" (minimum {_pluralize(min_points, 'datapoint')}"
+        f" for {previous_state} -> {evaluation.state} transition)."
     )
 
 

@@ -112,9 +112,10 @@ class AlarmEngine:
             if evaluation.state == ALARM and self._detect_overload(query, last_minute):
                 continue
             if evaluation.state is not None and evaluation.state != alarm.state_value:
-                ages = [
+                ages_with_data = [
                     age for age, point in zip(query.ages, points, strict=True) if point is not None
-                ][-query.terms.periods :]
+                ]
+                ages = ages_with_data[-query.terms.periods :]
                 self._change(alarm, query, evaluation, last_minute, ages)
             if alarm.state_value == ALARM and alarm.actions_enabled:
                 self._invoke_scaling_policies(alarm, points)
@@ -163,11 +164,8 @@ class AlarmEngine:
         simulated_value = self._read_statistic(metric, minutes)
         if simulated_value is None or (metric.metric, metric.statistic) != _MEAN_RESPONSE_TIME:
             return simulated_value
-        return min(
-            simulated_value,
-            self._read_statistic(metric, self._extend_to_real_period(metric, minutes))
-            or simulated_value,
-        )
+        real_value = self._read_statistic(metric, self._extend_to_real_period(metric, minutes))
+        return min(simulated_value, real_value or simulated_value)
 
     def _extend_to_real_period(self, metric: Measure, minutes: range) -> list[int]:
         """Extend ``minutes`` backwards until they last as long in real time as the period would on
@@ -359,7 +357,9 @@ class MetricData:
         self, *_: Any, queries: list[Any], start_time: datetime, end_time: datetime, scan_by: str
     ) -> list[dict[str, Any]]:
         first, last = (int(seconds_of(at) // self._minute_seconds) for at in (start_time, end_time))
-        minutes = range(first, last + 1)[:: 1 if scan_by == "TimestampAscending" else -1]
+        minutes = range(first, last + 1)
+        if scan_by != "TimestampAscending":
+            minutes = minutes[::-1]
         with self._lock:
             self._store.update()
             return [self._run_query(query, minutes) for query in queries]

@@ -55,7 +55,9 @@ def _evaluate(node: ast.expr, values: Values) -> float | None:
             test, if_true, if_false = (
                 _evaluate(argument, values) for argument in (condition, then, otherwise)
             )
-            return None if test is None else if_true if test else if_false
+            if test is None:
+                return None
+            return if_true if test else if_false
     raise UnknownMath(ast.unparse(node))
 
 

@@ -174,7 +174,8 @@ class BuildsEngine:
     def start_build(self, request: dict[str, Any], backend: Any) -> str:
         """Start a build and return its ID. A repeated idempotency token returns the earlier build's
         ID."""
-        token, project = request.get("idempotencyToken") or uuid.uuid4().hex, request["projectName"]
+        token = request.get("idempotencyToken") or uuid.uuid4().hex
+        project = request["projectName"]
         with self._lock:
             if token not in self._by_token:
                 source = request.get("sourceVersion") or ""
@@ -218,22 +219,28 @@ class BuildsEngine:
             if build.phase == "DOWNLOAD_SOURCE":
                 build.commit = self._resolve_commit(build.asked)
             if build.phase == "BUILD":
-                push = build.push = build.push or self.commits[build.commit](build.commit)
+                if not build.push:
+                    push_image = self.commits[build.commit]
+                    build.push = push_image(build.commit)
+                push = build.push
                 if not isinstance(push, str) and not push.done():
                     return
                 build.digest = push if isinstance(push, str) else push.result()
         except RuntimeError as error:
             if isinstance(error, CommandFailed):
                 self._write_log(build, error.log)
-            build.status, build.said = "FAILED", str(error)
+            build.status = "FAILED"
+            build.said = str(error)
             return
         build.done.append(build.phase)
         if len(build.done) == len(_PHASE_SECONDS):
             build.status = "SUCCEEDED"
 
     def _write_log(self, build: _Build, log: str) -> None:
-        group, stream = f"/aws/codebuild/{build.project}", build.id.partition(":")[2]
-        logs, now_ms = self.world.client("logs"), int(time.time() * 1000)
+        group = f"/aws/codebuild/{build.project}"
+        stream = build.id.partition(":")[2]
+        logs = self.world.client("logs")
+        now_ms = int(time.time() * 1000)
         events = [{"timestamp": now_ms, "message": line} for line in log.splitlines(keepends=True)]
         logs.create_log_stream(logGroupName=group, logStreamName=stream)
         logs.put_log_events(logGroupName=group, logStreamName=stream, logEvents=events)

@@ -73,7 +73,8 @@ class Calls:
     def name(self, access_key: str, caller: str, role: str = "") -> None:
         """Record that an access key ID belongs to ``caller``, which has assumed ``role``."""
         with self._lock:
-            self._callers[access_key], self._roles[access_key] = caller, role
+            self._callers[access_key] = caller
+            self._roles[access_key] = role
 
     def role(self, access_key: str) -> str:
         """Return the ARN of an access key's role, or an empty string if it has none."""
@@ -154,10 +155,9 @@ def _match_rest_operation(environ: Mapping[str, Any], signing_name: str) -> str:
     from werkzeug.exceptions import HTTPException
 
     router: Callable[[str], Any] = get_service_router
+    service = _BOTOCORE_NAME.get(signing_name, signing_name or "s3")  # assume S3 if unsigned
     try:
-        operation_model, _ = router(_BOTOCORE_NAME.get(signing_name, signing_name or "s3")).match(
-            Request(dict(environ))
-        )
+        operation_model, _ = router(service).match(Request(dict(environ)))
     except (HTTPException, NotImplementedError, UnknownServiceError):
         return ""
     return str(operation_model.name)

@@ -49,14 +49,17 @@ class Limit:
         *,
         interval: float = 0.0,
     ) -> None:
-        self._left, self._clock, self._share = seconds, clock, share
+        self._left = seconds
+        self._clock = clock
+        self._share = share
         self._max_gap = interval + _MAX_POLL_GAP_SECONDS
         self._polled_at = clock()
 
     def is_over(self) -> bool:
         """Deduct the usable time since the last poll, and return whether the timeout has
         expired."""
-        previous_poll, self._polled_at = self._polled_at, self._clock()
+        previous_poll = self._polled_at
+        self._polled_at = self._clock()
         self._left -= min(self._polled_at - previous_poll, self._max_gap) * self._share()
         return self._left <= 0
 
@@ -105,18 +108,19 @@ class ProcessLimit:
 
     def __init__(self, seconds: float, pid: int) -> None:
         self._folder = Path("/proc", str(pid))
-        _, self._initial_wait, _ = self._last_stats = self._read_scheduler_stats()
+        self._last_stats = self._read_scheduler_stats()
+        _, self._initial_wait, _ = self._last_stats
         self._deadline = time.monotonic() + seconds
 
     def is_over(self) -> bool:
         """Return whether the timeout has expired. It can't expire while the process is waiting for
         a processor, because the kernel counts a wait only once it has ended."""
-        previous_stats, self._last_stats = self._last_stats, self._read_scheduler_stats()
+        previous_stats = self._last_stats
+        self._last_stats = self._read_scheduler_stats()
         _, waited, is_runnable = self._last_stats
         is_waiting = is_runnable and self._last_stats == previous_stats
-        return not is_waiting and time.monotonic() >= self._deadline + max(
-            0.0, waited - self._initial_wait
-        )
+        lost_seconds = max(0.0, waited - self._initial_wait)
+        return not is_waiting and time.monotonic() >= self._deadline + lost_seconds
 
     def _read_scheduler_stats(self) -> tuple[float, float, bool]:
         """Return the seconds spent running, the seconds spent waiting for a processor, and whether

@@ -68,9 +68,10 @@ class Days:
             return day.day == _nearest_weekday(day, self.near, days_in_month)
         if self.nth is not None:
             target_weekday, occurrence = self.nth
-            is_in_target_week = (
-                (day.day - 1) // 7 + 1 == occurrence if occurrence else day.day > days_in_month - 7
-            )
+            if occurrence:
+                is_in_target_week = (day.day - 1) // 7 + 1 == occurrence
+            else:
+                is_in_target_week = day.day > days_in_month - 7
             return weekday == target_weekday and is_in_target_week
         return day.day in self.of_month or weekday in self.of_week
 
@@ -154,8 +155,12 @@ def _parse_values(text: str, field: _Field) -> frozenset[int]:
             low, high = field.low, field.high
         else:
             low = _parse_value(first, text, field)
-            high = field.high if has_step else low
-            high = _parse_value(last, text, field) if is_range else high
+            if is_range:
+                high = _parse_value(last, text, field)
+            elif has_step:
+                high = field.high
+            else:
+                high = low
         if low > high:
             raise ValueError(
                 f"has a descending range, {text!r}, in {field.what}. Split it into two "

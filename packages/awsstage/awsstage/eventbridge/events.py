@@ -91,7 +91,8 @@ def target_input(target: dict[str, Any], event: dict[str, Any]) -> str:
 def _fill_template(template: str, values: dict[str, Any]) -> str:
     """Replace each ``<name>`` with its value: as escaped text inside a string, and as JSON
     elsewhere."""
-    pieces, position = [], 0
+    pieces = []
+    position = 0
     for match in _PLACEHOLDER.finditer(template):
         if match[1] not in values:
             raise NotStaged(f"the input template's <{match[1]}> is not in its InputPathsMap")
@@ -169,7 +170,8 @@ def _send_to_state_machine(arn: str, body: str) -> None:
 def _send_to_log_group(arn: str, body: str) -> None:
     from moto.logs.models import logs_backends
 
-    logs, group = logs_backends[ACCOUNT][REGION], arn.split(":log-group:")[1].removesuffix(":*")
+    logs = logs_backends[ACCOUNT][REGION]
+    group = arn.split(":log-group:")[1].removesuffix(":*")
     logs.ensure_log_stream(group, "events")
     now = int(datetime.now(UTC).timestamp() * 1000)
     logs.put_log_events(group, "events", [{"timestamp": now, "message": body}])

@@ -153,7 +153,8 @@ class SchedulesEngine:
             times = parse(schedule.schedule_expression, zone)
             due = times.first(now) if schedule.state == "ENABLED" else None
             if times.once and schedule.state == "ENABLED":
-                due = self.clock.shown_at(times.once) if times.first(datetime.now(UTC)) else None
+                is_in_future = times.first(datetime.now(UTC)) is not None
+                due = self.clock.shown_at(times.once) if is_in_future else None
             invocation = _NextInvocation(
                 fingerprint, times, due, _pick_time_in_window(schedule, due)
             )
@@ -162,7 +163,8 @@ class SchedulesEngine:
 
     def _fire(self, schedule: Any) -> None:
         """Invoke the schedule's target. On failure, try the dead-letter queue and log an error."""
-        arn, body = schedule.target["Arn"], schedule.target.get("Input", "{}")
+        arn = schedule.target["Arn"]
+        body = schedule.target.get("Input", "{}")
         self.world.events.say("schedule", f"{schedule.name} fired", schedule=schedule.name)
         if failure := _try_deliver(self.world, schedule, arn, body):
             message = f"schedule {schedule.name}: delivery to {arn} failed: {failure}"
@@ -314,4 +316,5 @@ class ScheduleClock:
     def run_from(self, new_time: datetime) -> None:
         """Set the clock to ``new_time``, from which it keeps running."""
         with self._lock:
-            self._start_time, self._set_at = new_time, time.monotonic()
+            self._start_time = new_time
+            self._set_at = time.monotonic()

@@ -74,7 +74,10 @@ class SimulatorEngine:
             statement["Effect"] == "Deny" and _are_conditions_met(statement, context)
             for statement in organization_statements
         )
-        decision = "allowed" if effects else "implicitDeny"
+        if organization_denies or "Deny" in effects:
+            decision = "explicitDeny"
+        else:
+            decision = "allowed" if effects else "implicitDeny"
         condition_keys = {
             key
             for statement in applicable
@@ -84,9 +87,7 @@ class SimulatorEngine:
         return {
             "EvalActionName": action,
             "EvalResourceName": resource,
-            "EvalDecision": "explicitDeny"
-            if organization_denies or "Deny" in effects
-            else decision,
+            "EvalDecision": decision,
             "MissingContextValues": sorted(condition_keys - context.keys()),
             "OrganizationsDecisionDetail": {"AllowedByOrganizations": not organization_denies},
         }
@@ -105,7 +106,8 @@ def _applies_to(statement: Json, action: str, resource: str) -> bool:
         ``NotAction``."""
         patterns = listed(statement.get(key) or statement.get(f"Not{key}") or "*")
         if key == "Action":
-            patterns, value = [pattern.lower() for pattern in patterns], value.lower()
+            patterns = [pattern.lower() for pattern in patterns]
+            value = value.lower()
         return _matches(value, patterns) != (f"Not{key}" in statement)
 
     return covers("Action", action) and covers("Resource", resource)
@@ -128,9 +130,10 @@ def _is_condition_met(
     quantifier, _, name = operator.rpartition(":")
     if name.replace("Not", "").removesuffix("IfExists") not in _OPERATORS:
         raise NotStaged(f"the condition operator {operator}")
+    is_negated = "Not" in name
     if request_values is None:
-        return "Not" in name or name.endswith("IfExists") or quantifier == "ForAllValues"
-    results = (_matches(value, policy_values) != ("Not" in name) for value in request_values)
+        return is_negated or name.endswith("IfExists") or quantifier == "ForAllValues"
+    results = (_matches(value, policy_values) != is_negated for value in request_values)
     return all(results) if quantifier == "ForAllValues" else any(results)
 
 

@@ -79,12 +79,14 @@ class AsyncQueue:
     def _run(self, function: Any, event: Any) -> None:
         """Invoke the function until it succeeds or the event is discarded, then notify the
         destination."""
-        config, request_id = Terms.of(function), str(uuid.uuid4())
+        config = Terms.of(function)
+        request_id = str(uuid.uuid4())
         deadline = time.monotonic() + self._world.real(config.oldest)
         attempts = 0
-        for pause in (*RETRY_SECONDS[: config.retries], None):
+        for pause in (*RETRY_SECONDS[: config.retries], None):  # None marks the last attempt
             outcome = self._invoke_with_backoff(function, event, request_id, deadline)
-            attempts += not outcome.in_lambda
+            if not outcome.in_lambda:
+                attempts += 1
             if not outcome.failed:
                 is_dropped = self._world.drops_events.is_set() or self._world.stopping.is_set()
                 if config.on_success and not is_dropped:
@@ -97,7 +99,8 @@ class AsyncQueue:
                 break
         if self._world.stopping.is_set():
             return
-        name, condition = function.function_name, "RetriesExhausted"
+        name = function.function_name
+        condition = "RetriesExhausted"
         message = f"{name}: discarded an asynchronous event after {attempts} attempts"
         if outcome.in_lambda:
             condition = "EventAgeExceeded"

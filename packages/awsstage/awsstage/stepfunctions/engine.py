@@ -82,7 +82,8 @@ class StepFunctionsEngine:
 
     def changed(self, execution: Any) -> None:
         """Report an execution's new status to the event log and to EventBridge."""
-        status, machine = execution.status, execution.state_machine.name
+        status = execution.status
+        machine = execution.state_machine.name
         message = f"{machine} {execution.name}: {status}"
         redrive_fields = step_functions_redrive.described(execution)
         if status == RUNNING and redrive_fields["redriveCount"]:

@@ -51,7 +51,8 @@ def _patch_reporting(world: World) -> None:
         execution_context = env.states.context_object.context_object_data["Execution"]
         execution_context |= {"StartTime": iso(execution.start_time), "RedriveCount": 0}
         events = env.event_manager
-        events.machine_and_execution, events.closed = (machine.name, execution.name), False
+        events.machine_and_execution = (machine.name, execution.name)
+        events.closed = False
         events.closing = threading.RLock()
         return env
 
@@ -118,7 +119,8 @@ def end(env: Any, event_type: Any, event_details: Any = None) -> None:
 
 def go_on(old_env: Any, env: Any) -> None:
     """Continue the history of ``old_env`` in ``env``, and stop ``old_env`` from adding to it."""
-    old_events, events = old_env.event_manager, env.event_manager
+    old_events = old_env.event_manager
+    events = env.event_manager
     with old_events.closing:
         old_events.closed = True
         events._history_event_list = old_events._history_event_list
@@ -162,10 +164,8 @@ def _patch_reading() -> None:
         events = list(self.stepfunction_backend.get_execution_history(arn)["events"])
         # A token counts from the oldest event. Counted from the newest, it would move with a
         # history that grows, and the next page would repeat events.
-        token, size = (
-            self._get_param("nextToken"),
-            int(self._get_param("maxResults") or _DEFAULT_PAGE_SIZE),
-        )
+        token = self._get_param("nextToken")
+        size = int(self._get_param("maxResults") or _DEFAULT_PAGE_SIZE)
         if self._get_param("reverseOrder"):
             remaining = events[: int(token or len(events))][::-1]
             next_token = len(remaining) - size

@@ -59,7 +59,8 @@ def redrives(execution: Any) -> Redrives:
 
 def described(execution: Any) -> dict[str, Any]:
     """Return DescribeExecution's redrive fields, with ``None`` for those that don't apply."""
-    record, is_redrivable = redrives(execution), execution.status in REDRIVABLE
+    record = redrives(execution)
+    is_redrivable = execution.status in REDRIVABLE
     return {
         "redriveCount": record.count,
         "redriveDate": record.date,
@@ -110,7 +111,8 @@ def _add_operation(status_lock: threading.Lock, on_status_change: Callable[[Any]
     from moto.stepfunctions.responses import StepFunctionResponse
 
     def redrive_execution(self: Any) -> Any:
-        arn, token = self._get_param("executionArn"), self._get_param("clientToken")
+        arn = self._get_param("executionArn")
+        token = self._get_param("clientToken")
         execution = self.stepfunction_backend.describe_execution(arn)
         with status_lock:
             if earlier_date := redrives(execution).tokens.get(token):
@@ -175,7 +177,8 @@ def _mark_redriven(execution: Any, date: datetime.datetime) -> None:
     history."""
     from moto.stepfunctions.parser.api import ExecutionStatus, HistoryEventType
 
-    record, env = redrives(execution), execution.exec_worker.env
+    record = redrives(execution)
+    env = execution.exec_worker.env
     execution.exec_status = ExecutionStatus.RUNNING
     execution.stop_date = execution.error = execution.cause = None
     execution_context = env.states.context_object.context_object_data["Execution"]

@@ -44,7 +44,8 @@ class Group:
 
     def create(self, termination_minutes: int = 0) -> None:
         """Create the application, the alarm and a deployment group with automatic rollbacks."""
-        world, name = self.stage.world, self.stage.name
+        world = self.stage.world
+        name = self.stage.name
         self.api.create_application(applicationName=name, computePlatform="ECS")
         self.set_alarm("OK")
         groups = [arn.split("/")[1] for arn in (self.stage.blue, self.stage.green)]

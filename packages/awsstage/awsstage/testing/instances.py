@@ -20,7 +20,8 @@ class OnInstances:
 
     def add(self) -> Instance:
         """Launch another container instance."""
-        stage, network = self.stage, self.stage.network["awsvpcConfiguration"]
+        stage = self.stage
+        network = self.stage.network["awsvpcConfiguration"]
         subnet = network["subnets"][len(self.instances) % 2]
         instance = stage.engine.add_instance(stage.name, subnet, *network["securityGroups"])
         self.instances.append(instance)
@@ -29,7 +30,8 @@ class OnInstances:
     def create(self, mode: str, desired: int, host_port: int) -> None:
         """Create the service with the network mode ``mode``. A ``host_port`` of 0 means a dynamic
         port."""
-        stage, mapping = self.stage, {"containerPort": PORT, "hostPort": host_port}
+        stage = self.stage
+        mapping = {"containerPort": PORT, "hostPort": host_port}
         fargate_arn = stage.definition(portMappings=[mapping])
         definition = stage.ecs.describe_task_definition(taskDefinition=fargate_arn)[
             "taskDefinition"

@@ -87,7 +87,9 @@ class Hooks:
             return []
         response = logs.filter_log_events(logGroupName=group, limit=10000)
         lines = [event["message"] for event in response["events"]]
-        return [json.loads(line[6:]) for line in lines if line.startswith("asked ")]
+        return [
+            json.loads(line.removeprefix("asked ")) for line in lines if line.startswith("asked ")
+        ]
 
     def weights(self, stage: str) -> list[tuple[list[int], list[int]]]:
         """Return the test and production weights in each invocation of a stage's hook. Each list

@@ -10,7 +10,8 @@ from awsstage.core.world import ACCOUNT, REGION, World
 
 def make_role(world: World, *actions: str) -> str:
     """Create a role that allows ``actions`` on all resources, and return its ARN."""
-    iam, name = world.client("iam"), f"role-{uuid.uuid4().hex[:8]}"
+    iam = world.client("iam")
+    name = f"role-{uuid.uuid4().hex[:8]}"
     iam.create_role(RoleName=name, AssumeRolePolicyDocument="{}")
     statement = {"Effect": "Allow", "Action": list(actions), "Resource": "*"}
     policy = {"Version": "2012-10-17", "Statement": [statement]}

@@ -210,7 +210,8 @@ def stage(world: World, engine: EcsEngine) -> Stage:
     """Create a network, load balancer, target groups, listeners and cluster, but not yet the
     service."""
     name = f"svc-{uuid.uuid4().hex[:6]}"
-    ec2, elb = world.client("ec2"), world.client("elbv2")
+    ec2 = world.client("ec2")
+    elb = world.client("elbv2")
     vpc = ec2.create_vpc(CidrBlock="10.0.0.0/16")["Vpc"]["VpcId"]
     subnets = [
         ec2.create_subnet(
@@ -222,9 +223,8 @@ def stage(world: World, engine: EcsEngine) -> Stage:
         "GroupId"
     ]
     nat = ec2.create_nat_gateway(SubnetId=subnets[0], ConnectivityType="private")["NatGateway"]
-    (table,) = ec2.describe_route_tables(Filters=[{"Name": "vpc-id", "Values": [vpc]}])[
-        "RouteTables"
-    ]
+    vpc_filter = {"Name": "vpc-id", "Values": [vpc]}
+    (table,) = ec2.describe_route_tables(Filters=[vpc_filter])["RouteTables"]
     default_route = {"DestinationCidrBlock": "0.0.0.0/0", "NatGatewayId": nat["NatGatewayId"]}
     ec2.create_route(RouteTableId=table["RouteTableId"], **default_route)
     balancer = elb.create_load_balancer(Name=name, Subnets=subnets, Type="application")

@@ -155,7 +155,8 @@ def shifting(world: World, engine: EcsEngine, role: str) -> Shifting:
 def service(world: World, aws: EmbeddedAws, role: str) -> Iterator[Shifting]:
     """A deployed service that a module's tests share. Each test must leave no deployment
     running."""
-    original_speed, world.speed = world.speed, SPEED
+    original_speed = world.speed
+    world.speed = SPEED
     engine = next(engine for engine in aws.engines if isinstance(engine, EcsEngine))
     shared_service = shifting(world, engine, role)
     try:

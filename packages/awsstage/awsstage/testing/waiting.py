@@ -29,7 +29,8 @@ def waited_for(world: World, kind: str, predicate: Callable[[Event], bool]) -> E
 def heard(world: World, pattern: dict[str, Any]) -> Callable[[], list[dict[str, Any]]]:
     """Create an EventBridge rule with this pattern, and return a function that lists all the events
     that the rule has matched so far."""
-    sqs, events = world.client("sqs"), world.client("events")
+    sqs = world.client("sqs")
+    events = world.client("events")
     name = f"heard-{uuid.uuid4().hex[:8]}"
     queue = sqs.create_queue(QueueName=name)["QueueUrl"]
     events.put_rule(Name=name, EventPattern=json.dumps(pattern))

@@ -15,7 +15,8 @@ from typing import Any, NamedTuple, Protocol, runtime_checkable
 from awsstage.core.world import ACCOUNT, REGION
 from awsstage.core.wrapping import wrap
 
-_HTTPS, _ANYWHERE = 443, "0.0.0.0/0"
+_HTTPS = 443
+_ANYWHERE = "0.0.0.0/0"
 _ENDPOINTS = {"cloudwatch": "monitoring", "ecr": "ecr.api"}
 """The services whose VPC endpoint name differs from their IAM prefix."""
 Ports = list[tuple[int, int]]
@@ -50,9 +51,8 @@ class NetworkEngine:
         def modify(original: Callable[[], Any], call: Any) -> Any:
             response = original()
             if (enabled := call._get_param("PrivateDnsEnabled")) is not None:
-                _ec2().vpc_end_points[
-                    call._get_param("VpcEndpointId")
-                ].private_dns_enabled = enabled
+                endpoint = _ec2().vpc_end_points[call._get_param("VpcEndpointId")]
+                endpoint.private_dns_enabled = enabled
             return response
 
         wrap(VPCs, "modify_vpc_endpoint", "self", modify)
@@ -67,13 +67,14 @@ class NetworkEngine:
         """Return the TCP ports that a function can reach, by task address. The result is empty for
         a function that isn't in a VPC."""
         sources = list(_list_interfaces(function))
+        if not sources:
+            return {}
         ports: dict[str, Ports] = {}
-        for address, task in (
-            source for engine in self._engines if sources for source in engine.interfaces()
-        ):
-            ports[address] = [(0, 65535)]
-            for entry in sources:
-                ports[address] = _intersect_ports(ports[address], ports_between(entry, task))
+        for engine in self._engines:
+            for address, task in engine.interfaces():
+                ports[address] = [(0, 65535)]
+                for source in sources:
+                    ports[address] = _intersect_ports(ports[address], ports_between(source, task))
         return ports
 
     def why_unreached(self, name: str, service: str) -> str:
@@ -86,9 +87,8 @@ class NetworkEngine:
             function = lambda_backends[ACCOUNT][REGION].get_function(name)
         except UnknownFunctionException:
             return ""
-        return next(
-            filter(None, (why_no_way(source, service) for source in _list_interfaces(function))), ""
-        )
+        reasons = (why_no_way(source, service) for source in _list_interfaces(function))
+        return next(filter(None, reasons), "")
 
 
 def ports_between(source: Interface, target: Interface) -> Ports:
@@ -103,7 +103,8 @@ def why_no_way(source: Interface, service: str) -> str:
     """Return why an interface without a public address can't reach a service's API, or an empty
     string if it can."""
     ec2 = _ec2()
-    vpc, table = ec2.get_subnet(source.subnet).vpc_id, _find_route_table(source.subnet)
+    vpc = ec2.get_subnet(source.subnet).vpc_id
+    table = _find_route_table(source.subnet)
     name = f"com.amazonaws.{REGION}.{_ENDPOINTS.get(service, service)}"
     vpc_endpoints = (
         endpoint for endpoint in list(ec2.vpc_end_points.values()) if endpoint.vpc_id == vpc
