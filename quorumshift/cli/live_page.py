@@ -77,8 +77,8 @@ class LivePage:
         threading.Thread(target=self._server.serve_forever, name="live page", daemon=True).start()
 
     def tell(self, more: dict[str, Any]) -> None:
-        """Publish an update from ``PageModel.build_update``. Unchanged values are not stored again, because
-        a deployment may wait for days."""
+        """Publish an update from ``PageModel.build_update``. Unchanged values are not stored again,
+        because a deployment may wait for days."""
         with self._changed:
             known = {key: [] if key in _GROWS else self._whole.get(key, _UNTOLD) for key in more}
             more = {key: new for key, new in more.items() if new != known[key]}

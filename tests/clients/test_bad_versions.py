@@ -116,7 +116,7 @@ def play(server, folder, steps):
         assert stage.events("error") == []
 
 
-def newest_first(records=cloud_map._records):
+def newest_first(records=cloud_map._build_records):
     """DNS may answer in any order. In this one, twins find each other and form a second cluster."""
     return {name: addresses[::-1] for name, addresses in records().items()}
 
@@ -124,5 +124,5 @@ def newest_first(records=cloud_map._records):
 if __name__ == "__main__":
     die_with_parent()
     import_moto()
-    with mock.patch.object(cloud_map, "_records", newest_first):
+    with mock.patch.object(cloud_map, "_build_records", newest_first):
         play(sys.argv[1], Path(sys.argv[2]), sys.argv[3:] or STEPS)

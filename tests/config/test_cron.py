@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from hypothesis import given, strategies
 
-from awsstage.eventbridge.cron import read_cron
+from awsstage.eventbridge.cron import parse_cron
 from quorumshift.config.cron import check_cron
 
 
@@ -45,7 +45,7 @@ from quorumshift.config.cron import check_cron
         ("0 4 * * ? * *", "six-field"),
     ],
 )
-@pytest.mark.parametrize("read", [check_cron, read_cron])
+@pytest.mark.parametrize("read", [check_cron, parse_cron])
 def test_what_scheduler_refuses_is_refused_with_its_rule(read, fields: str, says: str) -> None:
     with pytest.raises(ValueError, match=r"^(must|has) ") as caught:
         read(f"cron({fields})")
@@ -53,7 +53,7 @@ def test_what_scheduler_refuses_is_refused_with_its_rule(read, fields: str, says
 
 
 @pytest.mark.parametrize("text", ["", "rate(5 minutes)", "cron", "cron(0 4 * * ? *", "0 4 * * ? *"])
-@pytest.mark.parametrize("read", [check_cron, read_cron])
+@pytest.mark.parametrize("read", [check_cron, parse_cron])
 def test_what_is_no_cron_is_refused(read, text: str) -> None:
     with pytest.raises(ValueError, match="six-field"):
         read(text)
@@ -74,7 +74,7 @@ def test_the_embedded_aws_and_the_configuration_reject_the_same_cron_expressions
     """It reads what is only checked here."""
     expression = f"cron({' '.join(fields)})"
     said = []
-    for read in (check_cron, read_cron):
+    for read in (check_cron, parse_cron):
         try:
             read(expression)
         except ValueError as error:

@@ -221,7 +221,9 @@ def the_sdk_repeats_what_is_done_once(patch: Patch) -> None:
 
 def scaling_goes_on_whatever_it_was(patch: Patch) -> None:
     """9: restored to a constant."""
-    patch.setattr(ServiceScaling, "resume", lambda self, deployment: bool(self._set(frozenset())))
+    patch.setattr(
+        ServiceScaling, "resume", lambda self, deployment: bool(self._set_suspended(frozenset()))
+    )
 
 
 def locks_of_others_are_given_back(patch: Patch) -> None:

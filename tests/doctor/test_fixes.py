@@ -18,8 +18,8 @@ from unittest import mock
 import pytest
 
 from awsstage.core.world import CREDENTIALS, REGION
-from awsstage.testing.service import engine, stage, until
-from awsstage.vpc.network import Interface, why_no_way
+from awsstage.testing.service import engine, prepare_sample_service, until
+from awsstage.vpc.network import Interface, why_api_unreachable
 from quorumshift.cli.main import main
 from quorumshift.doctor import fix_snippets
 
@@ -34,7 +34,7 @@ class Team:
     """Three services in two subnets with a NAT gateway, and a neighbour with one of its own."""
 
     def __init__(self, world, engine, folder):
-        self.world, self.stage, self.folder = world, stage(world, engine), folder
+        self.world, self.stage, self.folder = world, prepare_sample_service(world, engine), folder
         self.ec2, self.ecs, self.file = world.client("ec2"), self.stage.ecs, folder / "team.toml"
         self.vpc = self.stage.subnets()[0]["VpcId"]
         self.subnets = [one["SubnetId"] for one in self.stage.subnets()]
@@ -124,7 +124,12 @@ class Team:
 
     def ways_to_aws(self):
         everybody = (self.neighbour, Interface(self.subnets[0], [self.group]))
-        return {(one.subnet, api) for one in everybody for api in APIS if not why_no_way(one, api)}
+        return {
+            (one.subnet, api)
+            for one in everybody
+            for api in APIS
+            if not why_api_unreachable(one, api)
+        }
 
 
 @pytest.fixture

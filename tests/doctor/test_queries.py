@@ -15,7 +15,7 @@ from moto import mock_aws
 
 from awsstage.core.world import ACCOUNT
 from awsstage.testing import service_deployments
-from awsstage.testing.service_deployments import Shifting
+from awsstage.testing.service_deployments import TrafficShiftingService
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.functions import ObserveFunction
 from quorumshift.config.adopt import Adopt
@@ -624,7 +624,7 @@ def test_codedeploy_is_asked_for_what_a_deployment_does() -> None:
     )
 
 
-def add_hooks(shifting: Shifting, iam: Any, functions: set[str]) -> str:
+def add_hooks(shifting: TrafficShiftingService, iam: Any, functions: set[str]) -> str:
     """Returns the ARN of the role that is to call them, and which ECS cannot assume."""
     stage = shifting.stage
     trust = {
@@ -651,7 +651,7 @@ def add_hooks(shifting: Shifting, iam: Any, functions: set[str]) -> str:
 
 
 def test_both_roles_are_asked_for_all_that_ecs_does_with_them(
-    shifting: Shifting, monkeypatch: pytest.MonkeyPatch
+    shifting: TrafficShiftingService, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The embedded AWS does not simulate policies. So here IAM only notes what it is asked."""
     stage, iam = shifting.stage, shifting.stage.world.client("iam")

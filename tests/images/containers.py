@@ -45,7 +45,7 @@ class BuildahContainer(Container):
         container = builder.run("from", "--quiet", "--pull-always", variables[_IMAGE])
         passed = {name: value for name, value in variables.items() if name not in ("PATH", "HOME")}
         # These two folders stand in for Cloud Map's DNS.
-        shared = (Path(variables[hosts.VARIABLE]).parent, variables["PYTHONPATH"])
+        shared = (Path(variables[hosts.HOSTS_VARIABLE]).parent, variables["PYTHONPATH"])
         shared[0].chmod(0o711)
         self._prefix = [
             *(shutil.which("buildah"), "run"),

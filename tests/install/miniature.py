@@ -12,8 +12,8 @@ import pytest
 import tomli_w
 
 from awsstage.core.world import REGION
-from awsstage.lambdas.code import packed as zipped
-from awsstage.testing.service import stage as create_stage
+from awsstage.lambdas.code import build_zip_package as zipped
+from awsstage.testing.service import prepare_sample_service as create_stage
 from awsstage.testing.service import until
 from quorumshift.adapters.aws.ecs import service as ecs_service
 from quorumshift.cli.commands.install import blue_green, installer, waiting

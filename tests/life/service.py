@@ -16,7 +16,7 @@ from pathlib import Path
 import jmespath
 
 from awsstage.cloudformation.provision import bootstrap
-from awsstage.core.limits import Limit
+from awsstage.core.limits import LoadAwareTimeout
 from awsstage.ecs.tasks.record import FAILED_TO_START
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift_rehearsal.between.triggers import WEEK_SECONDS
@@ -252,7 +252,7 @@ class LiveService(TerminalRehearsal):
         return not (self._founding() or any(running(self.world, name) for name in machines))
 
     def wait_until(self, condition: Callable[[], object], what: str) -> None:
-        limit = Limit(TIMEOUT_SECONDS, interval=1)
+        limit = LoadAwareTimeout(TIMEOUT_SECONDS, interval=1)
         while not condition():
             assert not limit.is_over(), f"timed out waiting for {what}; found {self.read_nodes()}"
             self._pause(1)

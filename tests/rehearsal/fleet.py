@@ -17,7 +17,7 @@ from pathlib import Path
 from socketserver import ThreadingTCPServer
 from typing import Any, TypeVar
 
-from awsstage.cloudmap.hosts import resolver_variables, write_hosts
+from awsstage.cloudmap.hosts import build_resolver_variables, write_hosts
 from awsstage.core.block import take_block
 from awsstage.core.world import World
 from quorumshift.servers.etcd.launcher.client import (
@@ -111,7 +111,7 @@ class Fleet:
         return {
             **TEMPLATE,
             **with_etcd(self.world.directory),
-            **resolver_variables(self.world.directory / "hosts", self.python_path),
+            **build_resolver_variables(self.world.directory / "hosts", self.python_path),
             "ECS_CONTAINER_METADATA_URI_V4": f"http://{host}:{port}/{address}",
         }
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 from awsstage.core.world import World
-from awsstage.lambdas.code import packed
+from awsstage.lambdas.code import build_zip_package
 from quorumshift.names import Names, get_handler_module
 from quorumshift_rehearsal.faults.dead_hooks import SILENT_HOOK, silence_hook
 
@@ -22,7 +22,7 @@ def test_a_silent_hook_asks_for_more_time_from_its_next_call_on(world: World, ro
         Role=role,
         Runtime="python3.12",
         Handler=f"{get_handler_module(SILENT_HOOK)}.handler",
-        Code={"ZipFile": packed({file: code})},
+        Code={"ZipFile": build_zip_package({file: code})},
     )
 
     def says() -> str:

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from awsstage.core.disk import NEEDED, no_room
+from awsstage.core.disk import MIN_FREE_BYTES, explain_full_disk
 from quorumshift.cli.main import main
 
 
@@ -19,7 +19,7 @@ def disk_with(monkeypatch: pytest.MonkeyPatch, free: int) -> None:
 def test_too_little_room_is_told_before_anything_is_started(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    disk_with(monkeypatch, NEEDED - 1)
+    disk_with(monkeypatch, MIN_FREE_BYTES - 1)
     assert main(["rehearse"]) == 2
     said = capsys.readouterr().err
     assert "(511 MiB free, 512 MiB required). Free up space" in said
@@ -32,7 +32,7 @@ def test_what_a_full_disk_brings_about_names_the_disk(tmp_path: Path) -> None:
         Path("/dev/full").write_text("a log line")
     except OSError as error:
         broken.__cause__ = error
-    assert no_room(broken, tmp_path) == (
+    assert explain_full_disk(broken, tmp_path) == (
         f"no disk space left in {tmp_path}. Free up space, then try again"
     )
 
@@ -41,6 +41,8 @@ def test_a_child_that_a_full_disk_ended_raises_no_error_of_the_disks(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     disk_with(monkeypatch, 4096)
-    assert "no disk space left" in no_room(RuntimeError("ended with exit code 1"), tmp_path)
-    disk_with(monkeypatch, NEEDED)
-    assert no_room(RuntimeError("ended with exit code 1"), tmp_path) == ""
+    assert "no disk space left" in explain_full_disk(
+        RuntimeError("ended with exit code 1"), tmp_path
+    )
+    disk_with(monkeypatch, MIN_FREE_BYTES)
+    assert explain_full_disk(RuntimeError("ended with exit code 1"), tmp_path) == ""

@@ -17,10 +17,10 @@ from botocore.exceptions import ClientError
 
 from awsstage.core.world import World
 from awsstage.ecs.engine import EcsEngine
-from awsstage.ecs.task_sets import back_off
+from awsstage.ecs.task_sets import compute_back_off
 from awsstage.ecs.tasks import health, targets
-from awsstage.testing.made import make_role
-from awsstage.testing.service import PORT, Stage, address, engine, service, until
+from awsstage.testing.resources import make_role
+from awsstage.testing.service import PORT, SampleService, address, engine, service, until
 from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
 from quorumshift.adapters.aws.ecs.service import EcsService
 from quorumshift.adapters.clock import SystemClock
@@ -36,7 +36,9 @@ def environment(task: dict[str, Any]) -> dict[str, str]:
         return dict(json.load(answer))
 
 
-def test_a_new_service_gets_its_tasks(service: Stage, engine: EcsEngine, world: World) -> None:
+def test_a_new_service_gets_its_tasks(
+    service: SampleService, engine: EcsEngine, world: World
+) -> None:
     os.environ["SHOULD_NOT_LEAK"] = "x"
     secret = world.client("secretsmanager").create_secret(
         Name=service.name, SecretString=json.dumps({"password": "hunter2"})
@@ -86,7 +88,7 @@ def test_a_new_service_gets_its_tasks(service: Stage, engine: EcsEngine, world: 
 
 
 def test_a_crashed_task_is_replaced_and_takes_its_tree_along(
-    service: Stage, engine: EcsEngine
+    service: SampleService, engine: EcsEngine
 ) -> None:
     service.create()
     service.steady()
@@ -115,7 +117,9 @@ def test_a_crashed_task_is_replaced_and_takes_its_tree_along(
         engine.task_at(address(task))
 
 
-def test_a_signal_for_the_server_spares_its_supervisor(service: Stage, engine: EcsEngine) -> None:
+def test_a_signal_for_the_server_spares_its_supervisor(
+    service: SampleService, engine: EcsEngine
+) -> None:
     def is_frozen(pid: int) -> bool:
         return "(stopped)" in Path(f"/proc/{pid}/status").read_text()
 
@@ -129,7 +133,7 @@ def test_a_signal_for_the_server_spares_its_supervisor(service: Stage, engine: E
 
 
 def test_an_unhealthy_task_is_replaced_even_if_protected(
-    service: Stage, monkeypatch: pytest.MonkeyPatch
+    service: SampleService, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     protected, watch = threading.Event(), health.watch
 
@@ -151,7 +155,7 @@ def test_an_unhealthy_task_is_replaced_even_if_protected(
     assert service.task_sets()[0]["stabilityStatus"] == "STABILIZING"
 
 
-def test_starts_that_fail_become_rarer(service: Stage, world: World) -> None:
+def test_starts_that_fail_become_rarer(service: SampleService, world: World) -> None:
     world.speed = 60  # the fixture's monkeypatch puts it back
     service.create(behaviour="exit")
 
@@ -161,20 +165,20 @@ def test_starts_that_fail_become_rarer(service: Stage, world: World) -> None:
     until(lambda: len(over()) >= 5, 30)
     starts = sorted(t["createdAt"] for t in over())
     gaps = [(b - a).total_seconds() for a, b in itertools.pairwise(starts)]
-    pauses = [back_off(failures) for failures in range(1, 5)]
+    pauses = [compute_back_off(failures) for failures in range(1, 5)]
     assert pauses == [10, 20, 40, 80]
     assert all(gap >= world.real(pause) for gap, pause in zip(gaps, pauses, strict=False))
     assert over()[0]["containers"][0]["exitCode"] == 1
 
 
-def test_an_image_that_is_not_there_is_told(service: Stage) -> None:
+def test_an_image_that_is_not_there_is_told(service: SampleService) -> None:
     service.create(image=f"{service.name}:absent")
     (task, *_) = until(lambda: service.tasks(desiredStatus="STOPPED"))
     assert task["stopCode"] == "TaskFailedToStart"
     assert task["stoppedReason"].startswith("CannotPullContainerError")
 
 
-def test_protection_has_a_budget_and_an_end(service: Stage, world: World) -> None:
+def test_protection_has_a_budget_and_an_end(service: SampleService, world: World) -> None:
     service.create(desired=1)
     service.steady()
     task_set = service.add_task_set()
@@ -210,7 +214,7 @@ def test_protection_has_a_budget_and_an_end(service: Stage, world: World) -> Non
     a_lock_and_its_end(service, blue["taskArn"])
 
 
-def a_lock_and_its_end(service: Stage, task: str) -> None:
+def a_lock_and_its_end(service: SampleService, task: str) -> None:
     """By the product's own adapter, over a protection that is not its."""
     ours = EcsTaskProtection(service.ecs, service.name, SystemClock())
     (seen,) = EcsService(service.ecs, service.name, service.name, "app").roster(None).tasks
@@ -236,7 +240,7 @@ def a_lock_and_its_end(service: Stage, task: str) -> None:
         service.ecs.untag_resource(resourceArn=gone, tagKeys=keys[:1])
 
 
-def test_a_deleted_task_set_waits_for_its_protected_tasks(service: Stage) -> None:
+def test_a_deleted_task_set_waits_for_its_protected_tasks(service: SampleService) -> None:
     service.create(desired=2)
     service.steady()
     (task_set,) = service.task_sets()
@@ -258,7 +262,7 @@ def test_a_deleted_task_set_waits_for_its_protected_tasks(service: Stage) -> Non
     until(lambda: service.task_sets() == [])
 
 
-def test_stop_task_ignores_protection(service: Stage) -> None:
+def test_stop_task_ignores_protection(service: SampleService) -> None:
     service.create()
     service.steady()
     (task,) = service.tasks()

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from awsstage.testing.deployments import Group, HookCalls, group, questions
+from awsstage.testing.deployments import DeploymentGroup, HookCalls, group, questions
 from awsstage.testing.service import until
 from tests.crash.engine_contract import PROMISES, Bench, Ids
 
@@ -21,7 +21,7 @@ HOOKS = ("BeforeInstall", "AfterAllowTraffic")
 class Embedded:
     """See :class:`Bench`."""
 
-    def __init__(self, made: Group, asked: HookCalls) -> None:
+    def __init__(self, made: DeploymentGroup, asked: HookCalls) -> None:
         self._group, self._questions = made, asked
         made.create()
         made.hooks = {stage: stage for stage in HOOKS}
@@ -63,6 +63,6 @@ class Embedded:
 
 @pytest.mark.parametrize("promise", PROMISES, ids=lambda promise: promise.__name__)
 def test_the_embedded_engines_keep_it(
-    promise: Callable[[Bench], None], group: Group, questions: HookCalls
+    promise: Callable[[Bench], None], group: DeploymentGroup, questions: HookCalls
 ) -> None:
     promise(Embedded(group, questions))

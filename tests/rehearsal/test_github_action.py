@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from awsstage.core.world import World
-from awsstage.testing.machines import ended
+from awsstage.testing.machines import wait_for_execution
 from tests.rehearsal.action_runner import ROOT, Runner, action
 
 pytestmark = pytest.mark.slow
@@ -135,7 +135,7 @@ def test_a_file_is_registered_once_and_a_commit_message_is_a_description(runner,
     inputs = {"task-definition": "app.json", "description": "Fix the menu\n\nIt was empty."}
     assert runner.run(good, **inputs) == runner.run(good, **inputs) == 0
     (arn,) = world.client("ecs").list_task_definitions(familyPrefix="filed")["taskDefinitionArns"]
-    asked = json.loads(ended(world, runner.outputs["execution-arn"])["input"])
+    asked = json.loads(wait_for_execution(world, runner.outputs["execution-arn"])["input"])
     assert (asked["taskDefinition"], asked["description"]) == (arn, "Fix the menu")
     assert "::warning" not in runner.told
 
@@ -149,7 +149,7 @@ def test_the_configuration_file_is_compared_once_and_sent_only_with_config(
     definition["CreateDeployment"]["Result"] = {**CREATED, "request": {}, "safeguards": {}}
     assert runner.run(machine(definition), image="v2", config=config) == 0
     assert runner.told.count("::quorumshift.toml has safeguards that the deployed stacks lack") == 1
-    request = json.loads(ended(world, runner.outputs["execution-arn"])["input"])
+    request = json.loads(wait_for_execution(world, runner.outputs["execution-arn"])["input"])
     assert ("requireSafeguards" in request) is bool(config)
 
 
@@ -278,7 +278,7 @@ def test_more_events_than_one_reading_asks_for_are_all_told(
     assert "Step0 --> Step1\n" in runner.summary
     assert "Step120 --> Deployed" in runner.summary
     assert runner.summary.count(" --> ") == 121
-    ended(world, runner.outputs["execution-arn"])
+    wait_for_execution(world, runner.outputs["execution-arn"])
 
 
 def test_what_the_execution_says_is_no_command_to_the_runner(

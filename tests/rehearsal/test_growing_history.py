@@ -7,7 +7,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from awsstage.core.world import World
-from awsstage.testing.machines import Machines, ended, kinds, start
+from awsstage.testing.machines import Machines, list_event_types, start, wait_for_execution
 from awsstage.testing.service import until
 from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
 from quorumshift.report.timeline import Timeline
@@ -36,13 +36,13 @@ def test_no_event_is_read_twice(world: World, machine: Machines) -> None:
         sqs.receive_message(QueueUrl=queue, WaitTimeSeconds=20)["Messages"][0]["Body"]
         for _ in range(2)
     )
-    until(lambda: kinds(world, execution).count("TaskSubmitted") == 2)
+    until(lambda: list_event_types(world, execution).count("TaskSubmitted") == 2)
 
     def page(**asked: Any) -> Any:
         found = steps.get_execution_history(**asked)
         if "nextToken" not in asked:
             steps.send_task_success(taskToken=token, output="{}")
-            ended(world, execution)
+            wait_for_execution(world, execution)
         return found
 
     reader = StepFunctionsExecutions(SimpleNamespace(get_execution_history=page), arn)

@@ -10,13 +10,13 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from botocore.exceptions import ClientError
 
-from awsstage.core.loud import Refused
+from awsstage.core.unsupported import Refused
 from awsstage.core.world import World
-from awsstage.eventbridge.schedules import ScheduleClock, parse
+from awsstage.eventbridge.schedules import ScheduleClock, parse_schedule_expression
 from awsstage.server import EmbeddedAws
-from awsstage.testing.made import function_arn, make_role
 from awsstage.testing.plugin import Functions
-from awsstage.testing.waiting import ECHO, waited_for
+from awsstage.testing.resources import function_arn, make_role
+from awsstage.testing.waiting import ECHO, wait_for_event
 from quorumshift.names import Names
 from quorumshift_rehearsal.deploying.scheduled import NotSkipped, Scheduled
 
@@ -41,7 +41,7 @@ FRIDAY = datetime(2026, 3, 27, 12, 0, tzinfo=UTC)
     ],
 )
 def test_the_next_time(expression: str, zone: str, then: str | None) -> None:
-    found = parse(expression, zone).after(FRIDAY)
+    found = parse_schedule_expression(expression, zone).after(FRIDAY)
     expected = datetime.fromisoformat(then).replace(tzinfo=UTC) if then else None
     assert found == expected
 
@@ -63,12 +63,12 @@ def test_a_missing_hour_is_skipped_and_one_that_comes_twice_counts_once(
 ) -> None:
     """As the User Guide has it ("Daylight savings time on EventBridge Scheduler")."""
     moment, expected = (datetime.fromisoformat(text).replace(tzinfo=UTC) for text in (after, then))
-    assert parse(expression, zone).after(moment) == expected
+    assert parse_schedule_expression(expression, zone).after(moment) == expected
 
 
 def test_a_rate_begins_at_once_and_a_cron_does_not() -> None:
-    assert parse("rate(1 hour)").first(FRIDAY) == FRIDAY
-    assert parse("cron(0 12 * * ? *)").first(FRIDAY) == FRIDAY.replace(day=28)
+    assert parse_schedule_expression("rate(1 hour)").first(FRIDAY) == FRIDAY
+    assert parse_schedule_expression("cron(0 12 * * ? *)").first(FRIDAY) == FRIDAY.replace(day=28)
 
 
 @pytest.mark.parametrize(
@@ -80,7 +80,7 @@ def test_a_rate_begins_at_once_and_a_cron_does_not() -> None:
 )
 def test_what_is_no_schedule_is_refused(expression: str) -> None:
     with pytest.raises(Refused):
-        parse(expression)
+        parse_schedule_expression(expression)
 
 
 def test_a_schedule_fires_and_a_disabled_one_does_not(
@@ -101,7 +101,7 @@ def test_a_schedule_fires_and_a_disabled_one_does_not(
             },
         )
     try:
-        waited_for(world, "lambda", lambda event: event.data.get("function") == name)
+        wait_for_event(world, "lambda", lambda event: event.data.get("function") == name)
         lines = world.client("logs").filter_log_events(logGroupName=f"/aws/lambda/{name}")["events"]
         seen = {line["message"].strip() for line in lines if line["message"].startswith("seen ")}
         assert seen == {f"seen {json.dumps({'from': loud})}"}
@@ -132,10 +132,10 @@ def test_a_held_schedule_does_not_fire_and_others_do(
             Target={"Arn": function_arn(target), "RoleArn": role, "Input": "{}"},
         )
     try:
-        waited_for(world, "schedule", lambda event: event.text == f"{free} fired")
+        wait_for_event(world, "schedule", lambda event: event.text == f"{free} fired")
         assert not [event for event in world.events.all("schedule") if held in event.text]
         aws.schedules.approach(held, 0)
-        waited_for(world, "schedule", lambda event: event.text == f"{held} fired")
+        wait_for_event(world, "schedule", lambda event: event.text == f"{held} fired")
     finally:
         for name in (held, free):
             scheduler.delete_schedule(Name=name)
@@ -157,7 +157,7 @@ def test_nothing_fires_until_the_time_of_a_schedule_is_approached(
     )
     try:
         aws.schedules.approach(name, 30)
-        waited_for(world, "lambda", lambda event: event.data.get("function") == target)
+        wait_for_event(world, "lambda", lambda event: event.data.get("function") == target)
         said = [event.text for event in world.events.all("schedule") if name in event.text]
         assert re.match(
             rf"the simulated time is \w+ (18:59|19:0[012]) UTC; {name} will fire at 19:0[012]$",
@@ -240,7 +240,9 @@ def test_a_schedule_that_cannot_deliver_says_so_and_keeps_its_message(
         },
     )
     try:
-        said = waited_for(world, "error", lambda event: event.text.startswith(f"schedule {name}:"))
+        said = wait_for_event(
+            world, "error", lambda event: event.text.startswith(f"schedule {name}:")
+        )
         assert says in said.text
         found = sqs.receive_message(QueueUrl=queue).get("Messages", [])
         assert [json.loads(message["Body"]) for message in found] == [{"lost": True}] * kept

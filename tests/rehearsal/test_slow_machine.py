@@ -42,7 +42,9 @@ def reporter(bare_world, tmp_path, monkeypatch):
 
 
 def test_time_without_a_cpu_does_not_count_against_a_child(reporter, monkeypatch):
-    monkeypatch.setattr(limits, "Limit", functools.partial(limits.Limit, share=lambda: 0))
+    monkeypatch.setattr(
+        limits, "LoadAwareTimeout", functools.partial(limits.LoadAwareTimeout, share=lambda: 0)
+    )
     monkeypatch.setattr(limits, "POLL_SECONDS", INSTANT)
     assert reporter.wait_for(lambda _: True, "a report", INSTANT) == 1
     assert reporter.finish(INSTANT) == 2

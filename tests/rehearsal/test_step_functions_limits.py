@@ -9,8 +9,15 @@ from botocore.exceptions import ClientError
 
 from awsstage.core.world import World
 from awsstage.stepfunctions import history as step_functions_history
-from awsstage.stepfunctions.sizes import LARGEST, size
-from awsstage.testing.machines import Machines, ended, kinds, run, start, task
+from awsstage.stepfunctions.sizes import MAX_PAYLOAD_BYTES, measure_json_bytes
+from awsstage.testing.machines import (
+    Machines,
+    list_event_types,
+    run,
+    start,
+    task,
+    wait_for_execution,
+)
 from awsstage.testing.plugin import Functions
 from tests.workflows.event_costs import BOTH_ENDS, cost
 
@@ -47,24 +54,24 @@ def test_every_kind_of_state_costs_what_the_budget_counts(
         "Well": {"Type": "Succeed"},
     }
     execution = start(world, machine(states))
-    assert ended(world, execution)["error"] == "Lost"
+    assert wait_for_execution(world, execution)["error"] == "Lost"
     passed = {name: states[name] for name in states if name not in ("Well", "Try")}
     expected = sum(cost(state) for state in passed.values()) + cost(states["Try"], tries=3)
-    assert len(kinds(world, execution)) == BOTH_ENDS + expected
+    assert len(list_event_types(world, execution)) == BOTH_ENDS + expected
     well = start(world, machine({"Well": states["Well"]}))
-    assert ended(world, well)["status"] == "SUCCEEDED"
-    assert len(kinds(world, well)) == BOTH_ENDS + cost(states["Well"])
+    assert wait_for_execution(world, well)["status"] == "SUCCEEDED"
+    assert len(list_event_types(world, well)) == BOTH_ENDS + cost(states["Well"])
 
 
 def test_an_execution_fails_where_its_history_is_full(
     world: World, machine: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(step_functions_history, "MOST_EVENTS", 60)
+    monkeypatch.setattr(step_functions_history, "MAX_HISTORY_EVENTS", 60)
     execution = start(world, machine(ROUND))
-    result = ended(world, execution)
+    result = wait_for_execution(world, execution)
     assert (result["status"], result["error"]) == ("FAILED", "States.Runtime")
     assert "reached the maximum number of history events (60)" in result["cause"]
-    found = kinds(world, execution)
+    found = list_event_types(world, execution)
     assert (len(found), found[-1]) == (60, "ExecutionFailed")
 
 
@@ -76,15 +83,15 @@ def test_no_catch_holds_an_execution_whose_history_is_full(
     monkeypatch: pytest.MonkeyPatch,
     most: int,
 ) -> None:
-    monkeypatch.setattr(step_functions_history, "MOST_EVENTS", most)
+    monkeypatch.setattr(step_functions_history, "MAX_HISTORY_EVENTS", most)
     catch = {"ErrorEquals": ["States.ALL"], "ResultPath": "$.failure", "Next": "Again"}
     states = {
         "Ask": task(functions(SOURCE, "refuse")["refuse"], Catch=[catch], End=True),
         "Again": {"Type": "Pass", "Next": "Ask"},
     }
     execution = start(world, machine(states))
-    assert ended(world, execution)["error"] == "States.Runtime"
-    assert len(kinds(world, execution)) == most
+    assert wait_for_execution(world, execution)["error"] == "States.Runtime"
+    assert len(list_event_types(world, execution)) == most
 
 
 def test_a_state_may_hold_what_aws_allows_and_no_byte_more(
@@ -92,20 +99,20 @@ def test_a_state_may_hold_what_aws_allows_and_no_byte_more(
 ) -> None:
     name = functions(SOURCE, "much")["much"]
     arn = machine({"Ask": task(name, ResultPath="$.found", End=True)})
-    letters = LARGEST - size({"letters": 100_000, "found": ""})
+    letters = MAX_PAYLOAD_BYTES - measure_json_bytes({"letters": 100_000, "found": ""})
     assert run(world, arn, {"letters": letters})["status"] == "SUCCEEDED"
     result = run(world, arn, {"letters": letters + 1})
     assert (result["status"], result["error"]) == ("FAILED", "States.DataLimitExceeded")
 
 
 def test_the_data_is_measured_as_its_compact_text_in_utf_8() -> None:
-    assert size({"a": [1, 2]}) == len('{"a":[1,2]}')
-    assert size("ä") == 4
+    assert measure_json_bytes({"a": [1, 2]}) == len('{"a":[1,2]}')
+    assert measure_json_bytes("ä") == 4
 
 
 def test_an_input_that_is_too_large_starts_nothing(world: World, machine: Machines) -> None:
     arn = machine({"Nothing": {"Type": "Pass", "End": True}})
-    with pytest.raises(ClientError, match=f"may have {LARGEST}"):
-        start(world, arn, {"description": "x" * LARGEST})
+    with pytest.raises(ClientError, match=f"may have {MAX_PAYLOAD_BYTES}"):
+        start(world, arn, {"description": "x" * MAX_PAYLOAD_BYTES})
     client = world.client("stepfunctions")
     assert client.list_executions(stateMachineArn=arn)["executions"] == []

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from awsstage.core.world import World
-from awsstage.testing.machines import Machines, ended, kinds, start
+from awsstage.testing.machines import Machines, list_event_types, start, wait_for_execution
 from quorumshift.adapters.aws.stepfunctions import handovers as waits
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.adapters.clock import SystemClock
@@ -44,7 +44,7 @@ class Waiting:
     def saved(self, execution: str) -> int:
         """Wait for its end; by how many seconds the wait was shorter."""
         return PollIntervals.from_state(
-            DeployState.read(json.loads(ended(self.world, execution)["output"]))
+            DeployState.read(json.loads(wait_for_execution(self.world, execution)["output"]))
         ).seconds_saved
 
     def news(self, execution: str) -> list[str]:
@@ -66,16 +66,19 @@ def test_without_an_event_it_ends_in_time_and_nobody_is_told_of_an_error(waiting
     execution = waiting.begin(15)
     assert waiting.saved(execution) == 0
     assert waiting.news(execution) == ["WaitForDeployment", "PollDeployment"]
-    assert len(kinds(waiting.world, execution)) == BOTH_ENDS + cost(STATES["WaitForDeployment"]) + 2
+    assert (
+        len(list_event_types(waiting.world, execution))
+        == BOTH_ENDS + cost(STATES["WaitForDeployment"]) + 2
+    )
     assert not waiting.waits.wake()
 
 
 @pytest.mark.slow
 def test_an_event_ends_the_wait_behind_the_tokens_of_earlier_ones(waiting: Waiting) -> None:
     for over in [waiting.begin(15) for _ in range(11)]:
-        ended(waiting.world, over)
+        wait_for_execution(waiting.world, over)
     execution = waiting.begin(A_DAY)
-    until(lambda: "TaskSubmitted" in kinds(waiting.world, execution))
+    until(lambda: "TaskSubmitted" in list_event_types(waiting.world, execution))
     assert waiting.waits.wake()
     assert waiting.saved(execution) > A_DAY / 2
 
@@ -85,4 +88,4 @@ def test_without_its_queue_it_pauses(waiting: Waiting) -> None:
     execution = waiting.begin(15)
     assert waiting.saved(execution) == 0
     assert waiting.news(execution) == ["WaitForDeployment", "PauseForDeployment", "PollDeployment"]
-    assert len(kinds(waiting.world, execution)) == BOTH_ENDS + 5 + 2 + 2
+    assert len(list_event_types(waiting.world, execution)) == BOTH_ENDS + 5 + 2 + 2

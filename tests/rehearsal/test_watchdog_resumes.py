@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 
 from awsstage.core.world import World
-from awsstage.testing.machines import ended, kinds
-from awsstage.testing.made import function_arn
+from awsstage.testing.machines import list_event_types, wait_for_execution
 from awsstage.testing.plugin import Functions
+from awsstage.testing.resources import function_arn
 from awsstage.testing.service import until
 from quorumshift.bundle import list_lambda_sources
 from quorumshift.states import HANDOVER, list_function_names
@@ -114,12 +114,12 @@ def test_a_handover_that_is_stopped_is_resumed_and_ends_well(
     world: World, handover: str, hold: Path
 ) -> None:
     execution = start(world, handover)
-    until(lambda: "LambdaFunctionStarted" in kinds(world, execution))
+    until(lambda: "LambdaFunctionStarted" in list_event_types(world, execution))
     stop_and_see_it_resumed(world, execution)
     hold.unlink()
-    result = ended(world, execution)
+    result = wait_for_execution(world, execution)
     assert (result["status"], result["redriveCount"]) == ("SUCCEEDED", 1)
-    found = kinds(world, execution)
+    found = list_event_types(world, execution)
     resumed = ["ExecutionAborted", "ExecutionRedriven", "TaskStateEntered"]
     at = found.index("ExecutionAborted")
     assert found[at : at + 3] == resumed

@@ -88,11 +88,13 @@ class Balancing:
 
     def serve(self, colour):
         for route in self._routes():
-            groups = forwarding.weights(self.world, route)
-            forwarding.send(self.world, route, {one: 100 * (colour in one) for one in groups})
+            groups = forwarding.read_weights(self.world, route)
+            forwarding.set_weights(
+                self.world, route, {one: 100 * (colour in one) for one in groups}
+            )
 
     def serving(self):
-        shares = (forwarding.weights(self.world, route).items() for route in self._routes())
+        shares = (forwarding.read_weights(self.world, route).items() for route in self._routes())
         return {"green" if "-green/" in arn else "blue" for each in shares for arn, n in each if n}
 
 

@@ -19,25 +19,25 @@ from awsstage.cloudformation.engine import CloudFormationEngine
 from awsstage.cloudwatch.log_pages import LogPagesEngine
 from awsstage.codebuild.builds import BuildsEngine
 from awsstage.core.calls import (
-    Calls,
-    error_code,
+    CallLog,
     iam_action,
-    operation,
-    signature,
-)
-from awsstage.core.loud import (
-    BROKEN,
-    MISSING,
-    Answer,
-    LoudEngine,
-    Refused,
-    missing,
-    refuse,
+    identify_operation,
+    parse_error_code,
+    parse_signature,
 )
 from awsstage.core.outage import UNAVAILABLE, Outage
 from awsstage.core.permissions import DENIED, cluster_of, denial, is_removed, needed, refusal
 from awsstage.core.quick import import_moto
-from awsstage.core.shortcuts import parse_in_turns, take_shortcuts
+from awsstage.core.speedups import install_ast_parse_lock, install_moto_speedups
+from awsstage.core.unsupported import (
+    INTERNAL_ERROR_CODE,
+    UNSUPPORTED_ERROR_CODE,
+    HttpResponse,
+    Refused,
+    UnsupportedFeaturesEngine,
+    build_error_response,
+    describe_unsupported_operation,
+)
 from awsstage.core.world import AWS_PORT, REGION, World
 from awsstage.ecr.tags import TagsEngine
 from awsstage.eventbridge.events import EventsEngine
@@ -82,7 +82,7 @@ class EmbeddedAws:
 
     def __init__(self, world: World, engines: Sequence[Engine] = ()) -> None:
         self.world = world
-        self.calls = Calls()
+        self.calls = CallLog()
         self.network = NetworkEngine([one for one in engines if isinstance(one, HasTasks)])
         self.iam = SimulatorEngine()
         self.lambdas = LambdaEngine(world, self.calls, self.network)
@@ -106,7 +106,7 @@ class EmbeddedAws:
             ScalingTagsEngine(),
             TagsEngine(),
             BucketTagsEngine(),
-            LoudEngine(),
+            UnsupportedFeaturesEngine(),
             LogPagesEngine(),
             *engines,
         ]
@@ -118,8 +118,8 @@ class EmbeddedAws:
         with _listen(self.world.block.aws, AWS_PORT) as listening:
             self._settings()
             import_moto()
-            take_shortcuts()
-            parse_in_turns()
+            install_moto_speedups()
+            install_ast_parse_lock()
             for engine in self.engines:
                 engine.install()
             gate = Gate(self.world, self.calls, self.outage, self.network)
@@ -156,7 +156,9 @@ class Gate:
     """The WSGI application around moto: records each call, refuses what the role of a function or a
     task does not grant or its network does not reach, and is loud where moto would not be."""
 
-    def __init__(self, world: World, calls: Calls, outage: Outage, network: NetworkEngine) -> None:
+    def __init__(
+        self, world: World, calls: CallLog, outage: Outage, network: NetworkEngine
+    ) -> None:
         self._moto = _dispatcher()
         self._world = world
         self._calls = calls
@@ -166,26 +168,31 @@ class Gate:
 
     def __call__(self, environ: dict[str, Any], start_response: Any) -> list[bytes]:
         body = environ["wsgi.input"].getvalue()
-        signed = signature(environ)
-        name, caller = operation(environ, body, signed.signed), self._calls.caller(signed.key)
+        signed = parse_signature(environ)
+        name, caller = (
+            identify_operation(environ, body, signed.signing_name),
+            self._calls.caller(signed.key),
+        )
         status, headers, answer = self._answer(environ, body, signed.service, name, caller)
         lower = {key.lower(): value for key, value in headers}
-        self._calls.add(signed.service, name, caller, error_code(status, lower, answer))
+        self._calls.add(signed.service, name, caller, parse_error_code(status, lower, answer))
         start_response(f"{status} -", headers)
         return [answer]
 
     def _answer(
         self, environ: dict[str, Any], body: bytes, service: str, name: str, caller: str
-    ) -> Answer:
+    ) -> HttpResponse:
         if (nothing := self._outage.answer(caller, service)) is not None:
             return nothing
-        if caller and is_removed(caller, self._calls.role(signature(environ).key)):
-            return refuse(environ, service, DENIED, f"the role of {caller} has been deleted")
+        if caller and is_removed(caller, self._calls.role(parse_signature(environ).key)):
+            return build_error_response(
+                environ, service, DENIED, f"the role of {caller} has been deleted"
+            )
         try:
             if why := caller and self._network.why_unreached(caller, service):
                 self._world.events.say("network", f"{caller} cannot reach {service}: {why}")
                 return UNAVAILABLE
-            task = self._world.task_roles.get(signature(environ).key)
+            task = self._world.task_roles.get(parse_signature(environ).key)
             for action in needed(iam_action(service, name), body) if caller or task else ():
                 if task:
                     why = denial(*task, action, cluster_of(action, body))
@@ -193,13 +200,13 @@ class Gate:
                     why = refusal(caller, action)
                 if why:
                     self._world.events.say("error", why, service=service, operation=name)
-                    return refuse(environ, service, DENIED, why)
+                    return build_error_response(environ, service, DENIED, why)
             with self._turns.get(service) or contextlib.nullcontext():
                 status, headers, answer = _run(self._moto, environ)
         except NotImplementedError as error:
             return self._missing(environ, service, name, str(error))
         except Refused as error:
-            return refuse(environ, service, error.code, str(error))
+            return build_error_response(environ, service, error.code, str(error))
         except Exception as error:  # noqa: BLE001 # whatever moto raises must become an answer
             _log.error("%s:%s\n%s", service, name, traceback.format_exc())
             said = (
@@ -208,15 +215,15 @@ class Gate:
             )
             said += f" (traceback: {self._world.directory / 'aws.log'})"
             self._world.events.say("error", said, service=service, operation=name)
-            return refuse(environ, service, BROKEN, said)
+            return build_error_response(environ, service, INTERNAL_ERROR_CODE, said)
         if status == 404 and service != "s3" and _has_no_code(answer):
             return self._missing(environ, service, name, "no such path")
         return status, headers, answer
 
-    def _missing(self, environ: dict[str, Any], service: str, name: str, why: str) -> Answer:
-        said = missing(service, name, why)
+    def _missing(self, environ: dict[str, Any], service: str, name: str, why: str) -> HttpResponse:
+        said = describe_unsupported_operation(service, name, why)
         self._world.events.say("error", said, service=service, operation=name)
-        return refuse(environ, service, MISSING, said)
+        return build_error_response(environ, service, UNSUPPORTED_ERROR_CODE, said)
 
 
 def _dispatcher() -> Callable[..., Iterable[bytes]]:
@@ -236,7 +243,7 @@ def _has_no_code(body: bytes) -> bool:
     return not body or b"<!doctype html>" in body[:100].lower()
 
 
-def _run(app: Callable[..., Iterable[bytes]], environ: dict[str, Any]) -> Answer:
+def _run(app: Callable[..., Iterable[bytes]], environ: dict[str, Any]) -> HttpResponse:
     head: list[Any] = []
 
     def start_response(status: str, headers: list[tuple[str, str]], _: Any = None) -> Any:

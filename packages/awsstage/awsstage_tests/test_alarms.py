@@ -13,17 +13,17 @@ import pytest
 
 from awsstage.cloudwatch.alarm_states import (
     ALARM,
+    EXTRA_PERIODS,
     INSUFFICIENT,
-    MARGIN,
+    MISSING_DATA_TREATMENTS,
     OK,
-    TREATMENTS,
-    Terms,
-    judge,
-    reason,
+    AlarmCriteria,
+    evaluate_datapoints,
+    format_state_reason,
 )
-from awsstage.cloudwatch.alarms import BUSY_SECONDS, AlarmEngine
-from awsstage.cloudwatch.metric_math import UnknownMath, result
-from awsstage.core.statistics import LATENESS, NAMESPACE, period
+from awsstage.cloudwatch.alarms import OVERLOAD_LATENESS_SECONDS, AlarmEngine
+from awsstage.cloudwatch.metric_math import UnknownMath, evaluate_expression
+from awsstage.core.statistics import ALB_NAMESPACE, LATENESS_METRIC, real_seconds_per_minute
 from awsstage.core.world import World
 
 KEEP = None
@@ -54,7 +54,7 @@ def cases() -> list[Any]:
         pytest.param(points, needed, treatment, state, id=f"{needed}of3-{points}-{treatment}")
         for needed, table in ((3, THREE_OF_THREE), (2, TWO_OF_THREE), (3, EARLY))
         for points, states in table.items()
-        for treatment, state in zip(TREATMENTS, states, strict=True)
+        for treatment, state in zip(MISSING_DATA_TREATMENTS, states, strict=True)
     ]
 
 
@@ -64,9 +64,9 @@ def values(points: str) -> list[float | None]:
 
 @pytest.mark.parametrize(("points", "needed", "treatment", "state"), cases())
 def test_missing_data(points: str, needed: int, treatment: str, state: str | None) -> None:
-    terms = Terms("GreaterThanThreshold", 1.0, 3, needed, treatment)
-    assert len(points) == terms.periods + MARGIN
-    assert judge(values(points), terms).state == state
+    terms = AlarmCriteria("GreaterThanThreshold", 1.0, 3, needed, treatment)
+    assert len(points) == terms.periods + EXTRA_PERIODS
+    assert evaluate_datapoints(values(points), terms).state == state
 
 
 def test_comparisons() -> None:
@@ -76,24 +76,27 @@ def test_comparisons() -> None:
         "LessThanThreshold": (ALARM, OK, OK),
         "LessThanOrEqualToThreshold": (ALARM, ALARM, OK),
     }.items():
-        terms = Terms(name, 1.0, 1, 1, "missing")
-        assert tuple(judge([None, None, at], terms).state for at in (0.9, 1.0, 1.1)) == states
+        terms = AlarmCriteria(name, 1.0, 1, 1, "missing")
+        assert (
+            tuple(evaluate_datapoints([None, None, at], terms).state for at in (0.9, 1.0, 1.1))
+            == states
+        )
 
 
 def test_reasons_read_as_cloudwatchs() -> None:
-    terms = Terms("GreaterThanThreshold", 1.0, 2, 2, "notBreaching")
-    alarm = judge([0.5, 0.5, 1.5, 1.25], terms)
-    assert reason(alarm, terms, OK, ["a", "b"]) == (
+    terms = AlarmCriteria("GreaterThanThreshold", 1.0, 2, 2, "notBreaching")
+    alarm = evaluate_datapoints([0.5, 0.5, 1.5, 1.25], terms)
+    assert format_state_reason(alarm, terms, OK, ["a", "b"]) == (
         "Threshold Crossed: 2 out of the last 2 datapoints [1.25 (b), 1.5 (a)] were greater than"
         " the threshold (1.0) (minimum 2 datapoints for OK -> ALARM transition)."
     )
-    fine = judge([1.5, 1.5, 1.5, 0.5], terms)
-    assert reason(fine, terms, ALARM, ["a", "b"]) == (
+    fine = evaluate_datapoints([1.5, 1.5, 1.5, 0.5], terms)
+    assert format_state_reason(fine, terms, ALARM, ["a", "b"]) == (
         "Threshold Crossed: 1 out of the last 2 datapoints [0.5 (b)] was not greater than the"
         " threshold (1.0) (minimum 1 datapoint for ALARM -> OK transition)."
     )
-    nothing = judge([None] * 4, terms)
-    assert reason(nothing, terms, ALARM, []) == (
+    nothing = evaluate_datapoints([None] * 4, terms)
+    assert format_state_reason(nothing, terms, ALARM, []) == (
         "Threshold Crossed: no datapoints were received for 2 periods and 2 missing datapoints"
         " were treated as [NonBreaching]."
     )
@@ -226,7 +229,7 @@ def test_ok_then_alarm_then_ok_and_everybody_hears_of_it(world: World) -> None:
 def test_missing_data_counts_as_the_alarm_says(world: World) -> None:
     made = {
         treatment: Watched(world, TreatMissingData=treatment, EvaluationPeriods=1)
-        for treatment in TREATMENTS
+        for treatment in MISSING_DATA_TREATMENTS
     }
     until(lambda: made["breaching"].state() == "ALARM" and made["notBreaching"].state() == "OK")
     assert made["missing"].state() == made["ignore"].state() == "INSUFFICIENT_DATA"
@@ -294,7 +297,7 @@ def test_an_alarm_on_metric_math(world: World) -> None:
     ],
 )
 def test_metric_math(expression: str, value: float | None) -> None:
-    assert result(expression, {"a": 6.0, "b": 2.0, "missing": None}) == value
+    assert evaluate_expression(expression, {"a": 6.0, "b": 2.0, "missing": None}) == value
 
 
 @pytest.mark.parametrize(
@@ -302,7 +305,7 @@ def test_metric_math(expression: str, value: float | None) -> None:
 )
 def test_other_metric_math_is_refused(expression: str) -> None:
     with pytest.raises(UnknownMath):
-        result(expression, {"a": 6.0, "b": 2.0})
+        evaluate_expression(expression, {"a": 6.0, "b": 2.0})
 
 
 @pytest.mark.slow
@@ -334,7 +337,7 @@ def test_a_machine_without_time_makes_no_alarm_ring(world: World, metric: str) -
     dimensions = [{"Name": "TargetGroup", "Value": group}]
     cloudwatch.put_metric_alarm(
         AlarmName=name,
-        Namespace=NAMESPACE,
+        Namespace=ALB_NAMESPACE,
         MetricName=metric,
         Dimensions=dimensions,
         Statistic="Average",
@@ -346,11 +349,11 @@ def test_a_machine_without_time_makes_no_alarm_ring(world: World, metric: str) -
     )
 
     def put(bucket: int, value: float, late: float) -> None:
-        at = datetime.fromtimestamp((bucket + 0.5) * period(world), UTC)
+        at = datetime.fromtimestamp((bucket + 0.5) * real_seconds_per_minute(world), UTC)
         datum = {"MetricName": metric, "Dimensions": dimensions, "Timestamp": at, "Value": value}
-        cloudwatch.put_metric_data(Namespace=NAMESPACE, MetricData=[datum])
-        datum = {"MetricName": LATENESS[1], "Timestamp": at, "Value": late}
-        cloudwatch.put_metric_data(Namespace=LATENESS[0], MetricData=[datum])
+        cloudwatch.put_metric_data(Namespace=ALB_NAMESPACE, MetricData=[datum])
+        datum = {"MetricName": LATENESS_METRIC[1], "Timestamp": at, "Value": late}
+        cloudwatch.put_metric_data(Namespace=LATENESS_METRIC[0], MetricData=[datum])
 
     def rang() -> bool:
         events = world.events.all("alarm")
@@ -358,22 +361,28 @@ def test_a_machine_without_time_makes_no_alarm_ring(world: World, metric: str) -
 
     first = 1_000_000 + 1_000 * next(_numbers)
     for bucket in range(first, first + 3):
-        put(bucket, 9.0, late=BUSY_SECONDS)
+        put(bucket, 9.0, late=OVERLOAD_LATENESS_SECONDS)
     engine.evaluate(first + 2)
     assert not rang()
     assert any("this machine is overloaded" in e.text for e in world.events.all("stage"))
     for bucket in range(first + 10, first + 13):
-        put(bucket, 9.0, late=BUSY_SECONDS / 4)
+        put(bucket, 9.0, late=OVERLOAD_LATENESS_SECONDS / 4)
     engine.evaluate(first + 12)
     assert rang()
 
 
 def test_data_from_before_the_release_never_count(world: World) -> None:
     """The stage's own engine looks at none of these minutes."""
-    alarm, engine, length = Watched(world, EvaluationPeriods=1), AlarmEngine(world), period(world)
+    alarm, engine, length = (
+        Watched(world, EvaluationPeriods=1),
+        AlarmEngine(world),
+        real_seconds_per_minute(world),
+    )
     of = [{"Name": "Of", "Value": alarm.name}]
     told: list[str] = []
-    engine._set = lambda one, state, *_: told.append(state) if one.name == alarm.name else None
+    engine._set_state = lambda one, state, *_: (
+        told.append(state) if one.name == alarm.name else None
+    )
 
     def fires(at: float) -> bool:
         datum = {"MetricName": "Slowness", "Dimensions": of, "Timestamp": at, "Value": 9.0}
@@ -404,7 +413,7 @@ def test_a_mean_response_time_is_no_stricter_than_in_real_minutes(world, minutes
     cloudwatch.put_metric_alarm(
         **group,
         AlarmName=name,
-        Namespace=NAMESPACE,
+        Namespace=ALB_NAMESPACE,
         MetricName="TargetResponseTime",
         Statistic="Average",
         Period=60,
@@ -414,11 +423,15 @@ def test_a_mean_response_time_is_no_stricter_than_in_real_minutes(world, minutes
     )
     first, data = 1_000_000 + 1_000 * next(_numbers), []
     for bucket, sign in enumerate(minutes, first):
-        at = group | {"Timestamp": datetime.fromtimestamp((bucket + 0.5) * period(world), UTC)}
+        at = group | {
+            "Timestamp": datetime.fromtimestamp(
+                (bucket + 0.5) * real_seconds_per_minute(world), UTC
+            )
+        }
         if seconds := {".": 0.01, "X": 3.0}.get(sign):
             data.append({**at, "MetricName": "TargetResponseTime", "Value": seconds})
             data.append({**at, "MetricName": "RequestCount", "Value": 3})
-    cloudwatch.put_metric_data(Namespace=NAMESPACE, MetricData=data)
+    cloudwatch.put_metric_data(Namespace=ALB_NAMESPACE, MetricData=data)
     AlarmEngine(world).evaluate(first + len(minutes) - 1)
     changes = [(one.data["alarm"], one.data["state"]) for one in world.events.all("alarm")]
     assert ((name, ALARM) in changes) is fires

@@ -19,7 +19,7 @@ from hypothesis import strategies as st
 from awsstage.elb.balancer import groups, routing, state
 from awsstage.elb.balancer.framing import BadFraming, Chunked
 from awsstage.elb.balancer.heads import BadHead, read_request, read_response
-from awsstage.testing.balancer_rig import LISTENER, PORT, Rig, listen
+from awsstage.testing.balancer_rig import LISTENER, PORT, Rig, occupy_port
 
 pytestmark = pytest.mark.extended
 
@@ -299,10 +299,10 @@ def test_only_a_target_that_times_out_is_checked_at_the_real_interval(monkeypatc
     target = mock.Mock(health=groups.HEALTHY, failures=0)
     target.group.spec.health = state.HealthCheck("/health", 0, 300.0, 5.0, 2, 3, "200")
     target.group.speed = 60
-    monkeypatch.setattr(groups, "ask", mock.AsyncMock(return_value=verdict))
+    monkeypatch.setattr(groups, "check_health", mock.AsyncMock(return_value=verdict))
     monkeypatch.setattr(asyncio, "sleep", sleep := mock.AsyncMock(side_effect=InterruptedError))
     with pytest.raises(InterruptedError):
-        asyncio.run(groups.watch(target))
+        asyncio.run(groups.run_health_checks(target))
     assert sleep.call_args.args[0] == pytest.approx(pause, abs=5)
 
 
@@ -512,7 +512,7 @@ def test_a_busy_port_is_refused_by_name_and_had_later(tmp_path: Path) -> None:
         blue = await rig.backend(0, "blue")
         rig.group("blue", blue.address)
         rig.weights(blue=1)
-        with contextlib.closing(listen(rig.world.block.balancer, PORT)):
+        with contextlib.closing(occupy_port(rig.world.block.balancer, PORT)):
             await rig.apply()
             applied = rig.applied()
             assert applied is not None
@@ -581,5 +581,5 @@ def test_what_concerns_one_connection_is_not_passed_on() -> None:
     assert not answer.reusable
     assert answer.to_client(True, True, []) == b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
     endless = read_response(b"HTTP/1.1 200 OK", b"GET")
-    assert endless.endless
-    assert not read_response(b"HTTP/1.1 304 Not Modified", b"GET").endless
+    assert endless.ends_on_close
+    assert not read_response(b"HTTP/1.1 304 Not Modified", b"GET").ends_on_close

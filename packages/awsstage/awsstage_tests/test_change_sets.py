@@ -8,7 +8,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from awsstage.cloudformation import exports
-from awsstage.cloudformation.provision import BOOTSTRAP, BOOTSTRAP_VERSION, bootstrap
+from awsstage.cloudformation.provision import BOOTSTRAP_PARAMETER, BOOTSTRAP_VERSION, bootstrap
 from awsstage.core.world import REGION
 from awsstage.testing.service import until
 from awsstage_tests.stacks import BROKEN, Stack, att, parameter, ref, resource, stack, unique
@@ -108,11 +108,13 @@ def test_a_failed_creation_is_rolled_back_and_cannot_be_updated(stack):
 
 def test_a_stack_keeps_its_role_when_another_tool_replaces_its_parameters(world, stack, role):
     bootstrap(world)
-    version = {"Version": {"Type": "AWS::SSM::Parameter::Value<String>", "Default": BOOTSTRAP}}
+    version = {
+        "Version": {"Type": "AWS::SSM::Parameter::Value<String>", "Default": BOOTSTRAP_PARAMETER}
+    }
     resources = {"Value": parameter(ref("Version"))}
     execute(stack, propose(stack, resources, version, ChangeSetType="CREATE", RoleARN=role))
     assert stack.parameter_value("Value") == BOOTSTRAP_VERSION
-    assert describe(stack)["Parameters"][0]["ParameterValue"] == BOOTSTRAP
+    assert describe(stack)["Parameters"][0]["ParameterValue"] == BOOTSTRAP_PARAMETER
     previous = [{"ParameterKey": "Version", "UsePreviousValue": True}]
     assert propose(stack, resources, version, Parameters=previous)["Status"] == "FAILED"
 

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 from botocore.exceptions import ClientError
 
-from awsstage.cloudmap.hosts import resolver_variables, write_hosts
-from awsstage.lambdas.code import packed
+from awsstage.cloudmap.hosts import build_resolver_variables, write_hosts
+from awsstage.lambdas.code import build_zip_package
 from awsstage.testing.service import engine, service, until
 from awsstage_tests.programs import READY, define, disk, inside, launch, started
 from awsstage_tests.stacks import att, ref, resource
@@ -163,7 +163,7 @@ def resolve(tmp_path):
 
     def run(expression):
         command = [sys.executable, "-c", RESOLVE, expression]
-        variables = resolver_variables(tmp_path / "hosts", str(tmp_path))
+        variables = build_resolver_variables(tmp_path / "hosts", str(tmp_path))
         return json.loads(subprocess.check_output(command, env=variables))
 
     return run
@@ -199,7 +199,7 @@ def test_a_function_in_the_vpc_resolves_the_names(service, registry, role):
         Role=role,
         Runtime="python3.12",
         Handler="code_.handler",
-        Code={"ZipFile": packed({"code_.py": code})},
+        Code={"ZipFile": build_zip_package({"code_.py": code})},
         VpcConfig={"SubnetIds": [service.subnets()[0]["SubnetId"]], "SecurityGroupIds": []},
     )
     assert json.load(client.invoke(FunctionName=service.name)["Payload"]) == [task.address]

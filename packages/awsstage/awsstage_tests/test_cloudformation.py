@@ -14,9 +14,9 @@ import pytest
 from botocore.exceptions import ClientError
 
 from awsstage.cloudformation import engine
-from awsstage.cloudformation.kinds import MADE, NATIVE, RECORDED
-from awsstage.cloudformation.shapes import parameters
-from awsstage.core.loud import NotStaged
+from awsstage.cloudformation.kinds import CREATED_BY_API, NATIVE, RECORDED
+from awsstage.cloudformation.shapes import to_api_parameters
+from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import World
 from awsstage_tests.stacks import att, ref, resource, unique
 
@@ -122,7 +122,7 @@ def test_a_document_is_given_as_it_is() -> None:
     shape = botocore.session.get_session().get_service_model("ecs").operation_model("CreateService")
     hook = {"HookTargetArn": "f", "HookDetails": {"Any": [1, {"Thing": True}]}}
     properties = {"DeploymentConfiguration": {"LifecycleHooks": [hook]}}
-    made = parameters(properties, shape.input_shape)
+    made = to_api_parameters(properties, shape.input_shape)
     (hook,) = made["deploymentConfiguration"]["lifecycleHooks"]
     assert hook == {"hookTargetArn": "f", "hookDetails": {"Any": [1, {"Thing": True}]}}
 
@@ -396,10 +396,10 @@ def test_what_a_rule_delivers_to_is_checked(create: Create) -> None:
 
 def test_every_kind_names_an_operation_that_exists() -> None:
     session = botocore.session.get_session()
-    for kind in MADE.values():
+    for kind in CREATED_BY_API.values():
         session.get_service_model(kind.service).operation_model(kind.operation)
-    assert not MADE.keys() & NATIVE.keys()
-    assert not RECORDED.keys() & (MADE.keys() | NATIVE.keys())
+    assert not CREATED_BY_API.keys() & NATIVE.keys()
+    assert not RECORDED.keys() & (CREATED_BY_API.keys() | NATIVE.keys())
 
 
 def test_parameters_get_the_apis_spelling_and_types() -> None:
@@ -411,25 +411,25 @@ def test_parameters_get_the_apis_spelling_and_types() -> None:
         "EnableECSManagedTags": "false",
         "LoadBalancers": [{"ContainerPort": "8080", "ContainerName": "app"}],
     }
-    assert parameters(given, shape) == {
+    assert to_api_parameters(given, shape) == {
         "serviceName": "sample",
         "desiredCount": 3,
         "enableECSManagedTags": False,
         "loadBalancers": [{"containerPort": 8080, "containerName": "app"}],
     }
     with pytest.raises(NotStaged, match=r"property \.LoadBalancers\[0\]\.Colour"):
-        parameters({"LoadBalancers": [{"Colour": "blue"}]}, shape)
+        to_api_parameters({"LoadBalancers": [{"Colour": "blue"}]}, shape)
 
 
 def test_documents_and_maps_are_kept() -> None:
     session = botocore.session.get_session()
     sns = session.get_service_model("sns").operation_model("SetTopicAttributes").input_shape
-    policy = parameters({"AttributeValue": {"Statement": [{"Sid": "A"}]}}, sns)
+    policy = to_api_parameters({"AttributeValue": {"Statement": [{"Sid": "A"}]}}, sns)
     assert json.loads(policy["AttributeValue"]) == {"Statement": [{"Sid": "A"}]}
     ecs = session.get_service_model("ecs").operation_model("RegisterTaskDefinition").input_shape
     options = {"awslogs-group": "/ecs/sample"}
     containers = [{"LogConfiguration": {"LogDriver": "awslogs", "Options": options}}]
-    made = parameters({"ContainerDefinitions": containers}, ecs)
+    made = to_api_parameters({"ContainerDefinitions": containers}, ecs)
     assert made["containerDefinitions"][0]["logConfiguration"]["options"] == options
 
 

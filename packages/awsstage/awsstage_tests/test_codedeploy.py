@@ -14,8 +14,14 @@ from awsstage.codedeploy import lifecycle
 from awsstage.codedeploy.engine import Responses
 from awsstage.codedeploy.lifecycle import Run
 from awsstage.elb import forwarding
-from awsstage.testing.deployments import Group, HookCalls, group, listen, questions
-from awsstage.testing.made import make_role
+from awsstage.testing.deployments import (
+    DeploymentGroup,
+    HookCalls,
+    capture_deployment_events,
+    group,
+    questions,
+)
+from awsstage.testing.resources import make_role
 from awsstage.testing.service import until
 
 __all__ = ["group", "questions"]
@@ -23,7 +29,7 @@ __all__ = ["group", "questions"]
 
 @pytest.mark.slow
 def test_two_deployments_in_a_row_succeed_and_swap_the_target_groups(
-    group: Group, questions: HookCalls
+    group: DeploymentGroup, questions: HookCalls
 ) -> None:
     group.create()
     for hook in (
@@ -35,7 +41,7 @@ def test_two_deployments_in_a_row_succeed_and_swap_the_target_groups(
     ):
         group.hooks[hook] = f"{group.stage.name}-{hook}"
     stage_, (old,) = group.stage, group.stage.task_sets()
-    heard = listen(group)
+    heard = capture_deployment_events(group)
     first = group.deploy(description="one")
     until(lambda: len(questions.asked) == 5)
     info = group.end(first, "Succeeded")
@@ -70,7 +76,7 @@ def test_two_deployments_in_a_row_succeed_and_swap_the_target_groups(
     a_second_one_swaps_back(group, info)
 
 
-def each_hook_was_asked_once(group: Group, questions: HookCalls, first: str) -> None:
+def each_hook_was_asked_once(group: DeploymentGroup, questions: HookCalls, first: str) -> None:
     assert [name.rpartition("-")[2] for name, _ in questions.asked] == list(group.hooks)
     for _, ids in questions.asked:
         assert set(ids) == {"DeploymentId", "LifecycleEventHookExecutionId"}
@@ -81,7 +87,7 @@ def each_hook_was_asked_once(group: Group, questions: HookCalls, first: str) -> 
         questions.answer({"DeploymentId": first, "LifecycleEventHookExecutionId": "x"}, "Failed")
 
 
-def a_second_one_swaps_back(group: Group, info: dict[str, Any]) -> None:
+def a_second_one_swaps_back(group: DeploymentGroup, info: dict[str, Any]) -> None:
     stage_, first = group.stage, info["deploymentId"]
     second = group.deploy()
     group.end(second, "Succeeded")
@@ -102,7 +108,7 @@ def a_second_one_swaps_back(group: Group, info: dict[str, Any]) -> None:
     assert described["alarmConfiguration"]["alarms"] == [{"name": group.alarm}]
 
 
-def test_a_real_function_is_asked_and_a_failed_hook_rolls_back(group: Group) -> None:
+def test_a_real_function_is_asked_and_a_failed_hook_rolls_back(group: DeploymentGroup) -> None:
     """A Lambda of the embedded AWS answers Failed; the deployment's own rollback follows."""
     group.create()
     code = (
@@ -136,7 +142,7 @@ def test_a_real_function_is_asked_and_a_failed_hook_rolls_back(group: Group) -> 
 
 @pytest.mark.slow
 def test_protected_blue_holds_the_end_and_protected_green_the_rollback(
-    group: Group, questions: HookCalls
+    group: DeploymentGroup, questions: HookCalls
 ) -> None:
     group.create()
     (blue,) = group.stage.task_sets()
@@ -167,7 +173,9 @@ def test_protected_blue_holds_the_end_and_protected_green_the_rollback(
 
 
 @pytest.mark.slow
-def test_a_stop_rolls_back_but_not_before_install(group: Group, questions: HookCalls) -> None:
+def test_a_stop_rolls_back_but_not_before_install(
+    group: DeploymentGroup, questions: HookCalls
+) -> None:
     group.create()
     group.hooks = {"BeforeInstall": "before", "BeforeAllowTraffic": "traffic"}
     questions.answers = {"before": None, "traffic": None}
@@ -194,7 +202,9 @@ def test_a_stop_rolls_back_but_not_before_install(group: Group, questions: HookC
     group.undone(late)
 
 
-def held_at(percent: int, group: Group, monkeypatch: pytest.MonkeyPatch) -> list[tuple[int, float]]:
+def held_at(
+    percent: int, group: DeploymentGroup, monkeypatch: pytest.MonkeyPatch
+) -> list[tuple[int, float]]:
     """The step to ``percent`` lasts until the deployment is interrupted. The list gets green's
     weight at the listener before each step and after it, each with its time."""
     seen: list[tuple[int, float]] = []
@@ -217,7 +227,7 @@ def held_at(percent: int, group: Group, monkeypatch: pytest.MonkeyPatch) -> list
 
 @pytest.mark.slow
 def test_traffic_moves_in_steps_and_an_alarm_turns_it_back(
-    group: Group, monkeypatch: pytest.MonkeyPatch
+    group: DeploymentGroup, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     group.create()
     config = f"linear-{group.stage.name}"
@@ -256,7 +266,7 @@ def test_traffic_moves_in_steps_and_an_alarm_turns_it_back(
 
 
 @pytest.mark.slow
-def test_the_termination_wait_can_be_cut_short_and_rolled_back(group: Group) -> None:
+def test_the_termination_wait_can_be_cut_short_and_rolled_back(group: DeploymentGroup) -> None:
     group.create(termination_minutes=120)
     deployment = group.deploy()
     until(lambda: group.info(deployment)["status"] == "Ready")
@@ -274,13 +284,13 @@ def test_the_termination_wait_can_be_cut_short_and_rolled_back(group: Group) -> 
 
 
 def test_a_hook_without_an_answer_and_one_without_a_function(
-    group: Group, questions: HookCalls, monkeypatch: pytest.MonkeyPatch
+    group: DeploymentGroup, questions: HookCalls, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     group.create()
     group.hooks = {"BeforeInstall": "mute"}
     questions.answers["mute"] = None
     monkeypatch.setattr(group.stage.world, "speed", 3600)
-    monkeypatch.setattr("awsstage.codedeploy.hooks.LEAST_REAL_SECONDS", 0)
+    monkeypatch.setattr("awsstage.codedeploy.hooks.MIN_REAL_TIMEOUT_SECONDS", 0)
     deployment = group.deploy()
     info = group.end(deployment, "Failed")
     assert group.events(deployment)["BeforeInstall"]["diagnostics"]["errorCode"] == (
@@ -295,7 +305,7 @@ def test_a_hook_without_an_answer_and_one_without_a_function(
 
 
 def test_green_that_exits_at_its_start_never_gets_steady(
-    group: Group, monkeypatch: pytest.MonkeyPatch
+    group: DeploymentGroup, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     group.create()
     monkeypatch.setattr(group.stage.world, "speed", 1200)
@@ -306,7 +316,7 @@ def test_green_that_exits_at_its_start_never_gets_steady(
     group.undone(deployment)
 
 
-def test_what_create_deployment_refuses(group: Group) -> None:
+def test_what_create_deployment_refuses(group: DeploymentGroup) -> None:
     group.create()
     refused: tuple[tuple[str, dict[str, Any]], ...] = (
         ("DescriptionTooLong", {"description": "x" * 257}),
@@ -336,9 +346,9 @@ def _revision(content: str, sha256: str | None = None) -> dict[str, Any]:
 
 @pytest.mark.slow
 def test_a_service_scaled_while_traffic_shifts_must_get_steady(
-    group: Group, monkeypatch: pytest.MonkeyPatch
+    group: DeploymentGroup, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(lifecycle, "LEAST", 0.0)
+    monkeypatch.setattr(lifecycle, "MIN_SCALING_REAL_SECONDS", 0.0)
     group.create()
     deployment = group.deploy(
         deploymentConfigName="CodeDeployDefault.ECSLinear10PercentEvery3Minutes"
@@ -375,7 +385,7 @@ def test_a_service_has_one_group_and_a_group_ten_alarms(world) -> None:
 
 
 @pytest.mark.slow
-def test_a_load_balancer_must_name_a_port_that_its_container_maps(group: Group) -> None:
+def test_a_load_balancer_must_name_a_port_that_its_container_maps(group: DeploymentGroup) -> None:
     with pytest.raises(ClientError, match="app did not have a container port"):
         group.stage.add_task_set(taskDefinition=group.stage.definition(portMappings=[]))
 
@@ -401,17 +411,19 @@ def test_a_deployment_moves_the_configured_listener_rules(group, moves_rules, sh
     stage.elb.modify_listener(ListenerArn=stage.production, DefaultActions=[not_found])
     group.create()
     group.end(group.deploy(), "Succeeded")
-    assert [forwarding.weights(stage.world, rule).get(stage.green, 0) for rule in rules] == shares
+    assert [
+        forwarding.read_weights(stage.world, rule).get(stage.green, 0) for rule in rules
+    ] == shares
 
 
 @pytest.mark.parametrize("kind", ["production", "test"])
 def test_a_deployment_fails_if_a_listener_forwards_to_the_idle_group(
-    group: Group, kind: str
+    group: DeploymentGroup, kind: str
 ) -> None:
     group.create()
     stage = group.stage
     listener = getattr(stage, kind)
-    forwarding.send(stage.world, listener, {stage.blue: 0, stage.green: 100})
+    forwarding.set_weights(stage.world, listener, {stage.blue: 0, stage.green: 100})
     error = group.end(group.deploy(), "Failed")["errorInformation"]
     assert f"must be behind listener {listener}" in error["message"]
     assert len(stage.task_sets()) == 1

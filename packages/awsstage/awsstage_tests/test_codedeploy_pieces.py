@@ -14,7 +14,7 @@ from awsstage.codedeploy.configs import BUILT_IN, PREFIX, Configs
 from awsstage.core.block import Block
 from awsstage.core.world import World
 from awsstage.ecs.tasks import health
-from awsstage.ecs.tasks.health import CannotCheck, health_check
+from awsstage.ecs.tasks.health import CannotCheck, parse_health_check
 
 
 @pytest.fixture
@@ -25,7 +25,9 @@ def quick(tmp_path: Path) -> World:
 
 
 def test_linear_takes_its_first_step_at_once_and_ends_with_all() -> None:
-    steps = codedeploy_configs.steps(BUILT_IN[f"{PREFIX}ECSLinear10PercentEvery3Minutes"])
+    steps = codedeploy_configs.list_traffic_steps(
+        BUILT_IN[f"{PREFIX}ECSLinear10PercentEvery3Minutes"]
+    )
     assert steps == [(n, 3.0) for n in range(10, 100, 10)] + [(100, 0.0)]
 
 
@@ -81,18 +83,20 @@ Hooks:
 
 def test_health_check_times_are_scaled_with_floors(quick: World) -> None:
     command = ["CMD-SHELL", "curl -f http://localhost:3001/api/health || exit 1"]
-    check = health_check(
+    check = parse_health_check(
         quick, {"command": command, "interval": 30, "startPeriod": 60}, "127.71.0.10"
     )
     assert check.url == "http://127.71.0.10:3001/api/health"
     assert (check.interval, check.retries) == (0.5, 3)
-    assert check.start_period == health.LEAST_START_PERIOD  # a node finds its cluster in real time
+    assert (
+        check.start_period == health.MIN_START_PERIOD_SECONDS
+    )  # a node finds its cluster in real time
     assert check.timeout == 5  # and answers in real time
     queried = "curl -f 'http://localhost:8200/v1/health?standby=true&code=200' || exit 1"
-    check = health_check(quick, {"command": ["CMD-SHELL", queried]}, "127.71.0.10")
+    check = parse_health_check(quick, {"command": ["CMD-SHELL", queried]}, "127.71.0.10")
     assert check.url == "http://127.71.0.10:8200/v1/health?standby=true&code=200"
     with pytest.raises(CannotCheck, match="curl"):
-        health_check(quick, {"command": ["CMD-SHELL", "curl -f $HEALTH"]}, "127.71.0.10")
+        parse_health_check(quick, {"command": ["CMD-SHELL", "curl -f $HEALTH"]}, "127.71.0.10")
 
 
 @pytest.mark.parametrize(
@@ -116,7 +120,7 @@ def test_a_process_that_is_still_starting_is_not_unhealthy(
             raise ConnectionRefusedError
         return answer
 
-    monkeypatch.setattr(health, "ask", ask)
+    monkeypatch.setattr(health, "probe_url", ask)
     reports: list[bool] = []
     check = health.HealthCheck("http://127.0.0.1", 0, 5, retries=3, start_period=0)
     health.watch(check, lambda seconds: reports == told, reports.append)

@@ -6,7 +6,7 @@ from datetime import date, time, timedelta
 
 import pytest
 
-from awsstage.eventbridge.cron import Cron, Days, read_cron
+from awsstage.eventbridge.cron import Cron, Days, parse_cron
 
 
 @pytest.mark.parametrize(
@@ -28,7 +28,7 @@ from awsstage.eventbridge.cron import Cron, Days, read_cron
 )
 def test_the_days_of_the_first_weeks_of_march_2026(fields: str, days: list[int]) -> None:
     """The 1st is a Sunday."""
-    found = read_cron(f"cron({fields})")
+    found = parse_cron(f"cron({fields})")
     assert [day for day in range(1, 21) if found.falls_on(date(2026, 3, day))] == days
 
 
@@ -38,13 +38,13 @@ def test_the_days_of_the_first_weeks_of_march_2026(fields: str, days: list[int])
 )
 def test_the_end_of_february_2026(fields: str, days: list[int]) -> None:
     """The 28th is a Saturday, and no weekday of March is near enough."""
-    found, begin = read_cron(f"cron({fields})"), date(2026, 2, 20)
+    found, begin = parse_cron(f"cron({fields})"), date(2026, 2, 20)
     all_of_it = (begin + timedelta(days=after) for after in range(12))
     assert [day.day for day in all_of_it if found.falls_on(day)] == days
 
 
 def test_the_times_of_a_day() -> None:
-    assert read_cron("cron(0/20,5 3-4 * * ? *)").times() == tuple(
+    assert parse_cron("cron(0/20,5 3-4 * * ? *)").times() == tuple(
         time(hour, minute) for hour in (3, 4) for minute in (0, 5, 20, 40)
     )
 
@@ -57,10 +57,10 @@ def test_each_field_has_the_values_that_scheduler_gives_it() -> None:
         years=frozenset(range(1970, 2200)),
         days=Days(of_month=frozenset(range(1, 32))),
     )
-    assert read_cron("cron(* * * * ? *)") == all_of_them
-    assert read_cron("cron(0-59 0-23 1-31 1-12 ? 1970-2199)") == all_of_them
-    assert read_cron("cron(0 0 ? 1 1-7 1970)").days == Days(of_week=frozenset(range(1, 8)))
-    assert read_cron("cron(0 0 ? 1 * 1970)").days == Days(of_week=frozenset(range(1, 8)))
+    assert parse_cron("cron(* * * * ? *)") == all_of_them
+    assert parse_cron("cron(0-59 0-23 1-31 1-12 ? 1970-2199)") == all_of_them
+    assert parse_cron("cron(0 0 ? 1 1-7 1970)").days == Days(of_week=frozenset(range(1, 8)))
+    assert parse_cron("cron(0 0 ? 1 * 1970)").days == Days(of_week=frozenset(range(1, 8)))
 
 
 @pytest.mark.parametrize(
@@ -71,7 +71,7 @@ def test_names_stand_for_their_numbers(names: str, field: int) -> None:
     for number, name in enumerate(names.split(), 1):
         said, meant = (["0", "0", "?", "1", "1", "2026"] for _ in "12")
         said[field], meant[field] = name.lower(), str(number)
-        assert read_cron(f"cron({' '.join(said)})") == read_cron(f"cron({' '.join(meant)})")
+        assert parse_cron(f"cron({' '.join(said)})") == parse_cron(f"cron({' '.join(meant)})")
 
 
 @pytest.mark.parametrize(
@@ -87,7 +87,7 @@ def test_names_stand_for_their_numbers(names: str, field: int) -> None:
     ],
 )
 def test_ranges_steps_and_lists(hours: str, values: set[int]) -> None:
-    assert read_cron(f"cron(0 {hours} * * ? *)").hours == values
+    assert parse_cron(f"cron(0 {hours} * * ? *)").hours == values
 
 
 @pytest.mark.parametrize(
@@ -95,12 +95,12 @@ def test_ranges_steps_and_lists(hours: str, values: set[int]) -> None:
 )
 def test_what_no_hour_can_be(hours: str) -> None:
     with pytest.raises(ValueError, match=r"hours \(field 2\)"):
-        read_cron(f"cron(0 {hours} * * ? *)")
+        parse_cron(f"cron(0 {hours} * * ? *)")
 
 
 def dates(fields: str, year: int, month: int) -> list[int]:
     """The days of a month on which it falls."""
-    found = read_cron(f"cron(0 4 {fields} *)")
+    found = parse_cron(f"cron(0 4 {fields} *)")
     length = (date(year + month // 12, month % 12 + 1, 1) - date(year, month, 1)).days
     return [day for day in range(1, length + 1) if found.falls_on(date(year, month, day))]
 
@@ -133,14 +133,14 @@ def test_days_that_depend_on_the_month(fields: str, year: int, month: int, days:
 
 
 def test_only_in_the_months_and_years_that_it_names() -> None:
-    found = read_cron("cron(0 4 1 3 ? 2026)")
+    found = parse_cron("cron(0 4 1 3 ? 2026)")
     assert found.falls_on(date(2026, 3, 1))
     assert not found.falls_on(date(2026, 4, 1))
     assert not found.falls_on(date(2027, 3, 1))
 
 
 def test_times_are_in_order_however_they_are_written() -> None:
-    assert read_cron("cron(40,1 8,1 * * ? *)").times() == (
+    assert parse_cron("cron(40,1 8,1 * * ? *)").times() == (
         time(1, 1),
         time(1, 40),
         time(8, 1),
@@ -159,7 +159,7 @@ def test_which_tuesday(which: int, day: int) -> None:
 
 
 def test_a_step_may_stand_in_a_list_and_is_smaller_than_the_field() -> None:
-    assert read_cron("cron(*/20,5 4 * * ? *)").minutes == {0, 5, 20, 40}
-    assert read_cron("cron(0 4 */30 * ? *)").days.of_month == {1, 31}
+    assert parse_cron("cron(*/20,5 4 * * ? *)").minutes == {0, 5, 20, 40}
+    assert parse_cron("cron(0 4 */30 * ? *)").days.of_month == {1, 31}
     with pytest.raises(ValueError, match="must be 1 to 30"):
-        read_cron("cron(0 4 */31 * ? *)")
+        parse_cron("cron(0 4 */31 * ? *)")

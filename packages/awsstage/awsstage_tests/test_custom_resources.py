@@ -7,7 +7,7 @@ import json
 import pytest
 from botocore.exceptions import ClientError
 
-from awsstage.testing.service import engine, stage
+from awsstage.testing.service import engine, prepare_sample_service
 from awsstage_tests.stacks import att, parameter, ref, resource, stack
 
 __all__ = ["engine", "stack"]
@@ -122,7 +122,7 @@ def test_a_response_is_limited_to_four_kilobytes(stack, template):
 
 
 def test_an_update_adds_a_custom_resource_with_a_function_in_a_vpc(stack, template, world, engine):
-    network = stage(world, engine).network["awsvpcConfiguration"]
+    network = prepare_sample_service(world, engine).network["awsvpcConfiguration"]
     vpc = {"SubnetIds": network["subnets"], "SecurityGroupIds": network["securityGroups"]}
     refusing, accepting = template("new", Fails="Create"), template("new")
     for resources in (refusing, accepting):
@@ -139,7 +139,7 @@ def test_an_update_adds_a_custom_resource_with_a_function_in_a_vpc(stack, templa
 
 
 def test_an_update_moves_a_function_into_a_vpc_and_back(stack, template, world, engine):
-    network = stage(world, engine).network["awsvpcConfiguration"]
+    network = prepare_sample_service(world, engine).network["awsvpcConfiguration"]
     vpc = {"SubnetIds": network["subnets"], "SecurityGroupIds": network["securityGroups"]}
     inside = template("new")
     inside["Function"]["Properties"]["VpcConfig"] = vpc

@@ -11,11 +11,11 @@ import pytest
 from moto.ecs.exceptions import ECSException
 
 from awsstage.ecs import deployment_configuration as configuration
-from awsstage.ecs.uncertain import Protected, Survivor, Uncertain
+from awsstage.ecs.uncertain import ProtectedTaskPolicy, SurvivorPolicy, Uncertain
 from awsstage.testing.lifecycle_hooks import Hooks, hook
 from awsstage.testing.service import until
-from awsstage.testing.service_deployments import Shifting, service
-from awsstage.testing.waiting import heard
+from awsstage.testing.service_deployments import TrafficShiftingService, service
+from awsstage.testing.waiting import capture_events
 
 __all__ = ["hook", "service"]
 
@@ -24,7 +24,7 @@ LONG = 1440
 
 
 @pytest.fixture
-def uncertain(service: Shifting, monkeypatch: pytest.MonkeyPatch) -> Uncertain:
+def uncertain(service: TrafficShiftingService, monkeypatch: pytest.MonkeyPatch) -> Uncertain:
     """Settings of the test's own."""
     deployments = service.stage.engine.deployments
     monkeypatch.setattr(deployments, "uncertain", Uncertain())
@@ -50,7 +50,7 @@ def of(strategy: str, **settings: float) -> dict[str, Any]:
 def test_the_steps_of_each_strategy(
     asked: Mapping[str, Any], steps: list[tuple[float, float]]
 ) -> None:
-    assert list(configuration.read(asked).steps) == steps
+    assert list(configuration.parse_configuration(asked).steps) == steps
 
 
 @pytest.mark.parametrize(
@@ -66,11 +66,13 @@ def test_the_steps_of_each_strategy(
 )
 def test_a_strategy_without_sense_is_refused(asked: Mapping[str, Any]) -> None:
     with pytest.raises(ECSException):
-        configuration.read(asked)
+        configuration.parse_configuration(asked)
 
 
 @pytest.mark.slow
-def test_a_canary_asks_before_each_step_and_is_rolled_back(service: Shifting, hook: Hooks) -> None:
+def test_a_canary_asks_before_each_step_and_is_rolled_back(
+    service: TrafficShiftingService, hook: Hooks
+) -> None:
     weights = service.weights(service.production)
     deployment = service.deploy(
         strategy="CANARY",
@@ -100,7 +102,7 @@ def test_a_canary_asks_before_each_step_and_is_rolled_back(service: Shifting, ho
 @pytest.mark.slow
 @pytest.mark.parametrize("survivor", ["serving", "completed"])
 def test_a_second_deployment_stops_the_first_and_settles_what_it_left(
-    service: Shifting, uncertain: Uncertain, hook: Hooks, survivor: Survivor
+    service: TrafficShiftingService, uncertain: Uncertain, hook: Hooks, survivor: SurvivorPolicy
 ) -> None:
     uncertain.survivor = survivor
     (old,) = service.stage.tasks()
@@ -122,7 +124,7 @@ def test_a_second_deployment_stops_the_first_and_settles_what_it_left(
 
 @pytest.mark.slow
 def test_a_no_before_it_is_settled_what_the_first_deployment_has_left(
-    service: Shifting, hook: Hooks
+    service: TrafficShiftingService, hook: Hooks
 ) -> None:
     first = service.deploy(bakeTimeInMinutes=LONG)
     serving = service.at(first, "BAKE_TIME")["targetServiceRevision"]["arn"]
@@ -136,7 +138,7 @@ def test_a_no_before_it_is_settled_what_the_first_deployment_has_left(
 
 @pytest.mark.slow
 def test_what_an_abort_leaves_the_next_deployment_settles(
-    service: Shifting, uncertain: Uncertain
+    service: TrafficShiftingService, uncertain: Uncertain
 ) -> None:
     uncertain.takes_abort = True
     first = service.deploy(bakeTimeInMinutes=LONG)
@@ -152,10 +154,10 @@ def test_what_an_abort_leaves_the_next_deployment_settles(
 
 @pytest.mark.slow
 def test_a_no_in_a_rollback_leaves_both_and_the_next_deployment_settles_it(
-    service: Shifting, hook: Hooks, uncertain: Uncertain
+    service: TrafficShiftingService, hook: Hooks, uncertain: Uncertain
 ) -> None:
     uncertain.tells_failed_hooks = False
-    told = heard(service.stage.world, {"detail-type": ["ECS Hook State Change"]})
+    told = capture_events(service.stage.world, {"detail-type": ["ECS Hook State Change"]})
     hook.answer_back("FAILED")
     hooks = [hook("POST_SCALE_UP", "FAILED"), hook("TEST_TRAFFIC_SHIFT", "SUCCEEDED")]
     ended = service.end(service.deploy(lifecycleHooks=hooks), "ROLLBACK_FAILED")
@@ -170,7 +172,7 @@ def test_a_no_in_a_rollback_leaves_both_and_the_next_deployment_settles_it(
 class Alarm:
     """One that a test sets."""
 
-    def __init__(self, service: Shifting) -> None:
+    def __init__(self, service: TrafficShiftingService) -> None:
         self._client = service.stage.world.client("cloudwatch")
         self.name = f"alarm-{uuid.uuid4().hex[:6]}"
         self._client.put_metric_alarm(
@@ -190,7 +192,7 @@ class Alarm:
 
 
 @pytest.mark.slow
-def test_an_alarm_rolls_back_but_not_if_it_rang_before(service: Shifting) -> None:
+def test_an_alarm_rolls_back_but_not_if_it_rang_before(service: TrafficShiftingService) -> None:
     alarm = Alarm(service)
     watched = {"alarmNames": [alarm.name], "enable": True, "rollback": True}
     deployment = service.deploy(bakeTimeInMinutes=LONG, alarms=watched)
@@ -208,7 +210,7 @@ def test_an_alarm_rolls_back_but_not_if_it_rang_before(service: Shifting) -> Non
 
 @pytest.mark.slow
 def test_an_alarm_that_waits_for_the_hook(
-    service: Shifting, hook: Hooks, uncertain: Uncertain
+    service: TrafficShiftingService, hook: Hooks, uncertain: Uncertain
 ) -> None:
     uncertain.alarms_wait_for_hooks = True
     alarm = Alarm(service)
@@ -225,7 +227,7 @@ def test_an_alarm_that_waits_for_the_hook(
 
 @pytest.mark.slow
 def test_alarms_may_bring_a_bake_time(
-    service: Shifting, uncertain: Uncertain, monkeypatch: pytest.MonkeyPatch
+    service: TrafficShiftingService, uncertain: Uncertain, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("awsstage.ecs.deployments.models.ALARM_BAKE", LONG)
     uncertain.bakes_for_alarms = True
@@ -237,7 +239,7 @@ def test_alarms_may_bring_a_bake_time(
 
 
 @pytest.mark.slow
-def test_tasks_that_do_not_start_break_the_circuit(service: Shifting) -> None:
+def test_tasks_that_do_not_start_break_the_circuit(service: TrafficShiftingService) -> None:
     rules = {"enable": True, "rollback": True}
     deployment = service.deploy("exit", deploymentCircuitBreaker=rules)
     ended = service.end(deployment, "ROLLBACK_SUCCESSFUL")
@@ -250,11 +252,13 @@ def test_tasks_that_do_not_start_break_the_circuit(service: Shifting) -> None:
 
 
 @pytest.mark.slow
-def test_eventbridge_hears_of_deployments_and_hooks(service: Shifting, hook: Hooks) -> None:
+def test_eventbridge_hears_of_deployments_and_hooks(
+    service: TrafficShiftingService, hook: Hooks
+) -> None:
     name = service.stage.name
     arn = f"arn:aws:ecs:us-east-1:123456789012:service/{name}/{name}"
-    states = heard(service.stage.world, {"source": ["aws.ecs"], "resources": [arn]})
-    hooks = heard(service.stage.world, {"detail-type": ["ECS Hook State Change"]})
+    states = capture_events(service.stage.world, {"source": ["aws.ecs"], "resources": [arn]})
+    hooks = capture_events(service.stage.world, {"detail-type": ["ECS Hook State Change"]})
     deployment = service.deploy(lifecycleHooks=[hook("POST_SCALE_UP", "FAILED")])
     ended = service.end(deployment, "ROLLBACK_SUCCESSFUL")
 
@@ -285,7 +289,7 @@ def test_eventbridge_hears_of_deployments_and_hooks(service: Shifting, hook: Hoo
 @pytest.mark.slow
 @pytest.mark.parametrize("protected", ["leave", "end"])
 def test_protected_tasks_that_do_not_hold_a_deployment(
-    service: Shifting, uncertain: Uncertain, protected: Protected
+    service: TrafficShiftingService, uncertain: Uncertain, protected: ProtectedTaskPolicy
 ) -> None:
     uncertain.protected = protected
     (old,) = service.stage.tasks()
@@ -300,7 +304,7 @@ def test_protected_tasks_that_do_not_hold_a_deployment(
 
 @pytest.mark.slow
 def test_what_is_described_under_the_other_settings(
-    service: Shifting, uncertain: Uncertain, hook: Hooks
+    service: TrafficShiftingService, uncertain: Uncertain, hook: Hooks
 ) -> None:
     """All that say less, and a hook of a shift that is asked when the weights have moved."""
     uncertain.shows_hook_details = uncertain.shows_pre_production = False

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from awsstage.testing.service import Stage, engine, service, until
+from awsstage.testing.service import SampleService, engine, service, until
 
 pytestmark = pytest.mark.slow
 
@@ -23,7 +23,7 @@ def zones(tasks: list[dict[str, Any]]) -> dict[str, int]:
     return dict(Counter(task["availabilityZone"] for task in tasks))
 
 
-def running(service: Stage, count: int) -> list[dict[str, Any]]:
+def running(service: SampleService, count: int) -> list[dict[str, Any]]:
     """The service's tasks when so many run, and no more should."""
 
     def settled() -> list[dict[str, Any]]:
@@ -36,7 +36,7 @@ def running(service: Stage, count: int) -> list[dict[str, Any]]:
 
 @pytest.mark.parametrize("controller", ["CODE_DEPLOY", "ECS"])
 def test_tasks_follow_the_count_and_stay_spread_over_the_zones(
-    service: Stage, controller: str
+    service: SampleService, controller: str
 ) -> None:
     service.create(desired=1, controller=controller)
     running(service, 1)
@@ -57,7 +57,7 @@ def test_tasks_follow_the_count_and_stay_spread_over_the_zones(
         assert f"(task {arn.rpartition('/')[2]})" in told
 
 
-def test_nothing_ends_while_all_are_protected_and_ecs_says_so_once(service: Stage) -> None:
+def test_nothing_ends_while_all_are_protected_and_ecs_says_so_once(service: SampleService) -> None:
     service.create(desired=2)
     both = arns(running(service, 2))
     service.protect(sorted(both))
@@ -78,7 +78,7 @@ def test_nothing_ends_while_all_are_protected_and_ecs_says_so_once(service: Stag
     assert service.events("under protection") == [told]
 
 
-def test_in_a_deployment_each_task_set_has_its_share_of_the_count(service: Stage) -> None:
+def test_in_a_deployment_each_task_set_has_its_share_of_the_count(service: SampleService) -> None:
     service.create(desired=1)
     service.add_task_set(percent=50)
 
@@ -95,7 +95,9 @@ def test_in_a_deployment_each_task_set_has_its_share_of_the_count(service: Stage
     assert [task_set["runningCount"] for task_set in service.task_sets()] == [2, 1]
 
 
-def test_the_ecs_controller_shows_one_deployment_and_has_no_task_sets(service: Stage) -> None:
+def test_the_ecs_controller_shows_one_deployment_and_has_no_task_sets(
+    service: SampleService,
+) -> None:
     service.create(desired=1, controller="ECS")
     until(lambda: service.described()["deployments"][0]["rolloutState"] == "COMPLETED")
     described = service.described()

@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from awsstage.core.loud import NotStaged
+from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import World
-from awsstage.eventbridge.events import emit, target_input
+from awsstage.eventbridge.events import build_target_input, emit
 from awsstage.server import EmbeddedAws
-from awsstage.testing.made import function_arn
 from awsstage.testing.plugin import Functions
-from awsstage.testing.waiting import ECHO, waited_for
+from awsstage.testing.resources import function_arn
+from awsstage.testing.waiting import ECHO, wait_for_event
 
 
 def rule(world: World, pattern: dict[str, Any], *targets: dict[str, Any]) -> str:
@@ -56,7 +56,7 @@ def test_an_aws_services_event_reaches_function_topic_and_queue(
     )
     emit(world, source, "A Change", {"state": "START", "deploymentId": "d-1"}, ["arn:one"])
     emit(world, source, "A Change", {"state": "PENDING", "deploymentId": "d-1"})
-    waited_for(world, "lambda", lambda event: event.data.get("function") == name)
+    wait_for_event(world, "lambda", lambda event: event.data.get("function") == name)
     (published,) = messages(world, arn)
     event = json.loads(published)
     assert event["detail"] == {"state": "START", "deploymentId": "d-1"}
@@ -128,7 +128,7 @@ def test_a_target_that_is_gone_is_told_and_kept(world: World) -> None:
         {"Arn": function_arn("no-such-function"), "DeadLetterConfig": {"Arn": dead}},
     )
     emit(world, source, "x", {"n": 1})
-    told = waited_for(world, "error", lambda event: event.data.get("rule") == name)
+    told = wait_for_event(world, "error", lambda event: event.data.get("rule") == name)
     assert "no-such-function" in told.text
     (kept,) = world.client("sqs").receive_message(QueueUrl=queue)["Messages"]
     assert json.loads(kept["Body"])["detail"] == {"n": 1}
@@ -160,7 +160,7 @@ EVENT = {"source": "aws.x", "detail": {"name": 'say "hi"', "count": 3, "list": [
     ],
 )
 def test_what_a_target_is_given(target: dict[str, Any], expected: Any) -> None:
-    assert json.loads(target_input(target, EVENT)) == expected
+    assert json.loads(build_target_input(target, EVENT)) == expected
 
 
 @pytest.mark.parametrize(
@@ -172,14 +172,14 @@ def test_what_a_target_is_given(target: dict[str, Any], expected: Any) -> None:
 )
 def test_what_a_target_cannot_be_given(target: dict[str, Any]) -> None:
     with pytest.raises(NotStaged):
-        target_input(target, EVENT)
+        build_target_input(target, EVENT)
 
 
 def test_messages_are_seen(world: World) -> None:
     arn = topic(world)
     world.client("sns").publish(TopicArn=arn, Subject="Deployed sample v2", Message="All\nwell")
     name = arn.rpartition(":")[2]
-    told = waited_for(world, "notification", lambda event: event.data["topic"] == name)
+    told = wait_for_event(world, "notification", lambda event: event.data["topic"] == name)
     assert told.text == "Deployed sample v2"
     assert told.data["message"] == "All\nwell"
 
@@ -195,7 +195,7 @@ def test_a_function_that_listens_to_a_topic(world: World, functions: Functions) 
     sns = world.client("sns")
     sns.subscribe(TopicArn=arn, Protocol="lambda", Endpoint=function_arn(name))
     sns.publish(TopicArn=arn, Subject="s", Message="m")
-    waited_for(world, "lambda", lambda event: event.data.get("function") == name)
+    wait_for_event(world, "lambda", lambda event: event.data.get("function") == name)
     lines = world.client("logs").filter_log_events(logGroupName=f"/aws/lambda/{name}")["events"]
     (seen,) = [line["message"] for line in lines if line["message"].startswith("seen ")]
     record = json.loads(seen.removeprefix("seen "))["Records"][0]

@@ -7,7 +7,7 @@ from botocore.exceptions import ClientError
 from moto import mock_aws
 
 from awsstage.testing.instances import OnInstances
-from awsstage.testing.service import PORT, engine, stage, until
+from awsstage.testing.service import PORT, engine, prepare_sample_service, until
 
 pytestmark = pytest.mark.slow
 
@@ -16,7 +16,7 @@ __all__ = ["engine"]
 
 @pytest.fixture
 def on(world, engine):
-    made = OnInstances(stage(world, engine), 2)
+    made = OnInstances(prepare_sample_service(world, engine), 2)
     yield made
     made.stage.end()
 
@@ -74,10 +74,10 @@ def _is_current(on, task):
 
 def test_instances_that_moto_has_forgotten_stop_no_later_service(world, engine):
     """``mock_aws`` clears all records of its process, also those of a stage."""
-    OnInstances(stage(world, engine), 1)
+    OnInstances(prepare_sample_service(world, engine), 1)
     with mock_aws():
         pass
-    later = OnInstances(stage(world, engine), 1)
+    later = OnInstances(prepare_sample_service(world, engine), 1)
     later.create("host", 1, PORT)
     assert len(later.running(1)) == 1
     later.stage.end()

@@ -10,17 +10,17 @@ import pytest
 from botocore.exceptions import ClientError
 
 from awsstage.core.world import World
-from awsstage.ecs.capacity import next_provider
+from awsstage.ecs.capacity import choose_provider
 from awsstage.ecs.engine import EcsEngine
-from awsstage.testing.service import Stage, engine, service, until
-from awsstage.testing.waiting import heard
+from awsstage.testing.service import SampleService, engine, service, until
+from awsstage.testing.waiting import capture_events
 
 __all__ = ["engine", "service"]
 
 SPOT = [{"capacityProvider": "FARGATE_SPOT", "weight": 1}]
 
 
-def stopped(service: Stage, arn: str) -> dict[str, Any]:
+def stopped(service: SampleService, arn: str) -> dict[str, Any]:
     """The task, when it has stopped."""
 
     def look() -> dict[str, Any] | None:
@@ -32,14 +32,14 @@ def stopped(service: Stage, arn: str) -> dict[str, Any]:
 
 @pytest.mark.slow
 def test_an_interrupted_spot_task_gets_its_notice_and_a_successor_at_once(
-    service: Stage, engine: EcsEngine, world: World
+    service: SampleService, engine: EcsEngine, world: World
 ) -> None:
     service.create(strategy=SPOT, behaviour="stubborn", stopTimeout=120)
     service.steady()
     (task,) = service.tasks()
     assert (task["launchType"], task["capacityProviderName"]) == ("FARGATE", "FARGATE_SPOT")
     service.protect([task["taskArn"]])
-    events = heard(world, {"source": ["aws.ecs"], "resources": [task["taskArn"]]})
+    events = capture_events(world, {"source": ["aws.ecs"], "resources": [task["taskArn"]]})
     engine.interrupt(task["taskArn"])
 
     ended = stopped(service, task["taskArn"])
@@ -66,7 +66,7 @@ def test_an_interrupted_spot_task_gets_its_notice_and_a_successor_at_once(
 
 @pytest.mark.slow
 def test_base_and_weight_decide_which_tasks_are_spot_and_the_others_are_never_interrupted(
-    service: Stage, engine: EcsEngine
+    service: SampleService, engine: EcsEngine
 ) -> None:
     service.create(
         desired=3, strategy=[{"capacityProvider": "FARGATE", "base": 1, "weight": 0}, *SPOT]
@@ -88,7 +88,7 @@ def test_after_the_base_tasks_are_shared_by_weight() -> None:
     ]
     tasks: list[Any] = []
     for _ in range(10):
-        tasks.append(SimpleNamespace(provider=next_provider(strategy, tasks)))
+        tasks.append(SimpleNamespace(provider=choose_provider(strategy, tasks)))
     assert [task.provider for task in tasks[:2]] == ["FARGATE", "FARGATE"]
     assert Counter(task.provider for task in tasks[2:]) == {"FARGATE": 2, "FARGATE_SPOT": 6}
 
@@ -109,7 +109,7 @@ def test_after_the_base_tasks_are_shared_by_weight() -> None:
     ],
 )
 def test_strategies_that_ecs_refuses(
-    service: Stage, strategy: list[dict[str, Any]], why: str
+    service: SampleService, strategy: list[dict[str, Any]], why: str
 ) -> None:
     service.create(desired=0)
     with pytest.raises(ClientError, match=why):
@@ -118,14 +118,14 @@ def test_strategies_that_ecs_refuses(
 
 @pytest.mark.slow
 def test_a_retired_task_is_announced_and_ends_after_its_successor_runs(
-    service: Stage, engine: EcsEngine, world: World
+    service: SampleService, engine: EcsEngine, world: World
 ) -> None:
     service.create()
     service.steady()
     (task,) = service.tasks()
     service.protect([task["taskArn"]])
     resource = f"{service.name}|{service.name}"
-    events = heard(world, {"source": ["aws.health"], "resources": [resource]})
+    events = capture_events(world, {"source": ["aws.health"], "resources": [resource]})
     engine.retire(task["taskArn"], notice=60)
 
     (notice,) = until(events)
@@ -142,7 +142,7 @@ def test_a_retired_task_is_announced_and_ends_after_its_successor_runs(
 
 @pytest.mark.slow
 def test_a_task_on_impaired_infrastructure_stops_although_it_is_protected(
-    service: Stage, engine: EcsEngine
+    service: SampleService, engine: EcsEngine
 ) -> None:
     service.create()
     service.steady()

@@ -12,10 +12,10 @@ from botocore.exceptions import ClientError
 
 from awsstage.core.world import World
 from awsstage.lambdas.engine import LambdaEngine
-from awsstage.lambdas.environment import Outcome, failed_in_lambda
+from awsstage.lambdas.environment import Outcome, build_service_failure
 from awsstage.server import EmbeddedAws
-from awsstage.testing.made import function_arn
 from awsstage.testing.plugin import Functions
+from awsstage.testing.resources import function_arn
 from awsstage.testing.service import until
 
 pytestmark = pytest.mark.slow
@@ -147,7 +147,7 @@ def test_somebody_stands_around_the_invocations_of_one_function(
 
     def around(event: Any, proceed: Callable[[], Outcome]) -> Outcome:
         seen.append((event, json.loads(proceed().payload)))
-        return failed_in_lambda("Lambda.SdkClientException", "reset")
+        return build_service_failure("Lambda.SdkClientException", "reset")
 
     engine.around(names[0], around)
     outcomes = [call(aws, name, {"n": 7}) for name in names]

@@ -8,7 +8,7 @@ import uuid
 import pytest
 from botocore.exceptions import ClientError
 
-from awsstage.lambdas.code import packed
+from awsstage.lambdas.code import build_zip_package
 
 pytestmark = pytest.mark.slow
 
@@ -32,7 +32,7 @@ def create(world, condition, network):
         Role=role["Role"]["Arn"],
         Runtime="python3.12",
         Handler="index.handler",
-        Code={"ZipFile": packed({"index.py": ""})},
+        Code={"ZipFile": build_zip_package({"index.py": ""})},
         **network,
     )
 

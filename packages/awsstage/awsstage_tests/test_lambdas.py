@@ -13,14 +13,14 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from awsstage.core.calls import Calls
+from awsstage.core.calls import CallLog
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.lambdas.engine import LambdaEngine
 from awsstage.server import EmbeddedAws
-from awsstage.testing.made import make_role
 from awsstage.testing.plugin import Functions
+from awsstage.testing.resources import make_role
 from awsstage.testing.service import until
-from awsstage.testing.waiting import waited_for
+from awsstage.testing.waiting import wait_for_event
 from awsstage.vpc.network import NetworkEngine
 
 SOURCE = """
@@ -363,9 +363,9 @@ def test_a_record_is_handed_over_in_the_function_s_own_name(
 
     fail("sqs:SendMessage")
     refused = f"{names['refuse']} is not authorized to perform: lambda:InvokeFunction"
-    waited_for(world, "error", lambda event: refused in event.text)
+    wait_for_event(world, "error", lambda event: refused in event.text)
     fail("lambda:InvokeFunction")
-    waited_for(world, "lambda", lambda event: event.data.get("function") == names["tells"])
+    wait_for_event(world, "lambda", lambda event: event.data.get("function") == names["tells"])
     mine = [call.action for call in aws.calls.all() if call.caller == names["refuse"]]
     assert mine == ["lambda:InvokeFunction"]
 
@@ -378,7 +378,7 @@ def test_a_record_for_a_deleted_queue_is_dropped(world: World, functions: Functi
         DestinationConfig={"OnFailure": {"Destination": "arn:aws:sqs:us-east-1:123456789012:gone"}},
     )
     client.invoke(FunctionName=name, InvocationType="Event", Payload=b"{}")
-    waited_for(world, "lambda", lambda event: f"{name}: failed to deliver" in event.text)
+    wait_for_event(world, "lambda", lambda event: f"{name}: failed to deliver" in event.text)
 
 
 def _log_or_nothing(world: World, name: str) -> list[str]:
@@ -410,7 +410,7 @@ def test_after_the_end_nothing_is_started_any_more(
 
     made = functions(SOURCE, "counts")["counts"]
     engine = LambdaEngine(
-        World(block=world.block, speed=60, directory=tmp_path), Calls(), NetworkEngine()
+        World(block=world.block, speed=60, directory=tmp_path), CallLog(), NetworkEngine()
     )
     engine.folder.mkdir()
     engine.stop()

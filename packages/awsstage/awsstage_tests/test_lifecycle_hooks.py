@@ -7,20 +7,26 @@ from botocore.exceptions import ClientError
 
 from awsstage.core.world import World
 from awsstage.ecs.deployments import hooks, lifecycle
-from awsstage.ecs.uncertain import Back
+from awsstage.ecs.uncertain import RollbackOrder
 from awsstage.server import EmbeddedAws
 from awsstage.testing.lifecycle_hooks import Hooks, hook
-from awsstage.testing.made import make_role
+from awsstage.testing.resources import make_role
 from awsstage.testing.service import until
-from awsstage.testing.service_deployments import Shifting, service, shifting
-from awsstage.testing.waiting import heard
+from awsstage.testing.service_deployments import (
+    TrafficShiftingService,
+    prepare_shifting_service,
+    service,
+)
+from awsstage.testing.waiting import capture_events
 
 pytestmark = pytest.mark.slow
 
 __all__ = ["hook", "service"]
 
 
-def test_each_stage_asks_its_hook_until_it_says_yes(service: Shifting, hook: Hooks) -> None:
+def test_each_stage_asks_its_hook_until_it_says_yes(
+    service: TrafficShiftingService, hook: Hooks
+) -> None:
     asked = [hook(stage, "SUCCEEDED") for stage in HOOKED if stage != "POST_SCALE_UP"]
     patient = hook("POST_SCALE_UP", "IN_PROGRESS", "IN_PROGRESS", "SUCCEEDED")
     deployment = service.deploy(lifecycleHooks=[*asked, patient])
@@ -57,7 +63,7 @@ HOOKED = (
 
 
 def test_a_no_rolls_back_and_asks_the_hooks_of_both_shifts_again(
-    service: Shifting, hook: Hooks
+    service: TrafficShiftingService, hook: Hooks
 ) -> None:
     weights, (blue,) = service.weights(service.production), service.stage.tasks()
     deployment = service.deploy(
@@ -80,7 +86,10 @@ def test_a_no_rolls_back_and_asks_the_hooks_of_both_shifts_again(
 
 @pytest.mark.parametrize("order", ["ask-move-end", "move-ask-end", "move-end-ask"])
 def test_what_stands_while_a_hook_holds_a_rollback(
-    service: Shifting, hook: Hooks, order: Back, monkeypatch: pytest.MonkeyPatch
+    service: TrafficShiftingService,
+    hook: Hooks,
+    order: RollbackOrder,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     uncertain = service.stage.engine.deployments.uncertain
     monkeypatch.setattr(uncertain, "rollback", order)
@@ -112,14 +121,18 @@ def test_what_stands_while_a_hook_holds_a_rollback(
         ("PERHAPS", "due to: HookStatus must not be null"),
     ],
 )
-def test_what_is_no_answer_is_a_no(service: Shifting, hook: Hooks, answer: str, said: str) -> None:
+def test_what_is_no_answer_is_a_no(
+    service: TrafficShiftingService, hook: Hooks, answer: str, said: str
+) -> None:
     ended = service.end(
         service.deploy(lifecycleHooks=[hook("PRE_SCALE_UP", answer)]), "ROLLBACK_SUCCESSFUL"
     )
     assert said in ended["statusReason"]
 
 
-def test_a_role_that_may_not_invoke_the_function(service: Shifting, hook: Hooks) -> None:
+def test_a_role_that_may_not_invoke_the_function(
+    service: TrafficShiftingService, hook: Hooks
+) -> None:
     role = make_role(service.stage.world, "s3:GetObject")
     powerless = hook("PRE_SCALE_UP", "SUCCEEDED", roleArn=role)
     ended = service.end(service.deploy(lifecycleHooks=[powerless]), "ROLLBACK_SUCCESSFUL")
@@ -127,7 +140,7 @@ def test_a_role_that_may_not_invoke_the_function(service: Shifting, hook: Hooks)
 
 
 def test_a_hook_while_lambda_is_unavailable(
-    aws: EmbeddedAws, service: Shifting, hook: Hooks, monkeypatch: pytest.MonkeyPatch
+    aws: EmbeddedAws, service: TrafficShiftingService, hook: Hooks, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     yes = [hook("PRE_SCALE_UP", "SUCCEEDED")]
     aws.lambdas.take_down()
@@ -144,10 +157,10 @@ def test_a_hook_while_lambda_is_unavailable(
 
 
 def test_a_silent_hook_is_timed_out(
-    service: Shifting, hook: Hooks, monkeypatch: pytest.MonkeyPatch
+    service: TrafficShiftingService, hook: Hooks, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(hooks, "LEAST_TIMEOUT", 0.0)
-    told = heard(service.stage.world, {"detail": {"eventName": ["HOOK_TIMED_OUT"]}})
+    monkeypatch.setattr(hooks, "MIN_TIMEOUT_REAL_SECONDS", 0.0)
+    told = capture_events(service.stage.world, {"detail": {"eventName": ["HOOK_TIMED_OUT"]}})
     for action, status in (("CONTINUE", "SUCCESSFUL"), ("ROLLBACK", "ROLLBACK_SUCCESSFUL")):
         timeout = {"timeoutInMinutes": 2, "action": action}
         silent = hook("PRE_SCALE_UP", "IN_PROGRESS", timeoutConfiguration=timeout)
@@ -156,7 +169,9 @@ def test_a_silent_hook_is_timed_out(
         assert told()[-1]["detail"]["serviceDeploymentArn"] == deployment
 
 
-def test_a_stop_rolls_back_until_the_old_tasks_end(service: Shifting, hook: Hooks) -> None:
+def test_a_stop_rolls_back_until_the_old_tasks_end(
+    service: TrafficShiftingService, hook: Hooks
+) -> None:
     (blue,) = service.stage.tasks()
     deployment = service.deploy(lifecycleHooks=[hook("POST_SCALE_UP", "IN_PROGRESS")])
     (told,) = until(lambda: service.look(deployment)["lifecycleHookDetails"])
@@ -175,9 +190,9 @@ def test_a_stop_rolls_back_until_the_old_tasks_end(service: Shifting, hook: Hook
 
 
 def test_a_new_service_has_nothing_to_go_back_to(
-    world: World, role: str, service: Shifting, hook: Hooks
+    world: World, role: str, service: TrafficShiftingService, hook: Hooks
 ) -> None:
-    new = shifting(world, service.stage.engine, role)
+    new = prepare_shifting_service(world, service.stage.engine, role)
     no = [hook("PRE_SCALE_UP", "FAILED")]
     configuration = {"strategy": "BLUE_GREEN", "bakeTimeInMinutes": 0, "lifecycleHooks": no}
     ended = new.end(new.create(deploymentConfiguration=configuration), "ROLLBACK_FAILED")
@@ -189,8 +204,10 @@ def test_a_new_service_has_nothing_to_go_back_to(
     new.stage.end()
 
 
-def test_a_pause_lasts_until_somebody_ends_it(service: Shifting) -> None:
-    awaited = heard(service.stage.world, {"detail": {"eventName": ["HOOK_AWAITING_ACTION"]}})
+def test_a_pause_lasts_until_somebody_ends_it(service: TrafficShiftingService) -> None:
+    awaited = capture_events(
+        service.stage.world, {"detail": {"eventName": ["HOOK_AWAITING_ACTION"]}}
+    )
     proceed = service.ecs.continue_service_deployment
     pause = {"targetType": "PAUSE", "lifecycleStages": ["PRE_PRODUCTION_TRAFFIC_SHIFT"]}
     steps = {"canaryPercent": 10, "canaryBakeTimeInMinutes": 0}
@@ -211,13 +228,13 @@ def test_a_pause_lasts_until_somebody_ends_it(service: Shifting) -> None:
     assert "rolled back by user request" in ended["statusReason"]
 
 
-def test_where_no_pause_can_be(service: Shifting) -> None:
+def test_where_no_pause_can_be(service: TrafficShiftingService) -> None:
     pause = {"targetType": "PAUSE", "lifecycleStages": ["TEST_TRAFFIC_SHIFT"]}
     with pytest.raises(ClientError, match="Invalid lifecycle stage provided for Pause Hook"):
         service.deploy(lifecycleHooks=[pause])
 
 
-def test_protected_old_tasks_hold_the_end(service: Shifting) -> None:
+def test_protected_old_tasks_hold_the_end(service: TrafficShiftingService) -> None:
     (blue,) = service.stage.tasks()
     service.stage.protect([blue["taskArn"]])
     deployment = service.deploy()
@@ -231,10 +248,10 @@ def test_protected_old_tasks_hold_the_end(service: Shifting) -> None:
 
 
 def test_old_tasks_that_do_not_end_within_a_day(
-    service: Shifting, monkeypatch: pytest.MonkeyPatch
+    service: TrafficShiftingService, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(service.stage.engine.deployments.uncertain, "limits_clean_up", True)
-    monkeypatch.setattr(lifecycle, "STAGE_LIMIT", 60)
+    monkeypatch.setattr(lifecycle, "MAX_STAGE_SECONDS", 60)
     (blue,) = service.stage.tasks()
     service.stage.protect([blue["taskArn"]])
     ended = service.end(service.deploy(), "ROLLBACK_SUCCESSFUL")
@@ -243,7 +260,9 @@ def test_old_tasks_that_do_not_end_within_a_day(
     service.stage.protect([blue["taskArn"]], on=False)
 
 
-def test_a_stop_while_the_old_tasks_end(service: Shifting, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_stop_while_the_old_tasks_end(
+    service: TrafficShiftingService, monkeypatch: pytest.MonkeyPatch
+) -> None:
     uncertain = service.stage.engine.deployments.uncertain
     monkeypatch.setattr(uncertain, "stops_in_clean_up", True)
     service.update(desiredCount=2)

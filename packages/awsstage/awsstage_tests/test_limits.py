@@ -11,7 +11,7 @@ import pytest
 
 from awsstage.core import limits
 from awsstage.core.cpu_quota import cpu_quota
-from awsstage.core.limits import Limit, communicate, processor_share, within_limit
+from awsstage.core.limits import LoadAwareTimeout, communicate, processor_share, within_limit
 
 
 @pytest.mark.parametrize(
@@ -21,7 +21,7 @@ from awsstage.core.limits import Limit, communicate, processor_share, within_lim
 )
 def test_two_seconds_last(stall, share, ends_at):
     now = 0
-    limit = Limit(2, lambda: now, lambda: share)
+    limit = LoadAwareTimeout(2, lambda: now, lambda: share)
     for poll in itertools.count():
         now = stall + poll / 8
         if limit.is_over():
@@ -61,7 +61,7 @@ def test_the_quota_is_read_from_the_cgroup(membership, files, cores, tmp_path):
 
 
 def test_a_planned_pause_between_polls_is_not_a_stall():
-    limit = Limit(60, itertools.count(step=30).__next__, lambda: 1, interval=30)
+    limit = LoadAwareTimeout(60, itertools.count(step=30).__next__, lambda: 1, interval=30)
     assert [limit.is_over(), limit.is_over()] == [False, True]
 
 

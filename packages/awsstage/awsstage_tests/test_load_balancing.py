@@ -23,7 +23,7 @@ from awsstage.core.preflight import CannotStart, check_ports
 from awsstage.core.world import World
 from awsstage.elb.engine import BalancerEngine
 from awsstage.server import EmbeddedAws
-from awsstage.testing.balancer_rig import listen
+from awsstage.testing.balancer_rig import occupy_port
 
 pytestmark = pytest.mark.slow
 
@@ -300,7 +300,7 @@ def test_rules_stickiness_and_what_is_not_known(site: Site) -> None:
 
 def test_a_busy_port_fails_where_the_listener_is_created(site: Site) -> None:
     port = 19080 + next(_numbers)
-    with contextlib.closing(listen(site.world.block.balancer, port)):
+    with contextlib.closing(occupy_port(site.world.block.balancer, port)):
         with pytest.raises(
             CannotStart, match=rf"listen on 127\.72\.\d+\.2:{port} .*already in use"
         ):

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from awsstage.core.loud import MISSING, refuse
+from awsstage.core.unsupported import UNSUPPORTED_ERROR_CODE, build_error_response
 from awsstage.core.world import World
 from awsstage.server import EmbeddedAws, Gate
 
@@ -32,7 +32,7 @@ def test_missing_operations(
     with pytest.raises(ClientError) as caught:
         getattr(world.client(service), method)(**arguments)
     answer = caught.value.response
-    assert answer["Error"]["Code"] == MISSING
+    assert answer["Error"]["Code"] == UNSUPPORTED_ERROR_CODE
     assert answer["ResponseMetadata"]["HTTPStatusCode"] == 400
     name = caught.value.operation_name
     assert f"{service}:{name} is not supported by the AWS simulator" in answer["Error"]["Message"]
@@ -87,7 +87,7 @@ def test_what_is_not_found_stays_not_found(world: World) -> None:
 def test_the_error_speaks_the_callers_protocol(
     environ: dict[str, str], service: str, expected: bytes
 ) -> None:
-    status, _, body = refuse(environ, service, "Code", "a < b")
+    status, _, body = build_error_response(environ, service, "Code", "a < b")
     assert status == 400
     assert expected in body
 

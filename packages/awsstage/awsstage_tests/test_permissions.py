@@ -11,8 +11,8 @@ from moto.iam.models import iam_backends
 from awsstage.core.permissions import denial, needed, refusal
 from awsstage.core.world import ACCOUNT, World
 from awsstage.server import EmbeddedAws
-from awsstage.testing.made import make_role
 from awsstage.testing.plugin import Functions
+from awsstage.testing.resources import make_role
 
 SOURCE = """
 import botocore.exceptions, botocore.session

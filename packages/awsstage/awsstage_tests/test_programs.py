@@ -86,7 +86,7 @@ def test_busybox_listens_without_the_stage_s_variables(service, monkeypatch):
     monkeypatch.setattr(service.engine, "stage_variables", False)
     definition = define(service, image=images.BUSYBOX, command=["httpd", "-f", "-p", "8080"])
     (task,) = launch(service, definition)
-    until(lambda: not task.wanted or health.listens(task.address, [8080]))
+    until(lambda: not task.wanted or health.is_listening(task.address, [8080]))
     assert task.wanted
 
 
@@ -150,12 +150,12 @@ STAGE = """
 import sys
 from pathlib import Path
 from awsstage.stage import Stage
-from awsstage.testing.service import stage
+from awsstage.testing.service import prepare_sample_service
 from awsstage_tests.programs import define, launch
 
 folder = Path(sys.argv[1])
 with Stage(folder, speed=600) as aws:
-    service = stage(aws.world, aws.ecs)
+    service = prepare_sample_service(aws.world, aws.ecs)
     launch(service, define(service, ["sh", "-c", sys.argv[2], "sh", str(folder / "pids")]))
     print("started", flush=True)
     sys.stdin.read()
@@ -224,7 +224,9 @@ def test_a_health_command_that_hangs_is_killed(service, tmp_path):
 
 
 def test_a_health_command_runs_less_often_after_its_first_success(world):
-    check = health.health_check(world, {"command": ["CMD", "true"], "interval": 5}, "127.0.0.9")
+    check = health.parse_health_check(
+        world, {"command": ["CMD", "true"], "interval": 5}, "127.0.0.9"
+    )
     answers, pauses = iter([False, True, True]), []
 
     def pause(seconds):
@@ -246,14 +248,14 @@ def test_only_a_health_check_that_times_out_is_followed_by_the_real_interval(
         pauses.append(seconds)
         return len(pauses) > 3
 
-    check = health.health_check(world, given, "127.0.0.9")
+    check = health.parse_health_check(world, given, "127.0.0.9")
     health.watch(check, pause, lambda healthy: None, lambda check: next(answers))
     assert pauses == [0.5, 3.0, after_the_failure, 3.0]
 
 
 def test_localhost_in_a_health_command_s_url_is_the_task(world):
     command = ["CMD", "wget", "http://localhost:80/", "http://localhost.example/"]
-    check = health.health_check(world, {"command": command}, "127.0.0.9")
+    check = health.parse_health_check(world, {"command": command}, "127.0.0.9")
     assert check.command == ("wget", "http://127.0.0.9:80/", "http://localhost.example/")
 
 

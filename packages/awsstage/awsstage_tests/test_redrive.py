@@ -13,7 +13,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from awsstage.core.world import World
-from awsstage.testing.machines import Machines, ended, kinds, start, task
+from awsstage.testing.machines import Machines, list_event_types, start, task, wait_for_execution
 from awsstage.testing.plugin import Functions
 from awsstage.testing.service import until
 
@@ -82,7 +82,7 @@ def test_a_stopped_execution_runs_its_state_again_and_nothing_that_succeeded(
     assert (before["redriveCount"], before["redriveStatus"]) == (0, "NOT_REDRIVABLE")
     stop(world, execution)
     assert describe(world, execution)["redriveStatus"] == "REDRIVABLE"
-    assert kinds(world, execution)[-1] == "ExecutionAborted"
+    assert list_event_types(world, execution)[-1] == "ExecutionAborted"
 
     redrive(world, execution)
     again = describe(world, execution)
@@ -91,7 +91,7 @@ def test_a_stopped_execution_runs_its_state_again_and_nothing_that_succeeded(
     assert not {"stopDate", "error", "cause"} & set(again)
     until(lambda: len(notes("slow")) == 2)  # while the first call has not ended
     hold.unlink()
-    result = ended(world, execution)
+    result = wait_for_execution(world, execution)
 
     assert json.loads(result["output"]) == {"asked": 1, "first": "noted", "slow": "slow"}
     assert notes("first") == [{"asked": 1}]
@@ -102,7 +102,7 @@ def test_a_stopped_execution_runs_its_state_again_and_nothing_that_succeeded(
 def the_history_shows_both_tries(world: World, execution: str) -> None:
     slow_again = ["TaskStateEntered", "LambdaFunctionScheduled", "LambdaFunctionStarted"]
     ends = ["LambdaFunctionSucceeded", "TaskStateExited"]
-    assert kinds(world, execution) == [
+    assert list_event_types(world, execution) == [
         "ExecutionStarted",
         *slow_again,
         *ends,
@@ -126,30 +126,35 @@ def test_a_stopped_wait_begins_anew(
     stop(world, execution)
     monkeypatch.setattr(world, "speed", 6000)  # only now does the wait take a second
     date = redrive(world, execution)
-    assert (ended(world, execution)["stopDate"] - date).total_seconds() >= 0.99
+    assert (wait_for_execution(world, execution)["stopDate"] - date).total_seconds() >= 0.99
 
 
 def test_retriers_begin_anew(world: World, machine: Machines, functions: Functions) -> None:
     retry = {"ErrorEquals": ["RuntimeError"], "IntervalSeconds": 1, "MaxAttempts": 2}
     name = functions(SOURCE, "refuse")["refuse"]
     execution = start(world, machine({"Try": task(name, Retry=[retry], End=True)}))
-    assert ended(world, execution)["status"] == "FAILED"
+    assert wait_for_execution(world, execution)["status"] == "FAILED"
     redrive(world, execution)
-    assert ended(world, execution)["error"] == "RuntimeError"
-    found = kinds(world, execution)
+    assert wait_for_execution(world, execution)["error"] == "RuntimeError"
+    found = list_event_types(world, execution)
     assert found.count("LambdaFunctionFailed") == 6
     assert found.count("ExecutionFailed") == 2
 
 
 def test_the_machines_time_begins_anew(world: World, machine: Machines) -> None:
     execution = start(world, machine(REST, timeout=1))
-    assert ended(world, execution)["status"] == "TIMED_OUT"
+    assert wait_for_execution(world, execution)["status"] == "TIMED_OUT"
     date = redrive(world, execution)
-    result = ended(world, execution)
+    result = wait_for_execution(world, execution)
     assert (result["status"], result["redriveCount"]) == ("TIMED_OUT", 1)
     assert (result["stopDate"] - date).total_seconds() >= 0.99
     once = ["WaitStateEntered", "ExecutionTimedOut"]
-    assert kinds(world, execution) == ["ExecutionStarted", *once, "ExecutionRedriven", *once]
+    assert list_event_types(world, execution) == [
+        "ExecutionStarted",
+        *once,
+        "ExecutionRedriven",
+        *once,
+    ]
 
 
 def test_the_context_object_counts(
@@ -164,18 +169,20 @@ def test_the_context_object_counts(
         },
     }
     arn = machine(states)
-    assert json.loads(ended(world, start(world, arn, {"seconds": 1}))["output"]) == {"redrives": 0}
+    assert json.loads(wait_for_execution(world, start(world, arn, {"seconds": 1}))["output"]) == {
+        "redrives": 0
+    }
     execution = start(world, arn, {"seconds": 6000})
     stop(world, execution)
     monkeypatch.setattr(world, "speed", 6000)  # only now does the wait take a second
     redrive(world, execution)
-    assert json.loads(ended(world, execution)["output"]) == {"redrives": 1}
+    assert json.loads(wait_for_execution(world, execution)["output"]) == {"redrives": 1}
 
 
 def test_what_runs_or_has_succeeded_is_not_redriven(world: World, machine: Machines) -> None:
     running = start(world, machine(REST))
     succeeded = start(world, machine({"Done": {"Type": "Succeed"}}))
-    ended(world, succeeded)
+    wait_for_execution(world, succeeded)
     for status, execution in (("RUNNING", running), ("SUCCEEDED", succeeded)):
         assert describe(world, execution)["status"] == status
         with pytest.raises(ClientError, match=f"Execution is {status}") as refused:
@@ -255,7 +262,7 @@ def test_single_branches_are_not_redriven_and_that_is_said(world: World, machine
     branch = {"StartAt": "Rest", "States": REST}
     both = {"Type": "Parallel", "Branches": [branch, branch], "End": True}
     execution = start(world, machine({"Both": both}))
-    until(lambda: kinds(world, execution).count("WaitStateEntered") == 2)
+    until(lambda: list_event_types(world, execution).count("WaitStateEntered") == 2)
     stop(world, execution)
     with pytest.raises(ClientError, match=r"StageDoesNotImplement.*Both"):
         redrive(world, execution)

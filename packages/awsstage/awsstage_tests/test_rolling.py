@@ -15,10 +15,19 @@ from awsstage.ecr import images
 from awsstage.ecs import task_sets
 from awsstage.ecs.engine import EcsEngine
 from awsstage.ecs.rolling import passes
-from awsstage.ecs.uncertain import Protected, RollingHooks, Uncertain
-from awsstage.testing.service import MODULE, PORT, Stage, address, engine, service, stage, until
-from awsstage.testing.service_deployments import ENDED, shifting
-from awsstage.testing.waiting import heard
+from awsstage.ecs.uncertain import ProtectedTaskPolicy, RollingHooks, Uncertain
+from awsstage.testing.service import (
+    MODULE,
+    PORT,
+    SampleService,
+    address,
+    engine,
+    prepare_sample_service,
+    service,
+    until,
+)
+from awsstage.testing.service_deployments import ENDED, prepare_shifting_service
+from awsstage.testing.waiting import capture_events
 from awsstage_tests.programs import launch
 
 pytestmark = pytest.mark.slow
@@ -33,7 +42,12 @@ class Rolling:
     balancer unless one is given. ``old``: its first tasks."""
 
     def __init__(
-        self, stage: Stage, count: int = 1, percents: str = "100/200", name: str = "", **more: Any
+        self,
+        stage: SampleService,
+        count: int = 1,
+        percents: str = "100/200",
+        name: str = "",
+        **more: Any,
     ) -> None:
         self.stage, self.ecs, self.name = stage, stage.ecs, name or stage.name
         least, most = map(int, percents.split("/"))
@@ -94,7 +108,7 @@ def uncertain(engine: EcsEngine, monkeypatch: pytest.MonkeyPatch) -> Iterator[Un
     assert engine.world.events.all("error") == errors
 
 
-def test_two_services_roll_at_once_and_waiters_see_the_end(service: Stage) -> None:
+def test_two_services_roll_at_once_and_waiters_see_the_end(service: SampleService) -> None:
     stops_first, starts_first = Rolling(service, 1, "0/100", "other"), Rolling(service)
     began = datetime.now(UTC)
     arns = stops_first.deploy(), starts_first.update(forceNewDeployment=True)
@@ -121,7 +135,7 @@ def test_two_services_roll_at_once_and_waiters_see_the_end(service: Stage) -> No
     service.ecs.delete_service(cluster=service.name, service="other", force=True)
 
 
-def test_protection_releases_one_task_at_a_time(service: Stage) -> None:
+def test_protection_releases_one_task_at_a_time(service: SampleService) -> None:
     balancer = {"targetGroupArn": service.blue, "containerName": "app", "containerPort": PORT}
     rolling = Rolling(service, 2, "100/150", loadBalancers=[balancer])
     service.protect(rolling.old)
@@ -151,11 +165,11 @@ def test_protection_releases_one_task_at_a_time(service: Stage) -> None:
 
 @pytest.mark.parametrize(("behaviour", "keeps"), [("exit", True), ("unhealthy", False)])
 def test_the_circuit_breaker_rolls_back(
-    service: Stage, world: World, uncertain: Uncertain, behaviour: str, keeps: bool
+    service: SampleService, world: World, uncertain: Uncertain, behaviour: str, keeps: bool
 ) -> None:
     uncertain.rollback_keeps_tasks = keeps
     pattern = {"detail-type": ["ECS Deployment State Change"], "resources": [service.arn]}
-    events, rolling = heard(world, pattern), Rolling(service)
+    events, rolling = capture_events(world, pattern), Rolling(service)
     deployment = rolling.deploy(behaviour, deploymentCircuitBreaker=BREAKER | {"rollback": True})
     (bad,), (first,) = rolling.shown("id")
     ended = rolling.end(deployment, "ROLLBACK_SUCCESSFUL")
@@ -176,7 +190,7 @@ def test_the_circuit_breaker_rolls_back(
 
 @pytest.mark.parametrize("consistency", ["enabled", "disabled"])
 def test_a_deployment_keeps_the_digest_of_its_first_task(
-    service: Stage, world: World, consistency: str
+    service: SampleService, world: World, consistency: str
 ) -> None:
     def push(version: str) -> str:
         says = {"VERSION": version, "BEHAVIOUR": "normal"}
@@ -196,7 +210,7 @@ def test_a_deployment_keeps_the_digest_of_its_first_task(
     assert digest() == second
 
 
-def test_without_rollback_a_failed_deployment_stays_until_the_next(service: Stage) -> None:
+def test_without_rollback_a_failed_deployment_stays_until_the_next(service: SampleService) -> None:
     rolling = Rolling(service)
     failed = rolling.deploy("exit", deploymentCircuitBreaker=BREAKER | {"rollback": False})
     rolling.end(failed, "STOPPED")
@@ -212,7 +226,7 @@ def test_without_rollback_a_failed_deployment_stays_until_the_next(service: Stag
     ("rollback", "status"), [(True, "ROLLBACK_SUCCESSFUL"), (False, "STOPPED")]
 )
 def test_an_alarm_counts_after_the_last_old_task(
-    service: Stage, world: World, rollback: bool, status: str
+    service: SampleService, world: World, rollback: bool, status: str
 ) -> None:
     rolling, cloudwatch = Rolling(service), world.client("cloudwatch")
     cloudwatch.put_metric_alarm(
@@ -235,7 +249,7 @@ def test_an_alarm_counts_after_the_last_old_task(
     assert (task["taskDefinitionArn"] == rolling.first["taskDefinition"]) == rollback
 
 
-def test_a_requested_rollback_waits_for_a_protected_new_task(service: Stage) -> None:
+def test_a_requested_rollback_waits_for_a_protected_new_task(service: SampleService) -> None:
     rolling = Rolling(service, 2, "100/150")
     service.protect(rolling.old)
     deployment = rolling.deploy()
@@ -254,7 +268,7 @@ def test_a_requested_rollback_waits_for_a_protected_new_task(service: Stage) -> 
 
 @pytest.mark.parametrize("superseded", ["leave", "wait", "end"])
 def test_a_second_deployment_and_the_protected_task_of_the_first(
-    service: Stage, uncertain: Uncertain, superseded: Protected
+    service: SampleService, uncertain: Uncertain, superseded: ProtectedTaskPolicy
 ) -> None:
     uncertain.superseded = superseded
     rolling = Rolling(service)
@@ -273,7 +287,7 @@ def test_a_second_deployment_and_the_protected_task_of_the_first(
     assert (between[0] in rolling.arns()) == (superseded == "leave")
 
 
-def test_early_success_and_a_late_stop(service: Stage, uncertain: Uncertain) -> None:
+def test_early_success_and_a_late_stop(service: SampleService, uncertain: Uncertain) -> None:
     uncertain.stops_released = "late"
     rolling = Rolling(service)
     service.protect(rolling.old)
@@ -286,7 +300,7 @@ def test_early_success_and_a_late_stop(service: Stage, uncertain: Uncertain) -> 
 
 
 def test_ecs_may_refuse_to_protect_a_task_that_a_deployment_replaces(
-    service: Stage, uncertain: Uncertain
+    service: SampleService, uncertain: Uncertain
 ) -> None:
     def refusals(*tasks: str) -> list[str]:
         return [one["reason"] for one in service.protect(list(tasks), minutes=2880)["failures"]]
@@ -307,7 +321,7 @@ def test_ecs_may_refuse_to_protect_a_task_that_a_deployment_replaces(
 
 
 def test_a_stopping_task_and_the_number_of_protected_ones(
-    service: Stage, uncertain: Uncertain
+    service: SampleService, uncertain: Uncertain
 ) -> None:
     slow = [{"Key": "deregistration_delay.timeout_seconds", "Value": "3000"}]
     service.elb.modify_target_group_attributes(TargetGroupArn=service.blue, Attributes=slow)
@@ -326,7 +340,7 @@ def test_a_stopping_task_and_the_number_of_protected_ones(
     [("none", []), ("pre-scale-up", ["PRE_SCALE_UP"]), ("all", ["PRE_SCALE_UP", "POST_SCALE_UP"])],
 )
 def test_which_hooks_are_invoked(
-    service: Stage, uncertain: Uncertain, hooks: RollingHooks, stages: list[str]
+    service: SampleService, uncertain: Uncertain, hooks: RollingHooks, stages: list[str]
 ) -> None:
     uncertain.rolling_hooks = hooks
     rolling = Rolling(service)
@@ -340,7 +354,7 @@ def test_which_hooks_are_invoked(
     rolling.end(arn)
 
 
-def test_what_begins_no_deployment_and_what_blocks_one(service: Stage) -> None:
+def test_what_begins_no_deployment_and_what_blocks_one(service: SampleService) -> None:
     rolling = Rolling(service, 0, "100/133")
     unmapped = {"targetGroupArn": service.blue, "containerName": "app", "containerPort": 1}
     for change, message in [
@@ -360,7 +374,7 @@ def test_what_begins_no_deployment_and_what_blocks_one(service: Stage) -> None:
 
 
 def test_behind_a_network_load_balancer_and_in_cloud_map(world: World, engine: EcsEngine) -> None:
-    made = stage(world, engine)
+    made = prepare_sample_service(world, engine)
     elb, names, vpc = made.elb, world.client("servicediscovery"), made.subnets()[0]["VpcId"]
     subnets = made.network["awsvpcConfiguration"]["subnets"]
     (nlb,) = elb.create_load_balancer(Name=f"{made.name}-net", Subnets=subnets, Type="network")[
@@ -400,7 +414,7 @@ def test_behind_a_network_load_balancer_and_in_cloud_map(world: World, engine: E
 def test_after_blue_green_it_rolls_in_the_group_that_has_the_traffic(
     world: World, engine: EcsEngine, role: str
 ) -> None:
-    made = shifting(world, engine, role)
+    made = prepare_shifting_service(world, engine, role)
     made.end(made.create())
     assert made.weights(made.production) == (0, 100)
     made.end(made.deploy(strategy="ROLLING"))
@@ -410,7 +424,7 @@ def test_after_blue_green_it_rolls_in_the_group_that_has_the_traffic(
     made.stage.end()
 
 
-def test_a_first_deployment_has_nothing_to_roll_back_to(service: Stage) -> None:
+def test_a_first_deployment_has_nothing_to_roll_back_to(service: SampleService) -> None:
     breaker = {"deploymentCircuitBreaker": BREAKER | {"rollback": True}}
     launch(service, service.definition("exit"), deploymentConfiguration=breaker)
     until(lambda: service.described()["deployments"][0]["rolloutState"] == "FAILED")
@@ -419,22 +433,24 @@ def test_a_first_deployment_has_nothing_to_roll_back_to(service: Stage) -> None:
 
 
 def test_without_health_checks_a_successor_counts_after_a_while(
-    service: Stage, world: World
+    service: SampleService, world: World
 ) -> None:
     rolling = Rolling(service, taskDefinition=service.definition(healthCheck=None))
     stopped = {"resources": rolling.old, "detail": {"lastStatus": ["STOPPED"]}}
-    events = heard(world, stopped | {"detail-type": ["ECS Task State Change"]})
+    events = capture_events(world, stopped | {"detail-type": ["ECS Task State Change"]})
     service.protect(rolling.old)
     service.engine.retire(rolling.old[0], notice=0)
     assert until(events)[0]["detail"]["startedBy"] == rolling.first["deployments"][0]["id"]
     old, (new,) = rolling.task(rolling.old[0]), service.tasks()
-    assert (old["stoppingAt"] - new["startedAt"]).total_seconds() >= task_sets.LEAST_WARM_UP
+    assert (
+        old["stoppingAt"] - new["startedAt"]
+    ).total_seconds() >= task_sets.MIN_WARM_UP_REAL_SECONDS
 
 
 def test_the_circuit_breaker_counts_tasks_that_fail_only_the_load_balancers_check(
-    service: Stage, monkeypatch: pytest.MonkeyPatch
+    service: SampleService, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(task_sets, "REAL_START", 1.5)
+    monkeypatch.setattr(task_sets, "STARTUP_GRACE_SECONDS", 1.5)
     balancer = {"targetGroupArn": service.blue, "containerName": "app", "containerPort": PORT}
     rolling = Rolling(service, loadBalancers=[balancer])
     deployment = rolling.update(

@@ -10,7 +10,14 @@ from dataclasses import replace
 
 import pytest
 
-from awsstage.ecs.rolling.decision import Decision, Deployment, State, Task, decide, limits
+from awsstage.ecs.rolling.decision import (
+    Decision,
+    Deployment,
+    State,
+    Task,
+    compute_task_limits,
+    decide,
+)
 
 STATES = dict(zip("~+r-x", State, strict=True))
 """Starting, healthy, retiring, unhealthy, stopping."""
@@ -23,7 +30,9 @@ def decided(desired: int, percents: str, tasks: str, *, launches: bool = True) -
     ]
     old = [Deployment(name, desired) for name in sorted({t.deployment for t in seen} - {"n"})]
     least, most = map(int, percents.split("/"))
-    return decide(Deployment("n", desired, launches), old, seen, *limits(desired, least, most))
+    return decide(
+        Deployment("n", desired, launches), old, seen, *compute_task_limits(desired, least, most)
+    )
 
 
 def words(tasks: tuple[Task, ...]) -> str:
@@ -90,7 +99,7 @@ def test_what_keeps_a_deployment_waiting() -> None:
 @pytest.mark.parametrize("desired", range(1, 8))
 def test_every_deployment_ends_and_stays_within_both_limits(desired: int) -> None:
     for percents in itertools.product((0, 34, 50, 67, 100), (100, 134, 150, 200)):
-        least, most = limits(desired, *percents)
+        least, most = compute_task_limits(desired, *percents)
         tasks = [Task(f"o{n}", "o", State.HEALTHY) for n in range(desired)]
         old, names = Deployment("o", desired), map(str, itertools.count())
         for _ in range(4 * desired):

@@ -11,11 +11,16 @@ import pytest
 from botocore.exceptions import ClientError
 from moto.cloudwatch.models import cloudwatch_backends
 
-from awsstage.autoscaling.engine import invoke
-from awsstage.autoscaling.tracking import Capacity, fewer, more, proportional
+from awsstage.autoscaling.engine import trigger_policy
+from awsstage.autoscaling.tracking import (
+    Capacity,
+    compute_required_tasks,
+    plan_scale_in,
+    plan_scale_out,
+)
 from awsstage.core.world import ACCOUNT, REGION, World
-from awsstage.testing.service import Stage, engine, service, until
-from awsstage.testing.waiting import heard
+from awsstage.testing.service import SampleService, engine, service, until
+from awsstage.testing.waiting import capture_events
 
 __all__ = ["engine", "service"]
 
@@ -23,7 +28,7 @@ __all__ = ["engine", "service"]
 class Scaled:
     """A service as a scalable target. Its load is what the test puts into CloudWatch."""
 
-    def __init__(self, service: Stage) -> None:
+    def __init__(self, service: SampleService) -> None:
         self.service = service
         self.api = service.world.client("application-autoscaling")
         self.which = {
@@ -81,7 +86,7 @@ class Scaled:
             for one in cloudwatch_backends[ACCOUNT][REGION].alarms.values()
             if one.name == alarm["AlarmName"]
         )
-        invoke(alarm["AlarmActions"][0], record, measured)
+        trigger_policy(alarm["AlarmActions"][0], record, measured)
 
     def desired(self) -> int:
         return int(self.service.described()["desiredCount"])
@@ -92,7 +97,7 @@ class Scaled:
 
 
 @pytest.fixture
-def scaled(service: Stage, monkeypatch: pytest.MonkeyPatch) -> Iterator[Scaled]:
+def scaled(service: SampleService, monkeypatch: pytest.MonkeyPatch) -> Iterator[Scaled]:
     """The alarms' minute is that of the stage: a second."""
     monkeypatch.setattr(service.world, "speed", 60)
     made = Scaled(service)
@@ -106,7 +111,7 @@ def test_a_service_scales_out_with_its_load_up_to_its_maximum(scaled: Scaled, wo
     scaled.service.steady()
     scaled.register(MinCapacity=1, MaxCapacity=3)
     scaled.track(50)
-    events = heard(world, {"detail": {"resourceId": [scaled.which["ResourceId"]]}})
+    events = capture_events(world, {"detail": {"resourceId": [scaled.which["ResourceId"]]}})
 
     def loaded() -> bool:
         scaled.measure(220, minutes=5)
@@ -218,17 +223,17 @@ def test_what_is_not_staged_is_refused(scaled: Scaled) -> None:
 
 
 def test_the_arithmetic_of_target_tracking() -> None:
-    assert proportional(3, 100, 50) == 6
-    assert proportional(3, 51, 50) == 4
-    assert proportional(3, 40, 50) == 3  # 2.4 tasks: it waits until fewer are enough
+    assert compute_required_tasks(3, 100, 50) == 6
+    assert compute_required_tasks(3, 51, 50) == 4
+    assert compute_required_tasks(3, 40, 50) == 3  # 2.4 tasks: it waits until fewer are enough
     three = Capacity(running=3, desired=3, minimum=2, maximum=8)
-    assert more(three, 6, None) == 6
-    assert more(three, 12, None) == 8
-    assert more(three, 3, None) is None
-    assert fewer(three, 1) == 2
-    assert fewer(three, 3) is None
+    assert plan_scale_out(three, 6, None) == 6
+    assert plan_scale_out(three, 12, None) == 8
+    assert plan_scale_out(three, 3, None) is None
+    assert plan_scale_in(three, 1) == 2
+    assert plan_scale_in(three, 3) is None
     grown = Capacity(running=6, desired=6, minimum=2, maximum=20)
-    assert more(grown, 8, 3) is None  # in the cooldown of 3 → 6: a smaller step than that
-    assert more(grown, 12, 3) == 9
+    assert plan_scale_out(grown, 8, 3) is None  # in the cooldown of 3 → 6: a smaller step than that
+    assert plan_scale_out(grown, 12, 3) == 9
     deployed = Capacity(running=6, desired=3, minimum=2, maximum=20)  # blue and green
-    assert more(deployed, proportional(6, 60, 50), None) == 8
+    assert plan_scale_out(deployed, compute_required_tasks(6, 60, 50), None) == 8

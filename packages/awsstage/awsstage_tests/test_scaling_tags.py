@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from awsstage.autoscaling.scaling_tags import MOST
+from awsstage.autoscaling.scaling_tags import MAX_TAGS
 from awsstage.core.world import World
 
 
@@ -69,9 +69,9 @@ def test_a_target_that_is_not_there_is_not_found(
 
 def test_a_target_has_fifty_tags_at_most(scaling: Any) -> None:
     arn, _ = target(scaling)
-    scaling.tag_resource(ResourceARN=arn, Tags={f"k{n}": "" for n in range(MOST)})
+    scaling.tag_resource(ResourceARN=arn, Tags={f"k{n}": "" for n in range(MAX_TAGS)})
     scaling.tag_resource(ResourceARN=arn, Tags={"k0": "again"})
     with pytest.raises(ClientError, match="TooManyTagsException"):
         scaling.tag_resource(ResourceARN=arn, Tags={"one": "more", "k0": "not set"})
     assert tags(scaling, arn)["k0"] == "again"
-    assert len(tags(scaling, arn)) == MOST == 50
+    assert len(tags(scaling, arn)) == MAX_TAGS == 50

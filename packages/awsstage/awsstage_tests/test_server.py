@@ -16,9 +16,9 @@ from pathlib import Path
 import pytest
 
 from awsstage.core.block import Block
-from awsstage.core.calls import Calls, iam_action, operation, signature
-from awsstage.core.patching import MotoChanged, expect
-from awsstage.core.shortcuts import TURN
+from awsstage.core.calls import CallLog, iam_action, identify_operation, parse_signature
+from awsstage.core.patching import MotoChanged, check_signature
+from awsstage.core.speedups import AST_PARSE_LOCK
 from awsstage.core.world import AWS_PORT, World
 from awsstage.server import EmbeddedAws, _server
 from awsstage.testing.plugin import Functions
@@ -34,7 +34,7 @@ def test_while_one_thread_parses_no_other_may(world: World) -> None:
     class Name:
         def __fspath__(self) -> str:  # the parser asks for it
             with ThreadPoolExecutor() as other:
-                assert not other.submit(TURN.acquire, blocking=False).result()
+                assert not other.submit(AST_PARSE_LOCK.acquire, blocking=False).result()
             return "route"
 
     ast.parse("1", Name())
@@ -174,15 +174,15 @@ def test_service_and_operation_are_read_off_any_protocol(
         "HTTP_AUTHORIZATION": f"AWS4-HMAC-SHA256 Credential=KEY/1/us-east-1/{signed}/aws4_request",
         **environ,
     }
-    found = signature(whole)
-    assert (found.key, found.signed) == ("KEY", signed)
+    found = parse_signature(whole)
+    assert (found.key, found.signing_name) == ("KEY", signed)
     assert found.service == {"monitoring": "cloudwatch"}.get(signed, signed)
-    assert operation(whole, body, found.signed) == name
+    assert identify_operation(whole, body, found.signing_name) == name
 
 
 def test_an_unknown_key_is_nobody() -> None:
-    calls = Calls()
-    calls.name("A", "function")
+    calls = CallLog()
+    calls.register_access_key("A", "function")
     calls.add("ecs", "ListTasks", calls.caller("A"), "")
     calls.add("ecs", "ListTasks", calls.caller("B"), "Refused")
     assert [call.caller for call in calls.all()] == ["function", ""]
@@ -193,11 +193,11 @@ def test_another_moto_is_refused() -> None:
     class Part:
         def method(self, one: str) -> None: ...
 
-    assert expect(Part, "method", "self one") is Part.method
+    assert check_signature(Part, "method", "self one") is Part.method
     with pytest.raises(MotoChanged, match=r"Part\.method has the parameters \(self one\)"):
-        expect(Part, "method", "self one two")
+        check_signature(Part, "method", "self one two")
     with pytest.raises(MotoChanged, match=r"has no .*Part\.gone"):
-        expect(Part, "gone", "self")
+        check_signature(Part, "gone", "self")
 
 
 _UP_AND_DOWN = """

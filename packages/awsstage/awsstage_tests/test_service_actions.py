@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from awsstage.core.world import World
-from awsstage.testing.service import Stage, engine, service, until
-from awsstage.testing.waiting import heard
+from awsstage.testing.service import SampleService, engine, service, until
+from awsstage.testing.waiting import capture_events
 
 pytestmark = pytest.mark.slow
 
@@ -21,9 +21,11 @@ __all__ = ["engine", "service"]
     ],
 )
 def test_steady_services_and_held_scale_ins_are_service_actions(
-    service: Stage, world: World, controller: str, names: list[str]
+    service: SampleService, world: World, controller: str, names: list[str]
 ) -> None:
-    told = heard(world, {"detail-type": ["ECS Service Action"], "resources": [service.arn]})
+    told = capture_events(
+        world, {"detail-type": ["ECS Service Action"], "resources": [service.arn]}
+    )
     service.create(desired=1, controller=controller)
     until(lambda: len(told()) == len(names))
     assert [event["detail"]["eventName"] for event in told()] == names
@@ -37,10 +39,10 @@ def test_steady_services_and_held_scale_ins_are_service_actions(
 
 
 def test_tasks_that_fail_to_start_again_and_again_are_told_once(
-    service: Stage, world: World
+    service: SampleService, world: World
 ) -> None:
     pattern = {"resources": [service.arn], "detail": {"eventType": ["WARN"]}}
-    warnings = heard(world, pattern)
+    warnings = capture_events(world, pattern)
     service.create(behaviour="exit")
     (warning,) = until(warnings)
     assert warning["detail"]["eventName"] == "SERVICE_TASK_START_IMPAIRED"

@@ -9,9 +9,13 @@ import pytest
 from botocore.exceptions import ClientError
 
 from awsstage.core.world import World
-from awsstage.testing.made import make_role
+from awsstage.testing.resources import make_role
 from awsstage.testing.service import until
-from awsstage.testing.service_deployments import Shifting, service, shifting
+from awsstage.testing.service_deployments import (
+    TrafficShiftingService,
+    prepare_shifting_service,
+    service,
+)
 
 pytestmark = pytest.mark.slow
 
@@ -32,7 +36,7 @@ STAGES = [
 
 
 def test_the_new_revision_takes_the_traffic_and_after_the_bake_the_old_tasks_end(
-    service: Shifting,
+    service: TrafficShiftingService,
 ) -> None:
     name, before = service.stage.name, service.stage.described()
     (old,) = service.stage.tasks()
@@ -80,7 +84,9 @@ def test_the_new_revision_takes_the_traffic_and_after_the_bake_the_old_tasks_end
     assert sorted(groups) == sorted([service.stage.blue, service.stage.green])
 
 
-def it_is_listed_first(service: Shifting, deployment: str, target: dict[str, Any]) -> None:
+def it_is_listed_first(
+    service: TrafficShiftingService, deployment: str, target: dict[str, Any]
+) -> None:
     name = service.stage.name
     listed = service.ecs.list_service_deployments(service=name, cluster=name, maxResults=1)
     (newest,) = listed["serviceDeployments"]
@@ -97,10 +103,10 @@ def it_is_listed_first(service: Shifting, deployment: str, target: dict[str, Any
 
 
 def test_a_service_moves_from_codedeploy_to_ecs_and_not_back(
-    world: World, role: str, service: Shifting
+    world: World, role: str, service: TrafficShiftingService
 ) -> None:
     """With the listeners' default rules, whose weights CodeDeploy has moved until now."""
-    moving = shifting(world, service.stage.engine, role)
+    moving = prepare_shifting_service(world, service.stage.engine, role)
     stage = moving.stage
     for rule in (moving.production, moving.test):
         stage.elb.delete_rule(RuleArn=rule)
@@ -142,8 +148,10 @@ def test_a_service_moves_from_codedeploy_to_ecs_and_not_back(
     assert [failure["reason"] for failure in found["failures"]] == ["MISSING"] * 2
 
 
-def test_a_template_makes_such_a_service(world: World, role: str, service: Shifting) -> None:
-    stage = (made := shifting(world, service.stage.engine, role)).stage
+def test_a_template_makes_such_a_service(
+    world: World, role: str, service: TrafficShiftingService
+) -> None:
+    stage = (made := prepare_shifting_service(world, service.stage.engine, role)).stage
     properties = {
         "ServiceName": stage.name,
         "Cluster": stage.name,
@@ -168,8 +176,10 @@ def test_a_template_makes_such_a_service(world: World, role: str, service: Shift
     stage.end()
 
 
-def test_a_target_group_that_no_rule_names(world: World, role: str, service: Shifting) -> None:
-    made = shifting(world, service.stage.engine, role)
+def test_a_target_group_that_no_rule_names(
+    world: World, role: str, service: TrafficShiftingService
+) -> None:
+    made = prepare_shifting_service(world, service.stage.engine, role)
     stage = made.stage
     for rule in (made.production, made.test):
         only_blue = {"Type": "forward", "TargetGroupArn": stage.blue}
@@ -179,7 +189,7 @@ def test_a_target_group_that_no_rule_names(world: World, role: str, service: Shi
     stage.end()
 
 
-def test_a_role_that_may_not_change_the_rules(service: Shifting) -> None:
+def test_a_role_that_may_not_change_the_rules(service: TrafficShiftingService) -> None:
     weights = service.weights(service.production)
     role = make_role(service.stage.world, "elasticloadbalancing:Describe*")
     ended = service.end(
@@ -191,9 +201,9 @@ def test_a_role_that_may_not_change_the_rules(service: Shifting) -> None:
 
 
 def test_without_a_load_balancer_no_traffic_moves(
-    world: World, role: str, service: Shifting
+    world: World, role: str, service: TrafficShiftingService
 ) -> None:
-    headless = shifting(world, service.stage.engine, role)
+    headless = prepare_shifting_service(world, service.stage.engine, role)
     headless.end(headless.create(loadBalancers=[], desiredCount=0))
     deployment = headless.deploy()
     assert headless.end(deployment)["lifecycleStage"] == "CLEAN_UP"
@@ -201,7 +211,7 @@ def test_without_a_load_balancer_no_traffic_moves(
     headless.stage.end()
 
 
-def test_what_is_no_new_revision_begins_no_deployment(service: Shifting) -> None:
+def test_what_is_no_new_revision_begins_no_deployment(service: TrafficShiftingService) -> None:
     described = service.stage.described()
     last = described["currentServiceDeployment"]
     assert service.update(taskDefinition=described["taskDefinition"]) == last
@@ -211,7 +221,7 @@ def test_what_is_no_new_revision_begins_no_deployment(service: Shifting) -> None
     service.end(forced)
 
 
-def test_a_rule_that_was_set_back_mixes_the_colours(service: Shifting) -> None:
+def test_a_rule_that_was_set_back_mixes_the_colours(service: TrafficShiftingService) -> None:
     """ECS does not notice: https://github.com/aws/aws-cdk/issues/36649."""
     (old,) = service.stage.tasks()
     blue, green = service.weights(service.production)
@@ -227,7 +237,9 @@ def test_a_rule_that_was_set_back_mixes_the_colours(service: Shifting) -> None:
     assert old["taskArn"] not in [task["taskArn"] for task in service.stage.tasks()]
 
 
-def test_a_rule_that_shares_its_traffic_rolls_the_deployment_back(service: Shifting) -> None:
+def test_a_rule_that_shares_its_traffic_rolls_the_deployment_back(
+    service: TrafficShiftingService,
+) -> None:
     before, weights = service.stage.described(), service.weights(service.production)
     (task,) = service.stage.tasks()
     service.weigh(service.production, 50, 50)
@@ -249,14 +261,14 @@ def test_a_rule_that_shares_its_traffic_rolls_the_deployment_back(service: Shift
     ],
 )
 def test_what_the_load_balancers_of_a_service_must_have(
-    service: Shifting, advanced: dict[str, str], message: str
+    service: TrafficShiftingService, advanced: dict[str, str], message: str
 ) -> None:
     same = {name: service.production for name, value in advanced.items() if value == "production"}
     with pytest.raises(ClientError, match=message):
         service.update(loadBalancers=[service.balancer(**advanced | same)])
 
 
-def test_what_a_deployment_configuration_must_have(service: Shifting) -> None:
+def test_what_a_deployment_configuration_must_have(service: TrafficShiftingService) -> None:
     refused: tuple[tuple[dict[str, Any], str], ...] = (
         ({"strategy": "BLUE_GREEN", "bakeTimeInMinutes": 1441}, "between 0 and 1440"),
         ({"strategy": "BLUE_GREEN"}, "bakeTimeInMinutes"),
@@ -266,7 +278,9 @@ def test_what_a_deployment_configuration_must_have(service: Shifting) -> None:
             service.update(deploymentConfiguration=configuration)
 
 
-def test_a_stack_that_changes_the_service_deploys_the_newest_revision(service: Shifting) -> None:
+def test_a_stack_that_changes_the_service_deploys_the_newest_revision(
+    service: TrafficShiftingService,
+) -> None:
     """CloudFormation sends all properties when one differs (its issue 1529)."""
     world, name = service.stage.world, f"stacked-{service.stage.name}"
     client, found = world.client("cloudformation"), service.stage.ecs
@@ -287,7 +301,7 @@ def test_a_stack_that_changes_the_service_deploys_the_newest_revision(service: S
     found.delete_service(cluster=service.stage.name, service=name, force=True)
 
 
-def test_a_stack_cannot_change_a_service_of_codedeploys(service: Shifting) -> None:
+def test_a_stack_cannot_change_a_service_of_codedeploys(service: TrafficShiftingService) -> None:
     client, name = service.stage.world.client("cloudformation"), f"owned-{service.stage.name}"
     template = stacked(name, service)
     properties = template["Resources"]["Service"]["Properties"]
@@ -301,7 +315,7 @@ def test_a_stack_cannot_change_a_service_of_codedeploys(service: Shifting) -> No
     service.stage.ecs.delete_service(cluster=service.stage.name, service=name, force=True)
 
 
-def stacked(name: str, service: Shifting) -> dict[str, Any]:
+def stacked(name: str, service: TrafficShiftingService) -> dict[str, Any]:
     """A template of a service without tasks."""
     definition = {
         "Family": name,

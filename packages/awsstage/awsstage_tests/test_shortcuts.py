@@ -13,7 +13,7 @@ from botocore import xform_name
 from botocore.utils import ArgumentGenerator
 
 from awsstage.core.quick import import_moto
-from awsstage.core.shortcuts import copy_of, take_shortcuts
+from awsstage.core.speedups import fast_deepcopy, install_moto_speedups
 
 
 def respelled(value: Any) -> Any:
@@ -30,7 +30,7 @@ def respelled(value: Any) -> Any:
 @pytest.mark.parametrize("name", ["DescribeServices", "DescribeTasks"])
 def test_an_answer_is_the_same(name: str) -> None:
     import_moto()
-    take_shortcuts()
+    install_moto_speedups()
     from moto.core.serialize import JSONSerializer, XFormedAttributePicker
     from moto.core.utils import get_service_model
 
@@ -51,7 +51,7 @@ def test_an_answer_is_the_same(name: str) -> None:
 
 def test_a_definition_is_read_once_and_each_execution_gets_a_program_of_its_own() -> None:
     import_moto()
-    take_shortcuts()
+    install_moto_speedups()
     from moto.stepfunctions.parser.asl.parse import asl_parser
 
     parse = asl_parser.AmazonStateLanguageParser.parse
@@ -66,6 +66,6 @@ def test_a_definition_is_read_once_and_each_execution_gets_a_program_of_its_own(
 @pytest.mark.parametrize("item", [1.5, True, None, "a", date(2026, 1, 1), OrderedDict(a=1)])
 def test_a_copy_keeps_the_types_and_shares_nothing(item: Any) -> None:
     value = {"items": [item]}
-    made = copy_of(value)
+    made = fast_deepcopy(value)
     assert repr(made) == repr(value)
     assert made["items"] is not value["items"]

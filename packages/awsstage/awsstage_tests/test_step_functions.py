@@ -12,8 +12,15 @@ import pytest
 from botocore.exceptions import ClientError
 
 from awsstage.core.world import World
-from awsstage.stepfunctions.near import NearStepFunctions
-from awsstage.testing.machines import Machines, ended, kinds, run, start, task
+from awsstage.stepfunctions.in_process_history import InProcessStepFunctions
+from awsstage.testing.machines import (
+    Machines,
+    list_event_types,
+    run,
+    start,
+    task,
+    wait_for_execution,
+)
 from awsstage.testing.plugin import Functions
 from awsstage.testing.service import until
 
@@ -77,8 +84,8 @@ def test_retries_run_out(world: World, machine: Machines, functions: Functions) 
     }
     name = functions(SOURCE, "refuse")["refuse"]
     execution = start(world, machine({"Try": task(name, Retry=[retry], End=True)}))
-    assert ended(world, execution)["error"] == "Refused"
-    assert kinds(world, execution).count("LambdaFunctionFailed") == 3
+    assert wait_for_execution(world, execution)["error"] == "Refused"
+    assert list_event_types(world, execution).count("LambdaFunctionFailed") == 3
 
 
 def test_catch_keeps_the_state_and_fail_says_why(
@@ -116,7 +123,7 @@ def test_the_context_object(world: World, machine: Machines, functions: Function
     name = functions(SOURCE, "echo")["echo"]
     states = {"Keep": task(name, Parameters=parameters, ResultPath="$.kept", End=True)}
     execution = start(world, machine(states), {"a": 1}, name="release-7")
-    result = json.loads(ended(world, execution)["output"])
+    result = json.loads(wait_for_execution(world, execution)["output"])
     assert result["a"] == 1
     kept = result["kept"]
     assert kept.pop("startTime").endswith("Z")
@@ -180,8 +187,8 @@ def test_stopping_a_task_is_not_undone_by_its_end(
     assert client.describe_execution(executionArn=execution)["status"] == "ABORTED"
     hold.unlink()
     until(lambda: any(event.data.get("function") == name for event in world.events.all("lambda")))
-    until(lambda: kinds(world, execution)[-1] == "ExecutionAborted")
-    assert "PassStateEntered" not in kinds(world, execution)
+    until(lambda: list_event_types(world, execution)[-1] == "ExecutionAborted")
+    assert "PassStateEntered" not in list_event_types(world, execution)
     assert client.describe_execution(executionArn=execution)["status"] == "ABORTED"
 
 
@@ -209,9 +216,9 @@ def test_a_function_that_is_not_there(world: World, machine: Machines) -> None:
 
 def test_the_history_in_pages_and_backwards(world: World, machine: Machines) -> None:
     execution = start(world, machine({"Nothing": {"Type": "Pass", "End": True}}))
-    ended(world, execution)
+    wait_for_execution(world, execution)
     client = world.client("stepfunctions")
-    forward = kinds(world, execution)
+    forward = list_event_types(world, execution)
     assert forward[0] == "ExecutionStarted"
     assert forward[-1] == "ExecutionSucceeded"
     pages = client.get_paginator("get_execution_history").paginate(
@@ -228,8 +235,8 @@ def test_the_history_in_pages_and_backwards(world: World, machine: Machines) -> 
 def test_without_http_the_answers_are_the_same(world: World, machine: Machines) -> None:
     arn = machine({"Only": {"Type": "Pass", "End": True}})
     execution = start(world, arn, name="near")
-    ended(world, execution)
-    near, far = NearStepFunctions(), world.client("stepfunctions")
+    wait_for_execution(world, execution)
+    near, far = InProcessStepFunctions(), world.client("stepfunctions")
 
     def told(client: Any) -> tuple[dict[str, Any], list[float]]:
         """Without its times, and the times: HTTP cuts them off after a millisecond."""
@@ -254,7 +261,7 @@ def test_without_http_the_answers_are_the_same(world: World, machine: Machines) 
 def test_the_live_view_is_told(world: World, machine: Machines) -> None:
     arn = machine({"First": {"Type": "Pass", "Next": "Last"}, "Last": {"Type": "Succeed"}})
     execution = start(world, arn, name="seen")
-    ended(world, execution)
+    wait_for_execution(world, execution)
     name = arn.rpartition(":")[2]
     told = [event for event in world.events.all() if event.data.get("machine") == name]
     assert [event.text for event in told] == [

@@ -7,14 +7,14 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from awsstage.testing.service import Stage, engine, service, until
+from awsstage.testing.service import SampleService, engine, service, until
 
 pytestmark = pytest.mark.slow
 
 __all__ = ["engine", "service"]
 
 
-def running(service: Stage, count: int) -> list[str]:
+def running(service: SampleService, count: int) -> list[str]:
     """ARNs of the service's tasks, which all run."""
     service.create(desired=count)
     service.steady()
@@ -25,7 +25,7 @@ def reasons(answer: dict[str, Any]) -> list[str]:
     return [failure["reason"] for failure in answer["failures"]]
 
 
-def test_protection_lasts_from_one_minute_to_two_days(service: Stage) -> None:
+def test_protection_lasts_from_one_minute_to_two_days(service: SampleService) -> None:
     (task,) = running(service, 1)
     for minutes in (0, 2881):
         with pytest.raises(ClientError, match="between 1 and 2880"):
@@ -36,7 +36,7 @@ def test_protection_lasts_from_one_minute_to_two_days(service: Stage) -> None:
     until(lambda: not service.tasks())  # nobody took the protection back: it ended
 
 
-def test_a_call_names_few_tasks(service: Stage) -> None:
+def test_a_call_names_few_tasks(service: SampleService) -> None:
     service.create(desired=0)
     ids = [f"{number:032x}" for number in range(101)]
     assert reasons(service.protect(ids[:10])) == ["MISSING"] * 10
@@ -48,7 +48,7 @@ def test_a_call_names_few_tasks(service: Stage) -> None:
         service.ecs.get_task_protection(cluster=service.name, tasks=ids)
 
 
-def test_no_more_tasks_than_desired_are_protected_or_renewed(service: Stage) -> None:
+def test_no_more_tasks_than_desired_are_protected_or_renewed(service: SampleService) -> None:
     one, other = running(service, 2)
     assert not service.protect([one, other])["failures"]
     assert not service.protect([one])["failures"]

@@ -10,7 +10,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from awsstage.core.world import World
-from awsstage.testing.machines import Machines, ended, start
+from awsstage.testing.machines import Machines, start, wait_for_execution
 
 
 def waits(queue: str, seconds: int, **more: Any) -> dict[str, Any]:
@@ -39,7 +39,7 @@ def test_a_token_works_only_while_its_state_waits(world: World, machine: Machine
     with pytest.raises(ClientError, match="TaskTimedOut"):
         steps.send_task_success(taskToken=old, output="{}")
     steps.send_task_success(taskToken=new, output='{"by": "me"}')
-    assert json.loads(ended(world, execution)["output"]) == {"by": "me"}
+    assert json.loads(wait_for_execution(world, execution)["output"]) == {"by": "me"}
 
 
 def test_a_message_is_kept_in_awss_time(world: World) -> None:

@@ -10,19 +10,19 @@ import pytest
 
 from awsstage.core.world import World
 from awsstage.ecs.engine import EcsEngine
-from awsstage.ecs.services import crowd
+from awsstage.ecs.services import find_crowded_tasks
 from awsstage.ecs.tasks.record import Place
-from awsstage.testing.service import Stage, engine, service, until
-from awsstage.testing.waiting import heard
+from awsstage.testing.service import SampleService, engine, service, until
+from awsstage.testing.waiting import capture_events
 
 __all__ = ["engine", "service"]
 
 
-def zones(service: Stage) -> dict[str, int]:
+def zones(service: SampleService) -> dict[str, int]:
     return dict(Counter(task["availabilityZone"] for task in service.tasks()))
 
 
-def crowded(service: Stage) -> list[dict[str, Any]]:
+def crowded(service: SampleService) -> list[dict[str, Any]]:
     """Two tasks in zone a and none in zone b, in a service that does not mind; the two."""
     service.create(desired=4)
     service.steady()
@@ -39,7 +39,7 @@ def crowded(service: Stage) -> list[dict[str, Any]]:
 
 
 @pytest.mark.slow
-def test_the_zone_is_that_of_the_subnet(service: Stage) -> None:
+def test_the_zone_is_that_of_the_subnet(service: SampleService) -> None:
     service.create(desired=2)
     subnets = {s["SubnetId"]: s["AvailabilityZone"] for s in service.subnets()}
     tasks = until(lambda: service.tasks() if len(service.tasks()) == 2 else [])
@@ -50,7 +50,7 @@ def test_the_zone_is_that_of_the_subnet(service: Stage) -> None:
 
 
 @pytest.mark.slow
-def test_a_full_zone_gives_a_task_up_after_an_empty_one_has_got_one(service: Stage) -> None:
+def test_a_full_zone_gives_a_task_up_after_an_empty_one_has_got_one(service: SampleService) -> None:
     both = crowded(service)
     assert service.described()["availabilityZoneRebalancing"] == "DISABLED"
     service.update(availabilityZoneRebalancing="ENABLED")
@@ -78,7 +78,7 @@ def test_a_full_zone_gives_a_task_up_after_an_empty_one_has_got_one(service: Sta
 
 
 @pytest.mark.slow
-def test_protected_tasks_are_not_moved(service: Stage) -> None:
+def test_protected_tasks_are_not_moved(service: SampleService) -> None:
     both = [task["taskArn"] for task in crowded(service)]
     service.protect(both)
     service.update(availabilityZoneRebalancing="ENABLED")
@@ -93,14 +93,14 @@ def test_of_two_zones_that_are_equally_full_both_can_give_a_task_up() -> None:
     """One of them may hold protected tasks alone."""
     places = [Place(f"subnet-{zone}", zone) for zone in "abc"]
     tasks: Any = [SimpleNamespace(provider="", place=place) for place in places[:2] * 2]
-    assert crowd(places, tasks) == tasks
-    assert crowd(places, tasks[:3]) == [tasks[0], tasks[2]]
-    assert crowd(places, tasks[:2]) == []
+    assert find_crowded_tasks(places, tasks) == tasks
+    assert find_crowded_tasks(places, tasks[:3]) == [tasks[0], tasks[2]]
+    assert find_crowded_tasks(places, tasks[:2]) == []
 
 
 @pytest.mark.slow
 def test_a_new_service_is_rebalanced_unless_it_has_no_room_for_a_task_more(
-    service: Stage,
+    service: SampleService,
 ) -> None:
     service.create(desired=0)
     assert service.described()["availabilityZoneRebalancing"] == "ENABLED"
@@ -120,7 +120,7 @@ def test_a_new_service_is_rebalanced_unless_it_has_no_room_for_a_task_more(
 
 @pytest.mark.slow
 def test_a_lost_zone_loses_all_its_tasks_and_gets_none_until_it_is_back(
-    service: Stage, engine: EcsEngine
+    service: SampleService, engine: EcsEngine
 ) -> None:
     service.create(desired=4)
     service.steady()
@@ -141,10 +141,10 @@ def test_a_lost_zone_loses_all_its_tasks_and_gets_none_until_it_is_back(
 
 @pytest.mark.slow
 def test_without_capacity_nothing_starts_and_ecs_says_why(
-    service: Stage, engine: EcsEngine, world: World
+    service: SampleService, engine: EcsEngine, world: World
 ) -> None:
     pattern = {"resources": [service.arn], "detail": {"eventType": ["ERROR"]}}
-    failures = heard(world, pattern)
+    failures = capture_events(world, pattern)
     engine.lacking.add("FARGATE_SPOT")
     try:
         service.create(strategy=[{"capacityProvider": "FARGATE_SPOT", "weight": 1}])

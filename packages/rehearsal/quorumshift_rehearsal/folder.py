@@ -14,7 +14,7 @@ import tempfile
 from pathlib import Path
 from typing import IO
 
-from awsstage.core.disk import check_room
+from awsstage.core.disk import check_disk_space
 
 PREFIX = "quorumshift-rehearsal-"
 RELOCATED = "relocated"
@@ -27,7 +27,7 @@ def new_folder() -> tuple[Path, IO[str]]:
     Raises ``CannotStart`` where there is too little room.
     """
     sweep(Path(tempfile.gettempdir()))
-    check_room(Path(tempfile.gettempdir()))
+    check_disk_space(Path(tempfile.gettempdir()))
     folder = Path(tempfile.mkdtemp(prefix=PREFIX))
     lock = (folder / "lock").open("w")
     fcntl.flock(lock, fcntl.LOCK_EX)

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from awsstage.core.world import World
-from awsstage.ecs.tasks.health import listens
+from awsstage.ecs.tasks.health import is_listening
 from quorumshift.config import Configuration
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.serialization import from_json, get_mapping
@@ -29,7 +29,7 @@ def delay_for_late_voters(
         return 0
     port, seconds = configuration.raft.port, configuration.deployment.poll_seconds
     missed = [node for node in from_json(ClusterObservation, cluster).voters if not node.report]
-    if not missed or not all(node.task and listens(node.address, [port]) for node in missed):
+    if not missed or not all(node.task and is_listening(node.address, [port]) for node in missed):
         return 0
     late = ", ".join(node.address for node in missed)
     world.events.say(

@@ -12,9 +12,9 @@ from awsstage.core.preflight import CannotStart
 from awsstage.core.world import World
 from awsstage.ecs.engine import EcsEngine
 from awsstage.ecs.tasks.record import CONTAINER_EXITED, FAILED_TO_START
-from awsstage.lambdas.code import packed
+from awsstage.lambdas.code import build_zip_package
 from awsstage.server import EmbeddedAws
-from awsstage.testing.made import make_role
+from awsstage.testing.resources import make_role
 from quorumshift.config import Configuration
 from quorumshift.files import read_text
 from quorumshift_rehearsal.database.server import Database
@@ -99,7 +99,7 @@ def _add_function(world: World, name: str, code: Path) -> None:
         Role=make_role(world, "*"),
         Runtime="python3.12",
         Handler="function.handler",
-        Code={"ZipFile": packed({"function.py": read_text(code, comment="#")})},
+        Code={"ZipFile": build_zip_package({"function.py": read_text(code, comment="#")})},
         Timeout=_LONGEST_SECONDS,
     )
 

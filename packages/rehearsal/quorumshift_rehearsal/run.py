@@ -28,8 +28,8 @@ from awsstage.cloudformation.provision import provision
 from awsstage.cloudwatch.alarms import AlarmEngine
 from awsstage.codedeploy.engine import CodeDeployEngine
 from awsstage.core.block import Block, take_block
-from awsstage.core.disk import no_room
-from awsstage.core.limits import Limit
+from awsstage.core.disk import explain_full_disk
+from awsstage.core.limits import LoadAwareTimeout
 from awsstage.core.preflight import CannotStart, check_ports
 from awsstage.core.world import AWS_PORT, World
 from awsstage.ecr.images import registry
@@ -202,7 +202,7 @@ class Rehearsal:
             raise
         except Exception as error:
             said = f"{type(error).__name__}: {error}"
-            if full := no_room(error, self.world.directory):
+            if full := explain_full_disk(error, self.world.directory):
                 said = f"{full} ({said})"
             self.world.events.say("error", said)
             raise Broken(f"{said} (logs: {self.world.directory})") from error
@@ -582,7 +582,7 @@ class Rehearsal:
             seconds = BOOT_SECONDS + BOOT_SECONDS_A_NODE * (self.options.nodes - 3)
             seconds += self.world.real(BOOT_SECONDS)  # ECS's own waits, which count at a low speed
             seconds += self.program.server.boots_seconds if self.program.server else 0
-        limit = Limit(seconds)
+        limit = LoadAwareTimeout(seconds)
         while not holds():
             if limit.is_over():
                 raise Broken(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from awsstage.core.limits import Limit
+from awsstage.core.limits import LoadAwareTimeout
 from awsstage.core.world import World
 
 POLL_SECONDS = 0.05
@@ -22,9 +22,9 @@ def wait_for(
     seconds: float,
     left: Callable[[], str] = str,
 ) -> None:
-    """Return when ``holds()`` does. Raises :class:`NotSeen` after a ``Limit`` of ``seconds``, with
-    what is ``left()`` to do, or when the rehearsal ends."""
-    limit = Limit(seconds)
+    """Return when ``holds()`` does. Raises :class:`NotSeen` after a ``LoadAwareTimeout`` of
+    ``seconds``, with what is ``left()`` to do, or when the rehearsal ends."""
+    limit = LoadAwareTimeout(seconds)
     while not holds():
         if limit.is_over():
             why = f": {left()}" if left() else ""

@@ -188,8 +188,8 @@ class RecoverFunction:
         return str(response["location"])
 
     def recover(self, way: str) -> Recovered:
-        """Run the recovery method from :meth:`plan` (``RecoveryPlan.confirmation_key``), if it's still the only
-        option. Raises ``ObservationFailed``."""
+        """Run the recovery method from :meth:`plan` (``RecoveryPlan.confirmation_key``), if it's
+        still the only option. Raises ``ObservationFailed``."""
         # An older function only accepts a member's ID, as "raftId".
         return self._recover({"way": way, "raftId": way})
 

@@ -89,7 +89,8 @@ def find_rollback_failure(poll: PollState) -> tuple[Stuck, DeploymentHeld | Roll
 
 
 def _normalized(text: str) -> str:
-    """Drop case and full stops, because ``describe_cluster_health`` turns each reason into a sentence."""
+    """Drop case and full stops, because ``describe_cluster_health`` turns each reason into a
+    sentence."""
     return text.lower().replace(".", "").strip()
 
 

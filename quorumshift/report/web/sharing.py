@@ -17,7 +17,8 @@ _PERSON = re.compile(r"[\w.+-]+@(?!sha256:)[\w.-]+")
 _EXECUTION = re.compile(r"\b(\d{8}T\d{6}Z)-[\w-]+")
 """The name that ``quorumshift deploy`` gives an execution: the time, and who asked."""
 _PREEMPTED_BY = re.compile(r"(?i)(\bthe execution \S+ of ).+(?= deploys .+ instead)")
-"""The initiator of a preempting execution, which ``stop_records.build_preemption_record`` stores only in a sentence."""
+"""The initiator of a preempting execution, which ``stop_records.build_preemption_record`` stores
+only in a sentence."""
 _NO_ACCOUNT = "000000000000"
 _SOMEBODY = "somebody"
 

@@ -54,7 +54,8 @@ _REMOVE = "/v3/cluster/member/remove"
 
 
 class EtcdRaft(HttpMembershipClient):
-    """Observes and changes an etcd cluster (implements :class:`~quorumshift.ports.raft.RaftControl`).
+    """Observes and changes an etcd cluster (implements
+    :class:`~quorumshift.ports.raft.RaftControl`).
 
     ``timeout``: seconds for one call to one node. :meth:`observe` takes at most two timeouts,
     however many nodes are unreachable, and a third to test the user's role. Signing in, at all

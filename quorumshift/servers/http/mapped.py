@@ -58,8 +58,8 @@ _ACTION_TEMPLATES = {
 
 
 class MappedRaft(HttpRaft):
-    """Implements :class:`~quorumshift.ports.raft.RaftControl`. If ``api`` is unsafe for a handover, no
-    member list is ever confirmed, so nothing is ever changed."""
+    """Implements :class:`~quorumshift.ports.raft.RaftControl`. If ``api`` is unsafe for a handover,
+    no member list is ever confirmed, so nothing is ever changed."""
 
     def __init__(
         self, api: AdminApi, port: int, access: Access | None = None, **options: Any

@@ -6,7 +6,7 @@ import json
 from datetime import UTC, datetime
 from typing import Any
 
-from awsstage.testing.service import Stage, engine, service, until
+from awsstage.testing.service import SampleService, engine, service, until
 from quorumshift.adapters.aws.logs import EvidenceLog, TaskLogs
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.deployment.progress import HookResult
@@ -68,7 +68,7 @@ def test_a_clock_that_is_behind_does_not_make_a_later_answer_the_first() -> None
 __all__ = ["engine", "service"]
 
 
-def test_what_a_stopped_task_wrote_can_be_read(service: Stage) -> None:
+def test_what_a_stopped_task_wrote_can_be_read(service: SampleService) -> None:
     logs = service.world.client("logs")
     logs.create_log_group(logGroupName=service.name)
     options = {"awslogs-group": service.name, "awslogs-stream-prefix": "tiny"}
@@ -82,13 +82,13 @@ def test_what_a_stopped_task_wrote_can_be_read(service: Stage) -> None:
     assert written.read_tail("silent") == "(no log output)"
 
 
-def test_a_log_that_is_elsewhere_is_named(service: Stage) -> None:
+def test_a_log_that_is_elsewhere_is_named(service: SampleService) -> None:
     service.create(desired=0)
     written = TaskLogs(service.world.client("logs"), contents(service), "app")
     assert written.read_tail("any") == "(logs are not in CloudWatch Logs; the log driver is None)"
 
 
-def contents(service: Stage) -> dict[str, Any]:
+def contents(service: SampleService) -> dict[str, Any]:
     """Of the service's task definition."""
     revision = service.described()["taskDefinition"]
     return dict(service.ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"])

@@ -75,7 +75,7 @@ class Nodes(DeclaredNodes):
 
     def _build_view(self, tasks):
         self._reports = self._raft.observe([*tasks]).reports
-        return super()._view(tasks)
+        return super()._build_view(tasks)
 
     def _send_http(self, method, address, path, body=None):
         if method == "POST":

@@ -81,7 +81,7 @@ def test_what_ecs_does_not_have_is_refused_in_words(text: str, says: str) -> Non
 def test_ecs_moves_the_traffic_as_the_strategy_says(text: str) -> None:
     strategy = parse_strategy(text)
     moved, minute = [], 0.0
-    for green, pause in configuration.read(strategy.build_configuration()).steps:
+    for green, pause in configuration.parse_configuration(strategy.build_configuration()).steps:
         moved.append((green, minute))
         minute += pause
     assert [(float(step.green), float(step.minute)) for step in strategy.steps] == moved

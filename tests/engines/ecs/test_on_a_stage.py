@@ -12,7 +12,7 @@ import pytest
 from awsstage.ecs.uncertain import Uncertain
 from awsstage.testing.lifecycle_hooks import Hooks, hook
 from awsstage.testing.service import until
-from awsstage.testing.service_deployments import Shifting, service
+from awsstage.testing.service_deployments import TrafficShiftingService, service
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.service import EcsService
 from quorumshift.adapters.clock import SystemClock
@@ -40,7 +40,7 @@ ALARM = "of-the-deployments"
 class Ours:
     """The adapters of one service, and how they start a deployment."""
 
-    def __init__(self, service: Shifting) -> None:
+    def __init__(self, service: TrafficShiftingService) -> None:
         self.stage = service
         self.client = Client(lambda: service.ecs)
         self.which: Any = (self.client, service.stage.name, service.stage.name)
@@ -72,7 +72,7 @@ class Ours:
 
 
 @pytest.fixture
-def uncertain(service: Shifting, monkeypatch: pytest.MonkeyPatch) -> Uncertain:
+def uncertain(service: TrafficShiftingService, monkeypatch: pytest.MonkeyPatch) -> Uncertain:
     """Settings of the test's own."""
     deployments = service.stage.engine.deployments
     monkeypatch.setattr(deployments, "uncertain", Uncertain())
@@ -80,7 +80,7 @@ def uncertain(service: Shifting, monkeypatch: pytest.MonkeyPatch) -> Uncertain:
 
 
 @pytest.fixture
-def guard(service: Shifting, hook: Hooks) -> Iterator[Callable[..., Ours]]:
+def guard(service: TrafficShiftingService, hook: Hooks) -> Iterator[Callable[..., Ours]]:
     """``guard(stage, *answers)``: the service has a hook at the first stage, and this one."""
 
     def make(stage: str = "POST_SCALE_UP", *answers: str) -> Ours:
@@ -338,7 +338,7 @@ def test_what_ecs_does_not_show_its_first_hook_has_kept(
         ours.start(uuid.uuid4().hex)
 
 
-def test_a_service_without_hooks_is_not_deployed(service: Shifting) -> None:
+def test_a_service_without_hooks_is_not_deployed(service: TrafficShiftingService) -> None:
     ours = Ours(service)
     plain = {"strategy": "BLUE_GREEN", "bakeTimeInMinutes": 0, "lifecycleHooks": []}
     name = service.stage.name
@@ -426,7 +426,7 @@ def test_while_old_tasks_run_no_deployment_founds_the_service(guard: Callable[..
     assert not seen.creates_service
 
 
-def test_a_service_with_a_short_arn_finds_its_deployments(service: Shifting) -> None:
+def test_a_service_with_a_short_arn_finds_its_deployments(service: TrafficShiftingService) -> None:
     """The ARN of a service from before 2021 may not name its cluster."""
     ours, name = Ours(service), service.stage.name
     newest = ListedDeployments(*ours.which).list_summaries()[0]
@@ -438,7 +438,7 @@ def test_a_service_with_a_short_arn_finds_its_deployments(service: Shifting) -> 
         service.ecs.delete_account_setting(name="serviceLongArnFormat")
 
 
-def test_the_service_names_its_rules(service: Shifting) -> None:
+def test_the_service_names_its_rules(service: TrafficShiftingService) -> None:
     rules = ServiceRules(*Ours(service).which)
     assert (rules.find_production_rule(), rules.find_test_rule()) == (
         service.production,
@@ -446,6 +446,6 @@ def test_the_service_names_its_rules(service: Shifting) -> None:
     )
 
 
-def test_what_is_gone_is_named(service: Shifting) -> None:
+def test_what_is_gone_is_named(service: TrafficShiftingService) -> None:
     with pytest.raises(MissingResource, match="service deployment nobody was not found"):
         Ours(service).deployments.describe("nobody")

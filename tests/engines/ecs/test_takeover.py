@@ -15,7 +15,11 @@ from awsstage.core.world import World
 from awsstage.ecs.uncertain import Uncertain
 from awsstage.testing.lifecycle_hooks import Hooks, hook
 from awsstage.testing.service import until
-from awsstage.testing.service_deployments import Shifting, service, shifting
+from awsstage.testing.service_deployments import (
+    TrafficShiftingService,
+    prepare_shifting_service,
+    service,
+)
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.service import EcsService
 from quorumshift.adapters.clock import SystemClock
@@ -48,7 +52,7 @@ def answer(event, context):
 class Moving:
     """An existing service, and our side of the way over."""
 
-    def __init__(self, made: Shifting, *, moves: bool = True) -> None:
+    def __init__(self, made: TrafficShiftingService, *, moves: bool = True) -> None:
         self.stage, stage = made, made.stage
         self.prefix = f"hook-{uuid.uuid4().hex[:8]}-"
         self._lambda = stage.world.client("lambda")
@@ -103,7 +107,7 @@ def moving(
     request: pytest.FixtureRequest,
     world: World,
     role: str,
-    service: Shifting,
+    service: TrafficShiftingService,
     monkeypatch: pytest.MonkeyPatch,
 ) -> Iterator[Moving]:
     """The listeners lead with their default actions, as CodeDeploy leaves them. What ECS says of
@@ -111,7 +115,7 @@ def moving(
     engine = service.stage.engine
     uncertain = Uncertain(revises_task_sets=request.param)
     monkeypatch.setattr(engine.deployments, "uncertain", uncertain)
-    made = shifting(world, engine, role)
+    made = prepare_shifting_service(world, engine, role)
     stage = made.stage
     groups = [
         {"TargetGroupArn": stage.blue, "Weight": 100},
@@ -195,9 +199,9 @@ def test_it_waits_until_codedeploy_has_ended_the_old_tasks(moving: Moving) -> No
 
 
 def test_a_service_of_ecs_on_shared_listeners_keeps_its_hook_and_gets_ours(
-    world: World, role: str, service: Shifting, hook: Hooks
+    world: World, role: str, service: TrafficShiftingService, hook: Hooks
 ) -> None:
-    made = shifting(world, service.stage.engine, role)
+    made = prepare_shifting_service(world, service.stage.engine, role)
     stage, balancer = made.stage, made.balancer()
     elsewhere = {"Type": "fixed-response", "FixedResponseConfig": {"StatusCode": "404"}}
     for listener in (stage.production, stage.test):

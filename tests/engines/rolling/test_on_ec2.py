@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import pytest
 
 from awsstage.testing.instances import OnInstances
-from awsstage.testing.service import PORT, engine, stage
+from awsstage.testing.service import PORT, engine, prepare_sample_service
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.instances import EcsInstances
 from quorumshift.adapters.aws.ecs.placements import EcsPlacements
@@ -31,7 +31,7 @@ __all__ = ["cluster", "engine"]
 @pytest.mark.slow
 @pytest.mark.parametrize(("mode", "port"), [("host", PORT), ("bridge", 18098), ("bridge", 0)])
 def test_a_node_is_found_at_its_instance_and_its_port(world, engine, mode, port, tmp_path):
-    on = OnInstances(stage(world, engine), 2 + bool(port))
+    on = OnInstances(prepare_sample_service(world, engine), 2 + bool(port))
     name = on.stage.name
     on.create(mode, 3, port)
     on.running(3)

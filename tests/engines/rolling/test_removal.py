@@ -9,7 +9,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from awsstage.cloudformation.provision import ProvisionFailed, provision
-from awsstage.testing.service import engine, stage, until
+from awsstage.testing.service import engine, prepare_sample_service, until
 from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
 from quorumshift.adapters.clock import SystemClock
 from quorumshift_rehearsal.synthesis import assembly
@@ -27,7 +27,7 @@ class Guarded:
     tasks are no nodes, so an installation that expects ``nodes`` to be running fails."""
 
     def __init__(self, aws, engine, folder, nodes="new"):
-        self.world, self.stage = aws.world, stage(aws.world, engine)
+        self.world, self.stage = aws.world, prepare_sample_service(aws.world, engine)
         self.name, self.ecs = self.stage.name, self.stage.ecs
         self.stacks, self.stack = self.world.client("cloudformation"), f"{self.name}-deployment"
         self.group = self.stage.network["awsvpcConfiguration"]["securityGroups"][0]

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from awsstage.eventbridge.schedules import parse
+from awsstage.eventbridge.schedules import parse_schedule_expression
 from quorumshift.domain.request.request import parse_request
 from quorumshift.names import PING
 from tests.infra.deployment.test_state_machines import machine
@@ -25,7 +25,9 @@ def test_a_schedule_starts_a_canary_of_the_current_revision(snaketron: Template)
     schedule = _canary(snaketron)
     assert schedule["State"] == "ENABLED"
     assert schedule["FlexibleTimeWindow"] == {"Mode": "FLEXIBLE", "MaximumWindowInMinutes": 30}
-    assert parse(schedule["ScheduleExpression"], schedule["ScheduleExpressionTimezone"])
+    assert parse_schedule_expression(
+        schedule["ScheduleExpression"], schedule["ScheduleExpressionTimezone"]
+    )
     target = schedule["Target"]
     assert snaketron.text(target["Arn"]).endswith(":stateMachine:snaketron-prod-deploy")
     request = parse_request(json.loads(target["Input"]), "another")
@@ -60,7 +62,7 @@ def test_every_function_is_called_three_times_in_14_days(which, request):
     assert len(schedules) == 3  # the canary, the periodic reconciler and the pings
     (schedule,) = (one for one in schedules if one["Name"].endswith("-pings"))
     assert schedule["State"] == "ENABLED"
-    times = parse(schedule["ScheduleExpression"])
+    times = parse_schedule_expression(schedule["ScheduleExpression"])
     began = datetime(2027, 1, 1, tzinfo=UTC)
     assert times.after(times.after(times.after(began))) < began + timedelta(days=14)
 

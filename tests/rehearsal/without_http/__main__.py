@@ -49,7 +49,7 @@ class Team:
             stage.client("logs").create_log_group(logGroupName=f"/ecs/main/{name}")
             revision = self._register(name, image)
             self.ecs.create_service(taskDefinition=revision, **self.services.service(name, arn))
-        os.environ[hosts.VARIABLE] = str(stage.ecs.cloud_map.hosts)
+        os.environ[hosts.HOSTS_VARIABLE] = str(stage.ecs.cloud_map.hosts)
         hosts.install_resolver()
         server.connect(self.services.hosts, self.wait)
         self.wait(self._is_steady, "the first deployments")

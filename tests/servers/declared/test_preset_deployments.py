@@ -47,7 +47,7 @@ class ModelledNodes(Nodes):
     """Translates the simulated node's state into a server's responses. ``False`` becomes a 503."""
 
     def _send_http(self, method, address, path, body=None):
-        answer, status, state = super()._call(method, address, path, body)
+        answer, status, state = super()._send_http(method, address, path, body)
         if not status:
             return answer, status, state
         response = self._server.world.api(json.loads(state))[path.partition("?")[0]]

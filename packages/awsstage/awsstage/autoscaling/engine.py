@@ -12,10 +12,10 @@ from typing import Any, ClassVar
 
 from awsstage.autoscaling import policies
 from awsstage.autoscaling.scaler import Scaler
-from awsstage.core.loud import NotStaged
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
+from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import ACCOUNT, REGION, World
-from awsstage.core.wrapping import wrap
+from awsstage.core.wrapping import wrap_moto_method
 
 _REGISTER_SIGNATURE = (
     "self namespace r_id dimension min_capacity max_capacity role_arn suspended_state"
@@ -58,13 +58,17 @@ class ScalingEngine:
 
         describe_activities = self.activities
 
-        replace(FakeApplicationAutoscalingPolicy, "create_alarms", create_alarms, "self")
-        replace(Response, "put_scheduled_action", put_scheduled_action, "self")
+        patch_moto(FakeApplicationAutoscalingPolicy, "create_alarms", create_alarms, "self")
+        patch_moto(Response, "put_scheduled_action", put_scheduled_action, "self")
         setattr(Response, describe_scaling_activities.__name__, describe_scaling_activities)
         backend = ApplicationAutoscalingBackend
-        wrap(backend, "register_scalable_target", _REGISTER_SIGNATURE, self._register_target)
-        wrap(backend, "deregister_scalable_target", _DEREGISTER_SIGNATURE, _deregister_target)
-        wrap(backend, "put_scaling_policy", _PUT_SIGNATURE, _put_policy)
+        wrap_moto_method(
+            backend, "register_scalable_target", _REGISTER_SIGNATURE, self._register_target
+        )
+        wrap_moto_method(
+            backend, "deregister_scalable_target", _DEREGISTER_SIGNATURE, _deregister_target
+        )
+        wrap_moto_method(backend, "put_scaling_policy", _PUT_SIGNATURE, _put_policy)
         ScalingEngine.current = self
 
     def start(self) -> None:
@@ -102,7 +106,7 @@ class ScalingEngine:
         return target
 
 
-def invoke(policy_arn: str, alarm: Any, measured: float) -> None:
+def trigger_policy(policy_arn: str, alarm: Any, measured: float) -> None:
     """Run a scaling policy as the action of a moto alarm that is in the ALARM state.
 
     ``measured`` is the newest data point. CloudWatch repeats the action in every period (CloudWatch

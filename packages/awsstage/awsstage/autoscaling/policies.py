@@ -10,19 +10,19 @@ import uuid
 from collections.abc import Mapping
 from typing import Any
 
-from awsstage.core.loud import NotStaged
+from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import ACCOUNT, REGION
 
 MINUTES_ABOVE = 3
 MINUTES_BELOW = 15
-BELOW = 0.9
+LOW_THRESHOLD_RATIO = 0.9
 _UTILIZATION_METRICS = {
     "ECSServiceAverageCPUUtilization": "CPUUtilization",
     "ECSServiceAverageMemoryUtilization": "MemoryUtilization",
 }
 
 
-def settings(policy: Any) -> Mapping[str, Any]:
+def get_tracking_config(policy: Any) -> Mapping[str, Any]:
     """Return the policy's ``TargetTrackingScalingPolicyConfiguration``.
 
     Raises :class:`NotStaged` unless it is a target tracking policy for ECS.
@@ -36,20 +36,24 @@ def settings(policy: Any) -> Mapping[str, Any]:
 
 def make_alarms(policy: Any) -> list[Any]:
     """Create and return moto's AlarmHigh and, unless scale-in is disabled, AlarmLow."""
-    configuration = settings(policy)
+    configuration = get_tracking_config(policy)
     target = float(configuration["TargetValue"])
     alarms = [_put_alarm(policy, "High", "GreaterThanThreshold", target, MINUTES_ABOVE)]
     if not configuration.get("DisableScaleIn"):
-        alarms.append(_put_alarm(policy, "Low", "LessThanThreshold", target * BELOW, MINUTES_BELOW))
+        alarms.append(
+            _put_alarm(
+                policy, "Low", "LessThanThreshold", target * LOW_THRESHOLD_RATIO, MINUTES_BELOW
+            )
+        )
     return alarms
 
 
-def _put_alarm(policy: Any, name: str, comparison: str, threshold: float, minutes: int) -> Any:
+def _put_alarm(policy: Any, suffix: str, comparison: str, threshold: float, minutes: int) -> Any:
     """Create an alarm that triggers the policy after ``minutes`` beyond the threshold."""
     from moto.cloudwatch.models import cloudwatch_backends
 
     return cloudwatch_backends[ACCOUNT][REGION].put_metric_alarm(
-        name=f"TargetTracking-{policy.resource_id}-Alarm{name}-{uuid.uuid4()}",
+        name=f"TargetTracking-{policy.resource_id}-Alarm{suffix}-{uuid.uuid4()}",
         comparison_operator=comparison,
         evaluation_periods=minutes,
         period=60,
@@ -57,7 +61,7 @@ def _put_alarm(policy: Any, name: str, comparison: str, threshold: float, minute
         description=f"DO NOT EDIT OR DELETE. For TargetTrackingScaling policy {policy.policy_arn}.",
         metric_data_queries=[],
         alarm_actions=[policy.policy_arn],
-        **_build_metric_arguments(policy.resource_id, settings(policy)),
+        **_build_metric_arguments(policy.resource_id, get_tracking_config(policy)),
     )
 
 

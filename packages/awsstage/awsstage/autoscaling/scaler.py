@@ -13,12 +13,12 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from awsstage.autoscaling import tracking
-from awsstage.autoscaling.policies import settings
+from awsstage.autoscaling.policies import get_tracking_config
 from awsstage.autoscaling.tracking import Capacity
 from awsstage.core.world import World
-from awsstage.eventbridge.events import emit, from_epoch
+from awsstage.eventbridge.events import emit, format_epoch_time
 
-COOLDOWN = 300
+DEFAULT_COOLDOWN_SECONDS = 300
 """In simulated time. Applies if an ECS service's policy specifies no cooldown."""
 POLL_SECONDS = 0.2
 """Real seconds between checks of whether the service has reached its new desired count."""
@@ -50,8 +50,8 @@ class Scaler:
             if (service := self._fetch_service()) is None:
                 return
             capacity = self._get_capacity(service)
-            target = float(settings(policy)["TargetValue"])
-            proposed = tracking.proportional(capacity.running, measured, target)
+            target = float(get_tracking_config(policy)["TargetValue"])
+            proposed = tracking.compute_required_tasks(capacity.running, measured, target)
             cause = f"monitor alarm {alarm.name} in state ALARM triggered policy"
             cause = f"{cause} {policy.policy_name}"
             if alarm.comparison_operator.startswith("Greater"):
@@ -72,27 +72,31 @@ class Scaler:
             count = capacity.within(capacity.desired)
             if count != capacity.desired:
                 limit_name = "minimum" if count > capacity.desired else "maximum"
-                self._set(capacity, count, f"{limit_name} capacity was set to {count}")
+                self._set_desired_count(
+                    capacity, count, f"{limit_name} capacity was set to {count}"
+                )
 
     def _scale_out(self, policy: Any, capacity: Capacity, proposed: int, cause: str) -> None:
         """Raise the desired count if needed, unless scale-out is suspended. This restarts the
         scale-out cooldown, and ends any scale-in cooldown."""
         in_cooldown = time.monotonic() < self._scale_out_cooldown_end
         before = self._count_before_scale_out if in_cooldown else None
-        count = tracking.more(capacity, proposed, before)
+        count = tracking.plan_scale_out(capacity, proposed, before)
         if count is None or self._is_suspended("DynamicScalingOutSuspended"):
             return
         self._scale_out_cooldown_end = self._compute_cooldown_end(policy, "ScaleOutCooldown")
         if not in_cooldown:
             self._count_before_scale_out = capacity.running
         self._scale_in_cooldown_end = 0.0
-        self._set(capacity, count, cause)
+        self._set_desired_count(capacity, count, cause)
 
     def _scale_in(self, policy: Any, capacity: Capacity, cause: str) -> None:
         """Lower the desired count to the largest proposal, if all the policies that allow scale-in
         agree, the cooldown is over, and scale-in isn't suspended."""
         policies = [
-            other for other in self._policies() if not settings(other).get("DisableScaleIn")
+            other
+            for other in self._policies()
+            if not get_tracking_config(other).get("DisableScaleIn")
         ]
         all_agree = all(
             _is_low_alarm_firing(other) and other.policy_name in self._scale_in_proposals
@@ -100,19 +104,21 @@ class Scaler:
         )
         if not all_agree or time.monotonic() < self._scale_in_cooldown_end:
             return
-        count = tracking.fewer(
+        count = tracking.plan_scale_in(
             capacity, max(self._scale_in_proposals[other.policy_name] for other in policies)
         )
         if count is None or self._is_suspended("DynamicScalingInSuspended"):
             return
         self._scale_in_cooldown_end = self._compute_cooldown_end(policy, "ScaleInCooldown")
         self._scale_in_proposals.clear()
-        self._set(capacity, count, cause)
+        self._set_desired_count(capacity, count, cause)
 
     def _compute_cooldown_end(self, policy: Any, setting: str) -> float:
         """Return the monotonic time at which a cooldown that starts now ends."""
-        seconds = settings(policy).get(setting)
-        return time.monotonic() + self._world.real(COOLDOWN if seconds is None else seconds)
+        seconds = get_tracking_config(policy).get(setting)
+        return time.monotonic() + self._world.real(
+            DEFAULT_COOLDOWN_SECONDS if seconds is None else seconds
+        )
 
     def _is_suspended(self, name: str) -> bool:
         return bool((self._target.suspended_state or {}).get(name))
@@ -129,7 +135,7 @@ class Scaler:
         limits = int(self._target.min_capacity), int(self._target.max_capacity)
         return Capacity(service["runningCount"], service["desiredCount"], *limits)
 
-    def _set(self, before: Capacity, count: int, cause: str) -> None:
+    def _set_desired_count(self, before: Capacity, count: int, cause: str) -> None:
         """Update the service, record a scaling activity, and track its progress in a thread."""
         resource, dimension = self._target.resource_id, self._target.scalable_dimension
         _, cluster, name = resource.split("/")
@@ -138,9 +144,11 @@ class Scaler:
         self.activities.insert(0, activity)
         message = f"scaling {name} from {before.desired} to {count} tasks: {cause}"
         self._world.events.say("scaling", message, service=name, count=count)
-        threading.Thread(target=self._follow, args=(activity,), name="scaling", daemon=True).start()
+        threading.Thread(
+            target=self._track_activity, args=(activity,), name="scaling", daemon=True
+        ).start()
 
-    def _follow(self, activity: Activity) -> None:
+    def _track_activity(self, activity: Activity) -> None:
         """Poll the service until the activity is fulfilled or overridden."""
         while activity.status == IN_PROGRESS and not self._world.stopping.wait(POLL_SECONDS):
             service = self._fetch_service()
@@ -201,8 +209,8 @@ class Activity:
             "aws.application-autoscaling",
             "Application Auto Scaling Scaling Activity State Change",
             {
-                "startTime": from_epoch(self.started),
-                "endTime": from_epoch(self.ended or time.time()),
+                "startTime": format_epoch_time(self.started),
+                "endTime": format_epoch_time(self.ended or time.time()),
                 "newDesiredCapacity": self.count,
                 "oldDesiredCapacity": self.before.desired,
                 "minCapacity": self.before.minimum,

@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-MOST = 50
+MAX_TAGS = 50
 _TAGS_ATTRIBUTE = "_stage_tags"
 
 
@@ -33,8 +33,8 @@ class ScalingTagsEngine:
 
         def tag_resource(self: Any) -> str:
             stored_tags, new_tags = tags(self), self._get_param("Tags") or {}
-            if len(stored_tags | new_tags) > MOST:
-                raise JsonRESTError("TooManyTagsException", f"At most {MOST} tags.")
+            if len(stored_tags | new_tags) > MAX_TAGS:
+                raise JsonRESTError("TooManyTagsException", f"At most {MAX_TAGS} tags.")
             stored_tags.update(new_tags)
             return json.dumps({})
 

@@ -29,7 +29,7 @@ class Capacity:
         return max(self.minimum, min(self.maximum, count))
 
 
-def proportional(running: int, measured: float, target: float) -> int:
+def compute_required_tasks(running: int, measured: float, target: float) -> int:
     """Return how many tasks would bring the metric from ``measured`` to ``target``.
 
     Rounds up, which is the cautious choice in both directions, but ignores floating-point noise.
@@ -37,7 +37,7 @@ def proportional(running: int, measured: float, target: float) -> int:
     return math.ceil(round(running * measured / target, 6))
 
 
-def more(capacity: Capacity, proposed: int, before: int | None) -> int | None:
+def plan_scale_out(capacity: Capacity, proposed: int, before: int | None) -> int | None:
     """Return the desired count for a proposed scale-out, or ``None`` if it wouldn't increase.
 
     During a cooldown, ``before`` is the running count before the scale-out that started the
@@ -50,7 +50,7 @@ def more(capacity: Capacity, proposed: int, before: int | None) -> int | None:
     return count if count > capacity.desired else None
 
 
-def fewer(capacity: Capacity, proposed: int) -> int | None:
+def plan_scale_in(capacity: Capacity, proposed: int) -> int | None:
     """Return the desired count for a proposed scale-in, or ``None`` if it wouldn't decrease."""
     count = capacity.within(proposed)
     return count if count < capacity.desired else None

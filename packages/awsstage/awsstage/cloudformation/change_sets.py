@@ -13,8 +13,8 @@ from typing import Any
 from awsstage.cloudformation import operations, preview, update
 from awsstage.cloudformation.stack_events import InvalidRequest, backend, find_stack, set_status
 from awsstage.cloudformation.template import Inputs, Json, load_inputs, parameter_values
-from awsstage.core.loud import NotStaged, Refused
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
+from awsstage.core.unsupported import NotStaged, Refused
 from awsstage.core.world import ACCOUNT, REGION, World
 
 _IN_REVIEW = "REVIEW_IN_PROGRESS"
@@ -91,7 +91,9 @@ def install(world: World) -> None:
         return EmptyResult()
 
     def delete_change_set(self: Any) -> Any:
-        if change_set := _find(self._get_params()):  # the CDK deletes one that may not exist
+        if change_set := _find_change_set(
+            self._get_params()
+        ):  # the CDK deletes one that may not exist
             del backend().change_sets[change_set.arn]
         return EmptyResult()
 
@@ -102,14 +104,14 @@ def install(world: World) -> None:
         execute_change_set,
         delete_change_set,
     ):
-        replace(CloudFormationResponse, handler.__name__, handler, "self")
+        patch_moto(CloudFormationResponse, handler.__name__, handler, "self")
 
 
 def _create(request: Json) -> _ChangeSet:
     """Store a new change set, by comparing the stack with a scratch stack for the new inputs."""
     stack = _select_stack(request)
     name = request["ChangeSetName"]
-    if _find(request):
+    if _find_change_set(request):
         raise _AlreadyExists(f"ChangeSet [{name}] already exists")
     inputs = _read_inputs(request, stack)
     proposed = _new_stack(stack.name)
@@ -213,7 +215,7 @@ def _list_pending(stack: Any) -> list[_ChangeSet]:
     ]
 
 
-def _find(request: Json) -> _ChangeSet | None:
+def _find_change_set(request: Json) -> _ChangeSet | None:
     """Look up the request's change set by ARN, or by name among its stack's pending ones."""
     name = request["ChangeSetName"]
     if name.startswith("arn:"):
@@ -226,6 +228,6 @@ def _find(request: Json) -> _ChangeSet | None:
 
 
 def _require_change_set(request: Json) -> _ChangeSet:
-    if change_set := _find(request):
+    if change_set := _find_change_set(request):
         return change_set
     raise _NotFound(f"ChangeSet [{request['ChangeSetName']}] does not exist")

@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from botocore import xform_name
 
 from awsstage.cloudformation import prepare, security_groups
-from awsstage.cloudformation.shapes import parameters
+from awsstage.cloudformation.shapes import to_api_parameters
 from awsstage.cloudformation.template import Json
-from awsstage.core.loud import NotStaged
+from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import ACCOUNT, REGION, World
 
 
@@ -59,7 +59,7 @@ def _call_api(world: World, service: str, operation: str, properties: Json) -> N
     shape = client.meta.service_model.operation_model(operation).input_shape
     accepted_keys = {member.lower() for member in shape.members}
     arguments = {key: value for key, value in properties.items() if key.lower() in accepted_keys}
-    client._make_api_call(operation, parameters(arguments, shape))
+    client._make_api_call(operation, to_api_parameters(arguments, shape))
 
 
 def _build_updater(service: str, operation: str, identifier: str) -> Updater:
@@ -141,7 +141,7 @@ def _update_service(world: World, change: Change) -> None:
     shape = client.meta.service_model.operation_model("UpdateService").input_shape
     create_only = ("LaunchType", "ServiceName")
     properties = {key: value for key, value in change.after.items() if key not in create_only}
-    client.update_service(service=change.physical_id, **parameters(properties, shape))
+    client.update_service(service=change.physical_id, **to_api_parameters(properties, shape))
 
 
 def _update_scalable_target(world: World, change: Change) -> None:
@@ -157,11 +157,11 @@ def _update_deployment_group(world: World, change: Change) -> None:
     """Edit moto's record directly, because moto has no UpdateDeploymentGroup."""
     from moto.codedeploy.models import codedeploy_backends
 
-    from awsstage.codedeploy.alarms import check_count
+    from awsstage.codedeploy.alarms import check_alarm_count
 
     model = world.client("codedeploy").meta.service_model.operation_model("UpdateDeploymentGroup")
-    changed = parameters(change.new_values({}), model.input_shape)
-    check_count(changed.get("alarmConfiguration"))
+    changed = to_api_parameters(change.new_values({}), model.input_shape)
+    check_alarm_count(changed.get("alarmConfiguration"))
     backend = codedeploy_backends[ACCOUNT][REGION]
     group = backend.get_deployment_group(change.after["ApplicationName"], change.physical_id)
     for name, value in changed.items():

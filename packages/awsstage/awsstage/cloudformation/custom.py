@@ -11,7 +11,7 @@ import json
 import uuid
 from typing import Any
 
-from awsstage.cloudformation.stack_events import stacks
+from awsstage.cloudformation.stack_events import list_live_stacks
 from awsstage.cloudformation.template import Json, Resource
 from awsstage.core.world import World
 
@@ -39,13 +39,16 @@ def create(world: World, stack_id: str, logical_id: str, definition: Json) -> tu
     the rollback during a stack update, and otherwise immediately.
     """
     properties = definition["Properties"]
-    response = _ask(world, logical_id, "Create", StackId=stack_id, ResourceProperties=properties)
+    response = _send_request(
+        world, logical_id, "Create", StackId=stack_id, ResourceProperties=properties
+    )
     if response["Status"] == "SUCCESS":
         return _parse_response(response)
     reason = str(response.get("Reason"))
     resource = Resource(logical_id, response["PhysicalResourceId"], definition, properties)
     if any(
-        stack.stack_id == stack_id and stack.status == "UPDATE_IN_PROGRESS" for stack in stacks()
+        stack.stack_id == stack_id and stack.status == "UPDATE_IN_PROGRESS"
+        for stack in list_live_stacks()
     ):
         raise CreateFailed(reason, resource)
     try:
@@ -59,13 +62,15 @@ def update(world: World, stack_id: str, resource: Resource, before: Json) -> tup
     """Send the Update request, with ``before`` as the old properties. Return the new physical ID
     and ``Data``, or raise :class:`CustomFailed`."""
     fields = {**_build_request_fields(stack_id, resource), "OldResourceProperties": before}
-    return _parse_response(_ask(world, resource.logical_id, "Update", **fields))
+    return _parse_response(_send_request(world, resource.logical_id, "Update", **fields))
 
 
 def delete(world: World, stack_id: str, resource: Resource) -> None:
     """Send the Delete request. Raises :class:`CustomFailed`."""
     _parse_response(
-        _ask(world, resource.logical_id, "Delete", **_build_request_fields(stack_id, resource))
+        _send_request(
+            world, resource.logical_id, "Delete", **_build_request_fields(stack_id, resource)
+        )
     )
 
 
@@ -84,7 +89,7 @@ def _parse_response(response: Json) -> tuple[str, Json]:
     return str(response["PhysicalResourceId"]), response.get("Data") or {}
 
 
-def _ask(world: World, logical_id: str, request_type: str, **fields: Any) -> Json:
+def _send_request(world: World, logical_id: str, request_type: str, **fields: Any) -> Json:
     """Invoke the resource's function, and return the response that it uploaded to S3."""
     s3 = world.client("s3")
     request_id = str(uuid.uuid4())

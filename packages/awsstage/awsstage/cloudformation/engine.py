@@ -20,15 +20,15 @@ from awsstage.cloudformation import (
     operations,
     security_groups,
 )
-from awsstage.cloudformation.blame import CreationFailed, blame
-from awsstage.cloudformation.kinds import MADE, NATIVE, RECORDED, Kind
-from awsstage.cloudformation.shapes import parameters
+from awsstage.cloudformation.kinds import CREATED_BY_API, NATIVE, RECORDED, CreationRecipe
+from awsstage.cloudformation.resource_operations import CreationFailed, track_resource_operation
+from awsstage.cloudformation.shapes import to_api_parameters
 from awsstage.cloudformation.stack_events import add_event
 from awsstage.cloudformation.template import depends_on
-from awsstage.core.loud import NotStaged
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
+from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import REGION, World
-from awsstage.core.wrapping import wrap
+from awsstage.core.wrapping import wrap_moto_method
 
 
 class CloudFormationEngine:
@@ -43,7 +43,7 @@ class CloudFormationEngine:
 
         kinds = parsing.get_model_map()
         model = _model(self.world)
-        for name, kind in MADE.items():
+        for name, kind in CREATED_BY_API.items():
             kinds[name] = type(name.replace("::", ""), (model,), {"kind": kind, "type_name": name})
         for name in (*RECORDED, custom.TYPE):
             kinds[name] = type(name.replace("::", ""), (model,), {"kind": None, "type_name": name})
@@ -70,7 +70,7 @@ def _model(world: World) -> type[Any]:
     class Made(CloudFormationModel):
         """A resource that was made with an API call."""
 
-        kind: Kind | None = None
+        kind: CreationRecipe | None = None
         type_name = ""
 
         def __init__(self, physical_id: str, attributes: dict[str, Any]) -> None:
@@ -119,7 +119,7 @@ def _model(world: World) -> type[Any]:
 
 
 def _make(
-    world: World, kind: Kind, generated: str, properties: dict[str, Any]
+    world: World, kind: CreationRecipe, generated: str, properties: dict[str, Any]
 ) -> tuple[str, dict[str, Any]]:
     if kind.name and kind.name not in properties:
         properties = {**properties, kind.name: generated}
@@ -128,7 +128,7 @@ def _make(
         kept = kind.prepare(kept, world.client)
     client = world.client(kind.service)
     operation = client.meta.service_model.operation_model(kind.operation)
-    given = parameters(kept, operation.input_shape)
+    given = to_api_parameters(kept, operation.input_shape)
     answer = client._make_api_call(kind.operation, given)
     if kind.after is not None:
         kind.after(client, answer, properties)
@@ -153,7 +153,9 @@ def _patch_creation(parsing: Any, world: World) -> None:
         for dependency in depends_on(resource_json):
             _ = resources_map[dependency]
         kind = resource_json["Type"]
-        with blame(logical_id, kind, resources_map, "CREATE", report_success=False):
+        with track_resource_operation(
+            logical_id, kind, resources_map, "CREATE", report_success=False
+        ):
             conflicts.check_name(resource_json, resources_map)
             conflicts.check_tags(resource_json, resources_map)
             made = create(logical_id, resource_json, resources_map, account_id, region_name)
@@ -176,18 +178,22 @@ def _patch_creation(parsing: Any, world: World) -> None:
         return made, cleaned, kind
 
     def resource_class_from_type(resource_type: str) -> Any:
-        if resource_type not in (MADE.keys() | NATIVE.keys() | RECORDED.keys() | {custom.TYPE}):
+        if resource_type not in (
+            CREATED_BY_API.keys() | NATIVE.keys() | RECORDED.keys() | {custom.TYPE}
+        ):
             raise NotStaged(
                 "awsstage does not support this resource type;"
                 " add it in packages/awsstage/awsstage/cloudformation/kinds.py"
             )
         return find(resource_type)
 
-    read = replace(parsing, "clean_json", clean_json, "resource_json resources_map")
-    clean = replace(parsing, "parse_resource", parse_resource, "resource_json resources_map")
-    find = replace(parsing, "resource_class_from_type", resource_class_from_type, "resource_type")
+    read = patch_moto(parsing, "clean_json", clean_json, "resource_json resources_map")
+    clean = patch_moto(parsing, "parse_resource", parse_resource, "resource_json resources_map")
+    find = patch_moto(
+        parsing, "resource_class_from_type", resource_class_from_type, "resource_type"
+    )
     names = "logical_id resource_json resources_map account_id region_name"
-    create = replace(parsing, "parse_and_create_resource", parse_and_create_resource, names)
+    create = patch_moto(parsing, "parse_and_create_resource", parse_and_create_resource, names)
 
 
 def _patch_failure() -> None:
@@ -208,7 +214,7 @@ def _patch_failure() -> None:
             self._add_stack_event(self.status, resource_status_reason=said)
             raise CreationFailed(said) from error
 
-    create = replace(Stack, "create_resources", create_resources, "self")
+    create = patch_moto(Stack, "create_resources", create_resources, "self")
 
 
 def _undeletable(stack: Any) -> list[str]:
@@ -255,7 +261,7 @@ def _patch_reading() -> None:
         except ValueError:
             return read(template)
 
-    read = replace(Stack, "parse_template", parse_template, "template")
+    read = patch_moto(Stack, "parse_template", parse_template, "template")
 
 
 def _patch_template_urls(world: World) -> None:
@@ -266,7 +272,9 @@ def _patch_template_urls(world: World) -> None:
         # moto only parses the URL, and reads the object from its own records.
         return original(template_url.replace(world.endpoint, "https://s3.amazonaws.com"))
 
-    wrap(CloudFormationResponse, "_get_stack_from_s3_url", "self template_url", download)
+    wrap_moto_method(
+        CloudFormationResponse, "_get_stack_from_s3_url", "self template_url", download
+    )
 
 
 def _patch_keys() -> None:
@@ -278,4 +286,4 @@ def _patch_keys() -> None:
         return original(text, *values, **named)
 
     names = "self policy key_usage key_spec description tags multi_region origin"
-    wrap(KmsBackend, "create_key", names, create_key)
+    wrap_moto_method(KmsBackend, "create_key", names, create_key)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from awsstage.cloudformation.blame import CreationFailed
-from awsstage.cloudformation.stack_events import backend, stacks
+from awsstage.cloudformation.resource_operations import CreationFailed
+from awsstage.cloudformation.stack_events import backend, list_live_stacks
 from awsstage.cloudformation.template import Json, arguments_of, is_enabled, references
-from awsstage.core.loud import Refused
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
+from awsstage.core.unsupported import Refused
 
 
 class ExportInUse(Refused):
@@ -27,7 +27,7 @@ def install() -> None:
         self.stack_status_reason = None
         original(self)
 
-    original = replace(Stack, "mark_creation_complete", mark_creation_complete, "self")
+    original = patch_moto(Stack, "mark_creation_complete", mark_creation_complete, "self")
     stack_class: Any = Stack
     stack_class.exports = property(_list_published_exports)
 
@@ -89,7 +89,7 @@ def withdraw(stack: Any) -> None:
 def _check_unused(name: str, verb: str) -> None:
     """Raise :class:`ExportInUse` if a stack imports the export. A stack whose creation was rolled
     back doesn't count."""
-    for stack in stacks():
+    for stack in list_live_stacks():
         if stack.status != "ROLLBACK_COMPLETE" and name in _list_imports(stack):
             raise ExportInUse(f"Export {name} cannot be {verb} as it is in use by {stack.name}")
 

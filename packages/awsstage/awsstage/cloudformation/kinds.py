@@ -19,12 +19,12 @@ from awsstage.cloudformation import security_groups
 from awsstage.core.world import ACCOUNT, REGION
 
 Attributes = dict[str, Any]
-Made = tuple[str, Attributes]
+ResourceIdentity = tuple[str, Attributes]
 """The physical ID, which ``Ref`` returns, and the attributes for ``Fn::GetAtt``."""
 
 
 @dataclass(frozen=True, slots=True)
-class Kind:
+class CreationRecipe:
     """How to create one type of resource with an API call.
 
     ``service``, ``operation``: botocore's names for the call.
@@ -36,7 +36,7 @@ class Kind:
 
     service: str
     operation: str
-    made: Callable[[dict[str, Any], dict[str, Any]], Made]
+    made: Callable[[dict[str, Any], dict[str, Any]], ResourceIdentity]
     name: str = ""
     prepare: Callable[[dict[str, Any], Callable[[str], Any]], dict[str, Any]] | None = None
     after: Callable[[Any, dict[str, Any], dict[str, Any]], None] | None = None
@@ -44,7 +44,7 @@ class Kind:
     """Properties that are left out of the call, because ``after`` applies them."""
 
 
-def _identify_load_balancer(response: dict[str, Any], _: Any) -> Made:
+def _identify_load_balancer(response: dict[str, Any], _: Any) -> ResourceIdentity:
     balancer = response["LoadBalancers"][0]
     arn = balancer["LoadBalancerArn"]
     return arn, {
@@ -57,7 +57,7 @@ def _identify_load_balancer(response: dict[str, Any], _: Any) -> Made:
     }
 
 
-def _identify_target_group(response: dict[str, Any], _: Any) -> Made:
+def _identify_target_group(response: dict[str, Any], _: Any) -> ResourceIdentity:
     group = response["TargetGroups"][0]
     arn = group["TargetGroupArn"]
     return arn, {
@@ -67,27 +67,27 @@ def _identify_target_group(response: dict[str, Any], _: Any) -> Made:
     }
 
 
-def _listener(response: dict[str, Any], _: Any) -> Made:
+def _identify_listener(response: dict[str, Any], _: Any) -> ResourceIdentity:
     arn = response["Listeners"][0]["ListenerArn"]
     return arn, {"ListenerArn": arn}
 
 
-def _identify_rule(response: dict[str, Any], _: Any) -> Made:
+def _identify_rule(response: dict[str, Any], _: Any) -> ResourceIdentity:
     arn = response["Rules"][0]["RuleArn"]
     return arn, {"RuleArn": arn, "IsDefault": response["Rules"][0].get("IsDefault", False)}
 
 
-def _identify_cluster(response: dict[str, Any], _: Any) -> Made:
+def _identify_cluster(response: dict[str, Any], _: Any) -> ResourceIdentity:
     cluster = response["cluster"]
     return cluster["clusterName"], {"Arn": cluster["clusterArn"]}
 
 
-def _identify_task_definition(response: dict[str, Any], _: Any) -> Made:
+def _identify_task_definition(response: dict[str, Any], _: Any) -> ResourceIdentity:
     arn = response["taskDefinition"]["taskDefinitionArn"]
     return arn, {"TaskDefinitionArn": arn}
 
 
-def _identify_ecs_service(response: dict[str, Any], _: Any) -> Made:
+def _identify_ecs_service(response: dict[str, Any], _: Any) -> ResourceIdentity:
     service = response["service"]
     return service["serviceArn"], {
         "Name": service["serviceName"],
@@ -95,35 +95,37 @@ def _identify_ecs_service(response: dict[str, Any], _: Any) -> Made:
     }
 
 
-def _repository(response: dict[str, Any], _: Any) -> Made:
+def _identify_repository(response: dict[str, Any], _: Any) -> ResourceIdentity:
     repository = response["repository"]
     uri = repository["repositoryUri"]
     return repository["repositoryName"], {"Arn": repository["repositoryArn"], "RepositoryUri": uri}
 
 
-def _identify_function(response: dict[str, Any], _: Any) -> Made:
+def _identify_function(response: dict[str, Any], _: Any) -> ResourceIdentity:
     return response["FunctionName"], {"Arn": response["FunctionArn"]}
 
 
-def _identify_namespace(response: dict[str, Any], _: Any) -> Made:
+def _identify_namespace(response: dict[str, Any], _: Any) -> ResourceIdentity:
     namespace = response["Namespace"]
     zone = namespace["Properties"]["DnsProperties"]["HostedZoneId"]
     return namespace["Id"], {"Arn": namespace["Arn"], "HostedZoneId": zone, "Id": namespace["Id"]}
 
 
-def _identify_cloud_map_service(response: dict[str, Any], _: Any) -> Made:
+def _identify_cloud_map_service(response: dict[str, Any], _: Any) -> ResourceIdentity:
     service = response["Service"]
     return service["Id"], {name: service[name] for name in ("Arn", "Id", "Name")}
 
 
-def _identify_by(key: str, arn_parts: str = "") -> Callable[[dict[str, Any], dict[str, Any]], Made]:
+def _identify_by(
+    key: str, arn_parts: str = ""
+) -> Callable[[dict[str, Any], dict[str, Any]], ResourceIdentity]:
     """Return a function that uses the request parameter ``key`` as the physical ID.
 
     If the type has an ``Arn`` attribute, ``arn_parts`` is ``"SERVICE|PREFIX"``, where the prefix
     precedes the name in the ARN. For example, ``"dynamodb|table/"``.
     """
 
-    def identify(_: dict[str, Any], request: dict[str, Any]) -> Made:
+    def identify(_: dict[str, Any], request: dict[str, Any]) -> ResourceIdentity:
         name = request[key]
         if not arn_parts:
             return name, {}
@@ -133,107 +135,115 @@ def _identify_by(key: str, arn_parts: str = "") -> Callable[[dict[str, Any], dic
     return identify
 
 
-MADE: dict[str, Kind] = {
-    "AWS::ApplicationAutoScaling::ScalableTarget": Kind(
-        "application-autoscaling", "RegisterScalableTarget", prepared.scalable_target
+CREATED_BY_API: dict[str, CreationRecipe] = {
+    "AWS::ApplicationAutoScaling::ScalableTarget": CreationRecipe(
+        "application-autoscaling", "RegisterScalableTarget", prepared.identify_scalable_target
     ),
-    "AWS::ApplicationAutoScaling::ScalingPolicy": Kind(
+    "AWS::ApplicationAutoScaling::ScalingPolicy": CreationRecipe(
         "application-autoscaling",
         "PutScalingPolicy",
         lambda response, _: (response["PolicyARN"], {"Arn": response["PolicyARN"]}),
         prepare=prepared.scaling_policy,
     ),
-    "AWS::CloudWatch::Alarm": Kind(
+    "AWS::CloudWatch::Alarm": CreationRecipe(
         "cloudwatch",
         "PutMetricAlarm",
         _identify_by("AlarmName", "cloudwatch|alarm:"),
         name="AlarmName",
     ),
-    "AWS::CloudWatch::Dashboard": Kind(
+    "AWS::CloudWatch::Dashboard": CreationRecipe(
         "cloudwatch", "PutDashboard", _identify_by("DashboardName"), name="DashboardName"
     ),
-    "AWS::CodeBuild::Project": Kind(
+    "AWS::CodeBuild::Project": CreationRecipe(
         "codebuild",
         "CreateProject",
         lambda response, _: (response["project"]["name"], {"Arn": response["project"]["arn"]}),
         name="Name",
         prepare=prepared.project_source,
     ),
-    "AWS::CodeDeploy::Application": Kind(
+    "AWS::CodeDeploy::Application": CreationRecipe(
         "codedeploy", "CreateApplication", _identify_by("applicationName"), name="ApplicationName"
     ),
-    "AWS::CodeDeploy::DeploymentGroup": Kind(
+    "AWS::CodeDeploy::DeploymentGroup": CreationRecipe(
         "codedeploy",
         "CreateDeploymentGroup",
         _identify_by("deploymentGroupName"),
         name="DeploymentGroupName",
     ),
-    "AWS::DynamoDB::Table": Kind(
+    "AWS::DynamoDB::Table": CreationRecipe(
         "dynamodb", "CreateTable", _identify_by("TableName", "dynamodb|table/"), name="TableName"
     ),
-    "AWS::EC2::SecurityGroupEgress": Kind(
+    "AWS::EC2::SecurityGroupEgress": CreationRecipe(
         "ec2",
         "AuthorizeSecurityGroupEgress",
         lambda response, _: (response["SecurityGroupRules"][0]["SecurityGroupRuleId"], {}),
         prepare=security_groups.prepare_egress,
     ),
     # moto supports this type, but the associations that it creates appear in no route table.
-    "AWS::EC2::SubnetRouteTableAssociation": Kind(
+    "AWS::EC2::SubnetRouteTableAssociation": CreationRecipe(
         "ec2",
         "AssociateRouteTable",
         lambda response, _: (response["AssociationId"], {"Id": response["AssociationId"]}),
     ),
-    "AWS::ECR::Repository": Kind("ecr", "CreateRepository", _repository, name="RepositoryName"),
-    "AWS::ECS::Cluster": Kind(
+    "AWS::ECR::Repository": CreationRecipe(
+        "ecr", "CreateRepository", _identify_repository, name="RepositoryName"
+    ),
+    "AWS::ECS::Cluster": CreationRecipe(
         "ecs",
         "CreateCluster",
         _identify_cluster,
         name="ClusterName",
-        prepare=prepared.renamed(ClusterSettings="Settings"),
+        prepare=prepared.rename_properties(ClusterSettings="Settings"),
     ),
-    "AWS::ECS::ClusterCapacityProviderAssociations": Kind(
+    "AWS::ECS::ClusterCapacityProviderAssociations": CreationRecipe(
         "ecs",
         "PutClusterCapacityProviders",
         _identify_by("cluster"),
         prepare=prepared.capacity_providers,
     ),
-    "AWS::ECS::Service": Kind("ecs", "CreateService", _identify_ecs_service, name="ServiceName"),
-    "AWS::ECS::TaskDefinition": Kind(
+    "AWS::ECS::Service": CreationRecipe(
+        "ecs", "CreateService", _identify_ecs_service, name="ServiceName"
+    ),
+    "AWS::ECS::TaskDefinition": CreationRecipe(
         "ecs", "RegisterTaskDefinition", _identify_task_definition, name="Family"
     ),
-    "AWS::ElasticLoadBalancingV2::Listener": Kind("elbv2", "CreateListener", _listener),
-    "AWS::ElasticLoadBalancingV2::ListenerRule": Kind("elbv2", "CreateRule", _identify_rule),
-    "AWS::ElasticLoadBalancingV2::LoadBalancer": Kind(
+    "AWS::ElasticLoadBalancingV2::Listener": CreationRecipe(
+        "elbv2", "CreateListener", _identify_listener
+    ),
+    "AWS::ElasticLoadBalancingV2::ListenerRule": CreationRecipe(
+        "elbv2", "CreateRule", _identify_rule
+    ),
+    "AWS::ElasticLoadBalancingV2::LoadBalancer": CreationRecipe(
         "elbv2",
         "CreateLoadBalancer",
         _identify_load_balancer,
         name="Name",
-        after=prepared.balancer_attributes,
+        after=prepared.set_load_balancer_attributes,
         separate=frozenset({"LoadBalancerAttributes"}),
     ),
-    "AWS::ElasticLoadBalancingV2::TargetGroup": Kind(
+    "AWS::ElasticLoadBalancingV2::TargetGroup": CreationRecipe(
         "elbv2",
         "CreateTargetGroup",
         _identify_target_group,
         name="Name",
-        after=prepared.group_attributes,
+        after=prepared.set_target_group_attributes,
         separate=frozenset({"TargetGroupAttributes"}),
     ),
-    "AWS::Lambda::EventInvokeConfig": Kind(
+    "AWS::Lambda::EventInvokeConfig": CreationRecipe(
         "lambda",
         "PutFunctionEventInvokeConfig",
         lambda response, _: (response["FunctionArn"], {}),
     ),
-    "AWS::Lambda::Function": Kind(
+    "AWS::Lambda::Function": CreationRecipe(
         "lambda",
         "CreateFunction",
         _identify_function,
         name="FunctionName",
         prepare=prepared.function_code,
-        after=prepared.function_concurrency,
+        after=prepared.set_reserved_concurrency,
         separate=frozenset({"ReservedConcurrentExecutions"}),
     ),
-    "AWS::Lambda::LayerVersion": Kind(
+    "AWS::Lambda::LayerVersion": CreationRecipe(
         "lambda",
         "PublishLayerVersion",
         lambda response, _: (
@@ -242,48 +252,48 @@ MADE: dict[str, Kind] = {
         ),
         name="LayerName",
     ),
-    "AWS::S3::BucketPolicy": Kind(
+    "AWS::S3::BucketPolicy": CreationRecipe(
         "s3", "PutBucketPolicy", _identify_by("Bucket"), prepare=prepared.bucket_policy
     ),
-    "AWS::Scheduler::Schedule": Kind(
+    "AWS::Scheduler::Schedule": CreationRecipe(
         "scheduler",
         "CreateSchedule",
         lambda response, request: (request["Name"], {"Arn": response["ScheduleArn"]}),
         name="Name",
     ),
-    "AWS::SecretsManager::Secret": Kind(
+    "AWS::SecretsManager::Secret": CreationRecipe(
         "secretsmanager",
         "CreateSecret",
         lambda response, _: (response["ARN"], {"Id": response["ARN"]}),
         name="Name",
         prepare=prepared.secret_value,
     ),
-    "AWS::ServiceDiscovery::PrivateDnsNamespace": Kind(
+    "AWS::ServiceDiscovery::PrivateDnsNamespace": CreationRecipe(
         "servicediscovery",
         "CreatePrivateDnsNamespace",
         _identify_namespace,
-        after=prepared.namespace,
+        after=prepared.add_namespace_details,
     ),
-    "AWS::ServiceDiscovery::Service": Kind(
+    "AWS::ServiceDiscovery::Service": CreationRecipe(
         "servicediscovery", "CreateService", _identify_cloud_map_service, name="Name"
     ),
-    "AWS::SNS::Subscription": Kind(
+    "AWS::SNS::Subscription": CreationRecipe(
         "sns", "Subscribe", lambda response, _: (response["SubscriptionArn"], {})
     ),
-    "AWS::SNS::TopicPolicy": Kind(
+    "AWS::SNS::TopicPolicy": CreationRecipe(
         "sns", "SetTopicAttributes", _identify_by("TopicArn"), prepare=prepared.topic_policy
     ),
-    "AWS::SQS::QueuePolicy": Kind(
+    "AWS::SQS::QueuePolicy": CreationRecipe(
         "sqs", "SetQueueAttributes", _identify_by("QueueUrl"), prepare=prepared.queue_policy
     ),
-    "AWS::SSM::Parameter": Kind(
+    "AWS::SSM::Parameter": CreationRecipe(
         "ssm",
         "PutParameter",
         lambda _, request: (request["Name"], {"Type": request["Type"], "Value": request["Value"]}),
         name="Name",
         prepare=prepared.parameter_tags,
     ),
-    "AWS::StepFunctions::StateMachine": Kind(
+    "AWS::StepFunctions::StateMachine": CreationRecipe(
         "stepfunctions",
         "CreateStateMachine",
         lambda response, request: (

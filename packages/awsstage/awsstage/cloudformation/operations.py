@@ -16,10 +16,10 @@ from typing import Any
 from awsstage.cloudformation import deletion, exports, update
 from awsstage.cloudformation.stack_events import InvalidRequest, find_stack, set_status
 from awsstage.cloudformation.template import Inputs
-from awsstage.core.loud import Refused
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
+from awsstage.core.unsupported import Refused
 from awsstage.core.world import USER_AGENT, World
-from awsstage.core.wrapping import wrap
+from awsstage.core.wrapping import wrap_moto_method
 
 _log = logging.getLogger("awsstage")
 _request = threading.local()
@@ -65,10 +65,10 @@ def install(world: World) -> None:
         return ActionResult({"StackId": stack.stack_id})
 
     for name in ("create_stack", "update_stack", "delete_stack"):
-        wrap(CloudFormationResponse, name, "self", record_options)
-    original_create = replace(Stack, "create_resources", create_resources, "self")
-    replace(Stack, "update", update_stack, "self template role_arn parameters tags")
-    replace(CloudFormationBackend, "delete_stack", delete_stack, "self name_or_stack_id")
+        wrap_moto_method(CloudFormationResponse, name, "self", record_options)
+    original_create = patch_moto(Stack, "create_resources", create_resources, "self")
+    patch_moto(Stack, "update", update_stack, "self template role_arn parameters tags")
+    patch_moto(CloudFormationBackend, "delete_stack", delete_stack, "self name_or_stack_id")
     response_class: Any = CloudFormationResponse
     response_class.update_termination_protection = update_termination_protection
 

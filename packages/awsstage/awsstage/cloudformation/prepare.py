@@ -10,8 +10,8 @@ import json
 from collections.abc import Callable
 from typing import Any
 
-from awsstage.core.loud import NotStaged
-from awsstage.lambdas.code import packed
+from awsstage.core.unsupported import NotStaged
+from awsstage.lambdas.code import build_zip_package
 
 Properties = dict[str, Any]
 Clients = Callable[[str], Any]
@@ -21,7 +21,7 @@ def _without(properties: Properties, *keys: str) -> Properties:
     return {key: value for key, value in properties.items() if key not in keys}
 
 
-def renamed(**names: str) -> Callable[[Properties, Clients], Properties]:
+def rename_properties(**names: str) -> Callable[[Properties, Clients], Properties]:
     """Return a function that renames properties, specified as ``TemplateName="ApiName"``."""
     return lambda properties, _: {names.get(key, key): value for key, value in properties.items()}
 
@@ -79,7 +79,10 @@ def function_code(properties: Properties, _: Clients) -> Properties:
     """Convert a Lambda function's inline code, if it has any, to a zip archive."""
     if "ZipFile" not in properties["Code"]:
         return properties
-    return {**properties, "Code": {"ZipFile": packed({"index.py": properties["Code"]["ZipFile"]})}}
+    return {
+        **properties,
+        "Code": {"ZipFile": build_zip_package({"index.py": properties["Code"]["ZipFile"]})},
+    }
 
 
 def project_source(properties: Properties, _: Clients) -> Properties:
@@ -116,7 +119,7 @@ def queue_policy(properties: Properties, _: Clients) -> Properties:
     }
 
 
-def scalable_target(_: Any, request: Properties) -> tuple[str, Properties]:
+def identify_scalable_target(_: Any, request: Properties) -> tuple[str, Properties]:
     """Return a new scalable target's physical ID and its (empty) attributes. As on AWS, the ID is
     ``ResourceId|ScalableDimension|ServiceNamespace``."""
     parts = ("ResourceId", "ScalableDimension", "ServiceNamespace")
@@ -133,27 +136,31 @@ def scaling_policy(properties: Properties, _: Clients) -> Properties:
     return {**rest, **dict(zip(names, properties["ScalingTargetId"].split("|"), strict=True))}
 
 
-def balancer_attributes(client: Any, response: dict[str, Any], properties: Properties) -> None:
+def set_load_balancer_attributes(
+    client: Any, response: dict[str, Any], properties: Properties
+) -> None:
     """Set a new load balancer's attributes, which CreateLoadBalancer doesn't accept."""
     if attributes := properties.get("LoadBalancerAttributes"):
         arn = response["LoadBalancers"][0]["LoadBalancerArn"]
         client.modify_load_balancer_attributes(LoadBalancerArn=arn, Attributes=attributes)
 
 
-def group_attributes(client: Any, response: dict[str, Any], properties: Properties) -> None:
+def set_target_group_attributes(
+    client: Any, response: dict[str, Any], properties: Properties
+) -> None:
     """Set a new target group's attributes, which CreateTargetGroup doesn't accept."""
     if attributes := properties.get("TargetGroupAttributes"):
         arn = response["TargetGroups"][0]["TargetGroupArn"]
         client.modify_target_group_attributes(TargetGroupArn=arn, Attributes=attributes)
 
 
-def namespace(client: Any, response: dict[str, Any], _: Properties) -> None:
+def add_namespace_details(client: Any, response: dict[str, Any], _: Properties) -> None:
     """Add the new Cloud Map namespace to the response, which has only an operation ID."""
     operation = client.get_operation(OperationId=response["OperationId"])["Operation"]
     response["Namespace"] = client.get_namespace(Id=operation["Targets"]["NAMESPACE"])["Namespace"]
 
 
-def function_concurrency(client: Any, response: dict[str, Any], properties: Properties) -> None:
+def set_reserved_concurrency(client: Any, response: dict[str, Any], properties: Properties) -> None:
     """Set a new function's reserved concurrency, which CreateFunction doesn't accept."""
     if (reserved := properties.get("ReservedConcurrentExecutions")) is not None:
         client.put_function_concurrency(

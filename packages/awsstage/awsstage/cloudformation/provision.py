@@ -13,7 +13,7 @@ from botocore.exceptions import ClientError
 
 from awsstage.core.world import ACCOUNT, REGION, World
 
-BOOTSTRAP = "/cdk-bootstrap/hnb659fds/version"
+BOOTSTRAP_PARAMETER = "/cdk-bootstrap/hnb659fds/version"
 BOOTSTRAP_VERSION = "30"
 
 
@@ -24,7 +24,7 @@ class ProvisionFailed(Exception):
 def bootstrap(world: World) -> None:
     """Create what the CDK CLI needs from ``cdk bootstrap``. Its roles don't have to exist."""
     world.client("ssm").put_parameter(
-        Name=BOOTSTRAP, Value=BOOTSTRAP_VERSION, Type="String", Overwrite=True
+        Name=BOOTSTRAP_PARAMETER, Value=BOOTSTRAP_VERSION, Type="String", Overwrite=True
     )
     world.client("s3").create_bucket(Bucket=f"cdk-hnb659fds-assets-{ACCOUNT}-{REGION}")
 
@@ -41,9 +41,9 @@ def provision(world: World, assembly: Path) -> dict[str, str]:
     for name in _sort_artifacts(artifacts):
         artifact = artifacts[name]
         if artifact["type"] == "cdk:asset-manifest":
-            _upload(world, assembly, assembly / artifact["properties"]["file"])
+            _upload_assets(world, assembly, assembly / artifact["properties"]["file"])
         elif artifact["type"] == "aws:cloudformation:stack":
-            outputs.update(_deploy(world, assembly, name, artifact))
+            outputs.update(_deploy_stack(world, assembly, name, artifact))
     return outputs
 
 
@@ -63,7 +63,7 @@ def _sort_artifacts(artifacts: dict[str, Any]) -> Iterator[str]:
         yield from visit(name)
 
 
-def _upload(world: World, assembly: Path, manifest: Path) -> None:
+def _upload_assets(world: World, assembly: Path, manifest: Path) -> None:
     """Upload an asset manifest's files to S3. Directories are zipped."""
     files = json.loads(manifest.read_text(encoding="utf-8")).get("files", {})
     s3 = world.client("s3")
@@ -100,7 +100,7 @@ def _fill_placeholders(name: str) -> str:
     return name
 
 
-def _template(assembly: Path, properties: dict[str, Any]) -> dict[str, str]:
+def _build_template_argument(assembly: Path, properties: dict[str, Any]) -> dict[str, str]:
     """Return ``TemplateURL`` if the template was uploaded as an asset, or else ``TemplateBody``.
 
     The URL is preferred because a large template takes a second to send as form data.
@@ -114,7 +114,9 @@ def _template(assembly: Path, properties: dict[str, Any]) -> dict[str, str]:
     return {"TemplateBody": (assembly / properties["templateFile"]).read_text(encoding="utf-8")}
 
 
-def _deploy(world: World, assembly: Path, name: str, artifact: dict[str, Any]) -> dict[str, str]:
+def _deploy_stack(
+    world: World, assembly: Path, name: str, artifact: dict[str, Any]
+) -> dict[str, str]:
     """Create or update one stack, and return its outputs. Raises :class:`ProvisionFailed`."""
     properties = artifact["properties"]
     stack = properties.get("stackName", name)
@@ -124,7 +126,7 @@ def _deploy(world: World, assembly: Path, name: str, artifact: dict[str, Any]) -
     try:
         create_or_update(
             StackName=stack,
-            **_template(assembly, properties),
+            **_build_template_argument(assembly, properties),
             Parameters=[
                 {"ParameterKey": key, "ParameterValue": value}
                 for key, value in properties.get("parameters", {}).items()

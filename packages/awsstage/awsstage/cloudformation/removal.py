@@ -9,12 +9,12 @@ from collections.abc import Callable
 from typing import Any
 
 from awsstage.cloudformation import custom, prepare, security_groups
-from awsstage.cloudformation.blame import blame
 from awsstage.cloudformation.kinds import RECORDED
+from awsstage.cloudformation.resource_operations import track_resource_operation
 from awsstage.cloudformation.stack_events import add_event
 from awsstage.cloudformation.template import Resource
-from awsstage.core.limits import POLL_SECONDS, Limit
-from awsstage.core.loud import NotStaged
+from awsstage.core.limits import POLL_SECONDS, LoadAwareTimeout
+from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import World
 
 Properties = dict[str, Any]
@@ -38,7 +38,7 @@ def remove(world: World, resources: Any, resource: Resource, *, retain: bool) ->
     if retain:
         add_event(resources, name, kind, "DELETE_SKIPPED", physical_id)
         return
-    with blame(name, kind, resources, "DELETE", physical_id):
+    with track_resource_operation(name, kind, resources, "DELETE", physical_id):
         if kind == custom.TYPE:
             custom.delete(world, resources.stack_id, resource)
         elif kind in _REMOVALS:
@@ -70,7 +70,7 @@ def _delete_role(world: World, name: str, _: Properties) -> None:
 def _revoke(operation: str) -> Removal:
     """Return a ``Removal`` that revokes a standalone security group rule with this operation."""
     return lambda world, _, rule: getattr(world.client("ec2"), operation)(
-        GroupId=rule["GroupId"], IpPermissions=[security_groups.permission(rule)]
+        GroupId=rule["GroupId"], IpPermissions=[security_groups.to_ip_permission(rule)]
     )
 
 
@@ -79,7 +79,7 @@ def _delete_service(world: World, arn: str, properties: Properties) -> None:
     ecs = world.client("ecs")
     cluster = properties.get("Cluster", "default")
     service = ecs.delete_service(cluster=cluster, service=arn, force=True)["service"]
-    limit = Limit(DRAIN_SECONDS)
+    limit = LoadAwareTimeout(DRAIN_SECONDS)
     while service["status"] != "INACTIVE":
         if limit.is_over() or world.stopping.wait(POLL_SECONDS):
             raise TimeoutError(f"timed out with {service['runningCount']} tasks still running")

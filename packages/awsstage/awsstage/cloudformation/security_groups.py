@@ -16,7 +16,7 @@ GROUP = "AWS::EC2::SecurityGroup"
 _ALLOW_ALL = {"IpProtocol": "-1", "IpRanges": [{"CidrIp": "0.0.0.0/0"}]}
 
 
-def permission(rule: Json) -> Json:
+def to_ip_permission(rule: Json) -> Json:
     """Convert a rule from a template to an item of EC2's ``IpPermissions``."""
     converted: Json = {"IpProtocol": str(rule["IpProtocol"])}
     converted |= {key: int(rule[key]) for key in ("FromPort", "ToPort") if key in rule}
@@ -27,24 +27,26 @@ def permission(rule: Json) -> Json:
 
 def prepare_egress(rule: Json, client: Callable[[str], Any]) -> Json:
     """Remove the group's default rule, and return the parameters that add a standalone one."""
-    _call(client("ec2").revoke_security_group_egress, rule["GroupId"], _ALLOW_ALL)
-    return {"GroupId": rule["GroupId"], "IpPermissions": [permission(rule)]}
+    _apply_rule_change(client("ec2").revoke_security_group_egress, rule["GroupId"], _ALLOW_ALL)
+    return {"GroupId": rule["GroupId"], "IpPermissions": [to_ip_permission(rule)]}
 
 
 def add_inline_egress(ec2: Any, group: str, rules: list[Json]) -> None:
     """Give a new group its egress rules, which moto ignores."""
     if rules:
-        _replace_rules(ec2, group, "egress", [_ALLOW_ALL], [permission(rule) for rule in rules])
+        _replace_rules(
+            ec2, group, "egress", [_ALLOW_ALL], [to_ip_permission(rule) for rule in rules]
+        )
 
 
 def update_inline_rules(ec2: Any, group: str, before: Json, after: Json) -> None:
     """Apply the difference between a group's old and new properties. Other rules stay."""
     for direction in ("ingress", "egress"):
         key = f"SecurityGroup{direction.title()}"
-        old = [permission(rule) for rule in before.get(key, ())]
-        new = [permission(rule) for rule in after.get(key, ())]
+        old = [to_ip_permission(rule) for rule in before.get(key, ())]
+        new = [to_ip_permission(rule) for rule in after.get(key, ())]
         if direction == "egress" and new and not old:
-            _call(ec2.revoke_security_group_egress, group, _ALLOW_ALL)
+            _apply_rule_change(ec2.revoke_security_group_egress, group, _ALLOW_ALL)
         _replace_rules(ec2, group, direction, old, new)
 
 
@@ -52,13 +54,13 @@ def _replace_rules(ec2: Any, group: str, direction: str, old: list[Json], new: l
     """Revoke the rules that are only in ``old``, and authorize those that are only in ``new``."""
     for rule in old:
         if rule not in new:
-            _call(getattr(ec2, f"revoke_security_group_{direction}"), group, rule)
+            _apply_rule_change(getattr(ec2, f"revoke_security_group_{direction}"), group, rule)
     for rule in new:
         if rule not in old:
-            _call(getattr(ec2, f"authorize_security_group_{direction}"), group, rule)
+            _apply_rule_change(getattr(ec2, f"authorize_security_group_{direction}"), group, rule)
 
 
-def _call(operation: Callable[..., object], group: str, rule: Json) -> None:
+def _apply_rule_change(operation: Callable[..., object], group: str, rule: Json) -> None:
     """Add or remove a rule, unless that has already been done."""
     try:
         operation(GroupId=group, IpPermissions=[rule])

@@ -10,10 +10,10 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from awsstage.core.loud import NotStaged
+from awsstage.core.unsupported import NotStaged
 
 
-def parameters(properties: Any, shape: Any, path: str = "") -> Any:
+def to_api_parameters(properties: Any, shape: Any, path: str = "") -> Any:
     """Recursively convert ``properties`` to the names and types that ``shape`` expects.
 
     Raises :class:`NotStaged` for an unknown property. ``path`` locates the value in that error.
@@ -24,12 +24,12 @@ def parameters(properties: Any, shape: Any, path: str = "") -> Any:
         return _convert_structure(properties, shape, path)
     if shape.type_name == "list":
         return [
-            parameters(value, shape.member, f"{path}[{index}]")
+            to_api_parameters(value, shape.member, f"{path}[{index}]")
             for index, value in enumerate(properties)
         ]
     if shape.type_name == "map":
         return {
-            str(key): parameters(value, shape.value, f"{path}.{key}")
+            str(key): to_api_parameters(value, shape.value, f"{path}.{key}")
             for key, value in properties.items()
         }
     return _convert_scalar(properties, shape.type_name)
@@ -46,7 +46,7 @@ def _convert_structure(properties: dict[str, Any], shape: Any, path: str) -> dic
                 f"property {path}.{key} has no counterpart in {shape.name}"
                 " (packages/awsstage/awsstage/cloudformation/kinds.py says what becomes of it)"
             )
-        result[name] = parameters(value, shape.members[name], f"{path}.{key}")
+        result[name] = to_api_parameters(value, shape.members[name], f"{path}.{key}")
     return result
 
 

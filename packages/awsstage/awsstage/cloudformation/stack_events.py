@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from awsstage.core.loud import Refused
+from awsstage.core.unsupported import Refused
 from awsstage.core.world import ACCOUNT, REGION
 
 
@@ -21,14 +21,16 @@ def backend() -> Any:
     return cloudformation_backends[ACCOUNT][REGION]
 
 
-def stacks() -> list[Any]:
+def list_live_stacks() -> list[Any]:
     """Return moto's records of the stacks that haven't been deleted."""
     return list(backend().stacks.values())
 
 
 def find_stack(name_or_id: str) -> Any:
     """Return a stack that is not deleted, or ``None``."""
-    return next((stack for stack in stacks() if name_or_id in (stack.name, stack.stack_id)), None)
+    return next(
+        (stack for stack in list_live_stacks() if name_or_id in (stack.name, stack.stack_id)), None
+    )
 
 
 def add_event(
@@ -37,7 +39,7 @@ def add_event(
     """Add a resource's event to the stack whose moto resource map is ``resources``."""
     from moto.cloudformation.models import Event
 
-    for stack in stacks():
+    for stack in list_live_stacks():
         if stack.resource_map is resources:
             identifiers = (stack.stack_id, stack.name, logical_id, physical_id, kind)
             stack.events.append(Event(*identifiers, status, reason or None, None))

@@ -15,9 +15,9 @@ import dataclasses
 from typing import Any
 
 from awsstage.cloudformation import changes, conflicts, custom, exports, replacement
-from awsstage.cloudformation.blame import CreationFailed, blame
 from awsstage.cloudformation.changes import Change
 from awsstage.cloudformation.removal import is_retained, remove
+from awsstage.cloudformation.resource_operations import CreationFailed, track_resource_operation
 from awsstage.cloudformation.stack_events import InvalidRequest, set_status
 from awsstage.cloudformation.template import (
     Inputs,
@@ -127,14 +127,16 @@ class StackUpdate:
     def _update(self, logical_id: str, *, force: bool) -> None:
         """Update or replace a resource if its properties differ, or if ``force`` is set."""
         current = self._current[logical_id]
-        with blame(logical_id, current.kind, self._resources, "UPDATE", report_success=False):
+        with track_resource_operation(
+            logical_id, current.kind, self._resources, "UPDATE", report_success=False
+        ):
             desired = read_resource(self._resources, logical_id)
             if desired.kind != current.kind:
                 raise ValueError("Update of resource type is not permitted.")
         change = Change(current.physical_id, current.properties, desired.properties)
         if not (change.differing or force):
             return
-        with blame(logical_id, desired.kind, self._resources, "UPDATE"):
+        with track_resource_operation(logical_id, desired.kind, self._resources, "UPDATE"):
             conflicts.check_tags(desired.definition, self._resources)
             if desired.kind == custom.TYPE:
                 self._update_custom(desired, change)

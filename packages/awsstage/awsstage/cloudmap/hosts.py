@@ -9,21 +9,21 @@ import os
 from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 
-VARIABLE = "AWSSTAGE_HOSTS"
+HOSTS_VARIABLE = "AWSSTAGE_HOSTS"
 """The environment variable that holds the path of the hosts file."""
-FILE = "hosts"
+HOSTS_FILE = "hosts"
 """The name of the hosts file in the simulation's folder."""
 _RESOLVER_FOLDER = Path(__file__).with_name("resolver")
 
 
-def resolver_variables(hosts: Path, python_path: str = "") -> dict[str, str]:
+def build_resolver_variables(hosts: Path, python_path: str = "") -> dict[str, str]:
     """Return the environment variables that make a Python program resolve the names in ``hosts``.
 
     They put the resolver's ``sitecustomize.py`` in front of ``python_path``, which is the
     PYTHONPATH that the program would otherwise have.
     """
     paths = os.pathsep.join(filter(None, [str(_RESOLVER_FOLDER), python_path]))
-    return {VARIABLE: str(hosts), "PYTHONPATH": paths}
+    return {HOSTS_VARIABLE: str(hosts), "PYTHONPATH": paths}
 
 
 def install_resolver() -> None:
@@ -54,7 +54,7 @@ def write_etc(folder: Path, records: Mapping[str, Iterable[str]]) -> None:
             "".join([*other_databases, "hosts: files\n"]), encoding="utf-8"
         )
         (folder / "resolv.conf").touch()
-    text = "".join([*_read_etc_lines("hosts"), *_lines(records)]).encode()
+    text = "".join([*_read_etc_lines("hosts"), *_format_records(records)]).encode()
     # Overwrite in place, because a bind mount would keep showing a replaced file. Padding to the
     # old size instead of truncating means that a reader never sees an empty file.
     with open(os.open(folder / "hosts", os.O_WRONLY | os.O_CREAT, 0o644), "wb", 0) as file:
@@ -67,7 +67,7 @@ def _read_etc_lines(name: str) -> list[str]:
     return [f"{line}\n" for line in text.splitlines()]
 
 
-def _lines(records: Mapping[str, Iterable[str]]) -> list[str]:
+def _format_records(records: Mapping[str, Iterable[str]]) -> list[str]:
     return [f"{address} {name}\n" for name, addresses in records.items() for address in addresses]
 
 
@@ -79,7 +79,7 @@ def write_hosts(
     ``records`` maps each name to its addresses. ``zones`` lists the private namespaces, in which a
     name without a record doesn't exist.
     """
-    lines = [f"# zone {zone}\n" for zone in zones] + _lines(records)
+    lines = [f"# zone {zone}\n" for zone in zones] + _format_records(records)
     draft = hosts.with_name(f"{hosts.name}.new")
     draft.write_text("".join(lines), encoding="utf-8")
     os.replace(draft, hosts)

@@ -10,13 +10,13 @@ import threading
 from collections.abc import Mapping
 from typing import Any
 
-from awsstage.cloudmap.hosts import FILE, write_etc, write_hosts
-from awsstage.core.loud import NotStaged
+from awsstage.cloudmap.hosts import HOSTS_FILE, write_etc, write_hosts
+from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import ACCOUNT, REGION, World
 
-MOST_ADDRESSES = 8
+MAX_ADDRESSES_PER_ANSWER = 8
 """See the Route 53 developer guide, multivalue answer routing."""
-ADDRESS = "AWS_INSTANCE_IPV4"
+ADDRESS_ATTRIBUTE = "AWS_INSTANCE_IPV4"
 
 
 class CloudMap:
@@ -28,7 +28,7 @@ class CloudMap:
     """
 
     def __init__(self, world: World) -> None:
-        self.hosts = world.directory / FILE
+        self.hosts = world.directory / HOSTS_FILE
         self.etc = world.directory / "etc"
         self._world = world
         self._warned = False
@@ -62,20 +62,20 @@ class CloudMap:
         instance: Any = ServiceInstance(service.id, instance_id, attributes=dict(attributes))
         if not healthy and service.health_check_custom_config is not None:
             instance.health_status = "UNHEALTHY"
-        self._replace(service, instance_id, [instance])
+        self._replace_instance(service, instance_id, [instance])
 
     def deregister(self, registry_arn: str, instance_id: str) -> None:
         """Remove an instance, if it's registered."""
         service = _find_service(registry_arn)
         if service and any(instance.instance_id == instance_id for instance in service.instances):
-            self._replace(service, instance_id, [])
+            self._replace_instance(service, instance_id, [])
 
     def resolve(self, name: str) -> list[str]:
         """Answer a DNS query with up to eight addresses in random order, or none for an unknown
         name."""
-        return _sample_addresses(_records().get(name.lower().removesuffix("."), []))
+        return _sample_addresses(_build_records().get(name.lower().removesuffix("."), []))
 
-    def cannot_mount(self, cause: str) -> None:
+    def warn_mount_failed(self, cause: str) -> None:
         """Warn, only once, that the kernel refused to mount the files in ``etc`` for a task."""
         with self._lock:
             already_warned = self._warned
@@ -91,7 +91,7 @@ class CloudMap:
     def publish(self) -> None:
         """Rewrite the hosts files if the records or namespaces have changed."""
         with self._lock:
-            records = _records()
+            records = _build_records()
             zones = list(_get_private_zones().values())
             if (records, zones) == self._published:
                 return
@@ -103,7 +103,7 @@ class CloudMap:
                 )
             self._published = (records, zones)
 
-    def _replace(self, service: Any, instance_id: str, replacements: list[Any]) -> None:
+    def _replace_instance(self, service: Any, instance_id: str, replacements: list[Any]) -> None:
         """Replace an instance, or remove it if ``replacements`` is empty, and publish the records.
         This bypasses moto's operations, which would briefly show a new instance as healthy."""
         with self._lock:
@@ -117,7 +117,7 @@ class CloudMap:
 
 
 def _sample_addresses(addresses: list[str]) -> list[str]:
-    return random.sample(addresses, min(len(addresses), MOST_ADDRESSES))
+    return random.sample(addresses, min(len(addresses), MAX_ADDRESSES_PER_ANSWER))
 
 
 def _get_backend() -> Any:
@@ -136,7 +136,7 @@ def _get_private_zones() -> dict[str, str]:
     return {zone.id: zone.name.lower() for zone in namespaces if zone.type == "DNS_PRIVATE"}
 
 
-def _records() -> dict[str, list[str]]:
+def _build_records() -> dict[str, list[str]]:
     """Return the healthy addresses of each name. If none is healthy, Route 53 answers with the
     unhealthy ones (developer guide, multivalue answer routing)."""
     zones = _get_private_zones()
@@ -145,9 +145,13 @@ def _records() -> dict[str, list[str]]:
         dns = service.dns_config or {}
         if dns and (zone := zones.get(service.namespace_id or dns.get("NamespaceId", ""))):
             instances = [
-                instance for instance in service.instances if ADDRESS in instance.attributes
+                instance
+                for instance in service.instances
+                if ADDRESS_ATTRIBUTE in instance.attributes
             ]
             healthy = [instance for instance in instances if instance.health_status == "HEALTHY"]
             name = f"{service.name.lower()}.{zone}"
-            records[name] = [instance.attributes[ADDRESS] for instance in healthy or instances]
+            records[name] = [
+                instance.attributes[ADDRESS_ATTRIBUTE] for instance in healthy or instances
+            ]
     return records

@@ -13,7 +13,7 @@ from typing import Any
 from awsstage.core.world import ACCOUNT, REGION
 
 
-def sns_message(alarm: Any, previous_state: str) -> str:
+def build_sns_message(alarm: Any, previous_state: str) -> str:
     """Return the JSON message that an alarm publishes to its SNS topics."""
     message = {
         "AlarmName": alarm.name,
@@ -45,7 +45,7 @@ def sns_message(alarm: Any, previous_state: str) -> str:
     return json.dumps(message)
 
 
-def event_detail(alarm: Any, previous_state: Mapping[str, str]) -> dict[str, Any]:
+def build_event_detail(alarm: Any, previous_state: Mapping[str, str]) -> dict[str, Any]:
     """Return the ``detail`` of a ``CloudWatch Alarm State Change`` event. ``previous_state`` is
     already in the event's format (value, reason, reasonData, timestamp)."""
     return {

@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 OK, ALARM, INSUFFICIENT = "OK", "ALARM", "INSUFFICIENT_DATA"
-MARGIN = 2
+EXTRA_PERIODS = 2
 
 COMPARISONS: dict[str, tuple[Callable[[float, float], bool], str]] = {
     "GreaterThanThreshold": (lambda value, limit: value > limit, "greater than"),
@@ -25,11 +25,11 @@ COMPARISONS: dict[str, tuple[Callable[[float, float], bool], str]] = {
 }
 """For each operator, the test for a breach and its wording in a state reason."""
 
-TREATMENTS = ("missing", "ignore", "breaching", "notBreaching")
+MISSING_DATA_TREATMENTS = ("missing", "ignore", "breaching", "notBreaching")
 
 
 @dataclass(frozen=True, slots=True)
-class Terms:
+class AlarmCriteria:
     """When an alarm fires: ``needed`` out of ``periods`` data points must breach the threshold ("M
     out of N"). ``missing`` is the alarm's ``TreatMissingData``."""
 
@@ -41,7 +41,7 @@ class Terms:
 
 
 @dataclass(frozen=True, slots=True)
-class Judgement:
+class AlarmEvaluation:
     """The result of evaluating an alarm.
 
     ``state``: the new state, or ``None`` to keep the current state.
@@ -54,7 +54,7 @@ class Judgement:
     filled: int
 
 
-def judge(points: Sequence[float | None], criteria: Terms) -> Judgement:
+def evaluate_datapoints(points: Sequence[float | None], criteria: AlarmCriteria) -> AlarmEvaluation:
     """Evaluate an alarm. ``points`` covers the last ``criteria.periods + EXTRA_PERIODS`` periods,
     oldest first, with ``None`` for each period without data."""
     breaches = COMPARISONS[criteria.comparison][0]
@@ -62,17 +62,17 @@ def judge(points: Sequence[float | None], criteria: Terms) -> Judgement:
     used = tuple(existing[-criteria.periods :])
     missing_count = criteria.periods - len(used)
     breach_count = sum(breaches(point, criteria.threshold) for point in used)
-    return Judgement(
-        _state(points, used, breach_count, missing_count, criteria), used, missing_count
+    return AlarmEvaluation(
+        _choose_state(points, used, breach_count, missing_count, criteria), used, missing_count
     )
 
 
-def _state(
+def _choose_state(
     points: Sequence[float | None],
     used: Sequence[float],
     breach_count: int,
     missing_count: int,
-    criteria: Terms,
+    criteria: AlarmCriteria,
 ) -> str | None:
     """Return the alarm's new state, or ``None`` to keep the current state."""
     if criteria.missing == "breaching":
@@ -93,8 +93,8 @@ def _state(
     return ALARM if age >= criteria.needed else None
 
 
-def reason(
-    evaluation: Judgement, criteria: Terms, previous_state: str, times: Sequence[str]
+def format_state_reason(
+    evaluation: AlarmEvaluation, criteria: AlarmCriteria, previous_state: str, times: Sequence[str]
 ) -> str:
     """Explain a state change in CloudWatch's wording. ``times`` has the time of each data point in
     ``evaluation.used``."""

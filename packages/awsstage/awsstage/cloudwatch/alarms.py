@@ -22,31 +22,42 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from awsstage.autoscaling.engine import invoke
-from awsstage.cloudwatch.alarm_notices import event_detail, sns_message
+from awsstage.autoscaling.engine import trigger_policy
+from awsstage.cloudwatch.alarm_notices import build_event_detail, build_sns_message
 from awsstage.cloudwatch.alarm_states import (
     ALARM,
     COMPARISONS,
+    EXTRA_PERIODS,
     INSUFFICIENT,
-    MARGIN,
+    MISSING_DATA_TREATMENTS,
     OK,
-    TREATMENTS,
-    Judgement,
-    Terms,
-    judge,
-    reason,
+    AlarmCriteria,
+    AlarmEvaluation,
+    evaluate_datapoints,
+    format_state_reason,
 )
-from awsstage.cloudwatch.metric_math import UnknownMath, result
-from awsstage.cloudwatch.metrics import STATISTICS, Dimensions, MetricStore, seconds_of, value
-from awsstage.core.loud import NotStaged
-from awsstage.core.statistics import AWS_PERIOD, LATENESS, NAMESPACE, period
+from awsstage.cloudwatch.metric_math import UnknownMath, evaluate_expression
+from awsstage.cloudwatch.metrics import (
+    STATISTICS,
+    Dimensions,
+    MetricStore,
+    get_statistic_value,
+    to_epoch_seconds,
+)
+from awsstage.core.statistics import (
+    ALB_NAMESPACE,
+    LATENESS_METRIC,
+    METRIC_PERIOD_SECONDS,
+    real_seconds_per_minute,
+)
+from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import ACCOUNT, REGION, World
-from awsstage.core.wrapping import wrap
+from awsstage.core.wrapping import wrap_moto_method
 from awsstage.eventbridge.events import emit
 
 _MAX_EVALUATION_LAG_SECONDS = 0.25
 _OVERLOAD_REPORT_SECONDS = 10.0
-BUSY_SECONDS = 0.02
+OVERLOAD_LATENESS_SECONDS = 0.02
 """The load balancer's mean lateness at which its metrics stop reflecting the targets. Lateness is 1
 to 5 ms on two otherwise idle cores, and 10 to 450 ms alongside 24 busy processes."""
 _MEAN_RESPONSE_TIME = ("TargetResponseTime", "Average")
@@ -65,7 +76,7 @@ class AlarmEngine:
     def __init__(self, world: World) -> None:
         self.world = world
         self._store = MetricStore(world)
-        self._told: set[str] = set()
+        self._reported_errors: set[str] = set()
         self._overload_reported_at = -_OVERLOAD_REPORT_SECONDS
         self._first_counted_minute: float = 0
         """Alarms ignore all data from before this simulated minute."""
@@ -76,7 +87,9 @@ class AlarmEngine:
         """Patch moto's PutMetricAlarm and GetMetricData."""
         from moto.cloudwatch.models import CloudWatchBackend
 
-        wrap(CloudWatchBackend, "put_metric_alarm", _PUT_METRIC_ALARM, _put_metric_alarm)
+        wrap_moto_method(
+            CloudWatchBackend, "put_metric_alarm", _PUT_METRIC_ALARM, _put_metric_alarm
+        )
         MetricData(self.world).install()
 
     def start(self) -> None:
@@ -95,7 +108,7 @@ class AlarmEngine:
 
     def release(self) -> None:
         """Let alarms see new data again, starting with the next simulated minute."""
-        self._first_counted_minute = time.time() // period(self.world) + 1
+        self._first_counted_minute = time.time() // real_seconds_per_minute(self.world) + 1
 
     def evaluate(self, last_minute: int) -> None:
         """Update every alarm's state, using the data up to and including ``last_minute``."""
@@ -103,12 +116,12 @@ class AlarmEngine:
         self._store.update()
         for alarm in list(backend.alarms.values()):
             try:
-                query = read_query(alarm)
+                query = parse_alarm(alarm)
             except CannotEvaluate as error:
                 self._report_unsupported(alarm, str(error))
                 continue
             points = [self._compute_datapoint(query, age, last_minute) for age in query.ages]
-            evaluation = judge(points, query.terms)
+            evaluation = evaluate_datapoints(points, query.terms)
             if evaluation.state == ALARM and self._detect_overload(query, last_minute):
                 continue
             if evaluation.state is not None and evaluation.state != alarm.state_value:
@@ -116,7 +129,7 @@ class AlarmEngine:
                     age for age, point in zip(query.ages, points, strict=True) if point is not None
                 ]
                 ages = ages_with_data[-query.terms.periods :]
-                self._change(alarm, query, evaluation, last_minute, ages)
+                self._apply_evaluation(alarm, query, evaluation, last_minute, ages)
             if alarm.state_value == ALARM and alarm.actions_enabled:
                 self._invoke_scaling_policies(alarm, points)
 
@@ -126,11 +139,11 @@ class AlarmEngine:
         measured = [point for point in points if point is not None]
         for arn in alarm.alarm_actions or ():
             if _SCALING_POLICY_MARKER in arn and measured:
-                invoke(arn, alarm, measured[-1])
+                trigger_policy(arn, alarm, measured[-1])
 
     def _run(self) -> None:
         """Evaluate the alarms shortly after each simulated minute ends, until stopped."""
-        minute_seconds = period(self.world)
+        minute_seconds = real_seconds_per_minute(self.world)
         # Give the load balancer time to report the minute that has just ended.
         lag = min(minute_seconds / 4, _MAX_EVALUATION_LAG_SECONDS)
         minute = int(time.time() // minute_seconds)
@@ -152,9 +165,9 @@ class AlarmEngine:
             name: self._compute_metric_value(metric, minutes)
             for name, metric in query.measures.items()
         }
-        return result(query.expression, values)
+        return evaluate_expression(query.expression, values)
 
-    def _compute_metric_value(self, metric: Measure, minutes: range) -> float | None:
+    def _compute_metric_value(self, metric: MetricStat, minutes: range) -> float | None:
         """Return a metric's value over ``minutes``, or ``None`` if it has no data.
 
         Responses take real time, so a stall of a few seconds fills whole simulated minutes, whereas
@@ -167,7 +180,7 @@ class AlarmEngine:
         real_value = self._read_statistic(metric, self._extend_to_real_period(metric, minutes))
         return min(simulated_value, real_value or simulated_value)
 
-    def _extend_to_real_period(self, metric: Measure, minutes: range) -> list[int]:
+    def _extend_to_real_period(self, metric: MetricStat, minutes: range) -> list[int]:
         """Extend ``minutes`` backwards until they last as long in real time as the period would on
         AWS. Stop at a gap in the traffic, because earlier requests were tests or went to another
         version."""
@@ -179,23 +192,28 @@ class AlarmEngine:
         first = minutes.stop - round(len(minutes) * self.world.speed)
         return [*minutes, *itertools.takewhile(had_traffic, reversed(range(first, minutes.start)))]
 
-    def _read_statistic(self, metric: Measure, minutes: Sequence[int]) -> float | None:
+    def _read_statistic(self, metric: MetricStat, minutes: Sequence[int]) -> float | None:
         """Return the metric's statistic over ``minutes``, except those that :meth:`hold`
         excluded."""
         counted = (minute for minute in minutes if minute >= self._first_counted_minute)
         statistic = self._store.statistic(
             metric.namespace, metric.metric, metric.dimensions, counted
         )
-        return value(statistic, metric.statistic) if statistic is not None else None
+        return get_statistic_value(statistic, metric.statistic) if statistic is not None else None
 
     def _detect_overload(self, query: AlarmQuery, last_minute: int) -> bool:
         """Return whether ``query`` uses load balancer metrics from a time when the load balancer
         was running behind. If so, also log an event, at a limited rate."""
-        if all(metric.namespace != NAMESPACE for metric in query.measures.values()):
+        if all(metric.namespace != ALB_NAMESPACE for metric in query.measures.values()):
             return False
         first = last_minute - (max(query.ages) + 1) * query.minutes + 1
-        lateness = self._store.statistic(*LATENESS, frozenset(), range(first, last_minute + 1))
-        if lateness is None or (mean := value(lateness, "Average")) < BUSY_SECONDS:
+        lateness = self._store.statistic(
+            *LATENESS_METRIC, frozenset(), range(first, last_minute + 1)
+        )
+        if (
+            lateness is None
+            or (mean := get_statistic_value(lateness, "Average")) < OVERLOAD_LATENESS_SECONDS
+        ):
             return False
         message = (
             f"this machine is overloaded, and the simulated load balancer is running {mean:.2f} s "
@@ -206,11 +224,11 @@ class AlarmEngine:
             self.world.events.say("stage", message)
         return True
 
-    def _change(
+    def _apply_evaluation(
         self,
         alarm: Any,
         query: AlarmQuery,
-        evaluation: Judgement,
+        evaluation: AlarmEvaluation,
         last_minute: int,
         ages: Sequence[int],
     ) -> None:
@@ -218,11 +236,12 @@ class AlarmEngine:
         the age of each data point in ``evaluation.used``."""
         period_starts = [
             datetime.fromtimestamp(
-                (last_minute - (age + 1) * query.minutes + 1) * period(self.world), UTC
+                (last_minute - (age + 1) * query.minutes + 1) * real_seconds_per_minute(self.world),
+                UTC,
             )
             for age in ages
         ]
-        state_reason = reason(
+        state_reason = format_state_reason(
             evaluation,
             query.terms,
             alarm.state_value,
@@ -244,20 +263,22 @@ class AlarmEngine:
             ],
         }
         assert evaluation.state is not None
-        self._set(
+        self._set_state(
             alarm, evaluation.state, state_reason, {k: v for k, v in data.items() if v is not None}
         )
 
     def _report_unsupported(self, alarm: Any, problem: str) -> None:
         """Log, only once, why an alarm can't be evaluated, and keep it in INSUFFICIENT_DATA."""
         message = f"the simulator can't evaluate alarm {alarm.name}: {problem}"
-        if message not in self._told:
-            self._told.add(message)
+        if message not in self._reported_errors:
+            self._reported_errors.add(message)
             self.world.events.say("error", message, alarm=alarm.name)
         if alarm.state_value != INSUFFICIENT:
-            self._set(alarm, INSUFFICIENT, message, {})
+            self._set_state(alarm, INSUFFICIENT, message, {})
 
-    def _set(self, alarm: Any, state: str, state_reason: str, reason_data: dict[str, Any]) -> None:
+    def _set_state(
+        self, alarm: Any, state: str, state_reason: str, reason_data: dict[str, Any]
+    ) -> None:
         """Store and log the new state, run the alarm's actions, and emit the EventBridge event."""
         previous = {
             "value": alarm.state_value,
@@ -277,7 +298,7 @@ class AlarmEngine:
         )
         if alarm.actions_enabled:
             self._run_actions(alarm, previous["value"])
-        detail = event_detail(alarm, previous)
+        detail = build_event_detail(alarm, previous)
         emit(
             self.world,
             "aws.cloudwatch",
@@ -303,7 +324,7 @@ class AlarmEngine:
             subject = f'{alarm.state_value}: "{alarm.name}" in {REGION}'[:99]
             try:
                 self.world.client("sns").publish(
-                    TopicArn=arn, Subject=subject, Message=sns_message(alarm, previous_state)
+                    TopicArn=arn, Subject=subject, Message=build_sns_message(alarm, previous_state)
                 )
             except Exception as error:  # noqa: BLE001 # the other actions must still run
                 message = f"alarm {alarm.name}: failed to notify {arn}: {error}"
@@ -342,7 +363,7 @@ class MetricData:
     """
 
     def __init__(self, world: World) -> None:
-        self._minute_seconds = period(world)
+        self._minute_seconds = real_seconds_per_minute(world)
         self._store = MetricStore(world)
         self._lock = threading.Lock()
 
@@ -351,12 +372,14 @@ class MetricData:
         from moto.cloudwatch.models import CloudWatchBackend
 
         parameters = "self queries start_time end_time scan_by"
-        wrap(CloudWatchBackend, "get_metric_data", parameters, self._get_metric_data)
+        wrap_moto_method(CloudWatchBackend, "get_metric_data", parameters, self._get_metric_data)
 
     def _get_metric_data(
         self, *_: Any, queries: list[Any], start_time: datetime, end_time: datetime, scan_by: str
     ) -> list[dict[str, Any]]:
-        first, last = (int(seconds_of(at) // self._minute_seconds) for at in (start_time, end_time))
+        first, last = (
+            int(to_epoch_seconds(at) // self._minute_seconds) for at in (start_time, end_time)
+        )
         minutes = range(first, last + 1)
         if scan_by != "TimestampAscending":
             minutes = minutes[::-1]
@@ -367,7 +390,10 @@ class MetricData:
     def _run_query(self, query: dict[str, Any], minutes: range) -> dict[str, Any]:
         """Return one item of ``MetricDataResults``, omitting the minutes without data."""
         metric_stat = query.get("MetricStat") or {}
-        if metric_stat.get("Stat") not in STATISTICS or metric_stat["Period"] != AWS_PERIOD:
+        if (
+            metric_stat.get("Stat") not in STATISTICS
+            or metric_stat["Period"] != METRIC_PERIOD_SECONDS
+        ):
             raise NotStaged(
                 f"the simulated GetMetricData supports only {', '.join(STATISTICS)} with a "
                 "one-minute period"
@@ -388,7 +414,10 @@ class MetricData:
             "timestamps": [
                 datetime.fromtimestamp(minute * self._minute_seconds, UTC) for minute in by_minute
             ],
-            "values": [value(statistic, metric_stat["Stat"]) for statistic in by_minute.values()],
+            "values": [
+                get_statistic_value(statistic, metric_stat["Stat"])
+                for statistic in by_minute.values()
+            ],
             "status_code": "Complete",
         }
 
@@ -404,7 +433,7 @@ class CannotEvaluate(ValueError):
 
 
 @dataclass(frozen=True, slots=True)
-class Measure:
+class MetricStat:
     """A metric, and the statistic of it that an alarm evaluates."""
 
     namespace: str
@@ -422,18 +451,18 @@ class AlarmQuery:
     ``minutes``: the length of a period.
     """
 
-    measures: Mapping[str, Measure]
+    measures: Mapping[str, MetricStat]
     expression: str
     minutes: int
-    terms: Terms
+    terms: AlarmCriteria
 
     @property
     def ages(self) -> range:
         """The ages of the periods to evaluate, oldest first."""
-        return range(self.terms.periods + MARGIN - 1, -1, -1)
+        return range(self.terms.periods + EXTRA_PERIODS - 1, -1, -1)
 
 
-def read_query(alarm: Any) -> AlarmQuery:
+def parse_alarm(alarm: Any) -> AlarmQuery:
     """Convert one of moto's alarms to a query. Raises :class:`CannotEvaluate` if it's
     unsupported."""
     if alarm.rule is not None:
@@ -443,7 +472,9 @@ def read_query(alarm: Any) -> AlarmQuery:
         if metric.statistic not in STATISTICS:
             raise CannotEvaluate(f"the {metric.statistic} statistic is not supported")
     try:
-        result(expression, dict.fromkeys(measures, 1.0))  # a trial run with dummy values
+        evaluate_expression(
+            expression, dict.fromkeys(measures, 1.0)
+        )  # a trial run with dummy values
     except UnknownMath as error:
         raise CannotEvaluate(f"unsupported metric math: {error}") from None
     if alarm.comparison_operator not in COMPARISONS:
@@ -454,7 +485,7 @@ def read_query(alarm: Any) -> AlarmQuery:
         periods_text = " and ".join(str(seconds) for seconds in sorted(periods_seconds))
         raise CannotEvaluate(f"the period ({periods_text} s) is not a whole number of minutes")
     missing = alarm.treat_missing_data or "missing"
-    if missing not in TREATMENTS:
+    if missing not in MISSING_DATA_TREATMENTS:
         raise CannotEvaluate(f"treating missing data as {missing} is not supported")
     periods = int(alarm.evaluation_periods)
     needed = int(alarm.datapoints_to_alarm or periods)
@@ -462,17 +493,17 @@ def read_query(alarm: Any) -> AlarmQuery:
         measures,
         expression,
         periods_seconds.pop() // MINUTE,
-        Terms(alarm.comparison_operator, float(alarm.threshold), periods, needed, missing),
+        AlarmCriteria(alarm.comparison_operator, float(alarm.threshold), periods, needed, missing),
     )
 
 
-def _parse_metrics(alarm: Any) -> tuple[dict[str, Measure], str, set[int]]:
+def _parse_metrics(alarm: Any) -> tuple[dict[str, MetricStat], str, set[int]]:
     """Return an alarm's metrics by ID, its expression, and the metrics' periods in seconds. An
     alarm on a single metric gets the trivial expression ``m1``."""
     queries = alarm.metric_data_queries
     if not queries:
         statistic = alarm.extended_statistic or alarm.statistic
-        metric = Measure(
+        metric = MetricStat(
             alarm.namespace, alarm.metric_name, _freeze_dimensions(alarm.dimensions), statistic
         )
         return {"m1": metric}, "m1", {int(alarm.period or 0)}
@@ -481,7 +512,7 @@ def _parse_metrics(alarm: Any) -> tuple[dict[str, Measure], str, set[int]]:
         raise CannotEvaluate(f"its metric math returns {len(outputs)} results instead of one")
     stats = {query.id: query.metric_stat for query in queries if query.metric_stat is not None}
     measures = {
-        name: Measure(
+        name: MetricStat(
             stat.metric.namespace,
             stat.metric.metric_name,
             _freeze_dimensions(stat.metric.dimensions),

@@ -9,7 +9,7 @@ from __future__ import annotations
 import time
 from typing import Any
 
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
 
 PAGE_MILLISECONDS = int(3.4 * 3600 * 1000)
 _AHEAD_MILLISECONDS = 2 * 3600 * 1000
@@ -44,7 +44,7 @@ class LogPagesEngine:
             found = [one.to_response_dict() for one in page]
             return found, f"b/{left - len(page)}.{until}", f"f/{left - 1:056d}"
 
-        by_count = replace(
+        by_count = patch_moto(
             LogStream,
             "get_log_events",
             get_log_events,

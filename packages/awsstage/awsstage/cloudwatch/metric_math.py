@@ -31,7 +31,7 @@ class UnknownMath(ValueError):
     """The expression isn't supported. The message is the unsupported part."""
 
 
-def result(expression: str, values: Values) -> float | None:
+def evaluate_expression(expression: str, values: Values) -> float | None:
     """Return the expression's value for one period, or ``None`` if it divides by zero or needs a
     metric that has no data. Raises :class:`UnknownMath`."""
     try:

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Any
 
-from awsstage.core.statistics import Statistic, period
+from awsstage.core.statistics import Statistic, real_seconds_per_minute
 from awsstage.core.world import ACCOUNT, REGION, World
 
 STATISTICS = ("Average", "Sum", "Minimum", "Maximum", "SampleCount")
@@ -24,7 +24,7 @@ class MetricStore:
     """An index of moto's metric data, with a statistic set for each metric and simulated minute."""
 
     def __init__(self, world: World) -> None:
-        self._minute_seconds = period(world)
+        self._minute_seconds = real_seconds_per_minute(world)
         self._indexed_count = 0
         self._series: dict[tuple[str, str, Dimensions], dict[int, Statistic]] = {}
 
@@ -43,7 +43,7 @@ class MetricStore:
                 (str(dimension.name), str(dimension.value)) for dimension in datum.dimensions
             )
             series = self._series.setdefault((datum.namespace, datum.name, dimensions), {})
-            minute = int(seconds_of(datum.timestamp) // self._minute_seconds)
+            minute = int(to_epoch_seconds(datum.timestamp) // self._minute_seconds)
             _add_datum(series.setdefault(minute, Statistic()), datum)
 
     def statistic(
@@ -60,7 +60,7 @@ class MetricStore:
         return combined if combined.count else None
 
 
-def value(statistic: Statistic, name: str) -> float:
+def get_statistic_value(statistic: Statistic, name: str) -> float:
     """Return the statistic ``name``, one of ``STATISTICS``, from a non-empty statistic set."""
     values = {
         "Average": statistic.sum / statistic.count,
@@ -72,7 +72,7 @@ def value(statistic: Statistic, name: str) -> float:
     return values[name]
 
 
-def seconds_of(stamp: datetime) -> float:
+def to_epoch_seconds(stamp: datetime) -> float:
     """Convert to Unix time. A naive time is taken as UTC, which is how moto stores times."""
     return (stamp if stamp.tzinfo else stamp.replace(tzinfo=UTC)).timestamp()
 

@@ -16,8 +16,8 @@ from concurrent.futures import Future
 from dataclasses import dataclass, field
 from typing import Any
 
-from awsstage.core.loud import NotStaged
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
+from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import ACCOUNT, REGION, World
 
 Push = Callable[[str], str | Future[str]]
@@ -65,13 +65,13 @@ class _Build:
 
     id: str
     project: str
-    asked: str
+    source_version: str
     variables: list[dict[str, str]]
     began: float
     status: str = _RUNNING
     commit: str = ""
     digest: str = ""
-    said: str = ""
+    failure_message: str = ""
     done: list[str] = field(default_factory=list)
     push: str | Future[str] | None = None
     logs: dict[str, str] = field(default_factory=dict)
@@ -82,13 +82,13 @@ class _Build:
         remaining = [name for name in _PHASE_SECONDS if name not in self.done]
         return remaining[0] if remaining else "COMPLETED"
 
-    def described(self, environment: dict[str, Any]) -> dict[str, Any]:
+    def describe(self, environment: dict[str, Any]) -> dict[str, Any]:
         """Return the build in the format of BatchGetBuilds."""
         phases: list[dict[str, Any]] = [
             {"phaseType": name, "phaseStatus": "SUCCEEDED"} for name in self.done
         ]
         if self.status not in (_RUNNING, "SUCCEEDED"):
-            contexts = [{"message": self.said}] if self.said else []
+            contexts = [{"message": self.failure_message}] if self.failure_message else []
             phases.append(
                 {"phaseType": self.phase, "phaseStatus": self.status, "contexts": contexts}
             )
@@ -102,7 +102,7 @@ class _Build:
             "currentPhase": self.phase if self.status == _RUNNING else "COMPLETED",
             "phases": phases,
             "logs": self.logs,
-            "sourceVersion": self.asked,
+            "sourceVersion": self.source_version,
             **({"resolvedSourceVersion": self.commit} if self.commit else {}),
             "environment": {**environment, "environmentVariables": self.variables},
             "exportedEnvironmentVariables": [
@@ -138,17 +138,21 @@ class BuildsEngine:
             if request["projectName"] not in self.codebuild_backend.codebuild_projects:
                 return original_start_build(self)  # moto reports the missing project
             build_id = engine.start_build(request, self.codebuild_backend)
-            return ActionResult({"build": engine.tell(build_id, self.codebuild_backend)})
+            return ActionResult({"build": engine.describe_build(build_id, self.codebuild_backend)})
 
         def batch_get_builds(self: Any, ids: list[str]) -> list[dict[str, Any]]:
-            return [engine.tell(build_id, self) for build_id in ids if build_id in engine._builds]
+            return [
+                engine.describe_build(build_id, self)
+                for build_id in ids
+                if build_id in engine._builds
+            ]
 
         def list_builds_for_project(self: Any, project_name: str) -> list[str]:
             return list(reversed(self.build_history.get(project_name, [])))
 
         def stop_build(self: Any, build_id: str) -> dict[str, Any]:
             engine.stop_build(build_id)
-            return engine.tell(build_id, self)
+            return engine.describe_build(build_id, self)
 
         def update_project(self: Any) -> Any:
             changes = json.loads(self.body)
@@ -159,11 +163,11 @@ class BuildsEngine:
             return ActionResult({"project": project.project_metadata})
 
         setattr(CodeBuildResponse, update_project.__name__, update_project)  # moto lacks it
-        original_start_build = replace(CodeBuildResponse, "start_build", start_build, "self")
-        replace(CodeBuildBackend, "batch_get_builds", batch_get_builds, "self ids")
+        original_start_build = patch_moto(CodeBuildResponse, "start_build", start_build, "self")
+        patch_moto(CodeBuildBackend, "batch_get_builds", batch_get_builds, "self ids")
         name = "list_builds_for_project"
-        replace(CodeBuildBackend, name, list_builds_for_project, "self project_name")
-        replace(CodeBuildBackend, "stop_build", stop_build, "self build_id")
+        patch_moto(CodeBuildBackend, name, list_builds_for_project, "self project_name")
+        patch_moto(CodeBuildBackend, "stop_build", stop_build, "self build_id")
 
     def start(self) -> None:
         """Do nothing, because this engine has no background work."""
@@ -194,13 +198,13 @@ class BuildsEngine:
             if self._builds[build_id].status == _RUNNING:
                 self._builds[build_id].status = "STOPPED"
 
-    def tell(self, build_id: str, backend: Any) -> dict[str, Any]:
+    def describe_build(self, build_id: str, backend: Any) -> dict[str, Any]:
         """Bring a build up to date, and return it in the format of BatchGetBuilds."""
         with self._lock:
             build = self._builds[build_id]
             self._advance(build)
             project = backend.codebuild_projects[build.project].project_metadata
-            return build.described(project["environment"])
+            return build.describe(project["environment"])
 
     def _advance(self, build: _Build) -> None:
         """Finish each phase whose simulated time is up."""
@@ -217,7 +221,7 @@ class BuildsEngine:
         """Do the current phase's work and record its result, unless the push is still running."""
         try:
             if build.phase == "DOWNLOAD_SOURCE":
-                build.commit = self._resolve_commit(build.asked)
+                build.commit = self._resolve_commit(build.source_version)
             if build.phase == "BUILD":
                 if not build.push:
                     push_image = self.commits[build.commit]
@@ -230,7 +234,7 @@ class BuildsEngine:
             if isinstance(error, CommandFailed):
                 self._write_log(build, error.log)
             build.status = "FAILED"
-            build.said = str(error)
+            build.failure_message = str(error)
             return
         build.done.append(build.phase)
         if len(build.done) == len(_PHASE_SECONDS):

@@ -15,19 +15,19 @@ from awsstage.codedeploy.errors import Interrupted, refuse
 from awsstage.codedeploy.models import Deployment
 from awsstage.core.world import ACCOUNT, REGION, World
 
-EVERY = 0.3
+POLL_SECONDS = 0.3
 """Real seconds between two polls."""
-MOST = 10
+MAX_ALARMS = 10
 """Per deployment group or deployment (CodeDeploy API Reference, AlarmConfiguration)."""
 
 
-def check_count(alarms: Mapping[str, Any] | None) -> None:
+def check_alarm_count(alarms: Mapping[str, Any] | None) -> None:
     """Raise ``AlarmsLimitExceededException`` if the configuration has too many alarms."""
-    if len((alarms or {}).get("alarms") or ()) > MOST:
-        raise refuse("AlarmsLimitExceededException", f"At most {MOST} alarms are allowed.")
+    if len((alarms or {}).get("alarms") or ()) > MAX_ALARMS:
+        raise refuse("AlarmsLimitExceededException", f"At most {MAX_ALARMS} alarms are allowed.")
 
 
-def configuration(raw: Any) -> dict[str, Any]:
+def normalize_alarm_configuration(raw: Any) -> dict[str, Any]:
     """Return an alarm configuration as a dictionary. moto may store it as an object or ``None``."""
     if raw is None:
         return {}
@@ -40,19 +40,19 @@ def configuration(raw: Any) -> dict[str, Any]:
     }
 
 
-def names(alarms: Mapping[str, Any]) -> list[str]:
+def list_watched_alarms(alarms: Mapping[str, Any]) -> list[str]:
     """Return the names of the alarms, or an empty list if the configuration is disabled."""
     if not alarms.get("enabled"):
         return []
     return [str(alarm["name"]) for alarm in alarms.get("alarms") or []]
 
 
-def trouble(alarms: Mapping[str, Any]) -> str | None:
+def find_stop_reason(alarms: Mapping[str, Any]) -> str | None:
     """Return why the alarms must stop the deployment, or ``None``. A missing alarm also stops it,
     unless ``ignorePollAlarmFailure`` is set."""
     from moto.cloudwatch.models import cloudwatch_backends
 
-    watched = names(alarms)
+    watched = list_watched_alarms(alarms)
     # Read moto's records directly, because an API call would cost several milliseconds per poll.
     existing = dict(cloudwatch_backends[ACCOUNT][REGION].alarms)
     active = {
@@ -66,7 +66,7 @@ def trouble(alarms: Mapping[str, Any]) -> str | None:
     return None
 
 
-class Watch:
+class AlarmWatcher:
     """Polls a deployment's alarms in a thread, and interrupts the deployment at most once.
 
     ``rollback``: whether that interruption requests a rollback.
@@ -78,14 +78,14 @@ class Watch:
         self._rollback = rollback
         self._stopped = threading.Event()
         self._thread = threading.Thread(
-            target=self._run, name=f"alarms-{deployment.id}", daemon=True
+            target=self._poll_alarms, name=f"alarms-{deployment.id}", daemon=True
         )
 
     def start(self) -> None:
         """Start polling, or raise :class:`Interrupted` if the alarms already require a stop."""
-        if not names(self._deployment.alarms):
+        if not list_watched_alarms(self._deployment.alarms):
             return
-        reason = trouble(self._deployment.alarms)
+        reason = find_stop_reason(self._deployment.alarms)
         if reason is not None:
             raise self._build_interruption(reason)
         self._thread.start()
@@ -94,9 +94,9 @@ class Watch:
         """Stop polling."""
         self._stopped.set()
 
-    def _run(self) -> None:
-        while not self._stopped.wait(EVERY) and not self._world.stopping.is_set():
-            reason = trouble(self._deployment.alarms)
+    def _poll_alarms(self) -> None:
+        while not self._stopped.wait(POLL_SECONDS) and not self._world.stopping.is_set():
+            reason = find_stop_reason(self._deployment.alarms)
             if reason is not None and not self._stopped.is_set():
                 self._deployment.interrupt(self._build_interruption(reason))
                 return

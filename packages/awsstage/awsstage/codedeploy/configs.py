@@ -12,7 +12,7 @@ from awsstage.codedeploy.errors import refuse
 PREFIX = "CodeDeployDefault."
 DEFAULT = PREFIX + "ECSAllAtOnce"
 
-Step = tuple[int, float]
+TrafficStep = tuple[int, float]
 """(percentage of the traffic on green, simulated minutes to wait afterwards)."""
 
 
@@ -78,12 +78,12 @@ class Configs:
         """Return the names of all configurations, for ListDeploymentConfigs."""
         return list(self._infos)
 
-    def steps(self, name: str) -> list[Step]:
+    def steps(self, name: str) -> list[TrafficStep]:
         """Return a configuration's traffic steps. The first is immediate, and the last is 100%."""
-        return steps(self.get(name)["trafficRoutingConfig"])
+        return list_traffic_steps(self.get(name)["trafficRoutingConfig"])
 
 
-def steps(routing: Mapping[str, Any]) -> list[Step]:
+def list_traffic_steps(routing: Mapping[str, Any]) -> list[TrafficStep]:
     """Expand a ``trafficRoutingConfig`` into its steps."""
     if routing["type"] == "TimeBasedLinear":
         linear = routing["timeBasedLinear"]

@@ -11,7 +11,7 @@ from moto.codedeploy import urls
 from moto.codedeploy.responses import CodeDeployResponse, _deployment_group_info
 from moto.core.responses import ActionResult, EmptyResult
 
-from awsstage.codedeploy.alarms import check_count, configuration
+from awsstage.codedeploy.alarms import check_alarm_count, normalize_alarm_configuration
 from awsstage.codedeploy.appspec import read_revision
 from awsstage.codedeploy.configs import DEFAULT, PREFIX, Configs
 from awsstage.codedeploy.errors import Interrupted, refuse
@@ -20,7 +20,7 @@ from awsstage.codedeploy.lifecycle import Lifecycle, Rollback, Run
 from awsstage.codedeploy.models import Deployment, now
 from awsstage.codedeploy.task_sets import TaskSets
 from awsstage.codedeploy.uncertain import Uncertain
-from awsstage.core.times import aware
+from awsstage.core.times import to_aware_datetime
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.eventbridge.events import emit
 
@@ -69,7 +69,7 @@ class CodeDeployEngine:
         steps = self.configs.steps(config)
         revision = request.get("revision")
         override = request.get("overrideAlarmConfiguration")
-        check_count(override)
+        check_alarm_count(override)
         alarms = group.alarm_configuration if override is None else override
         deployment = Deployment(
             group=group,
@@ -81,7 +81,7 @@ class CodeDeployEngine:
             auto_rollback=request.get("autoRollbackConfiguration")
             or group.auto_rollback_configuration
             or {},
-            alarms=configuration(alarms),
+            alarms=normalize_alarm_configuration(alarms),
             override=override,
         )
         with self._lock:
@@ -155,7 +155,7 @@ class CodeDeployEngine:
             deployment.changed.notify_all()
 
     def started(self, deployment: Deployment) -> None:
-        """See :class:`~awsstage.codedeploy.lifecycle.Outcome`."""
+        """See :class:`~awsstage.codedeploy.lifecycle.StatusListener`."""
         deployment.started = now()
         deployment.status = "InProgress"
         self._say(deployment, "started")
@@ -386,7 +386,7 @@ class Responses(CodeDeployResponse):
         group = self._group() if application else None
         statuses = self._get_param("includeOnlyStatuses") or []
         between = self._get_param("createTimeRange") or {}
-        start, end = aware(between.get("start")), aware(between.get("end"))
+        start, end = to_aware_datetime(between.get("start")), to_aware_datetime(between.get("end"))
         if start is not None and end is not None and start > end:
             raise refuse("InvalidTimeRangeException", "The start time is after the end time.")
         ids = [
@@ -401,7 +401,7 @@ class Responses(CodeDeployResponse):
 
     def create_deployment_group(self) -> ActionResult:
         """CreateDeploymentGroup, which refuses more than moto does."""
-        check_count(self._get_param("alarmConfiguration"))
+        check_alarm_count(self._get_param("alarmConfiguration"))
         own = (self._get_param("applicationName"), self._get_param("deploymentGroupName"))
         services = self._get_param("ecsServices") or []
         for application, groups in self.codedeploy_backend.deployment_groups.items():
@@ -419,7 +419,7 @@ class Responses(CodeDeployResponse):
         """GetDeploymentGroup, with what moto leaves out."""
         group: Any = self._group()
         info = _deployment_group_info(group)
-        info["alarmConfiguration"] = configuration(group.alarm_configuration)
+        info["alarmConfiguration"] = normalize_alarm_configuration(group.alarm_configuration)
         for key, found in (
             ("lastSuccessfulDeployment", self.engine.last(group, "Succeeded")),
             ("lastAttemptedDeployment", self.engine.last(group)),

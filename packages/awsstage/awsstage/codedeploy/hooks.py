@@ -18,9 +18,9 @@ from awsstage.codedeploy.errors import EventFailed, refuse
 from awsstage.codedeploy.models import Deployment
 from awsstage.core.world import World
 
-LIMIT_SECONDS = 3600.0
+TIMEOUT_SECONDS = 3600.0
 """Simulated seconds in which a hook must report its result."""
-LEAST_REAL_SECONDS = 240.0
+MIN_REAL_TIMEOUT_SECONDS = 240.0
 """Applies at any speed, because hooks wait for processes that run in real time."""
 
 Wait = Callable[[Callable[[], bool], float], bool]
@@ -58,11 +58,11 @@ class Hooks:
             self._invocations[execution_id] = invocation
         try:
             self._invoke(function, deployment.id, execution_id)
-            timeout = max(LIMIT_SECONDS, LEAST_REAL_SECONDS * self._world.speed)
+            timeout = max(TIMEOUT_SECONDS, MIN_REAL_TIMEOUT_SECONDS * self._world.speed)
             if not wait(lambda: bool(invocation.answer), timeout):
                 raise EventFailed(
                     "HOOK_EXECUTION_FAILURE",
-                    f"{function} gave no answer to {event} within {LIMIT_SECONDS:.0f} seconds.",
+                    f"{function} gave no answer to {event} within {TIMEOUT_SECONDS:.0f} seconds.",
                     "ScriptTimedOut",
                 )
         finally:

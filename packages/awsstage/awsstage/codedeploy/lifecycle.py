@@ -8,22 +8,22 @@ from contextlib import contextmanager
 from typing import Any, Protocol
 
 from awsstage.codedeploy import traffic
-from awsstage.codedeploy.alarms import Watch
+from awsstage.codedeploy.alarms import AlarmWatcher
 from awsstage.codedeploy.appspec import HOOKS
-from awsstage.codedeploy.configs import Step
+from awsstage.codedeploy.configs import TrafficStep
 from awsstage.codedeploy.errors import EventFailed, Interrupted
 from awsstage.codedeploy.hooks import Hooks
-from awsstage.codedeploy.models import Colour, Deployment, now
+from awsstage.codedeploy.models import Deployment, DeploymentTaskSet, now
 from awsstage.codedeploy.task_sets import TaskSets
 from awsstage.codedeploy.uncertain import Uncertain
-from awsstage.core.acting import Actor, StageEnds
-from awsstage.core.limits import Limit
+from awsstage.core.interruptible_thread import InterruptibleRunner, StageEnds
+from awsstage.core.limits import LoadAwareTimeout
 from awsstage.core.world import World
 
 # Shared by deployments and rollbacks.
 
 
-class Outcome(Protocol):
+class StatusListener(Protocol):
     """Receives a deployment's status changes."""
 
     def started(self, deployment: Deployment) -> None:
@@ -38,14 +38,14 @@ class Outcome(Protocol):
         """Record the deployment's final status and error. ``rollback`` requests a rollback."""
 
 
-class Run(Actor):
+class Run(InterruptibleRunner):
     """The base class that runs a deployment or a rollback. Subclasses implement :meth:`steps`.
 
     ``uncertain`` selects behaviour that AWS doesn't document.
     """
 
     def __init__(
-        self, world: World, deployment: Deployment, outcome: Outcome, uncertain: Uncertain
+        self, world: World, deployment: Deployment, outcome: StatusListener, uncertain: Uncertain
     ) -> None:
         super().__init__(world, deployment)
         self.deployment = deployment
@@ -62,7 +62,7 @@ class Run(Actor):
         except Interrupted as cause:
             self.outcome.ended(deployment, "Stopped", cause.code, cause.message, cause.rollback)
         except EventFailed as cause:
-            self._failed(cause.code, cause.message)
+            self._report_failure(cause.code, cause.message)
         except StageEnds:
             return
         except Exception as error:  # noqa: BLE001 # a simulator bug fails the deployment
@@ -70,13 +70,13 @@ class Run(Actor):
                 return
             message = f"internal error in the CodeDeploy simulator: {type(error).__name__}: {error}"
             self.world.events.say("error", f"{deployment.id}: {message}", deployment=deployment.id)
-            self._failed("INTERNAL_ERROR", message)
+            self._report_failure("INTERNAL_ERROR", message)
 
     def steps(self) -> None:
         """Perform the deployment. Raise an exception for any result other than success."""
         raise NotImplementedError
 
-    def _failed(self, code: str, message: str) -> None:
+    def _report_failure(self, code: str, message: str) -> None:
         """End the deployment as failed, and request a rollback if it's configured for failures."""
         rules = self.deployment.auto_rollback
         rolls_back = bool(rules.get("enabled")) and "DEPLOYMENT_FAILURE" in rules.get("events", [])
@@ -90,28 +90,28 @@ class Run(Actor):
         """
         event = self.deployment.events[name]
         event.status, event.started = "InProgress", now()
-        self._say(name, "started")
+        self._report_event(name, "started")
         try:
-            self.go_on()
+            self.raise_if_interrupted()
             yield
         except (EventFailed, Interrupted) as cause:
             code = cause.diagnostics if isinstance(cause, EventFailed) else "UnknownError"
             event.diagnostics = {"errorCode": code, "message": cause.message}
             event.status, event.ended = "Failed", now()
-            self._say(name, f"failed: {cause.message}")
+            self._report_event(name, f"failed: {cause.message}")
             raise
         event.diagnostics = {"errorCode": "Success", "message": ""}
         event.status, event.ended = "Succeeded", now()
-        self._say(name, "succeeded")
+        self._report_event(name, "succeeded")
 
     def skip(self, name: str) -> None:
         """Mark a lifecycle event as skipped."""
         self.deployment.events[name].status = "Skipped"
 
-    def send(self, listener: str, colour: Colour, other: Colour) -> None:
+    def send(self, listener: str, colour: DeploymentTaskSet, other: DeploymentTaskSet) -> None:
         """Route all of a listener's traffic to the task set ``colour``, and none to ``other``."""
         shares = {other.target_group: 0, colour.target_group: 100}
-        traffic.send(self.world, listener, shares, self.uncertain)
+        traffic.set_listener_weights(self.world, listener, shares, self.uncertain)
 
     def shift(self, green_percent: int, production: str) -> None:
         """Route this percentage of the production listener's traffic to green, the rest to blue."""
@@ -119,7 +119,7 @@ class Run(Actor):
         assert blue is not None
         assert green is not None
         shares = {blue.target_group: 100 - green_percent, green.target_group: green_percent}
-        traffic.send(self.world, production, shares, self.uncertain)
+        traffic.set_listener_weights(self.world, production, shares, self.uncertain)
         self.deployment.weight = green_percent
         self.world.events.say(
             "traffic",
@@ -129,7 +129,7 @@ class Run(Actor):
             green=green_percent,
         )
 
-    def _say(self, name: str, progress: str) -> None:
+    def _report_event(self, name: str, progress: str) -> None:
         """Add a lifecycle event's progress to the simulator's event log."""
         if name in HOOKS:
             kind = "hook"
@@ -151,23 +151,23 @@ class Run(Actor):
 # https://docs.aws.amazon.com/AmazonECS/latest/developerguide/deployment-type-bluegreen.html
 
 
-LIMIT = 300.0
+SCALING_TIMEOUT_SECONDS = 300.0
 """Simulated seconds in which the service must be steady after its desired count changes."""
-LEAST = 10.0
+MIN_SCALING_REAL_SECONDS = 10.0
 """The minimum for that timeout in real time, because the new tasks are real processes."""
-EVERY = 0.3
+SCALING_POLL_SECONDS = 0.3
 """Real seconds between two polls."""
 
 
-class Scaling:
+class ScalingMonitor:
     """Watches for changes to the service's desired count. Create it when traffic starts to
     shift."""
 
     def __init__(self, world: World, sets: TaskSets) -> None:
-        self._timeout_seconds = max(LEAST, world.real(LIMIT))
+        self._timeout_seconds = max(MIN_SCALING_REAL_SECONDS, world.real(SCALING_TIMEOUT_SECONDS))
         self._sets = sets
         self._desired = sets.service()["desiredCount"]
-        self._timer: Limit | None = None
+        self._timer: LoadAwareTimeout | None = None
 
     def refresh(self) -> None:
         """Poll the service, and raise :class:`EventFailed` if scaling is taking too long.
@@ -177,7 +177,7 @@ class Scaling:
         service = self._sets.service()
         if service["desiredCount"] != self._desired:
             self._desired = service["desiredCount"]
-            self._timer = Limit(self._timeout_seconds)
+            self._timer = LoadAwareTimeout(self._timeout_seconds)
         if all(
             task_set["stabilityStatus"] == "STEADY_STATE"
             and task_set["runningCount"] == task_set["computedDesiredCount"]
@@ -188,14 +188,14 @@ class Scaling:
             raise EventFailed(
                 "TIMEOUT",
                 f"The service was scaled to {self._desired} while its traffic shifted, and was not"
-                f" steady within {LIMIT / 60:.0f} minutes.",
+                f" steady within {SCALING_TIMEOUT_SECONDS / 60:.0f} minutes.",
             )
 
 
 # A deployment's lifecycle events, in CodeDeploy's order.
 
 
-STEADY_LIMIT = 3600.0
+INSTALL_TIMEOUT_SECONDS = 3600.0
 """Simulated seconds in which the green task set must reach a steady state."""
 
 
@@ -206,16 +206,16 @@ class Lifecycle(Run):
         self,
         world: World,
         deployment: Deployment,
-        outcome: Outcome,
+        outcome: StatusListener,
         uncertain: Uncertain,
         hooks: Hooks,
-        traffic_steps: list[Step],
+        traffic_steps: list[TrafficStep],
     ) -> None:
         super().__init__(world, deployment, outcome, uncertain)
         self._hooks = hooks
         self._traffic_steps = traffic_steps
         rules = deployment.auto_rollback
-        self._alarm_watcher = Watch(
+        self._alarm_watcher = AlarmWatcher(
             world,
             deployment,
             bool(rules.get("enabled")) and "DEPLOYMENT_STOP_ON_ALARM" in rules.get("events", []),
@@ -225,38 +225,40 @@ class Lifecycle(Run):
         """Run each lifecycle event while watching the alarms, and then replace blue with green."""
         deployment = self.deployment
         self.outcome.started(deployment)
-        routes = traffic.routes(self.world, deployment.group.load_balancer_info)
+        routes = traffic.read_routes(self.world, deployment.group.load_balancer_info)
         blue = deployment.blue = self.sets.find_blue(routes)
         try:
             self._alarm_watcher.start()
-            self._hook("BeforeInstall")
+            self._run_hook("BeforeInstall")
             with self.event("Install"):
                 green = self._install(routes, blue)
-            self._hook("AfterInstall")
-            self._test_traffic(routes, blue, green)
-            self._await_go_ahead()
-            self._hook("BeforeAllowTraffic")
+            self._run_hook("AfterInstall")
+            self._allow_test_traffic(routes, blue, green)
+            self._wait_for_continue()
+            self._run_hook("BeforeAllowTraffic")
             with self.event("AllowTraffic"):
-                self._shift(routes)
-            self._hook("AfterAllowTraffic")
-            self._await_termination()
+                self._shift_in_steps(routes)
+            self._run_hook("AfterAllowTraffic")
+            self._wait_before_termination()
         finally:
             self._alarm_watcher.stop()
-        self._replace(blue, green)
+        self._promote_green(blue, green)
 
-    def _install(self, routes: traffic.Routes, blue: Colour) -> Colour:
+    def _install(self, routes: traffic.Routes, blue: DeploymentTaskSet) -> DeploymentTaskSet:
         """Create the green task set, and return it once it has reached a steady state."""
         deployment = self.deployment
         green = deployment.green = self.sets.make_green(routes, blue)
-        if not self.poll(lambda: self.sets.is_steady(green), STEADY_LIMIT):
+        if not self.poll(lambda: self.sets.is_steady(green), INSTALL_TIMEOUT_SECONDS):
             raise EventFailed(
                 "TIMEOUT",
                 "The deployment timed out while waiting for the replacement task set to become"
-                f" healthy. This time out period is {STEADY_LIMIT / 60:.0f} minutes.",
+                f" healthy. This time out period is {INSTALL_TIMEOUT_SECONDS / 60:.0f} minutes.",
             )
         return green
 
-    def _test_traffic(self, routes: traffic.Routes, blue: Colour, green: Colour) -> None:
+    def _allow_test_traffic(
+        self, routes: traffic.Routes, blue: DeploymentTaskSet, green: DeploymentTaskSet
+    ) -> None:
         """Route the test listener to green and run its hook, if there is a test listener."""
         if not routes.test:
             self.skip("AllowTestTraffic")
@@ -264,15 +266,15 @@ class Lifecycle(Run):
             return
         with self.event("AllowTestTraffic"):
             self.send(routes.test, green, blue)
-        self._hook("AfterAllowTestTraffic")
+        self._run_hook("AfterAllowTestTraffic")
 
-    def _await_go_ahead(self) -> None:
+    def _wait_for_continue(self) -> None:
         """Wait for ContinueDeployment, if the deployment group requires it before traffic
         shifts."""
-        option = self._blue_green("deploymentReadyOption")
+        option = self._get_blue_green_option("deploymentReadyOption")
         if option.get("actionOnTimeout") != "STOP_DEPLOYMENT":
             return
-        self._ready()
+        self._report_ready()
         minutes = float(option.get("waitTimeInMinutes", 0))
         if not self.wait(lambda: "READY_WAIT" in self.deployment.continued, minutes * 60):
             raise Interrupted(
@@ -280,39 +282,39 @@ class Lifecycle(Run):
             )
         self.deployment.status = "InProgress"
 
-    def _shift(self, routes: traffic.Routes) -> None:
+    def _shift_in_steps(self, routes: traffic.Routes) -> None:
         """Shift production traffic step by step, and monitor scaling during each step's wait."""
-        scaling = Scaling(self.world, self.sets)
+        scaling = ScalingMonitor(self.world, self.sets)
         for percent, minutes in self._traffic_steps:
             self.shift(percent, routes.production)
             step_end = time.monotonic() + self.world.real(minutes * 60)
             while (seconds_left := step_end - time.monotonic()) > 0:
                 scaling.refresh()
                 # Sleep, unless the deployment is interrupted.
-                self.wait(lambda: False, min(seconds_left, EVERY) * self.world.speed)
+                self.wait(lambda: False, min(seconds_left, SCALING_POLL_SECONDS) * self.world.speed)
 
-    def _await_termination(self) -> None:
+    def _wait_before_termination(self) -> None:
         """Wait until blue's termination wait time is over, or ContinueDeployment skips it.
 
         The status is ``Ready`` meanwhile, because ContinueDeployment rejects any other status.
         """
-        option = self._blue_green("terminateBlueInstancesOnDeploymentSuccess")
+        option = self._get_blue_green_option("terminateBlueInstancesOnDeploymentSuccess")
         minutes = float(option.get("terminationWaitTimeInMinutes", 0))
         if minutes and option.get("action") != "KEEP_ALIVE":
             self.deployment.termination_wait = self.uncertain.reports_termination_wait
-            self._ready()
+            self._report_ready()
             self.wait(lambda: "TERMINATION_WAIT" in self.deployment.continued, minutes * 60)
             self.deployment.status = "InProgress"
 
-    def _replace(self, blue: Colour, green: Colour) -> None:
+    def _promote_green(self, blue: DeploymentTaskSet, green: DeploymentTaskSet) -> None:
         """Make green the primary task set, and remove blue unless it's configured to stay.
 
         From here on, the deployment can't be interrupted or rolled back. Protected blue tasks delay
         its completion until their protection ends.
         """
-        option = self._blue_green("terminateBlueInstancesOnDeploymentSuccess")
+        option = self._get_blue_green_option("terminateBlueInstancesOnDeploymentSuccess")
         with self.deployment.changed:
-            self.go_on()
+            self.raise_if_interrupted()
             self.deployment.final = True
         self.sets.make_primary(green)
         if option.get("action") != "KEEP_ALIVE":
@@ -323,7 +325,7 @@ class Lifecycle(Run):
             self.poll(lambda: not self.sets.refresh(blue))  # until the task set is gone
         self.sets.refresh(green)
 
-    def _hook(self, name: str) -> None:
+    def _run_hook(self, name: str) -> None:
         """Run the AppSpec's hook for a lifecycle event, or skip the event if it has none."""
         function = self.deployment.appspec.hooks.get(name)
         if function is None:
@@ -332,11 +334,11 @@ class Lifecycle(Run):
         with self.event(name):
             self._hooks.ask(self.deployment, name, function, self.wait)
 
-    def _ready(self) -> None:
+    def _report_ready(self) -> None:
         self.deployment.status = "Ready"
         self.outcome.ready(self.deployment)
 
-    def _blue_green(self, name: str) -> dict[str, Any]:
+    def _get_blue_green_option(self, name: str) -> dict[str, Any]:
         configuration = self.deployment.group.blue_green_deployment_configuration or {}
         return dict(configuration.get(name) or {})
 
@@ -358,7 +360,7 @@ class Rollback(Run):
         assert blue is not None
         assert green is not None
         self.outcome.started(deployment)
-        routes = traffic.routes(self.world, deployment.group.load_balancer_info)
+        routes = traffic.read_routes(self.world, deployment.group.load_balancer_info)
         for name in deployment.events:
             self.skip(name)
         if routes.test:

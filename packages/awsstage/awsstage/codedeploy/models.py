@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from awsstage.codedeploy.appspec import AppSpec
-from awsstage.core.acting import Acted
+from awsstage.core.interruptible_thread import InterruptibleOperation
 
 EVENTS = (
     "BeforeInstall",
@@ -25,7 +25,7 @@ EVENTS = (
     "AllowTraffic",
     "AfterAllowTraffic",
 )
-ACTIVE = ("Created", "Queued", "InProgress", "Baking", "Ready")
+ACTIVE_STATUSES = ("Created", "Queued", "InProgress", "Baking", "Ready")
 _TARGET_STATUS = {"Created": "Pending", "Queued": "Pending", "Stopped": "Failed"}
 
 
@@ -63,7 +63,7 @@ class Event:
 
 
 @dataclass
-class Colour:
+class DeploymentTaskSet:
     """The blue or green task set, with its ID and its target group's ARN and name.
 
     ``described``: ECS's most recent description of the task set.
@@ -76,7 +76,7 @@ class Colour:
 
 
 @dataclass(eq=False)
-class Deployment(Acted):
+class Deployment(InterruptibleOperation):
     """A deployment or a rollback.
 
     ``group``: moto's record of the deployment group.
@@ -105,8 +105,8 @@ class Deployment(Acted):
     previous_revision: dict[str, Any] | None = None
     termination_wait: bool = False
     continued: set[str] = field(default_factory=set)
-    blue: Colour | None = None
-    green: Colour | None = None
+    blue: DeploymentTaskSet | None = None
+    green: DeploymentTaskSet | None = None
     weight: int = 0
     events: dict[str, Event] = field(default_factory=lambda: {name: Event(name) for name in EVENTS})
 
@@ -123,7 +123,7 @@ class Deployment(Acted):
     @property
     def active(self) -> bool:
         """Whether the deployment hasn't ended yet."""
-        return self.status in ACTIVE
+        return self.status in ACTIVE_STATUSES
 
     @property
     def service(self) -> tuple[str, str]:

@@ -7,8 +7,8 @@ from typing import Any
 import botocore.exceptions
 
 from awsstage.codedeploy.errors import EventFailed
-from awsstage.codedeploy.models import Colour, Deployment
-from awsstage.codedeploy.traffic import Routes, list_used_groups, serving
+from awsstage.codedeploy.models import Deployment, DeploymentTaskSet
+from awsstage.codedeploy.traffic import Routes, find_production_group, list_used_groups
 from awsstage.core.world import World
 
 
@@ -37,7 +37,7 @@ class TaskSets:
             raise EventFailed("INVALID_ECS_SERVICE", f"There is no service {self._service_args}.")
         return dict(services[0])
 
-    def find_blue(self, routes: Routes) -> Colour:
+    def find_blue(self, routes: Routes) -> DeploymentTaskSet:
         """Return the primary task set, which must be behind both listeners (CodeDeploy User Guide,
         "Troubleshoot Amazon ECS deployment issues")."""
         primary = next(
@@ -50,7 +50,7 @@ class TaskSets:
         )
         if primary is None:
             raise EventFailed("INVALID_ECS_SERVICE", "The service has no primary task set.")
-        group = serving(self._world, routes)
+        group = find_production_group(self._world, routes)
         primary_groups = {balancer["targetGroupArn"] for balancer in primary["loadBalancers"]}
         for listener in filter(None, (routes.production, routes.test)):
             if set(list_used_groups(self._world, listener, routes)) != primary_groups:
@@ -58,9 +58,9 @@ class TaskSets:
                     "INVALID_ECS_SERVICE",
                     f"Primary taskset target group must be behind listener {listener}",
                 )
-        return Colour(primary["id"], group, routes.name(group), primary)
+        return DeploymentTaskSet(primary["id"], group, routes.name(group), primary)
 
-    def make_green(self, routes: Routes, blue: Colour) -> Colour:
+    def make_green(self, routes: Routes, blue: DeploymentTaskSet) -> DeploymentTaskSet:
         """Delete leftover task sets, and create green in the target group that blue isn't using."""
         spec = self._deployment.appspec
         service = self.service()
@@ -92,9 +92,9 @@ class TaskSets:
             )["taskSet"]
         except botocore.exceptions.ClientError as error:
             raise EventFailed("ECS_UPDATE_ERROR", f"The task set was refused: {error}") from error
-        return Colour(task_set["id"], group, routes.name(group), task_set)
+        return DeploymentTaskSet(task_set["id"], group, routes.name(group), task_set)
 
-    def refresh(self, colour: Colour) -> bool:
+    def refresh(self, colour: DeploymentTaskSet) -> bool:
         """Update ``colour.described`` from ECS, and return whether the task set still exists.
 
         A deleted task set is described as draining, with no tasks.
@@ -114,11 +114,11 @@ class TaskSets:
             }
         return bool(task_sets)
 
-    def is_steady(self, colour: Colour) -> bool:
+    def is_steady(self, colour: DeploymentTaskSet) -> bool:
         """Refresh the task set, and return whether all its tasks are running and healthy."""
         return self.refresh(colour) and colour.described["stabilityStatus"] == "STEADY_STATE"
 
-    def make_primary(self, colour: Colour) -> None:
+    def make_primary(self, colour: DeploymentTaskSet) -> None:
         """Make this the service's primary task set."""
         self._ecs.update_service_primary_task_set(
             **self._service_args, primaryTaskSet=colour.task_set

@@ -33,7 +33,7 @@ class Routes:
         return next(name for name, group in self.groups.items() if group == arn)
 
 
-def routes(world: World, load_balancer_info: Mapping[str, Any]) -> Routes:
+def read_routes(world: World, load_balancer_info: Mapping[str, Any]) -> Routes:
     """Validate ``targetGroupPairInfoList`` and look up its groups. Raises :class:`EventFailed`."""
     pairs = load_balancer_info.get("targetGroupPairInfoList") or []
     if len(pairs) != 1:
@@ -54,7 +54,7 @@ def routes(world: World, load_balancer_info: Mapping[str, Any]) -> Routes:
     )
 
 
-def serving(world: World, pair: Routes) -> str:
+def find_production_group(world: World, pair: Routes) -> str:
     """Return the ARN of the target group that gets all production traffic.
 
     Raises :class:`EventFailed` unless that is exactly one of the deployment's two groups.
@@ -76,11 +76,13 @@ def list_used_groups(world: World, listener: str, routes: Routes) -> list[str]:
     """
     with _fail_event_if_not_forwarding():
         first_route, *_ = _find_routes(world, listener, routes.groups.values())
-        shares = forwarding.weights(world, first_route)
+        shares = forwarding.read_weights(world, first_route)
     return [group for group, weight in shares.items() if weight > 0]
 
 
-def send(world: World, listener: str, shares: Mapping[str, int], uncertain: Uncertain) -> None:
+def set_listener_weights(
+    world: World, listener: str, shares: Mapping[str, int], uncertain: Uncertain
+) -> None:
     """Apply ``shares`` (target group ARN → weight) to the listener's routes to those groups.
 
     AWS doesn't document which rules change, so ``uncertain`` decides. Raises :class:`EventFailed`.
@@ -91,7 +93,7 @@ def send(world: World, listener: str, shares: Mapping[str, int], uncertain: Unce
     with _fail_event_if_not_forwarding():
         for route in matching_routes:
             if route not in skipped_rules:
-                forwarding.send(world, route, shares)
+                forwarding.set_weights(world, route, shares)
 
 
 def _find_routes(world: World, listener: str, groups: Collection[str]) -> list[str]:
@@ -102,7 +104,7 @@ def _find_routes(world: World, listener: str, groups: Collection[str]) -> list[s
     matching_routes = []
     for route in (listener, *(rules[priority] for priority in sorted(rules))):
         with suppress(forwarding.ForwardsNothing):
-            if any(group in groups for group in forwarding.weights(world, route)):
+            if any(group in groups for group in forwarding.read_weights(world, route)):
                 matching_routes.append(route)
     return matching_routes or [listener]
 

@@ -21,7 +21,7 @@ FIRST_TASK = 10
 LAST_TASK = 250
 
 
-class Held(Protocol):
+class Reservation(Protocol):
     """A claim on an address block, which lasts until it's closed."""
 
     def close(self) -> None:
@@ -34,7 +34,7 @@ class Block:
     them for as long as the simulation runs."""
 
     prefix: str
-    lock: Held
+    lock: Reservation
 
     @property
     def aws(self) -> str:

@@ -61,7 +61,7 @@ class Call:
         return iam_action(self.service, self.operation)
 
 
-class Calls:
+class CallLog:
     """A thread-safe log of API calls, which also tracks the owner of each access key."""
 
     def __init__(self) -> None:
@@ -70,7 +70,7 @@ class Calls:
         self._roles: dict[str, str] = {}
         self._lock = threading.Lock()
 
-    def name(self, access_key: str, caller: str, role: str = "") -> None:
+    def register_access_key(self, access_key: str, caller: str, role: str = "") -> None:
         """Record that an access key ID belongs to ``caller``, which has assumed ``role``."""
         with self._lock:
             self._callers[access_key] = caller
@@ -106,21 +106,21 @@ class Signature:
     """The access key ID and the service's signing name from a request's signature."""
 
     key: str
-    signed: str
+    signing_name: str
 
     @property
     def service(self) -> str:
         """The service's IAM prefix."""
-        return _IAM_PREFIX.get(self.signed, self.signed)
+        return _IAM_PREFIX.get(self.signing_name, self.signing_name)
 
 
-def signature(environ: Mapping[str, Any]) -> Signature:
+def parse_signature(environ: Mapping[str, Any]) -> Signature:
     """Parse a WSGI request's ``Authorization`` header. An unsigned request gives empty fields."""
     match = _CREDENTIAL.search(str(environ.get("HTTP_AUTHORIZATION", "")))
     return Signature(match["key"], match["service"]) if match else Signature("", "")
 
 
-def operation(environ: Mapping[str, Any], body: bytes, signing_name: str) -> str:
+def identify_operation(environ: Mapping[str, Any], body: bytes, signing_name: str) -> str:
     """Return a request's operation name, from its target header, ``Action`` field or path. Fall
     back to the HTTP method and path if the operation is unknown."""
     if target := environ.get("HTTP_X_AMZ_TARGET"):
@@ -135,7 +135,7 @@ def operation(environ: Mapping[str, Any], body: bytes, signing_name: str) -> str
     )
 
 
-def error_code(status: int, headers: Mapping[str, str], body: bytes) -> str:
+def parse_error_code(status: int, headers: Mapping[str, str], body: bytes) -> str:
     """Return a response's error code, or an empty string on success. The names in ``headers`` must
     be in lower case."""
     if status < 400:

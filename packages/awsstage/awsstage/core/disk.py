@@ -8,22 +8,22 @@ from pathlib import Path
 
 from awsstage.core.preflight import CannotStart
 
-NEEDED = 512 << 20
+MIN_FREE_BYTES = 512 << 20
 """The space required to start. A simulation with nine nodes writes half as much."""
 _FULL_BELOW_BYTES = 16 << 20
 
 
-def check_room(folder: Path) -> None:
+def check_disk_space(folder: Path) -> None:
     """Raise ``CannotStart`` if ``folder`` has too little free space for a simulation."""
     free = shutil.disk_usage(folder).free
-    if free < NEEDED:
+    if free < MIN_FREE_BYTES:
         raise CannotStart(
-            f"not enough disk space in {folder} ({free >> 20} MiB free, {NEEDED >> 20} MiB "
+            f"not enough disk space in {folder} ({free >> 20} MiB free, {MIN_FREE_BYTES >> 20} MiB "
             "required). Free up space, or set TMPDIR to a directory on another disk"
         )
 
 
-def no_room(error: BaseException, folder: Path) -> str:
+def explain_full_disk(error: BaseException, folder: Path) -> str:
     """Return a message if ``error`` was caused by a full disk, or if the disk is nearly full now.
     Otherwise, return an empty string."""
     cause: BaseException | None = error

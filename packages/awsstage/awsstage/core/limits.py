@@ -37,7 +37,7 @@ def processor_share(load: Path = Path("/proc/loadavg")) -> float:
     return max(_MIN_PROCESSOR_SHARE, processors / max(processors, runnable_threads, 1))
 
 
-class Limit:
+class LoadAwareTimeout:
     """A timeout in real seconds that runs more slowly while the machine is overloaded. Call
     :meth:`is_over` several times a second, or pass the ``interval`` between your calls."""
 
@@ -49,7 +49,7 @@ class Limit:
         *,
         interval: float = 0.0,
     ) -> None:
-        self._left = seconds
+        self._seconds_left = seconds
         self._clock = clock
         self._share = share
         self._max_gap = interval + _MAX_POLL_GAP_SECONDS
@@ -60,13 +60,13 @@ class Limit:
         expired."""
         previous_poll = self._polled_at
         self._polled_at = self._clock()
-        self._left -= min(self._polled_at - previous_poll, self._max_gap) * self._share()
-        return self._left <= 0
+        self._seconds_left -= min(self._polled_at - previous_poll, self._max_gap) * self._share()
+        return self._seconds_left <= 0
 
 
 def wait_on(condition: threading.Condition, predicate: Callable[[], bool], seconds: float) -> bool:
     """Like ``condition.wait_for``, but with a :class:`LoadAwareTimeout`."""
-    limit = Limit(seconds)
+    limit = LoadAwareTimeout(seconds)
     while not condition.wait_for(predicate, POLL_SECONDS):
         if limit.is_over():
             return False
@@ -76,7 +76,7 @@ def wait_on(condition: threading.Condition, predicate: Callable[[], bool], secon
 def communicate(process: subprocess.Popen[AnyStr], seconds: float) -> tuple[AnyStr, AnyStr]:
     """Like ``process.communicate``, but with a :class:`LoadAwareTimeout`. Kills the process before
     raising ``TimeoutExpired``."""
-    limit = Limit(seconds)
+    limit = LoadAwareTimeout(seconds)
     while not limit.is_over():
         with contextlib.suppress(subprocess.TimeoutExpired):
             return process.communicate(timeout=POLL_SECONDS)
@@ -89,7 +89,7 @@ async def within_limit(seconds: float) -> AsyncIterator[None]:
     """Like ``asyncio.timeout``, but with a :class:`LoadAwareTimeout`."""
 
     async def expire(timeout: asyncio.Timeout) -> None:
-        limit = Limit(seconds)
+        limit = LoadAwareTimeout(seconds)
         while not limit.is_over():
             await asyncio.sleep(POLL_SECONDS)
         timeout.reschedule(0)
@@ -102,7 +102,7 @@ async def within_limit(seconds: float) -> AsyncIterator[None]:
             timer.cancel()
 
 
-class ProcessLimit:
+class ProcessTimeout:
     """A timeout in real seconds that excludes the time that a process's main thread waits for a
     processor, because a real Lambda function has its own. Poll it several times a second."""
 

@@ -11,8 +11,8 @@ import time
 
 from awsstage.core.world import World
 
-Answer = tuple[int, list[tuple[str, str]], bytes]
-UNAVAILABLE: Answer = (503, [("Content-Type", "text/plain")], b"")
+HttpResponse = tuple[int, list[tuple[str, str]], bytes]
+UNAVAILABLE: HttpResponse = (503, [("Content-Type", "text/plain")], b"")
 
 
 class Outage:
@@ -33,7 +33,7 @@ class Outage:
         message = f"AWS APIs will be unreachable from Lambda functions for {seconds:.0f} s"
         self._world.events.say("fault", message)
 
-    def answer(self, caller: str, service: str = "") -> Answer | None:
+    def answer(self, caller: str, service: str = "") -> HttpResponse | None:
         """Return the error response for a call that must fail, or ``None`` to let the call through.
         ``caller`` is a Lambda function's name, or empty for other callers, which are never
         affected."""

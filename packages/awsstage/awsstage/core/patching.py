@@ -15,20 +15,20 @@ class MotoChanged(RuntimeError):
     """The installed moto differs from the version that the simulator was written for."""
 
 
-def replace(owner: Any, name: str, replacement: Any, parameters: str) -> Any:
+def patch_moto(owner: Any, name: str, replacement: Any, parameters: str) -> Any:
     """Set ``owner.name`` to ``replacement``, and return the original.
 
     ``parameters`` lists the original's parameter names, separated by spaces and including ``self``.
     Raises :class:`MotoChanged` if they don't match.
     """
-    original = expect(owner, name, parameters)
+    original = check_signature(owner, name, parameters)
     if isinstance(inspect.getattr_static(owner, name), staticmethod):
         replacement = staticmethod(replacement)
     setattr(owner, name, replacement)
     return original
 
 
-def expect(owner: Any, name: str, parameters: str) -> Any:
+def check_signature(owner: Any, name: str, parameters: str) -> Any:
     """Return ``owner.name``. Raises :class:`MotoChanged` unless it exists and has these
     parameters."""
     full_name = f"{getattr(owner, '__module__', '')}.{getattr(owner, '__name__', owner)}.{name}"

@@ -11,7 +11,7 @@ import functools
 import json
 from typing import Any
 
-from awsstage.core.loud import NotStaged
+from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import ACCOUNT, REGION
 
 DENIED = "AccessDeniedException"

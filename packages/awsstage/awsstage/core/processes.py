@@ -34,7 +34,7 @@ def die_with_parent() -> None:
         os._exit(1)  # the parent ended before the prctl call
 
 
-def environment_of_child(env: Mapping[str, str] | None = None) -> dict[str, str]:
+def build_child_environment(env: Mapping[str, str] | None = None) -> dict[str, str]:
     """Return ``env``, or this process's environment, plus our PID for :func:`die_with_parent`."""
     return {**(os.environ if env is None else env), _PARENT_PID_VARIABLE: str(os.getpid())}
 
@@ -69,7 +69,7 @@ class Spawner:
         """
         command = [sys.executable, "-m", module, *arguments]
         return self._start(
-            _SpawnRequest(command, environment_of_child(env), log, stdin, stdout, cwd)
+            _SpawnRequest(command, build_child_environment(env), log, stdin, stdout, cwd)
         )
 
     def program(

@@ -16,7 +16,7 @@ from contextlib import contextmanager
 from types import ModuleType
 from typing import Any
 
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
 from awsstage.core.world import REGION
 
 # CloudFormation in moto imports every service that has a resource type.
@@ -29,7 +29,7 @@ def read_models_once() -> None:
     """Have botocore keep each model file it has read, for all sessions of the process."""
     import botocore.loaders
 
-    replace(botocore.loaders.JSONFileLoader, "load_file", remembering({}), "self file_path")
+    patch_moto(botocore.loaders.JSONFileLoader, "load_file", remembering({}), "self file_path")
 
 
 def remembering(known: dict[str, Any]) -> Any:
@@ -73,7 +73,7 @@ def import_moto() -> None:
     base: Any = Loader.FILE_LOADER_CLASS
     own = type("MotoFileLoader", (base,), {"load_file": remembering({})})
     setattr(Loader, "FILE_LOADER_CLASS", own)  # noqa: B010 # moto is typed, and this is untyped
-    replace(
+    patch_moto(
         AccountSpecificBackend,
         "_generate_regions",
         lambda self, service_name: [REGION],
@@ -96,7 +96,7 @@ def _regions_without_models() -> None:
         )
 
     names = "self service_name partition_name allow_non_regional"
-    replace(botocore.session.Session, "get_available_regions", get_available_regions, names)
+    patch_moto(botocore.session.Session, "get_available_regions", get_available_regions, names)
 
 
 def _models_of_one_kind() -> None:
@@ -114,7 +114,7 @@ def _models_of_one_kind() -> None:
         return OperationModel(description, self, operation_name)
 
     cached = instance_cache(operation_model)
-    replace(ServiceModel, "operation_model", cached, "self operation_name")
+    patch_moto(ServiceModel, "operation_model", cached, "self operation_name")
 
 
 @contextmanager

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:  # the balancer imports this too, and needs no AWS client
     from awsstage.core.world import World
 
-AWS_PERIOD = 60.0
-NAMESPACE = "AWS/ApplicationELB"
-LATENESS = ("Stage", "BalancerLateness")
+METRIC_PERIOD_SECONDS = 60.0
+ALB_NAMESPACE = "AWS/ApplicationELB"
+LATENESS_METRIC = ("Stage", "BalancerLateness")
 """The namespace and name of a metric that AWS doesn't have: how many seconds the load balancer runs
 behind schedule because the machine is overloaded."""
 
@@ -42,6 +42,6 @@ class Statistic:
         }
 
 
-def period(world: World) -> float:
+def real_seconds_per_minute(world: World) -> float:
     """Return the length of a simulated minute in real seconds."""
-    return AWS_PERIOD / world.speed
+    return METRIC_PERIOD_SECONDS / world.speed

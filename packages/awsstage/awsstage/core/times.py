@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 
-def aware(time: Any) -> datetime | None:
+def to_aware_datetime(time: Any) -> datetime | None:
     """Convert Unix time or a ``datetime`` from moto to a ``datetime`` with a time zone, by default
     UTC."""
     if time is None:

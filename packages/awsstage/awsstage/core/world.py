@@ -19,7 +19,7 @@ from awsstage.core.processes import Spawner
 REGION = "us-east-1"
 ACCOUNT = "123456789012"
 AWS_PORT = 4566
-LONGEST_CALL = 600
+MAX_CALL_SECONDS = 600
 """The clients' read timeout. It's long because CreateStack returns only once the stack is
 complete."""
 USER_AGENT = "awsstage"
@@ -136,7 +136,7 @@ def _client(service: str, endpoint: str) -> Any:
             config=botocore.config.Config(
                 retries={"total_max_attempts": 1},
                 connect_timeout=5,
-                read_timeout=LONGEST_CALL,
+                read_timeout=MAX_CALL_SECONDS,
                 inject_host_prefix=False,
                 user_agent_extra=USER_AGENT,
             ),

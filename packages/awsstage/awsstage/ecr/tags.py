@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
 
 
 class TagsEngine:
@@ -24,7 +24,7 @@ class TagsEngine:
             return image
 
         parameters = "self repository_name image_manifest image_tag image_manifest_mediatype digest"
-        original = replace(ECRBackend, "put_image", put_image, parameters)
+        original = patch_moto(ECRBackend, "put_image", put_image, parameters)
 
     def start(self) -> None:
         """Do nothing, because this engine has no background work."""

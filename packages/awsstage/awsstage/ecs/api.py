@@ -14,15 +14,20 @@ from moto.core.responses import ActionResult
 from moto.ecs.exceptions import ECSException
 from moto.ecs.responses import EC2ContainerServiceResponse
 
-from awsstage.core.loud import NotStaged
-from awsstage.core.times import aware
+from awsstage.core.times import to_aware_datetime
+from awsstage.core.unsupported import NotStaged
 from awsstage.ecs import capacity
-from awsstage.ecs.deployment_configuration import ROLLING, read, strategy, updated
+from awsstage.ecs.deployment_configuration import (
+    ROLLING,
+    get_strategy,
+    merge_configuration,
+    parse_configuration,
+)
 from awsstage.ecs.deployments import routes
-from awsstage.ecs.deployments.models import ServiceDeployment, shown
-from awsstage.ecs.deployments.revisions import Revision, revised
+from awsstage.ecs.deployments.models import ServiceDeployment, describe_configuration
+from awsstage.ecs.deployments.revisions import Revision, get_revision_settings
 from awsstage.ecs.scheduler import Scheduler
-from awsstage.ecs.services import MOST_DEPLOYMENTS, Service
+from awsstage.ecs.services import MAX_DEPLOYMENTS, Service
 from awsstage.ecs.task_sets import PRIMARY
 from awsstage.ecs.tasks import protection
 from awsstage.ecs.tasks.record import RUNNING, USER, TaskRecord
@@ -136,7 +141,7 @@ class TaskResponses(EC2ContainerServiceResponse):
     def update_task_protection(self) -> ActionResult:
         """UpdateTaskProtection."""
         names = self._get_param("tasks") or []
-        protection.check_names(names, protection.MOST_TASKS)
+        protection.check_task_count(names, protection.MAX_TASKS_PER_UPDATE)
         return ActionResult(
             protection.update(
                 self.scheduler.world,
@@ -157,10 +162,10 @@ class TaskResponses(EC2ContainerServiceResponse):
             if task.wanted
         ]
         if self._get_param("tasks"):
-            protection.check_names(names, protection.MOST_ASKED)
+            protection.check_task_count(names, protection.MAX_TASKS_PER_GET)
         return ActionResult(protection.get(self.scheduler.world, names, self._find()))
 
-    def _find(self) -> protection.Find:
+    def _find(self) -> protection.FindTask:
         cluster = self._cluster()
         self.ecs_backend._get_cluster(cluster)
 
@@ -213,7 +218,10 @@ class DeploymentResponses(TaskResponses):
         """ListServiceDeployments: the newest first."""
         statuses = self._get_param("status") or []
         between = self._get_param("createdAt") or {}
-        after, before = aware(between.get("after")), aware(between.get("before"))
+        after, before = (
+            to_aware_datetime(between.get("after")),
+            to_aware_datetime(between.get("before")),
+        )
         if any(each and each < datetime.now(UTC) - KEPT for each in (after, before)):
             raise refuse(
                 "InvalidParameterException",
@@ -266,9 +274,9 @@ class DeploymentResponses(TaskResponses):
     def _configuration(self, before: Any = None, balancers: Any = ()) -> Mapping[str, Any]:
         """The deployment configuration under the ECS controller after this call. Raises what
         CreateService and UpdateService refuse. ``before``, ``balancers``: the service's."""
-        configuration = updated(before, self._get_param("deploymentConfiguration"))
-        if not read(configuration).rolls:
-            routes.check(self._get_param("loadBalancers") or balancers)
+        configuration = merge_configuration(before, self._get_param("deploymentConfiguration"))
+        if not parse_configuration(configuration).rolls:
+            routes.validate_balancers(self._get_param("loadBalancers") or balancers)
         return configuration
 
     def _revise(self, service: Service, current: Revision | None) -> None:
@@ -285,15 +293,15 @@ class DeploymentResponses(TaskResponses):
         record.platform_version = self._get_param("platformVersion") or record.platform_version
         if self._get_param("capacityProviderStrategy"):
             record.launch = self._launch()
-        changed = current is None or revised(record) != current.made_of
+        changed = current is None or get_revision_settings(record) != current.service_settings
         if changed or self._get_bool_param("forceNewDeployment"):
             if service.is_full:
                 said = "active deployments exist, unable to create new deployment."
-                raise refuse("InvalidParameterException", f"{MOST_DEPLOYMENTS} {said}")
+                raise refuse("InvalidParameterException", f"{MAX_DEPLOYMENTS} {said}")
             self.scheduler.deployments.begin(service, current)
 
     def _launch(self) -> dict[str, Any]:
-        return capacity.launch(
+        return capacity.resolve_launch_settings(
             self.ecs_backend._get_cluster(self._cluster()),
             self._get_param("capacityProviderStrategy"),
             self._get_param("launchType"),
@@ -303,7 +311,7 @@ class DeploymentResponses(TaskResponses):
         """The service, as its operations answer it."""
         told = service.describe()
         if configuration := told.get("deploymentConfiguration"):
-            told["deploymentConfiguration"] = shown(
+            told["deploymentConfiguration"] = describe_configuration(
                 configuration, self.scheduler.deployments.uncertain
             )
         if not self.scheduler.deployments.uncertain.revises_task_sets:
@@ -445,7 +453,7 @@ class Responses(DeploymentResponses):
             before = record.kept["deploymentConfiguration"]
             after = self._configuration(before, record.load_balancers)
             kept["deploymentConfiguration"] = after
-            if len(service.task_sets) > 1 and service.rolls != (strategy(after) == ROLLING):
+            if len(service.task_sets) > 1 and service.rolls != (get_strategy(after) == ROLLING):
                 raise NotStaged("a change to or from the strategy ROLLING during a deployment")
         known = {"cluster", "service", "desiredCount", *_KEPT, *(REVISING if by_ecs else ())}
         fixed = {
@@ -460,7 +468,11 @@ class Responses(DeploymentResponses):
             service.record.deployment_controller = {"type": "ECS"}
             for task_set in service.task_sets:
                 task_set.of_codedeploy = True
-        previous = {**revised(record), "kept": record.kept, "desired_count": record.desired_count}
+        previous = {
+            **get_revision_settings(record),
+            "kept": record.kept,
+            "desired_count": record.desired_count,
+        }
         record.kept = kept
         if "desiredCount" in given:
             record.desired_count = self._get_int_param("desiredCount")

@@ -12,7 +12,7 @@ from typing import Any
 
 from moto.ecs.exceptions import ECSException
 
-from awsstage.core.loud import NotStaged
+from awsstage.core.unsupported import NotStaged
 from awsstage.ecs.hosts import EC2
 from awsstage.ecs.tasks.record import TaskRecord
 
@@ -23,7 +23,9 @@ Strategy = Sequence[Mapping[str, Any]]
 """A list of ``{"capacityProvider", "weight", "base"}``. Both numbers default to 0."""
 
 
-def launch(cluster: Any, strategy: Strategy | None, launch_type: str | None) -> dict[str, Any]:
+def resolve_launch_settings(
+    cluster: Any, strategy: Strategy | None, launch_type: str | None
+) -> dict[str, Any]:
     """Return the ``launchType`` or ``capacityProviderStrategy`` field that applies to a request.
 
     If the request has neither, the default strategy of ``cluster`` (moto's record) applies. Raises
@@ -44,7 +46,7 @@ def launch(cluster: Any, strategy: Strategy | None, launch_type: str | None) -> 
     return {"launchType": launch_type or EC2}
 
 
-def next_provider(strategy: Strategy, tasks: Iterable[TaskRecord]) -> str:
+def choose_provider(strategy: Strategy, tasks: Iterable[TaskRecord]) -> str:
     """Choose the capacity provider for a new task, given the existing ``tasks``. A provider's base
     is filled first, and further tasks are distributed by weight."""
     task_counts = Counter(task.provider for task in tasks)

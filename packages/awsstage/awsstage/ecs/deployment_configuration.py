@@ -21,7 +21,7 @@ ROLLING_DEFAULTS = {
     "bakeTimeInMinutes": 0,
     "deploymentCircuitBreaker": {"enable": False, "rollback": False},
 }
-MOST_BAKE_MINUTES = 1440
+MAX_BAKE_MINUTES = 1440
 BLUE_GREEN, LINEAR, CANARY = "BLUE_GREEN", "LINEAR", "CANARY"
 _STRATEGY_KEYS = {LINEAR: "linearConfiguration", CANARY: "canaryConfiguration"}
 """The configuration keys that are valid for only one strategy."""
@@ -37,8 +37,8 @@ HOOK_STAGES = (
     "PRODUCTION_TRAFFIC_SHIFT",
     "POST_PRODUCTION_TRAFFIC_SHIFT",
 )
-MOST_HOOKS = 10
-MOST_HOOK_MINUTES = {LAMBDA: 1440, PAUSE: 20160}
+MAX_HOOKS_PER_KIND = 10
+MAX_HOOK_MINUTES = {LAMBDA: 1440, PAUSE: 20160}
 DEFAULT_HOOK_MINUTES = 1440
 _STAGES_WITHOUT_PAUSE = {"TEST_TRAFFIC_SHIFT", "PRODUCTION_TRAFFIC_SHIFT"}
 
@@ -91,8 +91,8 @@ class Breaker:
 class Percentages:
     """``minimumHealthyPercent`` and ``maximumPercent``."""
 
-    least: int
-    most: int
+    minimum_healthy: int
+    maximum: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,48 +123,52 @@ class Configuration:
     early_success: EarlySuccess | None
 
 
-def strategy(configuration: Mapping[str, Any] | None) -> str:
+def get_strategy(configuration: Mapping[str, Any] | None) -> str:
     """Return the deployment strategy, which is ``ROLLING`` by default."""
     return str((configuration or {}).get("strategy") or ROLLING)
 
 
-def percentages(configuration: Mapping[str, Any] | None) -> Percentages:
+def parse_percentages(configuration: Mapping[str, Any] | None) -> Percentages:
     """Return the limits on the number of tasks. Raises ``InvalidParameterException``."""
     settings: dict[str, Any] = {**ROLLING_DEFAULTS, **(configuration or {})}
     minimum, maximum = int(settings["minimumHealthyPercent"]), int(settings["maximumPercent"])
     if not 0 <= minimum <= 100 <= maximum:
-        raise invalid(
+        raise invalid_parameter_error(
             f"minimumHealthyPercent must be 0 to 100 and maximumPercent at least 100, not {minimum}"
             f" and {maximum}."
         )
     return Percentages(minimum, maximum)
 
 
-def updated(
+def merge_configuration(
     before: Mapping[str, Any] | None, requested: Mapping[str, Any] | None
 ) -> Mapping[str, Any]:
     """Return the configuration of a service with the ECS controller after a create or update
     request. Under ``ROLLING``, an omitted setting keeps its value or gets its default."""
     after = requested or before or {}
-    if strategy(after) != ROLLING:
+    if get_strategy(after) != ROLLING:
         return after
-    inherited = before if before and strategy(before) == ROLLING else {}
+    inherited = before if before and get_strategy(before) == ROLLING else {}
     return {**ROLLING_DEFAULTS, **inherited, **after}
 
 
-def read(configuration: Mapping[str, Any]) -> Configuration:
+def parse_configuration(configuration: Mapping[str, Any]) -> Configuration:
     """Parse a ``deploymentConfiguration``. Raises ``InvalidParameterException`` if it's invalid."""
-    strategy_name = strategy(configuration)
+    strategy_name = get_strategy(configuration)
     if strategy_name not in (ROLLING, BLUE_GREEN, LINEAR, CANARY):
-        raise invalid(f"There is no deployment strategy {strategy_name}.")
+        raise invalid_parameter_error(f"There is no deployment strategy {strategy_name}.")
     for key_strategy, key in _STRATEGY_KEYS.items():
         if key_strategy != strategy_name and configuration.get(key):
-            raise invalid(f"{key} is for the strategy {key_strategy}, not for {strategy_name}.")
+            raise invalid_parameter_error(
+                f"{key} is for the strategy {key_strategy}, not for {strategy_name}."
+            )
     default_bake = None if strategy_name == BLUE_GREEN else 0
     bake = _parse_bake_minutes(configuration, "bakeTimeInMinutes", default_bake)
     hooks = tuple(_parse_hook(raw) for raw in configuration.get("lifecycleHooks") or [])
-    if max(Counter(hook.kind for hook in hooks).values(), default=0) > MOST_HOOKS:
-        raise invalid(f"A service has at most {MOST_HOOKS} lifecycle hooks of one kind.")
+    if max(Counter(hook.kind for hook in hooks).values(), default=0) > MAX_HOOKS_PER_KIND:
+        raise invalid_parameter_error(
+            f"A service has at most {MAX_HOOKS_PER_KIND} lifecycle hooks of one kind."
+        )
     alarms = configuration.get("alarms") or {}
     alarm_names = tuple(alarms.get("alarmNames") or ()) if alarms.get("enable") else ()
     return Configuration(
@@ -179,14 +183,14 @@ def read(configuration: Mapping[str, Any]) -> Configuration:
 
 
 def _parse_early_success(configuration: Mapping[str, Any]) -> EarlySuccess | None:
-    minimum = percentages(configuration).least
+    minimum = parse_percentages(configuration).minimum_healthy
     criteria = configuration.get("earlySuccessCriteria") or {}
     if not criteria.get("enable"):
         return None
     percent = criteria.get("healthyPercent", -1)
     clean_up = criteria.get("sourceServiceRevisionCleanup")
     if not minimum <= percent <= 100 or clean_up not in ("BLOCKING", "DEFERRED"):
-        raise invalid(
+        raise invalid_parameter_error(
             f"earlySuccessCriteria needs a healthyPercent from {minimum} to 100, and a"
             " sourceServiceRevisionCleanup of BLOCKING or DEFERRED."
         )
@@ -213,7 +217,9 @@ def _parse_traffic_steps(
 def _parse_percent(settings: Mapping[str, Any], name: str, default: float, minimum: float) -> float:
     value = float(settings.get(name, default))
     if not minimum <= value <= 100 or round(value, 1) != value:
-        raise invalid(f"{name} must be a multiple of 0.1 from {minimum} to 100.0, not {value}")
+        raise invalid_parameter_error(
+            f"{name} must be a multiple of 0.1 from {minimum} to 100.0, not {value}"
+        )
     return value
 
 
@@ -230,20 +236,26 @@ def _parse_breaker(raw: Mapping[str, Any]) -> Breaker:
 
 def _parse_hook(raw: Mapping[str, Any]) -> Hook:
     kind = raw.get("targetType") or LAMBDA
-    if kind not in MOST_HOOK_MINUTES:
-        raise invalid(f"Invalid targetType. Valid values are: {', '.join(MOST_HOOK_MINUTES)}")
+    if kind not in MAX_HOOK_MINUTES:
+        raise invalid_parameter_error(
+            f"Invalid targetType. Valid values are: {', '.join(MAX_HOOK_MINUTES)}"
+        )
     stages = tuple(raw.get("lifecycleStages") or ())
     if not stages or not set(stages) <= set(HOOK_STAGES):
-        raise invalid(f"lifecycleStages: one or more of {', '.join(HOOK_STAGES)}")
+        raise invalid_parameter_error(f"lifecycleStages: one or more of {', '.join(HOOK_STAGES)}")
     if kind == PAUSE and _STAGES_WITHOUT_PAUSE & set(stages):
-        raise invalid("Invalid lifecycle stage provided for Pause Hook")
+        raise invalid_parameter_error("Invalid lifecycle stage provided for Pause Hook")
     if kind == LAMBDA and not (raw.get("hookTargetArn") and raw.get("roleArn")):
-        raise invalid(f"A lifecycle hook of the kind {LAMBDA} has a hookTargetArn and a roleArn.")
+        raise invalid_parameter_error(
+            f"A lifecycle hook of the kind {LAMBDA} has a hookTargetArn and a roleArn."
+        )
     timeout = raw.get("timeoutConfiguration") or {}
     minutes = timeout.get("timeoutInMinutes", DEFAULT_HOOK_MINUTES)
-    max_minutes = MOST_HOOK_MINUTES[kind]
+    max_minutes = MAX_HOOK_MINUTES[kind]
     if not 1 <= minutes <= max_minutes:
-        raise invalid(f"timeoutInMinutes must be between 1 and {max_minutes}, not {minutes}")
+        raise invalid_parameter_error(
+            f"timeoutInMinutes must be between 1 and {max_minutes}, not {minutes}"
+        )
     return Hook(
         kind,
         stages,
@@ -258,11 +270,13 @@ def _parse_hook(raw: Mapping[str, Any]) -> Hook:
 def _parse_bake_minutes(settings: Mapping[str, Any], name: str, default: int | None) -> float:
     """Return the bake time called ``name``, which is required if ``default`` is ``None``."""
     value = settings.get(name, default)
-    if value is None or not 0 <= value <= MOST_BAKE_MINUTES:
-        raise invalid(f"{name} must be between 0 and {MOST_BAKE_MINUTES}, not {value}")
+    if value is None or not 0 <= value <= MAX_BAKE_MINUTES:
+        raise invalid_parameter_error(
+            f"{name} must be between 0 and {MAX_BAKE_MINUTES}, not {value}"
+        )
     return float(value)
 
 
-def invalid(message: str) -> ECSException:
+def invalid_parameter_error(message: str) -> ECSException:
     """Return the error with which ECS rejects an invalid request."""
     return ECSException("InvalidParameterException", message)

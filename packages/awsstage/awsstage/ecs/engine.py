@@ -15,12 +15,12 @@ from typing import Any
 from moto.ecs import urls
 from moto.ecs.models import EC2ContainerServiceBackend
 
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
 from awsstage.core.world import REGION, World
 from awsstage.ecs.api import Responses
 from awsstage.ecs.capacity import SPOT
 from awsstage.ecs.scheduler import Scheduler
-from awsstage.ecs.tasks.processes import innermost
+from awsstage.ecs.tasks.processes import list_leaf_processes
 from awsstage.ecs.tasks.record import (
     FAILED_TO_START,
     INFRASTRUCTURE_HEALTH,
@@ -44,7 +44,7 @@ def _resolve_families_to_active_revisions() -> None:
             task_definition_str += f":{max(active, default=0)}"
         return original(self, task_definition_str)
 
-    original = replace(
+    original = patch_moto(
         EC2ContainerServiceBackend, "describe_task_definition", describe, "self task_definition_str"
     )
 
@@ -68,17 +68,17 @@ class EcsEngine(Scheduler):
 
     def kill(self, task_arn: str, how: signal.Signals = signal.SIGKILL) -> None:
         """Send a signal to the task's process, as a crash would. Raises ``LookupError``."""
-        os.kill(self._pid(task_arn), how)
+        os.kill(self._get_pid(task_arn), how)
 
     def signal_server(self, task_arn: str, how: signal.Signals) -> None:
         """Like :meth:`kill`, but if the task's process is a supervisor, signal the processes at the
         leaves of its process tree instead."""
-        for pid in innermost(self._pid(task_arn)):
+        for pid in list_leaf_processes(self._get_pid(task_arn)):
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, how)
 
-    def _pid(self, task_arn: str) -> int:
-        pid = self._running(task_arn).pid
+    def _get_pid(self, task_arn: str) -> int:
+        pid = self._get_running_task(task_arn).pid
         if pid is None:
             raise LookupError(f"{task_arn} has just ended")
         return pid
@@ -86,12 +86,12 @@ class EcsEngine(Scheduler):
     def interrupt(self, task_arn: str) -> None:
         """Simulate a Spot interruption. Raises ``LookupError`` if the task isn't running, and
         ``ValueError`` if it isn't on Fargate Spot."""
-        interrupt(self.world, self._running(task_arn))
+        interrupt_task(self.world, self._get_running_task(task_arn))
 
     def retire(self, task_arn: str, notice: float) -> None:
         """Announce the task's retirement through AWS Health, and have ECS replace it after
         ``notice`` simulated seconds. Raises ``LookupError`` if the task isn't running."""
-        retire(self.world, self._running(task_arn), notice)
+        retire_task(self.world, self._get_running_task(task_arn), notice)
 
     def add_instance(self, cluster: str, subnet: str, *groups: str) -> Instance:
         """Launch a container instance with these security groups. To drain it, call
@@ -116,11 +116,11 @@ class EcsEngine(Scheduler):
         for task in self.tasks():
             if task.instance == instance:
                 task.end(f"Host EC2 (instance {instance.id}) terminated.", "TerminationNotice")
-                lose(task)
+                crash_task(task)
 
     def impair(self, task_arn: str) -> None:
         """Stop a task as if its infrastructure were unhealthy. Raises ``LookupError``."""
-        impair(self.world, self._running(task_arn))
+        impair_task(self.world, self._get_running_task(task_arn))
 
     def lose_zone(self, zone: str) -> None:
         """Kill all tasks in a zone, such as ``us-east-1a``, without a graceful shutdown. No task
@@ -131,14 +131,14 @@ class EcsEngine(Scheduler):
             "fault", f"Availability Zone {zone} went down with {len(lost)} tasks", zone=zone
         )
         for task in lost:
-            lose(task)
+            crash_task(task)
 
     def restore_zone(self, zone: str) -> None:
         """Let tasks start in the zone again."""
         self.lacking.discard(zone)
         self.world.events.say("fault", f"Availability Zone {zone} has recovered", zone=zone)
 
-    def _running(self, task_arn: str) -> TaskRecord:
+    def _get_running_task(self, task_arn: str) -> TaskRecord:
         for task in self.tasks():
             if task.arn == task_arn and task.pid is not None:
                 return task
@@ -157,7 +157,7 @@ MAINTENANCE = "ECS is performing maintenance on the underlying infrastructure ho
 _RETIREMENT = "AWS_ECS_TASK_PATCHING_RETIREMENT"
 
 
-def interrupt(world: World, task: TaskRecord) -> None:
+def interrupt_task(world: World, task: TaskRecord) -> None:
     """Stop a task with a Spot interruption, which gives it at most two minutes. Raises
     ``ValueError`` unless the task is on Fargate Spot, because AWS interrupts no others."""
     if task.provider != SPOT:
@@ -170,7 +170,7 @@ def interrupt(world: World, task: TaskRecord) -> None:
     task.end(INTERRUPTED, SPOT_INTERRUPTION)
 
 
-def retire(world: World, task: TaskRecord, notice: float) -> None:
+def retire_task(world: World, task: TaskRecord, notice: float) -> None:
     """Send the AWS Health event for a task's retirement, and schedule its replacement in ``notice``
     simulated seconds. ECS starts the new task before it stops the old one."""
     message = f"task {task.number} ({task.address}) is scheduled for retirement in {notice:.0f} s"
@@ -182,19 +182,19 @@ def retire(world: World, task: TaskRecord, notice: float) -> None:
         world,
         "aws.health",
         "AWS Health Event",
-        _told(task, start_time),
+        _build_retirement_detail(task, start_time),
         [f"{cluster}|{task.service}"],
     )
 
 
-def impair(world: World, task: TaskRecord) -> None:
+def impair_task(world: World, task: TaskRecord) -> None:
     """Stop a task with the stop code for unhealthy infrastructure."""
     message = f"task {task.number} ({task.address}) is running on impaired infrastructure"
     world.events.say("fault", message, task=task.arn)
     task.end("The infrastructure of the task is impaired", INFRASTRUCTURE_HEALTH)
 
 
-def lose(task: TaskRecord) -> None:
+def crash_task(task: TaskRecord) -> None:
     """End a task whose host has disappeared. AWS doesn't document how ECS reports this, so the
     simulator reports a killed container."""
     pid = task.pid
@@ -205,7 +205,7 @@ def lose(task: TaskRecord) -> None:
             os.kill(pid, signal.SIGKILL)
 
 
-def _told(task: TaskRecord, start_time: datetime) -> dict[str, Any]:
+def _build_retirement_detail(task: TaskRecord, start_time: datetime) -> dict[str, Any]:
     """Return the AWS Health event's detail, as in the guide's sample but with a shorter text."""
     start_date = _format_http_date(start_time)
     message = f"Tasks of the service {task.service} will be replaced from {start_date} on."

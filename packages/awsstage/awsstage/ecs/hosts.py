@@ -15,7 +15,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
-from awsstage.core.loud import NotStaged
+from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.ecs.tasks.record import RUNNING, SCHEDULER, STOPPED, Instance, Place, TaskRecord
 from awsstage.eventbridge.events import emit
@@ -28,15 +28,15 @@ _FIRST_DYNAMIC_PORT = 61000
 _INSTANCE_CONSTRAINT = re.compile(r"ec2InstanceId == (\S+)")
 
 
-def mode_of(definition: Mapping[str, Any]) -> str:
+def get_network_mode(definition: Mapping[str, Any]) -> str:
     """Return a task definition's network mode, which is ``bridge`` by default."""
     return str(definition.get("networkMode") or BRIDGE)
 
 
-def wanted_ports(definition: Mapping[str, Any]) -> dict[int, int]:
+def get_requested_ports(definition: Mapping[str, Any]) -> dict[int, int]:
     """Map each container port to the host port that the task definition requests, where 0 means any
     free port. The result is empty in ``awsvpc`` mode, which uses no host ports."""
-    mode = mode_of(definition)
+    mode = get_network_mode(definition)
     containers = definition["containerDefinitions"]
     mappings = [
         mapping for container in containers for mapping in container.get("portMappings") or ()
@@ -115,7 +115,9 @@ class Hosts:
             for instance, status in self._statuses.items()
             if status == ACTIVE and instance.cluster == service.cluster_name
             if not subnets or instance.place.zone in {place.zone for place in subnets}
-            if not any((instance, port) in used_ports for port in wanted_ports(definition).values())
+            if not any(
+                (instance, port) in used_ports for port in get_requested_ports(definition).values()
+            )
             if _satisfies_constraints(service.kept["placementConstraints"] or (), instance)
         )
         return min(
@@ -128,7 +130,7 @@ class Hosts:
         """Map a new task's container ports to host ports, allocating dynamic ports where needed."""
         return {
             container_port: host_port or next(self._dynamic_ports)
-            for container_port, host_port in wanted_ports(definition).items()
+            for container_port, host_port in get_requested_ports(definition).items()
         }
 
     def drain(

@@ -13,7 +13,7 @@ from awsstage.core.world import World
 from awsstage.ecs.tasks.record import RUNNING, Place, TaskRecord
 
 
-def places(world: World, network: Mapping[str, Any]) -> tuple[Place, ...]:
+def fetch_places(world: World, network: Mapping[str, Any]) -> tuple[Place, ...]:
     """Return the subnets of a ``networkConfiguration`` with their zones, in the same order."""
     subnets = network.get("awsvpcConfiguration", {}).get("subnets", [])
     if not subnets:
@@ -23,7 +23,7 @@ def places(world: World, network: Mapping[str, Any]) -> tuple[Place, ...]:
     return tuple(Place(subnet, zones[subnet]) for subnet in subnets)
 
 
-def emptiest(candidates: Sequence[Place], tasks: Iterable[TaskRecord]) -> Place:
+def choose_emptiest(candidates: Sequence[Place], tasks: Iterable[TaskRecord]) -> Place:
     """Choose the zone, and then the subnet, that has the fewest of the service's ``tasks``."""
     occupied = [task.place for task in tasks]
     zone_counts = Counter(place.zone for place in occupied)
@@ -31,7 +31,7 @@ def emptiest(candidates: Sequence[Place], tasks: Iterable[TaskRecord]) -> Place:
     return min(candidates, key=lambda place: (zone_counts[place.zone], subnet_counts[place]))
 
 
-def first_to_end(
+def choose_tasks_to_stop(
     candidates: Iterable[TaskRecord], tasks: Iterable[TaskRecord], count: int
 ) -> list[TaskRecord]:
     """Choose up to ``count`` of the ``candidates`` for a scale-in to stop, in order.

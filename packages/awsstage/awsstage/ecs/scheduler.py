@@ -11,9 +11,9 @@ from moto.ecs.exceptions import ECSException
 
 from awsstage.cloudmap.registry import CloudMap
 from awsstage.core.world import ACCOUNT, REGION, World
-from awsstage.ecs.deployments.book import Deployments
+from awsstage.ecs.deployments.store import Deployments
 from awsstage.ecs.hosts import Hosts
-from awsstage.ecs.instances import Instances
+from awsstage.ecs.instances_file import InstancesFile
 from awsstage.ecs.services import Service
 from awsstage.ecs.standalone import StandaloneTasks
 from awsstage.ecs.tasks.agent import Agent
@@ -21,9 +21,9 @@ from awsstage.ecs.tasks.processes import Reaper
 from awsstage.ecs.tasks.record import TaskRecord
 from awsstage.ecs.uncertain import Uncertain
 
-TURN = 0.05
+PASS_INTERVAL_SECONDS = 0.05
 """Real seconds between two passes over all services."""
-LAST_GRACE = 4.0
+SHUTDOWN_WAIT_SECONDS = 4.0
 """Real seconds to wait for each task to stop when the simulator shuts down."""
 
 
@@ -50,12 +50,12 @@ class Scheduler:
         self.hosts = Hosts(world)
         self.standalone = StandaloneTasks(self)
         self._services: dict[int, Service] = {}
-        self._instances: dict[str, Instances] = {}
+        self._instances: dict[str, InstancesFile] = {}
         self._lock = threading.RLock()
         self._stop = threading.Event()
         self._thread: threading.Thread | None = None
         self._started = 0
-        self._said = ""
+        self._last_error = ""
 
     @property
     def uncertain(self) -> Uncertain:
@@ -80,7 +80,7 @@ class Scheduler:
         for life in lives:
             life.task.end("The simulator is shutting down", "TerminationNotice")
         for life in lives:
-            life.join(LAST_GRACE)
+            life.join(SHUTDOWN_WAIT_SECONDS)
         self.reaper.close()
         self.agent.stop()
 
@@ -91,7 +91,7 @@ class Scheduler:
 
     def instances_path(self, service: str) -> Path:
         """Return the path of the file that lists the service's running tasks."""
-        return self._instances_of(service).path
+        return self._get_instances_file(service).path
 
     def tasks(self) -> list[TaskRecord]:
         """Return every service's tasks, including recently stopped ones."""
@@ -123,7 +123,7 @@ class Scheduler:
         with self._lock:
             for record in list(ecs_backends[ACCOUNT][REGION].services.values()):
                 if id(record) not in self._services and record.status == "ACTIVE":
-                    instances = self._instances_of(record.name)
+                    instances = self._get_instances_file(record.name)
                     service = Service(self.world, record, instances, self)
                     self._services[id(record)] = service
             return list(self._services.values())
@@ -153,23 +153,23 @@ class Scheduler:
                 return service.blocked(task)
         return "The task belongs to no service."
 
-    def _instances_of(self, service: str) -> Instances:
+    def _get_instances_file(self, service: str) -> InstancesFile:
         """Return the file that lists the service's tasks. The first service gets the short name."""
         with self._lock:
             if service not in self._instances:
                 name = f"instances-{service}.json" if self._instances else "instances.json"
-                self._instances[service] = Instances(self.world.directory / name)
+                self._instances[service] = InstancesFile(self.world.directory / name)
             return self._instances[service]
 
     def _run(self) -> None:
         """Reconcile every service repeatedly, until the scheduler stops."""
-        while not self._stop.wait(TURN):
+        while not self._stop.wait(PASS_INTERVAL_SECONDS):
             for service in self._refresh():
                 try:
                     service.reconcile()
                 except Exception as error:  # noqa: BLE001 # a failed pass mustn't stop the loop
                     if not self._stop.is_set() and not self.world.stopping.is_set():
-                        self._broke(f"service {service.name}", error)
+                        self._log_error(f"service {service.name}", error)
 
     def _refresh(self) -> list[Service]:
         """Apply changes to Cloud Map and container instances, and return the services to
@@ -179,11 +179,11 @@ class Scheduler:
             self.hosts.drain(self.tasks, spares_protected=self.uncertain.protects_draining)
             return self.services()
         except Exception as error:  # noqa: BLE001 # as above: reported, and retried in the next pass
-            self._broke("services", error)
+            self._log_error("services", error)
             return []
 
-    def _broke(self, subject: str, error: Exception) -> None:
+    def _log_error(self, subject: str, error: Exception) -> None:
         message = f"ECS, {subject}: {type(error).__name__}: {error}"
-        if message != self._said:  # or it would repeat twenty times a second
-            self._said = message
+        if message != self._last_error:  # or it would repeat twenty times a second
+            self._last_error = message
             self.world.events.say("error", message)

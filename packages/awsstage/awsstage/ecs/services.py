@@ -16,16 +16,16 @@ from typing import Any, Protocol
 
 from moto.ecs.exceptions import ECSException
 
-from awsstage.core.loud import NotStaged
+from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.ecs import placement
-from awsstage.ecs.capacity import next_provider
-from awsstage.ecs.deployment_configuration import ROLLING, percentages, strategy
-from awsstage.ecs.hosts import AWSVPC, BRIDGE, EC2, Hosts, mode_of
-from awsstage.ecs.instances import Instances
+from awsstage.ecs.capacity import choose_provider
+from awsstage.ecs.deployment_configuration import ROLLING, get_strategy, parse_percentages
+from awsstage.ecs.hosts import AWSVPC, BRIDGE, EC2, Hosts, get_network_mode
+from awsstage.ecs.instances_file import InstancesFile
 from awsstage.ecs.rolling import passes
 from awsstage.ecs.service_events import ServiceEvents
-from awsstage.ecs.task_sets import ACTIVE, PRIMARY, STEADY, TaskSet, new_id
+from awsstage.ecs.task_sets import ACTIVE, PRIMARY, STEADY, TaskSet, generate_task_set_id
 from awsstage.ecs.tasks import discovery, notices, protection
 from awsstage.ecs.tasks.environment import Host
 from awsstage.ecs.tasks.life import TaskLife
@@ -39,15 +39,15 @@ from awsstage.ecs.tasks.record import (
 )
 from awsstage.ecs.uncertain import Uncertain
 
-REMEMBERED_SECONDS = 3600.0
+RETENTION_SECONDS = 3600.0
 """The simulated time for which a stopped task can still be described."""
-LEAST_REMEMBERED = 60.0
+MIN_RETENTION_REAL_SECONDS = 60.0
 
-MOST_PERCENT = 200.0
-MOST_DEPLOYMENTS = 5
+DEFAULT_MAXIMUM_PERCENT = 200.0
+MAX_DEPLOYMENTS = 5
 
 
-class Fargate(Host, Protocol):
+class TaskPlatform(Host, Protocol):
     """The scheduler's resources that a service needs to run tasks on Fargate or EC2. ``lacking``
     holds the zones and capacity providers that have no capacity for new tasks."""
 
@@ -88,7 +88,9 @@ class Service:
     works towards. Acquire it before any of a deployment's locks.
     """
 
-    def __init__(self, world: World, record: Any, instances: Instances, platform: Fargate) -> None:
+    def __init__(
+        self, world: World, record: Any, instances: InstancesFile, platform: TaskPlatform
+    ) -> None:
         self.record = record
         self.instances = instances
         self.task_sets: list[TaskSet] = []
@@ -98,11 +100,11 @@ class Service:
         self.started = 0
         self.initial_count = self._last_desired = self.desired
         self._world = world
-        self._fargate = platform
+        self._platform = platform
         self._ended: list[TaskLife] = []
         self._registering = threading.Lock()
         self.events = ServiceEvents(world, record)
-        self._balance = Rebalancing(self.name, self.events)
+        self._rebalancer = ZoneRebalancer(self.name, self.events)
         self.instances.write(())
         if not self.has_task_sets:
             return  # its first deployment makes the first tasks
@@ -133,7 +135,7 @@ class Service:
     @property
     def rolls(self) -> bool:
         """Whether the service uses the ECS controller with the ROLLING strategy."""
-        strategy_name = strategy(self.record.kept["deploymentConfiguration"])
+        strategy_name = get_strategy(self.record.kept["deploymentConfiguration"])
         return not self.has_task_sets and strategy_name == ROLLING
 
     @property
@@ -145,7 +147,7 @@ class Service:
     def most_percent(self) -> float:
         """``maximumPercent`` of its deployment configuration, 200 by default."""
         configuration = self.record.kept["deploymentConfiguration"] or {}
-        return float(configuration.get("maximumPercent") or MOST_PERCENT)
+        return float(configuration.get("maximumPercent") or DEFAULT_MAXIMUM_PERCENT)
 
     def launch(self) -> dict[str, Any]:
         """Return the API's launch type or capacity provider fields, and Fargate's platform
@@ -167,12 +169,16 @@ class Service:
     ) -> TaskSet:
         """Add a task set, whose tasks start in the next pass. Raises ``InvalidParameterException``
         if ``awsvpc`` mode has no subnet, or a load balancer uses an unmapped container port."""
-        task_set_id = new_id()
-        places = placement.places(self._world, network or {})
+        task_set_id = generate_task_set_id()
+        places = placement.fetch_places(self._world, network or {})
         response = self._world.client("ecs").describe_task_definition(
             taskDefinition=task_definition
         )
-        mode = mode_of(response["taskDefinition"]) if launch.get("launchType") == EC2 else AWSVPC
+        mode = (
+            get_network_mode(response["taskDefinition"])
+            if launch.get("launchType") == EC2
+            else AWSVPC
+        )
         if mode == AWSVPC and not places:
             raise ECSException(
                 "InvalidParameterException",
@@ -250,11 +256,11 @@ class Service:
     def is_full(self) -> bool:
         """Whether it has as many unfinished deployments as ECS allows
         (https://github.com/aws/containers-roadmap/issues/2836)."""
-        return self.rolls and len(self.task_sets) >= MOST_DEPLOYMENTS
+        return self.rolls and len(self.task_sets) >= MAX_DEPLOYMENTS
 
     def blocked(self, task: TaskRecord) -> str:
         """Return why protecting the task fails with ``DEPLOYMENT_BLOCKED``, or an empty string."""
-        count = self._protected()
+        count = self._count_protected()
         count_with_task = count if task.protected else count + 1
         if count_with_task > self.desired:
             return (
@@ -264,13 +270,13 @@ class Service:
             task_set.status != PRIMARY and task in task_set.tasks
             for task_set in list(self.task_sets)
         )
-        if outdated and self.rolls and not self._fargate.uncertain.protects_outdated:
+        if outdated and self.rolls and not self._platform.uncertain.protects_outdated:
             return "A deployment is waiting to replace the task."
         return ""
 
-    def _protected(self) -> int:
+    def _count_protected(self) -> int:
         """Return how many protected tasks count towards ``DEPLOYMENT_BLOCKED``."""
-        counts_stopping = self.rolls and self._fargate.uncertain.counts_stopping
+        counts_stopping = self.rolls and self._platform.uncertain.counts_stopping
         return sum(
             task.protected and (task.wanted or (counts_stopping and task.last_status != STOPPED))
             for task in self.tasks()
@@ -290,28 +296,28 @@ class Service:
         """Run one scheduler pass, which starts and stops tasks. A deleted service is drained."""
         task_sets = list(self.task_sets)
         if self.rolls and self.record.status == "ACTIVE":
-            self._roll()
+            self._run_rolling_pass()
             return
         for task_set in task_sets:
             if self.record.status != "ACTIVE":
-                task_set.drain(even_protected=not self._fargate.uncertain.protects_deleted)
+                task_set.drain(even_protected=not self._platform.uncertain.protects_deleted)
             task_set.reconcile(self.desired)
             self.events.steady(task_set.id, task_set.stability == STEADY)
-        self._conclude()
+        self._finish_pass()
 
-    def _roll(self) -> None:
+    def _run_rolling_pass(self) -> None:
         """Refresh target health, then run the rolling scheduler while neither the deployment nor
         task protection can change."""
         for task_set in list(self.task_sets):
             task_set.poll_targets()
-        with self.lock, protection.CHANGING:
+        with self.lock, protection.CHANGE_LOCK:
             if self.rolls and self.task_sets:
-                limits = percentages(self.record.kept["deploymentConfiguration"])
-                uncertain = self._fargate.uncertain
+                limits = parse_percentages(self.record.kept["deploymentConfiguration"])
+                uncertain = self._platform.uncertain
                 passes.run(self.task_sets, self.desired, limits, uncertain, self.events)
-                self._conclude()
+                self._finish_pass()
 
-    def _conclude(self) -> None:
+    def _finish_pass(self) -> None:
         """Drop drained task sets, report a steady state, rebalance, and forget long-stopped
         tasks."""
         self._last_desired = self.desired
@@ -328,18 +334,18 @@ class Service:
         self.events.steady("", steady)
         if steady and len(self.task_sets) == 1:
             self._rebalance(self.task_sets[0])
-        self._forget()
+        self._forget_expired_tasks()
 
     def _rebalance(self, task_set: TaskSet) -> None:
         """Rebalance the zones, if enabled. This isn't called during a deployment, because the
         service then has two task sets or isn't steady."""
-        places = self._open(task_set, "")
+        places = self._list_available_places(task_set, "")
         if places and self.record.kept["availabilityZoneRebalancing"] == "ENABLED":
-            self._balance.reconcile(task_set, places)
+            self._rebalancer.reconcile(task_set, places)
 
-    def _open(self, task_set: TaskSet, provider: str) -> list[Place]:
+    def _list_available_places(self, task_set: TaskSet, provider: str) -> list[Place]:
         """Return the task set's places in which both the zone and ``provider`` have capacity."""
-        lacking = self._fargate.lacking
+        lacking = self._platform.lacking
         return [place for place in task_set.places if not lacking & {place.zone, provider}]
 
     @property
@@ -354,7 +360,7 @@ class Service:
 
     def stopped(self, task_set: TaskSet, tasks: list[TaskRecord]) -> None:
         """Report that the scheduler is stopping these tasks."""
-        is_rebalancing = tasks[0].stopped_reason.startswith(REASON)
+        is_rebalancing = tasks[0].stopped_reason.startswith(REBALANCING_REASON)
         self.events.stopped(task_set.id, tasks, rebalancing=is_rebalancing)
 
     def held(self, task_set: TaskSet, protected: int) -> None:
@@ -368,30 +374,35 @@ class Service:
     def spawn(self, task_set: TaskSet) -> TaskLife | None:
         """Start a task in the service's emptiest zone. Return ``None`` if there's no capacity."""
         on_ec2 = task_set.launch.get("launchType") == EC2
-        task = self._on_instance(task_set) if on_ec2 else self._on_fargate(task_set)
+        task = self._place_on_instance(task_set) if on_ec2 else self._place_on_fargate(task_set)
         if task is None:
             return None
         life = TaskLife(
-            self._world, self._fargate, task, task_set.balancers, self.instances.path, self._changed
+            self._world,
+            self._platform,
+            task,
+            task_set.balancers,
+            self.instances.path,
+            self._publish_task_change,
         )
         life.start()
-        self.events.started(task_set.id, task, rebalancing=self._balance.busy)
+        self.events.started(task_set.id, task, rebalancing=self._rebalancer.busy)
         return life
 
-    def _on_instance(self, task_set: TaskSet) -> TaskRecord | None:
+    def _place_on_instance(self, task_set: TaskSet) -> TaskRecord | None:
         """Return a new task's record on a container instance, or ``None`` if none has room.
 
         Except in ``awsvpc`` mode, the task takes the instance's address and security groups. In
         ``bridge`` mode, its container keeps the allocated address, behind the bridge.
         """
-        hosts = self._fargate.hosts
+        hosts = self._platform.hosts
         definition = task_set.task_definition
-        instance = hosts.choose(self.record, definition, task_set.places, self._fargate.tasks())
+        instance = hosts.choose(self.record, definition, task_set.places, self._platform.tasks())
         self.events.placed(task_set.id, "", is_placed=instance is not None)
         if instance is None:
             return None
-        task = self._record(task_set, "", instance.place)
-        mode = mode_of(definition)
+        task = self._create_task_record(task_set, "", instance.place)
+        mode = get_network_mode(definition)
         task.instance = instance
         task.ports = hosts.bind(definition)
         task.bridged = task.address if mode == BRIDGE else ""
@@ -400,13 +411,13 @@ class Service:
             task.groups = instance.groups
         return task
 
-    def _on_fargate(self, task_set: TaskSet) -> TaskRecord | None:
+    def _place_on_fargate(self, task_set: TaskSet) -> TaskRecord | None:
         """Return a new Fargate task's record, or ``None`` if there's no capacity."""
         strategy = task_set.launch.get("capacityProviderStrategy")
         staying = [task for task in self.tasks() if task.wanted and not task.leaving]
         same_task_set = [task for task in staying if task.task_set == task_set.id]
-        provider = next_provider(strategy, same_task_set) if strategy else ""
-        places = self._open(task_set, provider)
+        provider = choose_provider(strategy, same_task_set) if strategy else ""
+        places = self._list_available_places(task_set, provider)
         self.events.placed(task_set.id, provider, is_placed=bool(places))
         if not places:
             return None
@@ -417,10 +428,12 @@ class Service:
             )
         # Each capacity provider spreads its own tasks (developer guide, service rebalancing).
         same_provider = [task for task in staying if task.provider == provider]
-        return self._record(task_set, provider, placement.emptiest(places, same_provider))
+        return self._create_task_record(
+            task_set, provider, placement.choose_emptiest(places, same_provider)
+        )
 
-    def _record(self, task_set: TaskSet, provider: str, place: Place) -> TaskRecord:
-        number = self._fargate.next()
+    def _create_task_record(self, task_set: TaskSet, provider: str, place: Place) -> TaskRecord:
+        number = self._platform.next()
         self.started += 1
         network = (task_set.network or {}).get("awsvpcConfiguration", {})
         return TaskRecord(
@@ -439,23 +452,25 @@ class Service:
             digests={} if self.has_task_sets else task_set.digests,
         )
 
-    def _changed(self, task: TaskRecord) -> None:
+    def _publish_task_change(self, task: TaskRecord) -> None:
         """Update the instances file and Cloud Map. If the task's state differs from the one last
         reported, also report it to EventBridge and the simulator's event log."""
         self.instances.write(other for other in self.tasks() if other.wanted or other.pid)
         with self._registering:  # the later of a task's two threads must see the latest state
-            discovery.update(self._fargate.cloud_map, self.record.service_registries or [], task)
+            discovery.update_registration(
+                self._platform.cloud_map, self.record.service_registries or [], task
+            )
         event_state = (task.last_status, task.desired_status, task.health)
-        if task.noticed != event_state:
-            task.noticed = event_state
+        if task.last_notified != event_state:
+            task.last_notified = event_state
             if not self._world.stopping.is_set() and not _is_about_to_deactivate(task):
                 notices.notify(self._world, task)
         log_state = (task.last_status, task.health)
-        if task.told != log_state:
-            task.told = log_state
-            self._say(task)
+        if task.last_logged != log_state:
+            task.last_logged = log_state
+            self._log_task_status(task)
 
-    def _say(self, task: TaskRecord) -> None:
+    def _log_task_status(self, task: TaskRecord) -> None:
         why = f": {task.stopped_reason}" if task.last_status == STOPPED else ""
         health = f", {task.health}" if task.last_status == RUNNING and task.wanted else ""
         self._world.events.say(
@@ -471,8 +486,8 @@ class Service:
             reason=task.stopped_reason,
         )
 
-    def _forget(self) -> None:
-        retention_seconds = max(LEAST_REMEMBERED, self._world.real(REMEMBERED_SECONDS))
+    def _forget_expired_tasks(self) -> None:
+        retention_seconds = max(MIN_RETENTION_REAL_SECONDS, self._world.real(RETENTION_SECONDS))
 
         def is_retained(life: TaskLife) -> bool:
             task = life.task
@@ -562,7 +577,9 @@ def _describe_deployments(service: Service, descriptions: list[dict[str, Any]]) 
         key=lambda description: description["status"] != PRIMARY,
     )
     return {
-        "deployments": [_deployment(description, is_deploying) for description in primary_first],
+        "deployments": [
+            _describe_as_deployment(description, is_deploying) for description in primary_first
+        ],
         "currentServiceRevisions": [
             {
                 "arn": task_set.revision_arn,
@@ -586,7 +603,7 @@ def _describe_rollout(task_set: TaskSet) -> dict[str, Any]:
     }
 
 
-def _deployment(task_set: dict[str, Any], is_deploying: bool) -> dict[str, Any]:
+def _describe_as_deployment(task_set: dict[str, Any], is_deploying: bool) -> dict[str, Any]:
     """Convert a task set's description to an entry of ``deployments``. If the description has its
     own ``rolloutState``, that overrides the computed one."""
     steady = task_set["stabilityStatus"] == STEADY and not is_deploying
@@ -619,11 +636,11 @@ def _deployment(task_set: dict[str, Any], is_deploying: bool) -> dict[str, Any]:
 # https://docs.aws.amazon.com/AmazonECS/latest/developerguide/service-rebalancing.html
 
 
-REASON = "Availability-zone rebalancing initiated by"
+REBALANCING_REASON = "Availability-zone rebalancing initiated by"
 _BLOCKED_BY_PROTECTION = "TASKSET_SCALE_IN_FAILURE_BY_TASK_PROTECTION"
 
 
-def crowd(places: Sequence[Place], tasks: Sequence[TaskRecord]) -> list[TaskRecord]:
+def find_crowded_tasks(places: Sequence[Place], tasks: Sequence[TaskRecord]) -> list[TaskRecord]:
     """Return the tasks in the fullest zones, if another zone has at least two fewer. Each capacity
     provider's tasks are counted separately, because ECS spreads them separately."""
     for provider in sorted({task.provider for task in tasks}):
@@ -635,7 +652,7 @@ def crowd(places: Sequence[Place], tasks: Sequence[TaskRecord]) -> list[TaskReco
     return []
 
 
-class Rebalancing:
+class ZoneRebalancer:
     """Rebalances one service. ``busy`` is true while a task is being moved."""
 
     def __init__(self, service: str, events: ServiceEvents) -> None:
@@ -654,14 +671,14 @@ class Rebalancing:
         if self._moved in tasks:  # it was protected meanwhile, so another task was stopped
             self._moved.stay()
         self._moved = None
-        crowded = crowd(places, tasks)
+        crowded = find_crowded_tasks(places, tasks)
         movable = [task for task in crowded if not task.protected]
         name = f"(service {self._service})"
         blocked_message = (
             f"{name} was unable to AZ Rebalance because {task_set.id} was unable"
             f" to scale in due to (reason {len(crowded)} tasks under protection)"
         )
-        self._events.stands(
+        self._events.add_if_changed(
             "rebalancing",
             blocked_message if crowded and not movable else "",
             _BLOCKED_BY_PROTECTION,
@@ -669,17 +686,17 @@ class Rebalancing:
         if movable and not self.busy:
             spread = _format_zone_counts(places, tasks)
             message = f"is not AZ balanced with {spread}. AZ Rebalancing in progress."
-            self._events.tell(f"{name} {message}", "SERVICE_REBALANCING_STARTED")
+            self._events.add_event(f"{name} {message}", "SERVICE_REBALANCING_STARTED")
         if self.busy and not crowded:
             spread = _format_zone_counts(places, tasks)
-            self._events.tell(
+            self._events.add_event(
                 f"{name} is AZ balanced with {spread}.", "SERVICE_REBALANCING_COMPLETED"
             )
         if self.busy and crowded and not movable:
-            self._events.tell(f"{name} stopped AZ Rebalancing.", "SERVICE_REBALANCING_STOPPED")
+            self._events.add_event(f"{name} stopped AZ Rebalancing.", "SERVICE_REBALANCING_STOPPED")
         self.busy = bool(movable)
-        for task in placement.first_to_end(movable, tasks, 1):
-            reason = f"{REASON} (deployment {task_set.id})"
+        for task in placement.choose_tasks_to_stop(movable, tasks, 1):
+            reason = f"{REBALANCING_REASON} (deployment {task_set.id})"
             task.leave(time.monotonic(), reason, even_protected=False)
             self._moved = task
 

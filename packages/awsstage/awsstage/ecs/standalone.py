@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from moto.ecs.exceptions import ECSException
 
-from awsstage.core.loud import NotStaged
+from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import ACCOUNT, REGION
 from awsstage.ecs import placement
 from awsstage.ecs.tasks import notices
@@ -61,7 +61,7 @@ class StandaloneTasks:
         """Start a task in the request's first subnet."""
         world = self._world
         network = request.get("networkConfiguration") or {}
-        places = placement.places(world, network)
+        places = placement.fetch_places(world, network)
         if not places:
             raise ECSException("InvalidParameterException", "A Fargate task needs a subnet.")
         ecs = world.client("ecs")

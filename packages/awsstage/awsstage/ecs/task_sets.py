@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Protocol
 
-from awsstage.core.limits import Limit
+from awsstage.core.limits import LoadAwareTimeout
 from awsstage.core.world import World
 from awsstage.ecs import placement
 from awsstage.ecs.tasks import targets
@@ -29,7 +29,7 @@ from awsstage.ecs.tasks.record import (
     TaskRecord,
     now,
 )
-from awsstage.elb.balancer.groups import REAL_START
+from awsstage.elb.balancer.groups import STARTUP_GRACE_SECONDS
 
 PRIMARY = "PRIMARY"
 ACTIVE = "ACTIVE"
@@ -37,27 +37,27 @@ DRAINING = "DRAINING"
 STEADY = "STEADY_STATE"
 STABILIZING = "STABILIZING"
 
-FIRST_BACK_OFF = 10.0
-LONGEST_BACK_OFF = 27 * 60.0
+FIRST_BACK_OFF_SECONDS = 10.0
+MAX_BACK_OFF_SECONDS = 27 * 60.0
 """The delay after a failed start doubles each time, up to this limit (service throttle logic)."""
-LEAST_BACK_OFF = 0.2
-LEAST_GRACE = 10.0
+MIN_BACK_OFF_REAL_SECONDS = 0.2
+MIN_GRACE_REAL_SECONDS = 10.0
 """How long failed load balancer health checks are ignored after a task starts. A task that has
-never been healthy gets :data:`REAL_START`, because seven nodes that start at once and compile their
-libraries need more than ten seconds."""
-WARM_UP = 40.0
+never been healthy gets :data:`STARTUP_GRACE_SECONDS`, because seven nodes that start at once and
+compile their libraries need more than ten seconds."""
+WARM_UP_SECONDS = 40.0
 """How long a task without any health check must run before the rolling scheduler counts it as
 healthy (API reference, ``minimumHealthyPercent``)."""
-LEAST_WARM_UP = 1.0
+MIN_WARM_UP_REAL_SECONDS = 1.0
 
 
-def back_off(failures: int) -> float:
+def compute_back_off(failures: int) -> float:
     """Return the simulated seconds to wait after this many consecutive failed starts (at least
     1)."""
-    return min(LONGEST_BACK_OFF, FIRST_BACK_OFF * 2 ** (failures - 1))
+    return min(MAX_BACK_OFF_SECONDS, FIRST_BACK_OFF_SECONDS * 2 ** (failures - 1))
 
 
-def new_id() -> str:
+def generate_task_set_id() -> str:
     """Return ``ecs-svc/`` followed by 19 random digits."""
     return f"ecs-svc/{uuid.uuid4().int % 10**19:019d}"
 
@@ -139,7 +139,7 @@ class TaskSet:
     _looked: float = 0.0
     """The monotonic time of the last target health poll."""
     _healthy_addresses: set[str] = field(default_factory=set)
-    _start_limits: dict[str, Limit] = field(default_factory=dict)
+    _start_limits: dict[str, LoadAwareTimeout] = field(default_factory=dict)
     _ever_healthy_addresses: set[str] = field(default_factory=set)
     _unhealthy_group_by_task: dict[str, str] = field(default_factory=dict)
     _ignores_protection: bool = False
@@ -255,7 +255,7 @@ class TaskSet:
         """Stop up to ``surplus`` tasks, and report any protected tasks that prevent that."""
         stoppable = [task for task in wanted if self._ignores_protection or not task.protected]
         peers = [task for task in self.owner.tasks() if task.wanted] if surplus else []
-        chosen = placement.first_to_end(stoppable, peers, surplus)
+        chosen = placement.choose_tasks_to_stop(stoppable, peers, surplus)
         stopped = [task for task in chosen if task.end(self.scaling_reason, SCHEDULER)]
         if stopped:
             self.owner.stopped(self, stopped)
@@ -293,10 +293,12 @@ class TaskSet:
         for balancer, states in zip(self.balancers, states_per_group, strict=False):
             for task in running:
                 age = (now() - task.times["startedAt"]).total_seconds()
-                start_limit = self._start_limits.setdefault(task.arn, Limit(REAL_START))
+                start_limit = self._start_limits.setdefault(
+                    task.arn, LoadAwareTimeout(STARTUP_GRACE_SECONDS)
+                )
                 if task.address not in self._ever_healthy_addresses and not start_limit.is_over():
                     continue
-                grace = max(LEAST_GRACE, self.world.real(self.grace))
+                grace = max(MIN_GRACE_REAL_SECONDS, self.world.real(self.grace))
                 if states.get(task.address) == "unhealthy" and age > grace:
                     self._unhealthy_group_by_task[task.arn] = balancer["targetGroupArn"]
 
@@ -317,7 +319,8 @@ class TaskSet:
                     self._attempt += 1
                     self._consecutive_failures += 1
                     delay = max(
-                        LEAST_BACK_OFF, self.world.real(back_off(self._consecutive_failures))
+                        MIN_BACK_OFF_REAL_SECONDS,
+                        self.world.real(compute_back_off(self._consecutive_failures)),
                     )
                     self._back_off_until = time.monotonic() + delay
         self.owner.impaired(self, self._consecutive_failures > 1)
@@ -343,7 +346,7 @@ class TaskSet:
         if self.balancers or not self.rolls:
             return True
         age = (now() - task.times["startedAt"]).total_seconds()
-        return age >= max(LEAST_WARM_UP, self.world.real(WARM_UP))
+        return age >= max(MIN_WARM_UP_REAL_SECONDS, self.world.real(WARM_UP_SECONDS))
 
     def note_stability(self, desired: int) -> None:
         """Update ``stability``, which is steady with exactly ``desired`` tasks, all healthy."""

@@ -8,10 +8,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Literal
 
-Protected = Literal["wait", "leave", "end"]
-Survivor = Literal["serving", "completed"]
-Back = Literal["ask-move-end", "move-ask-end", "move-end-ask"]
-Released = Literal["at-once", "late"]
+ProtectedTaskPolicy = Literal["wait", "leave", "end"]
+SurvivorPolicy = Literal["serving", "completed"]
+RollbackOrder = Literal["ask-move-end", "move-ask-end", "move-end-ask"]
+ReleaseTiming = Literal["at-once", "late"]
 RollingHooks = Literal["none", "pre-scale-up", "all"]
 
 
@@ -110,11 +110,11 @@ class Uncertain:
     deployment, which resolves the image tags again and replaces the old revision's tasks too.
     """
 
-    protected: Protected = "wait"
-    rollback: Back = "ask-move-end"
+    protected: ProtectedTaskPolicy = "wait"
+    rollback: RollbackOrder = "ask-move-end"
     guards_rollback: bool = True
     protects_in_rollback: bool = True
-    survivor: Survivor = "serving"
+    survivor: SurvivorPolicy = "serving"
     asks_before_shift: bool = True
     stops_in_clean_up: bool = False
     asks_lambda_again: bool = False
@@ -131,10 +131,10 @@ class Uncertain:
     tells_failed_hooks: bool = True
     resets_weights: bool = True
     codedeploy_protects: bool = True
-    stops_released: Released = "at-once"
+    stops_released: ReleaseTiming = "at-once"
     counts_stopping: bool = True
     rolling_hooks: RollingHooks = "none"
-    superseded: Protected = "leave"
+    superseded: ProtectedTaskPolicy = "leave"
     rollback_keeps_tasks: bool = True
     protects_outdated: bool = True
     protects_draining: bool = True

@@ -11,7 +11,7 @@ from typing import Any
 
 from awsstage.core.limits import wait_on
 from awsstage.core.world import World
-from awsstage.elb.balancer.state import Desired
+from awsstage.elb.balancer.state import DesiredState
 
 _APPLY_SECONDS = 10.0
 _START_SECONDS = 60.0
@@ -29,20 +29,20 @@ class BalancerProcess:
     """
 
     def __init__(
-        self, world: World, handlers: Mapping[str, Handler], lost: Callable[[str], None]
+        self, world: World, handlers: Mapping[str, Handler], on_exit: Callable[[str], None]
     ) -> None:
         self.refused: dict[str, tuple[int, str]] = {}
         self.log = world.directory / "balancer.log"
-        self._on_exit = lost
+        self._on_exit = on_exit
         self._handlers = dict(handlers) | {"ready": self._on_ready, "applied": self._on_applied}
         self._applied_handler = handlers["applied"]
         self._changed = threading.Condition()
         self._ready = False
         self._stopping = False
-        self._sent: Desired | None = None
+        self._sent: DesiredState | None = None
         self._version = 0
         self._applied_version = 0
-        self._pending: dict[int, Desired] = {}
+        self._pending: dict[int, DesiredState] = {}
         self._child = world.processes.python(
             "awsstage.elb.balancer",
             "--address",
@@ -64,7 +64,7 @@ class BalancerProcess:
         return self._child.pid
 
     @property
-    def sent(self) -> Desired | None:
+    def sent(self) -> DesiredState | None:
         """The state that was sent last."""
         return self._sent
 
@@ -74,7 +74,7 @@ class BalancerProcess:
         if not self._ready:
             raise RuntimeError(f"the load balancer failed to start; see {self.log}")
 
-    def send(self, desired: Desired) -> int:
+    def send(self, desired: DesiredState) -> int:
         """Send the state if it has changed, and return its version number for :meth:`wait_for`."""
         with self._changed:
             if desired != self._sent and not self._stopping:
@@ -139,7 +139,7 @@ class BalancerProcess:
             self._changed.notify_all()
         self._applied_handler({"desired": desired, "refused": refused})
 
-    def _wait_until(self, holds: Callable[[], bool], seconds: float = _APPLY_SECONDS) -> bool:
+    def _wait_until(self, condition: Callable[[], bool], seconds: float = _APPLY_SECONDS) -> bool:
         """Return whether the condition became true before the timeout."""
         with self._changed:
-            return wait_on(self._changed, holds, seconds)
+            return wait_on(self._changed, condition, seconds)

@@ -11,7 +11,7 @@ from typing import Any
 from awsstage.elb.balancer.state import (
     Action,
     Condition,
-    Desired,
+    DesiredState,
     Group,
     HealthCheck,
     Listener,
@@ -20,7 +20,7 @@ from awsstage.elb.balancer.state import (
     Target,
 )
 
-Number = Callable[[str, str], int]
+RegistrationLookup = Callable[[str, str], int]
 """Returns how many times a target has been registered, given its group's ARN and its ID."""
 
 _SUPPORTED_CONDITIONS = ("path-pattern", "host-header", "http-request-method", "http-header")
@@ -33,23 +33,23 @@ IDLE_TIMEOUT = 60.0
 """The default for a load balancer's ``idle_timeout.timeout_seconds`` attribute."""
 
 
-class Reader:
+class DesiredStateReader:
     """Builds the desired state, and collects a message in ``problems`` for each unsupported or
     invalid setting. A method's ``location`` names the listener in those messages."""
 
-    def __init__(self, backend: Any, number: Number) -> None:
+    def __init__(self, backend: Any, get_registration: RegistrationLookup) -> None:
         self._backend = backend
-        self._get_registration = number
-        self.troubles: list[str] = []
+        self._get_registration = get_registration
+        self.problems: list[str] = []
 
-    def read(self) -> Desired:
+    def read(self) -> DesiredState:
         """Return a snapshot of all listeners and target groups, with their rules and targets."""
         listeners = []
         for balancer in list(self._backend.load_balancers.values()):
             idle_timeout = float(balancer.attrs.get("idle_timeout.timeout_seconds", IDLE_TIMEOUT))
             name = full_name(balancer.arn)
             for listener in list(balancer.listeners.values()):
-                listeners.append(self._listener(listener, name, idle_timeout))
+                listeners.append(self._convert_listener(listener, name, idle_timeout))
         balancer_by_group = {
             share.group: listener.balancer
             for listener in listeners
@@ -60,15 +60,15 @@ class Reader:
             self._convert_group(group, balancer_by_group.get(group.arn))
             for group in list(self._backend.target_groups.values())
         ]
-        return Desired(tuple(listeners), tuple(groups))
+        return DesiredState(tuple(listeners), tuple(groups))
 
-    def _listener(self, listener: Any, balancer: str, idle_timeout: float) -> Listener:
+    def _convert_listener(self, listener: Any, balancer: str, idle_timeout: float) -> Listener:
         """Convert a listener, with its supported rules by priority and its default action last."""
         location = f"listener {listener.port} of {balancer}"
         tcp = listener.protocol in _TCP_PROTOCOLS
         plain = "TCP" if tcp else "HTTP"
         if listener.protocol != plain:
-            self.troubles.append(f"{location}: {listener.protocol} is served as plain {plain}")
+            self.problems.append(f"{location}: {listener.protocol} is served as plain {plain}")
         moto_rules = sorted(
             listener._non_default_rules.values(), key=lambda rule: int(rule.priority)
         )
@@ -91,7 +91,7 @@ class Reader:
         for condition in conditions:
             field = condition.get("Field", "")
             if field not in _SUPPORTED_CONDITIONS:
-                self.troubles.append(f"{location}: a rule with the condition {field} is left out")
+                self.problems.append(f"{location}: a rule with the condition {field} is left out")
                 return None
             config = condition.get(_config_key(field)) or condition
             header = str(config.get("HttpHeaderName", ""))
@@ -110,7 +110,7 @@ class Reader:
             content_type = str(fixed.get("ContentType", "text/plain"))
             return Action((), 0.0, int(fixed["StatusCode"]), body, content_type)
         message = f"the stage's load balancer does not know the action {kind}"
-        self.troubles.append(f"{location}: {message}; it answers 501")
+        self.problems.append(f"{location}: {message}; it answers 501")
         return Action((), 0.0, 501, message, "text/plain")
 
     def _convert_forward_action(self, data: Mapping[str, Any], location: str) -> Action:
@@ -124,27 +124,27 @@ class Reader:
         ]
         sticky = config.get("TargetGroupStickinessConfig") or {}
         sticky_seconds = (
-            float(sticky.get("DurationSeconds") or 0) if true(sticky.get("Enabled")) else 0.0
+            float(sticky.get("DurationSeconds") or 0) if is_true(sticky.get("Enabled")) else 0.0
         )
         has_sticky_targets = any(
-            true(groups[share.group].attributes.get("stickiness.enabled")) for share in shares
+            is_true(groups[share.group].attributes.get("stickiness.enabled")) for share in shares
         )
         if has_sticky_targets and len(shares) > 1 and not sticky_seconds:
-            self.troubles.append(f"{location}: {_GROUP_STICKINESS_REQUIRED}")
+            self.problems.append(f"{location}: {_GROUP_STICKINESS_REQUIRED}")
         return Action(tuple(shares), sticky_seconds, 0, "", "")
 
     def _convert_group(self, group: Any, balancer: str | None) -> Group:
         """Convert a target group. ``balancer`` is ``None`` if no listener forwards to the group."""
         attributes = group.attributes
         sticky_seconds = 0.0
-        if true(attributes.get("stickiness.enabled")):
+        if is_true(attributes.get("stickiness.enabled")):
             if attributes.get("stickiness.type") == "lb_cookie":
                 sticky_seconds = float(
                     attributes.get("stickiness.lb_cookie.duration_seconds", 86_400)
                 )
             else:
                 kind = attributes.get("stickiness.type")
-                self.troubles.append(f"target group {group.name}: no stickiness by {kind}")
+                self.problems.append(f"target group {group.name}: no stickiness by {kind}")
         targets = [
             Target(
                 str(target["Id"]),
@@ -170,7 +170,7 @@ def full_name(balancer_arn: str) -> str:
     return balancer_arn.partition(":loadbalancer/")[2]
 
 
-def true(value: Any) -> bool:
+def is_true(value: Any) -> bool:
     """Parse a flag, which moto stores as either a string or a boolean."""
     return str(value).lower() == "true"
 

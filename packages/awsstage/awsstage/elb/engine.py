@@ -13,13 +13,13 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
-from awsstage.core.loud import NotStaged, Refused
+from awsstage.core.unsupported import NotStaged, Refused
 from awsstage.core.world import ACCOUNT, REGION, World
-from awsstage.core.wrapping import wrap
-from awsstage.elb.balancer.groups import DRAINING, GONE
-from awsstage.elb.balancer.state import Desired, Listener, Rule
+from awsstage.core.wrapping import wrap_moto_method
+from awsstage.elb.balancer.groups import DRAINING, NOT_REGISTERED
+from awsstage.elb.balancer.state import DesiredState, Listener, Rule
 from awsstage.elb.balancer_process import BalancerProcess
-from awsstage.elb.balancer_state import Reader
+from awsstage.elb.balancer_state import DesiredStateReader
 from awsstage.elb.metrics import put_balancer_metrics
 
 _SYNC_SECONDS = 0.025
@@ -36,12 +36,12 @@ class BalancerEngine:
     def __init__(self, world: World) -> None:
         self.world = world
         self.health = TargetHealth()
-        self.delays = Delays()
+        self.delays = ListenerDelays()
         self._process: BalancerProcess | None = None
         self._sync_thread: threading.Thread | None = None
         self._stopping = threading.Event()
         self._reported_errors: set[str] = set()
-        self._traffic_log = Traffic(world)
+        self._traffic_log = TrafficLog(world)
 
     @property
     def pid(self) -> int | None:
@@ -52,29 +52,33 @@ class BalancerEngine:
         """Connect moto's load balancer, listener and target operations to this engine."""
         from moto.elbv2.models import ELBv2Backend, FakeTargetGroup
 
-        wrap(
+        wrap_moto_method(
             ELBv2Backend,
             "create_load_balancer",
             "self name security_groups subnet_ids subnet_mappings scheme loadbalancer_type"
             " ip_address_type tags",
             self._create_load_balancer,
         )
-        wrap(
+        wrap_moto_method(
             ELBv2Backend,
             "create_listener",
             "self load_balancer_arn protocol port ssl_policy certificate actions alpn_policy tags",
             self._create_listener,
         )
-        wrap(
+        wrap_moto_method(
             ELBv2Backend,
             "describe_target_health",
             "self target_group_arn targets",
             self._describe_target_health,
         )
-        wrap(ELBv2Backend, "create_target_group", "self name kwargs", self._create_target_group)
-        wrap(ELBv2Backend, "delete_load_balancer", "self arn", self._delete_load_balancer)
-        wrap(FakeTargetGroup, "register", "self targets", self._register_targets)
-        wrap(FakeTargetGroup, "deregister", "self targets", self._deregister_targets)
+        wrap_moto_method(
+            ELBv2Backend, "create_target_group", "self name kwargs", self._create_target_group
+        )
+        wrap_moto_method(
+            ELBv2Backend, "delete_load_balancer", "self arn", self._delete_load_balancer
+        )
+        wrap_moto_method(FakeTargetGroup, "register", "self targets", self._register_targets)
+        wrap_moto_method(FakeTargetGroup, "deregister", "self targets", self._deregister_targets)
 
     def start(self) -> None:
         """Start the process and the thread that syncs it. Raises ``RuntimeError`` on failure."""
@@ -86,7 +90,7 @@ class BalancerEngine:
         self._process = BalancerProcess(self.world, handlers, self._on_process_exit)
         self._process.wait_until_ready()
         self._sync_thread = threading.Thread(
-            target=self._follow, name="balancer-state", daemon=True
+            target=self._sync_until_stopped, name="balancer-state", daemon=True
         )
         self._sync_thread.start()
 
@@ -173,12 +177,12 @@ class BalancerEngine:
         ports = {target["Id"]: int(target["Port"]) for target in list(group.targets.values())}
         ports |= {
             address: port
-            for address, port in self.health.draining(group.arn)
+            for address, port in self.health.list_draining(group.arn)
             if address not in ports
         }
         statuses = []
         for address in [target["Id"] for target in targets] or list(ports):
-            state, reason, description = self.health.of(group.arn, address)
+            state, reason, description = self.health.get_health(group.arn, address)
             port: Any = ports.get(address) or int(group.port)
             check_port = str(group.health_check_port)
             check_port = str(port) if check_port == "traffic-port" else check_port
@@ -191,7 +195,7 @@ class BalancerEngine:
 
     # Messages to the balancer process.
 
-    def _follow(self) -> None:
+    def _sync_until_stopped(self) -> None:
         assert self._process is not None
         while not self._stopping.wait(_SYNC_SECONDS):
             try:
@@ -205,11 +209,13 @@ class BalancerEngine:
         from moto.elbv2.models import elbv2_backends
 
         with self.health.lock:
-            reader = Reader(elbv2_backends[ACCOUNT][REGION], self.health.number)
+            reader = DesiredStateReader(
+                elbv2_backends[ACCOUNT][REGION], self.health.get_registration_number
+            )
             desired = self.delays.in_force(reader.read(), time.monotonic(), self.world.speed)
             version = process.send(desired)
             self.health.mark_sent()
-        for problem in reader.troubles:
+        for problem in reader.problems:
             self._report_error_once(problem)
         return version
 
@@ -219,19 +225,19 @@ class BalancerEngine:
         """Log the ports that couldn't be opened, and the weights that have taken effect."""
         for port, error in message["refused"].values():
             self._report_error_once(_describe_port_error(self.world.block.balancer, port, error))
-        self._traffic_log.applied(message["desired"], message["refused"])
+        self._traffic_log.log_weights(message["desired"], message["refused"])
 
     def _on_health(self, message: dict[str, Any]) -> None:
         """Store and log a target's new health, unless the report is outdated."""
-        if self.health.report(message):
-            self._traffic_log.health(message)
+        if self.health.apply_report(message):
+            self._traffic_log.log_health(message)
 
     def _on_metrics(self, message: dict[str, Any]) -> None:
         if self._process is not None and self._process.sent is not None:
             put_balancer_metrics(self.world, self._process.sent, message)
 
     def _on_process_exit(self, text: str) -> None:
-        self.health.lose()
+        self.health.fail_all_targets()
         self._report_error_once(text)
 
     def _is_group_used(self, group: str) -> bool:
@@ -261,7 +267,7 @@ class _RuleChange(NamedTuple):
     rules: tuple[Rule, ...]
 
 
-class Delays:
+class ListenerDelays:
     """Delays changes to listeners' rules.
 
     ``seconds``: the delay in simulated seconds, by listener port. Other listeners have no delay.
@@ -271,7 +277,7 @@ class Delays:
         self.seconds: dict[int, float] = {}
         self._rule_history: dict[str, deque[_RuleChange]] = {}
 
-    def in_force(self, desired: Desired, now: float, speed: float) -> Desired:
+    def in_force(self, desired: DesiredState, now: float, speed: float) -> DesiredState:
         """Return ``desired`` with the rules that are in effect at the monotonic time ``now``."""
         groups = {group.arn for group in desired.groups}
         listeners = (
@@ -303,7 +309,7 @@ class Delays:
 # The load balancer's entries in the simulator's event log.
 
 
-class Traffic:
+class TrafficLog:
     """Logs changes to weights and target health when they take effect, not when they're
     requested."""
 
@@ -312,7 +318,7 @@ class Traffic:
         self._logged_weights: dict[str, dict[str, int]] = {}
         self._names: dict[str, str] = {}
 
-    def applied(self, desired: Desired, refused: Collection[str]) -> None:
+    def log_weights(self, desired: DesiredState, refused: Collection[str]) -> None:
         """Log each listener whose weights have changed, except those that couldn't be opened."""
         self._names = {group.arn: group.name for group in desired.groups}
         for listener in desired.listeners:
@@ -323,7 +329,7 @@ class Traffic:
                 text = f"port {listener.port}: {summary or 'no target group'}"
                 self._world.events.say("traffic", text, port=listener.port, **shares)
 
-    def health(self, message: Mapping[str, Any]) -> None:
+    def log_health(self, message: Mapping[str, Any]) -> None:
         """Log a ``health`` message from the balancer process."""
         group = self._names.get(message["group"], message["group"])
         target = f"{group} {message['id']}:{message['port']}"
@@ -371,7 +377,7 @@ REGISTERING = (
     "Elb.RegistrationInProgress",
     "Target registration is in progress",
 )
-LOST = ("unhealthy", "Elb.InternalError", "Health checks failed due to an internal error")
+INTERNAL_ERROR = ("unhealthy", "Elb.InternalError", "Health checks failed due to an internal error")
 
 
 @dataclass(slots=True)
@@ -411,9 +417,9 @@ class TargetHealth:
         with self.lock:
             if (record := self._records.get((group, target))) is not None:
                 record.registered = False
-                record.health = DRAINING if record.sent and used else GONE
+                record.health = DRAINING if record.sent and used else NOT_REGISTERED
 
-    def number(self, group: str, target: str) -> int:
+    def get_registration_number(self, group: str, target: str) -> int:
         """Return the number of the target's latest registration, or 0 if it has none."""
         record = self._records.get((group, target))
         return record.number if record else 0
@@ -423,7 +429,7 @@ class TargetHealth:
         for record in self._records.values():
             record.sent = record.sent or record.registered
 
-    def report(self, message: Mapping[str, Any]) -> bool:
+    def apply_report(self, message: Mapping[str, Any]) -> bool:
         """Store the health from a ``health`` message, or return ``False`` if it's outdated.
 
         A message is outdated if it's about an earlier registration, or would revive a deregistered
@@ -434,24 +440,26 @@ class TargetHealth:
             health = (message["state"], message["reason"], message["description"])
             if record is None or record.number != message["registration"]:
                 return False
-            if not record.registered and (record.health == GONE or health not in (DRAINING, GONE)):
+            if not record.registered and (
+                record.health == NOT_REGISTERED or health not in (DRAINING, NOT_REGISTERED)
+            ):
                 return False
             record.health = health
             return True
 
-    def lose(self) -> None:
+    def fail_all_targets(self) -> None:
         """Mark registered targets as unhealthy and end all draining, after the process has died."""
         with self.lock:
             for record in self._records.values():
-                record.health = LOST if record.registered else GONE
+                record.health = INTERNAL_ERROR if record.registered else NOT_REGISTERED
 
-    def of(self, group: str, target: str) -> tuple[str, str, str]:
+    def get_health(self, group: str, target: str) -> tuple[str, str, str]:
         """Return a target's state, reason and description, or ``NOT_REGISTERED`` if it's
         unknown."""
         record = self._records.get((group, target))
-        return record.health if record else GONE
+        return record.health if record else NOT_REGISTERED
 
-    def draining(self, group: str) -> list[tuple[str, int]]:
+    def list_draining(self, group: str) -> list[tuple[str, int]]:
         """Return the address and port of each draining target. AWS still lists those targets."""
         with self.lock:
             return [

@@ -17,7 +17,7 @@ class ForwardsNothing(Exception):
     """The route has no forward action."""
 
 
-def weights(world: World, route: str) -> dict[str, int]:
+def read_weights(world: World, route: str) -> dict[str, int]:
     """Return the route's weights by target group ARN. Raises :class:`ForwardsNothing`."""
     action = _fetch_forward_action(world, route)
     groups = action.get("ForwardConfig", {}).get("TargetGroups")
@@ -26,7 +26,7 @@ def weights(world: World, route: str) -> dict[str, int]:
     return {action["TargetGroupArn"]: 1}
 
 
-def send(world: World, route: str, shares: Mapping[str, int]) -> None:
+def set_weights(world: World, route: str, shares: Mapping[str, int]) -> None:
     """Replace the route's weights, and keep its stickiness. Raises :class:`ForwardsNothing`."""
     config: dict[str, Any] = {
         "TargetGroups": [
@@ -42,7 +42,7 @@ def send(world: World, route: str, shares: Mapping[str, int]) -> None:
         config["TargetGroupStickinessConfig"] = sticky
     actions = [{"Type": "forward", "ForwardConfig": config}]
     elb = world.client("elbv2")
-    listener = _listener(world, route)
+    listener = _find_listener_if_default(world, route)
     if listener:
         elb.modify_listener(ListenerArn=listener, DefaultActions=actions)
     else:
@@ -61,7 +61,7 @@ def _fetch_forward_action(world: World, route: str) -> dict[str, Any]:
     raise ForwardsNothing(f"{route} forwards nothing.")
 
 
-def _listener(world: World, route: str) -> str:
+def _find_listener_if_default(world: World, route: str) -> str:
     """Return the listener's ARN if the route is a listener or its default rule, or else ``""``."""
     if not _is_rule(route):
         return route

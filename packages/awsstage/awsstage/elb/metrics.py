@@ -10,16 +10,16 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
-from awsstage.core.statistics import LATENESS, NAMESPACE, period
+from awsstage.core.statistics import ALB_NAMESPACE, LATENESS_METRIC, real_seconds_per_minute
 from awsstage.core.world import ACCOUNT, REGION, World
-from awsstage.elb.balancer.state import Desired
+from awsstage.elb.balancer.state import DesiredState
 from awsstage.elb.balancer_state import full_name
 
 Datum = tuple[str, dict[str, float], str]
 """Metric name, statistic set, unit."""
 
 
-def put_balancer_metrics(world: World, desired: Desired, message: Mapping[str, Any]) -> None:
+def put_balancer_metrics(world: World, desired: DesiredState, message: Mapping[str, Any]) -> None:
     """Publish one period's counters, timestamped at the middle of the period.
 
     ``message["bucket"]`` numbers the period since 1970. ``message["late"]`` is the process's event
@@ -27,7 +27,9 @@ def put_balancer_metrics(world: World, desired: Desired, message: Mapping[str, A
     """
     from moto.cloudwatch.models import cloudwatch_backends
 
-    timestamp = datetime.fromtimestamp((message["bucket"] + 0.5) * period(world), UTC)
+    timestamp = datetime.fromtimestamp(
+        (message["bucket"] + 0.5) * real_seconds_per_minute(world), UTC
+    )
     zones = _get_zones()
     data: list[dict[str, Any]] = []
     groups = {group.arn: group for group in desired.groups if group.used}
@@ -42,9 +44,9 @@ def put_balancer_metrics(world: World, desired: Desired, message: Mapping[str, A
             data += _build_metric_data(metric, {"LoadBalancer": name}, zones.get(name), timestamp)
     backend = cloudwatch_backends[ACCOUNT][REGION]
     if data:
-        backend.put_metric_data(NAMESPACE, data)
+        backend.put_metric_data(ALB_NAMESPACE, data)
     if message["late"]["count"]:
-        namespace, name = LATENESS
+        namespace, name = LATENESS_METRIC
         lag_entries = _build_metric_data((name, message["late"], "Seconds"), {}, None, timestamp)
         backend.put_metric_data(namespace, lag_entries)
 

@@ -24,7 +24,7 @@ _WEEKDAY_NUMBERS = {
 class _Field:
     """A cron field's label in error messages, its range, and any names for its values."""
 
-    what: str
+    label: str
     low: int
     high: int
     names: Mapping[str, int]
@@ -97,7 +97,7 @@ class Cron:
         )
 
 
-def read_cron(expression: str) -> Cron:
+def parse_cron(expression: str) -> Cron:
     """Parse an expression. Raises ``ValueError`` if EventBridge Scheduler would reject it."""
     match = _CRON_PATTERN.fullmatch(expression.strip())
     fields = match[1].upper().split() if match else []
@@ -163,10 +163,10 @@ def _parse_values(text: str, field: _Field) -> frozenset[int]:
                 high = low
         if low > high:
             raise ValueError(
-                f"has a descending range, {text!r}, in {field.what}. Split it into two "
+                f"has a descending range, {text!r}, in {field.label}. Split it into two "
                 "ascending ranges separated by a comma"
             )
-        values.update(range(low, high + 1, _step(step, text, field) if has_step else 1))
+        values.update(range(low, high + 1, _parse_step(step, text, field) if has_step else 1))
     return frozenset(values)
 
 
@@ -179,16 +179,16 @@ def _parse_value(word: str, text: str, field: _Field) -> int:
             f" or {next(iter(field.names))} to {list(field.names)[-1]}" if field.names else ""
         )
         raise ValueError(
-            f"has an invalid value, {text!r}, in {field.what}. Use {field.low} to "
+            f"has an invalid value, {text!r}, in {field.label}. Use {field.low} to "
             f"{field.high}{names_hint}"
         )
     return number
 
 
-def _step(word: str, text: str, field: _Field) -> int:
+def _parse_step(word: str, text: str, field: _Field) -> int:
     if not re.fullmatch("[0-9]{1,4}", word) or not 1 <= int(word) <= field.high - field.low:
         raise ValueError(
-            f"has an invalid step, {text!r}, in {field.what}. The number after / must be 1 to "
+            f"has an invalid step, {text!r}, in {field.label}. The number after / must be 1 to "
             f"{field.high - field.low}"
         )
     return int(word)

@@ -14,8 +14,8 @@ from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
-from awsstage.core.loud import NotStaged
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
+from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import ACCOUNT, REGION, World
 
 _NO_SCHEDULES = "scheduled rules are not supported; use EventBridge Scheduler"
@@ -42,7 +42,7 @@ def emit(
         "detail-type": detail_type,
         "source": source,
         "account": ACCOUNT,
-        "time": iso(datetime.now(UTC)),
+        "time": format_event_time(datetime.now(UTC)),
         "region": REGION,
         "resources": list(resources),
         "detail": detail,
@@ -62,15 +62,15 @@ def deliver(world: World, rule: Any, event: dict[str, Any]) -> None:
         return
     for target in list(rule.targets):
         try:
-            send(target["Arn"], target_input(target, event))
+            send_to_target(target["Arn"], build_target_input(target, event))
         except Exception as error:  # noqa: BLE001 # the other targets must still get the event
             message = f"rule {rule.name}: delivery to {target['Arn']} failed: {error}"
             world.events.say("error", message, rule=rule.name)
             if queue := target.get("DeadLetterConfig", {}).get("Arn"):
-                send(queue, json.dumps(event))
+                send_to_target(queue, json.dumps(event))
 
 
-def target_input(target: dict[str, Any], event: dict[str, Any]) -> str:
+def build_target_input(target: dict[str, Any], event: dict[str, Any]) -> str:
     """Return a target's input: a constant, part of the event, a filled template or the whole
     event."""
     if "Input" in target:
@@ -126,7 +126,7 @@ def _get_at_path(event: Any, path: str) -> Any:
     return value
 
 
-def send(arn: str, body: str) -> None:
+def send_to_target(arn: str, body: str) -> None:
     """Deliver ``body`` to a resource, as EventBridge and Scheduler do. Raises moto's error if the
     resource doesn't exist, and :class:`NotStaged` if its type isn't supported."""
     _get_sender(arn)(arn, body)
@@ -196,12 +196,12 @@ def _unquote_json_string(body: str) -> str:
     return value if isinstance(value, str) else body
 
 
-def from_epoch(seconds: float) -> str:
+def format_epoch_time(seconds: float) -> str:
     """Format Unix time like :func:`format_event_time`."""
-    return iso(datetime.fromtimestamp(seconds, UTC))
+    return format_event_time(datetime.fromtimestamp(seconds, UTC))
 
 
-def iso(time: datetime) -> str:
+def format_event_time(time: datetime) -> str:
     """Format a UTC time as EventBridge does: ``2026-08-16T23:18:51Z``."""
     return time.strftime("%Y-%m-%dT%H:%M:%SZ")
 
@@ -222,7 +222,7 @@ class EventsEngine:
         def send_to_targets(self: Any, original_event: Any, transform_input: bool = True) -> None:
             event = {k: v for k, v in original_event.items() if k != "ingestion-time"}
             if not isinstance(event["time"], str):
-                event["time"] = from_epoch(float(event["time"]))
+                event["time"] = format_epoch_time(float(event["time"]))
             deliver(world, self, event)
 
         def put_targets(self: Any, targets: list[dict[str, Any]]) -> None:
@@ -230,8 +230,8 @@ class EventsEngine:
                 _get_sender(target["Arn"])  # raises for an unsupported type of target
             original_put_targets(self, targets)
 
-        replace(Rule, "send_to_targets", send_to_targets, "self original_event transform_input")
-        original_put_targets = replace(Rule, "put_targets", put_targets, "self targets")
+        patch_moto(Rule, "send_to_targets", send_to_targets, "self original_event transform_input")
+        original_put_targets = patch_moto(Rule, "put_targets", put_targets, "self targets")
         _refuse_scheduled_rules()
 
     def drop(self) -> None:
@@ -260,7 +260,7 @@ def _refuse_scheduled_rules() -> None:
             raise NotStaged(f"rule {name}: {_NO_SCHEDULES}")
         return original(self, name, *args, **kwargs)
 
-    original = replace(EventsBackend, "put_rule", put_rule, _PUT_RULE)
+    original = patch_moto(EventsBackend, "put_rule", put_rule, _PUT_RULE)
 
 
 _PUT_RULE = "self name description event_bus_arn event_pattern role_arn scheduled_expression"

@@ -19,12 +19,12 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 from zoneinfo import ZoneInfo
 
-from awsstage.core.loud import NotStaged, Refused
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
 from awsstage.core.permissions import denial
+from awsstage.core.unsupported import NotStaged, Refused
 from awsstage.core.world import ACCOUNT, REGION, World
-from awsstage.eventbridge.cron import Cron, read_cron
-from awsstage.eventbridge.events import send
+from awsstage.eventbridge.cron import Cron, parse_cron
+from awsstage.eventbridge.events import send_to_target
 
 _TICK_SECONDS = 0.05
 _UPDATE_SERVICE = "arn:aws:scheduler:::aws-sdk:ecs:updateService"
@@ -40,8 +40,8 @@ class _NextInvocation:
     ``fires``: ``due`` plus a random delay within the flexible time window.
     """
 
-    seen: tuple[Any, ...]
-    times: Times
+    fingerprint: tuple[Any, ...]
+    times: ScheduleExpression
     due: datetime | None
     fires: datetime | None
 
@@ -63,7 +63,7 @@ class SchedulesEngine:
         from moto.scheduler.models import EventBridgeSchedulerBackend
 
         def create_schedule(self: Any, *args: Any, **kwargs: Any) -> Any:
-            parse(
+            parse_schedule_expression(
                 kwargs["schedule_expression"], kwargs.get("schedule_expression_timezone") or "UTC"
             )
             for unsupported in ("start_date", "end_date"):
@@ -71,7 +71,7 @@ class SchedulesEngine:
                     raise NotStaged(f"schedule {kwargs['name']}: {unsupported} would be ignored")
             return original(self, *args, **kwargs)
 
-        original = replace(
+        original = patch_moto(
             EventBridgeSchedulerBackend, "create_schedule", create_schedule, _CREATE_SCHEDULE
         )
 
@@ -149,8 +149,8 @@ class SchedulesEngine:
         zone = schedule.schedule_expression_timezone
         fingerprint = (schedule.creation_date, schedule.state, schedule.schedule_expression, zone)
         invocation = self._next_invocations.get(schedule.arn)
-        if invocation is None or invocation.seen != fingerprint:
-            times = parse(schedule.schedule_expression, zone)
+        if invocation is None or invocation.fingerprint != fingerprint:
+            times = parse_schedule_expression(schedule.schedule_expression, zone)
             due = times.first(now) if schedule.state == "ENABLED" else None
             if times.once and schedule.state == "ENABLED":
                 is_in_future = times.first(datetime.now(UTC)) is not None
@@ -183,7 +183,7 @@ def _try_deliver(world: World, schedule: Any, arn: str, body: str) -> str:
         if not failure and arn == _UPDATE_SERVICE:
             _update_service(world, json.loads(body))
         elif not failure:
-            send(arn, body)
+            send_to_target(arn, body)
     except Exception as error:  # noqa: BLE001 # no failure may prevent the next invocation
         return str(error)
     return failure
@@ -239,7 +239,7 @@ _MAX_SEARCH_YEARS = 9
 
 
 @dataclass(frozen=True, slots=True)
-class Times:
+class ScheduleExpression:
     """A parsed schedule expression. ``rate()`` sets ``seconds``, ``at()`` sets ``once``, and
     ``cron()`` sets ``cron``, which is evaluated in ``zone``."""
 
@@ -275,7 +275,7 @@ class Times:
         return None
 
 
-def parse(expression: str, zone: str = "UTC") -> Times:
+def parse_schedule_expression(expression: str, zone: str = "UTC") -> ScheduleExpression:
     """Parse ``rate()``, ``cron()`` or ``at()``. Raises :class:`Refused` if AWS would reject it."""
     match = _EXPRESSION.fullmatch(expression.strip())
     if match is None:
@@ -283,15 +283,17 @@ def parse(expression: str, zone: str = "UTC") -> Times:
     time_zone = ZoneInfo(zone or "UTC")
     try:
         if match[1] == "cron":
-            return Times(time_zone, cron=read_cron(expression))
+            return ScheduleExpression(time_zone, cron=parse_cron(expression))
         if match[1] == "at":
-            return Times(time_zone, once=datetime.fromisoformat(match[2]).replace(tzinfo=time_zone))
+            return ScheduleExpression(
+                time_zone, once=datetime.fromisoformat(match[2]).replace(tzinfo=time_zone)
+            )
     except ValueError as error:
         raise Refused(f"the schedule expression {expression!r} {error}") from None
     rate = _RATE.fullmatch(match[2].strip())
     if rate is None:
         raise Refused(f"the rate {expression!r} is no number of minutes, hours or days")
-    return Times(time_zone, seconds=int(rate[1]) * _UNIT_SECONDS[rate[2]])
+    return ScheduleExpression(time_zone, seconds=int(rate[1]) * _UNIT_SECONDS[rate[2]])
 
 
 class ScheduleClock:

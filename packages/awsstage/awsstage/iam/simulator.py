@@ -11,8 +11,8 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from awsstage.core.loud import NotStaged
 from awsstage.core.permissions import listed, policies_of
+from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import ACCOUNT
 
 Json = Mapping[str, Any]

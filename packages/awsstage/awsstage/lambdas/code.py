@@ -20,7 +20,7 @@ _UNCHECKED_HASH = (1).to_bytes(4, "little")
 """The flags of a ``.pyc`` file that Python loads without reading its source."""
 
 
-def packed(files: Mapping[str, str]) -> bytes:
+def build_zip_package(files: Mapping[str, str]) -> bytes:
     """Return a deployment package that contains ``files``, which maps paths to source code."""
     package = io.BytesIO()
     with zipfile.ZipFile(package, "w") as archive:
@@ -29,7 +29,7 @@ def packed(files: Mapping[str, str]) -> bytes:
     return package.getvalue()
 
 
-class Unpacked:
+class PackageCache:
     """Unpacks each deployment package once, under ``folder``. It's thread-safe."""
 
     def __init__(self, folder: Path) -> None:
@@ -37,7 +37,7 @@ class Unpacked:
         self._lock = threading.Lock()
         self._compiled: dict[bytes, bytes] = {}
 
-    def of(self, function: Any) -> Path:
+    def unpack(self, function: Any) -> Path:
         """Return the folder with a function's code, unpacking and compiling it on first use.
         Functions with the same package share a folder."""
         digest = base64.b64decode(function.code_sha_256).hex()[:16]

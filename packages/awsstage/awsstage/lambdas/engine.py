@@ -20,20 +20,20 @@ from pathlib import Path
 from typing import Any
 
 from awsstage.cloudwatch.embedded_metrics import extract_metrics
-from awsstage.core.calls import Calls
-from awsstage.core.patching import replace
+from awsstage.core.calls import CallLog
+from awsstage.core.patching import patch_moto
 from awsstage.core.permissions import denial
 from awsstage.core.world import ACCOUNT, REGION, World
-from awsstage.core.wrapping import wrap
-from awsstage.lambdas.code import Unpacked
+from awsstage.core.wrapping import wrap_moto_method
+from awsstage.lambdas.code import PackageCache
 from awsstage.lambdas.environment import (
-    Answer,
     Died,
     Environment,
     Outcome,
-    dead,
-    failed_in_lambda,
-    identity,
+    RuntimeResponse,
+    build_fatal_response,
+    build_service_failure,
+    fingerprint_function,
 )
 from awsstage.lambdas.queue import AsyncQueue
 from awsstage.vpc.network import NetworkEngine
@@ -56,7 +56,7 @@ class LambdaEngine:
     before :meth:`start`, and leave out any library that a function's own package contains.
     """
 
-    def __init__(self, world: World, calls: Calls, network: NetworkEngine) -> None:
+    def __init__(self, world: World, calls: CallLog, network: NetworkEngine) -> None:
         self.world = world
         self._network = network
         self.calls = calls
@@ -71,7 +71,7 @@ class LambdaEngine:
         self._lock = threading.Lock()
         self._making = threading.Lock()
         self._stopped = False
-        self._code = Unpacked(self.folder)
+        self._code = PackageCache(self.folder)
         self._around: dict[str, Around] = {}
         self._down = threading.Event()
         self._inactive: dict[str, float] = {}
@@ -97,11 +97,13 @@ class LambdaEngine:
             function = self.get_function(function_name, qualifier)
             engine.put(function, {"Records": [record]})
 
-        replace(LambdaFunction, "invoke", invoke, "self body request_headers response_headers")
+        patch_moto(LambdaFunction, "invoke", invoke, "self body request_headers response_headers")
         names = "self function_name message subject qualifier"
-        replace(LambdaBackend, "send_sns_message", send_sns_message, names)
-        wrap(LambdaBackend, "create_function", "self spec", self._create_function)
-        wrap(STSBackend, "get_caller_identity", "self access_key_id region", self._identity)
+        patch_moto(LambdaBackend, "send_sns_message", send_sns_message, names)
+        wrap_moto_method(LambdaBackend, "create_function", "self spec", self._create_function)
+        wrap_moto_method(
+            STSBackend, "get_caller_identity", "self access_key_id region", self._identity
+        )
         install_account_settings()
 
     def _identity(
@@ -238,13 +240,13 @@ class LambdaEngine:
 
     def _invoke(self, function: Any, event: Any, request: str | None) -> Outcome:
         if self._down.is_set():
-            return failed_in_lambda("Lambda.ServiceException", "Lambda is unavailable")
+            return build_service_failure("Lambda.ServiceException", "Lambda is unavailable")
         if self._is_waking(function.function_name):
-            return failed_in_lambda(_PENDING, _INITIALIZING)
+            return build_service_failure(_PENDING, _INITIALIZING)
         name, reserved = function.function_name, function.reserved_concurrency
         with self._lock:
             if reserved is not None and self._concurrent[name] >= int(reserved):
-                return failed_in_lambda(_THROTTLED, "Rate Exceeded.")
+                return build_service_failure(_THROTTLED, "Rate Exceeded.")
             self._concurrent[name] += 1
         try:
             return self._run(function, event, request or str(uuid.uuid4()))
@@ -261,7 +263,7 @@ class LambdaEngine:
             answer = environment.run(request, event, float(function.timeout), ports)
         if self._down.is_set() and (answer is None or answer.dead is not None):
             self._give_back(function, environment, keep=False)
-            return failed_in_lambda("Lambda.ServiceException", "Lambda became unavailable")
+            return build_service_failure("Lambda.ServiceException", "Lambda became unavailable")
         assert answer is not None
         seconds = time.monotonic() - began
         log = _report(function, environment, request, seconds, answer) if environment else ""
@@ -269,9 +271,9 @@ class LambdaEngine:
         self._say(function, seconds, answer)
         return Outcome(answer.payload, answer.failed, log)
 
-    def _acquire(self, function: Any) -> tuple[Environment | None, Answer | None]:
+    def _acquire(self, function: Any) -> tuple[Environment | None, RuntimeResponse | None]:
         """A warm environment, or a new one; with an answer if none could be had."""
-        wanted = identity(function)
+        wanted = fingerprint_function(function)
         with self._lock:
             idle = self._idle.setdefault(function.function_name, [])
             while idle:
@@ -282,22 +284,28 @@ class LambdaEngine:
                 environment.end()
         return self._create(function)
 
-    def _create(self, function: Any) -> tuple[Environment | None, Answer | None]:
+    def _create(self, function: Any) -> tuple[Environment | None, RuntimeResponse | None]:
         name = function.function_name
         with self._making:
             if self._stopped:
-                return None, dead("Runtime.ExitError", f"{name}: the simulator has shut down")
+                return None, build_fatal_response(
+                    "Runtime.ExitError", f"{name}: the simulator has shut down"
+                )
             try:
                 environment = Environment(
-                    function, self._code.of(function), self.folder, self.world.endpoint, self._fork
+                    function,
+                    self._code.unpack(function),
+                    self.folder,
+                    self.world.endpoint,
+                    self._fork,
                 )
             except (Died, OSError) as error:
                 said = f"no execution environment for {name}: {error or 'the runtime ended'}"
                 said += f" (see {self.world.directory / 'lambda-runtime.log'})"
-                return None, dead("Runtime.ExitError", said)
+                return None, build_fatal_response("Runtime.ExitError", said)
             with self._lock:
                 self._busy.add(environment)
-        self.calls.name(environment.key, name, function.role)
+        self.calls.register_access_key(environment.key, name, function.role)
         return environment, environment.ready()
 
     def _give_back(self, function: Any, environment: Environment | None, *, keep: bool) -> None:
@@ -311,7 +319,7 @@ class LambdaEngine:
         if not keep:
             environment.end()
 
-    def _say(self, function: Any, seconds: float, answer: Answer) -> None:
+    def _say(self, function: Any, seconds: float, answer: RuntimeResponse) -> None:
         name, ms = function.function_name, round(seconds * 1000, 1)
         error = json.loads(answer.payload) if answer.failed else {}
         said = f"{name} {ms:.0f} ms"
@@ -335,13 +343,13 @@ def _refusal(code: str, status: int, said: str) -> Exception:
 
 
 def _report(
-    function: Any, environment: Environment, request: str, seconds: float, answer: Answer
+    function: Any, environment: Environment, request: str, seconds: float, answer: RuntimeResponse
 ) -> str:
     """Write the invocation's lines to CloudWatch Logs; they are there before its answer."""
     ms = seconds * 1000
     lines = [
         f"START RequestId: {request} Version: $LATEST",
-        *environment.written(),
+        *environment.read_new_log_lines(),
         *([answer.dead] if answer.dead else []),
         f"END RequestId: {request}",
         f"REPORT RequestId: {request}\tDuration: {ms:.2f} ms\tBilled Duration: {int(ms) + 1} ms"

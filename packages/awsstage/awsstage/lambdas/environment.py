@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any
 
 from awsstage.cloudmap import hosts
-from awsstage.core.limits import ProcessLimit
+from awsstage.core.limits import ProcessTimeout
 from awsstage.core.world import REGION
 from awsstage.lambdas.runtime import receive, send
 
@@ -50,7 +50,7 @@ class Outcome:
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class RuntimeResponse:
     """An execution environment's response to one invocation.
 
     ``dead``: ``None`` if the environment can be reused. Otherwise, the line to log, which may be
@@ -63,13 +63,13 @@ class Answer:
     dead: str | None = None
 
 
-def dead(error_type: str, message: str) -> Answer:
+def build_fatal_response(error_type: str, message: str) -> RuntimeResponse:
     """Return the error response for an environment that timed out or exited without responding."""
     payload = json.dumps({"errorMessage": message, "errorType": error_type})
-    return Answer(payload, failed=True, dead=message)
+    return RuntimeResponse(payload, failed=True, dead=message)
 
 
-def failed_in_lambda(error_type: str, message: str) -> Outcome:
+def build_service_failure(error_type: str, message: str) -> Outcome:
     """Return the outcome of an invocation whose response was lost by Lambda or the network.
     ``error_type`` is the error's name in Step Functions, such as ``Lambda.ServiceException``."""
     payload = json.dumps({"errorMessage": message, "errorType": error_type})
@@ -80,7 +80,7 @@ class Died(Exception):
     """The environment's process ended, or was ended, before it answered."""
 
 
-def identity(function: Any) -> tuple[str, ...]:
+def fingerprint_function(function: Any) -> tuple[str, ...]:
     """Return a function's code hash, handler and variables. If any changes, it needs a new
     environment."""
     return (
@@ -112,7 +112,7 @@ class Environment:
         Raises :class:`Died` if the runtime couldn't fork, and ``OSError`` if the runtime is gone.
         """
         self.name: str = function.function_name
-        self.identity = identity(function)
+        self.identity = fingerprint_function(function)
         self.group: str = function.logs_group_name
         # In a custom log group, stream names include the function's name (Lambda Developer Guide,
         # "Configuring CloudWatch log groups").
@@ -120,9 +120,9 @@ class Environment:
         self.stream = f"{time.strftime('%Y/%m/%d')}/{stream_prefix}[$LATEST]{uuid.uuid4().hex}"
         self.key = "ASIA" + "".join(secrets.choice(_KEY_LETTERS) for _ in range(16))
         self.killed = False
-        self._hosts = log.parent / hosts.FILE  # ``log`` is in the stage's folder
+        self._hosts = log.parent / hosts.HOSTS_FILE  # ``log`` is in the stage's folder
         self._pidfd = -1
-        self._ending = threading.Lock()
+        self._pidfd_lock = threading.Lock()
         self.connection, child_socket = socket.socketpair()
         path = log / f"{function.function_name}.{self.stream[-8:]}.log"
         with child_socket, path.open("ab") as log_file:
@@ -138,7 +138,7 @@ class Environment:
 
     def _build_init_message(self, function: Any, code: Path, endpoint: str) -> dict[str, Any]:
         # Only functions in a VPC can resolve Cloud Map names.
-        resolver_variables = {hosts.VARIABLE: str(self._hosts)} if function.vpc_config else {}
+        resolver_variables = {hosts.HOSTS_VARIABLE: str(self._hosts)} if function.vpc_config else {}
         return {
             "name": function.function_name,
             "arn": function.function_arn,
@@ -156,38 +156,47 @@ class Environment:
             },
         }
 
-    def ready(self) -> Answer | None:
+    def ready(self) -> RuntimeResponse | None:
         """Wait until the function's code is imported. Return ``None``, or an error response on
         failure."""
         try:
-            import_error = self._receive_within(ProcessLimit(INIT_SECONDS, self._pid)).get("failed")
+            import_error = self._receive_within(ProcessTimeout(INIT_SECONDS, self._pid)).get(
+                "failed"
+            )
         except TimeoutError:
             message = f"Error: the code was not imported within {INIT_SECONDS:.0f} seconds"
-            return dead("Sandbox.Timedout", message)
+            return build_fatal_response("Sandbox.Timedout", message)
         except Died:
-            return dead("Runtime.ExitError", "Error: Runtime exited without providing a reason")
+            return build_fatal_response(
+                "Runtime.ExitError", "Error: Runtime exited without providing a reason"
+            )
         return (
-            None if import_error is None else Answer(json.dumps(import_error), failed=True, dead="")
+            None
+            if import_error is None
+            else RuntimeResponse(json.dumps(import_error), failed=True, dead="")
         )
 
-    def run(self, request: str, event: Any, seconds: float, ports: Mapping[str, Any]) -> Answer:
+    def run(
+        self, request_id: str, event: Any, seconds: float, ports: Mapping[str, Any]
+    ) -> RuntimeResponse:
         """Run one invocation, with a timeout of ``seconds``. ``ports`` maps each task's address to
         the port ranges that the function can reach."""
-        limit = ProcessLimit(seconds, self._pid)
+        limit = ProcessTimeout(seconds, self._pid)
         try:
             send(
-                self.connection, {"id": request, "event": event, "seconds": seconds, "ports": ports}
+                self.connection,
+                {"id": request_id, "event": event, "seconds": seconds, "ports": ports},
             )
             response = self._receive_within(limit)
         except TimeoutError:
-            message = f"RequestId: {request} Error: Task timed out after {seconds:.2f} seconds"
-            return dead("Sandbox.Timedout", message)
+            message = f"RequestId: {request_id} Error: Task timed out after {seconds:.2f} seconds"
+            return build_fatal_response("Sandbox.Timedout", message)
         except (Died, OSError):
-            message = f"RequestId: {request} Error: Runtime exited without providing a reason"
-            return dead("Runtime.ExitError", message)
-        return Answer(response["payload"], response["failed"], response["peakMb"])
+            message = f"RequestId: {request_id} Error: Runtime exited without providing a reason"
+            return build_fatal_response("Runtime.ExitError", message)
+        return RuntimeResponse(response["payload"], response["failed"], response["peakMb"])
 
-    def _receive_within(self, limit: ProcessLimit) -> Mapping[str, Any]:
+    def _receive_within(self, limit: ProcessTimeout) -> Mapping[str, Any]:
         """Return the next message, or raise ``TimeoutError``. ``limit`` excludes time spent waiting
         for a processor, because on AWS no other program competes for it."""
         poller = select.poll()
@@ -206,14 +215,14 @@ class Environment:
             raise Died
         return message
 
-    def written(self) -> list[str]:
+    def read_new_log_lines(self) -> list[str]:
         """Return the lines that the function has written since the last call."""
         return self._log.read().decode("utf-8", "replace").splitlines()
 
     def kill(self) -> None:
         """Kill the process. A thread that is waiting for its response sees it exit."""
         self.killed = True
-        with self._ending:
+        with self._pidfd_lock:
             if self._pidfd >= 0:
                 with contextlib.suppress(ProcessLookupError):  # it has already exited
                     kill_process(self._pidfd)
@@ -222,7 +231,7 @@ class Environment:
         """Kill the process and close its descriptors. Only the environment's current user may call
         this."""
         self.kill()
-        with self._ending:  # a closed descriptor may be reused for another process
+        with self._pidfd_lock:  # a closed descriptor may be reused for another process
             if self._pidfd >= 0:
                 os.close(self._pidfd)
                 self._pidfd = -1

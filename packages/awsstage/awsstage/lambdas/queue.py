@@ -16,35 +16,35 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from awsstage.core.calls import Calls, iam_action
+from awsstage.core.calls import CallLog, iam_action
 from awsstage.core.permissions import refusal
 from awsstage.core.world import World
-from awsstage.eventbridge.events import send
+from awsstage.eventbridge.events import send_to_target
 from awsstage.lambdas.environment import Outcome
 
 RETRY_SECONDS = (60.0, 120.0)
 """The pauses before the two retries after a function error."""
-OLDEST_SECONDS = 6 * 3600.0
+MAX_EVENT_AGE_SECONDS = 6 * 3600.0
 """How long an event is kept, by default, while the Lambda service is failing."""
-FIRST_PAUSE = 1.0
-LONGEST_PAUSE = 300.0
+MIN_BACKOFF_SECONDS = 1.0
+MAX_BACKOFF_SECONDS = 300.0
 """While the Lambda service is failing, the pause between attempts doubles up to this limit."""
 
 Invoke = Callable[[Any, Any, str], Outcome]
 
 
 @dataclass(frozen=True, slots=True)
-class Terms:
+class EventInvokeConfig:
     """A function's settings for asynchronous invocation. ``destination`` and ``on_success`` are the
     ARNs of its on-failure and on-success destinations."""
 
     retries: int = len(RETRY_SECONDS)
-    oldest: float = OLDEST_SECONDS
+    max_age_seconds: float = MAX_EVENT_AGE_SECONDS
     destination: str | None = None
     on_success: str | None = None
 
     @classmethod
-    def of(cls, function: Any) -> Terms:
+    def of(cls, function: Any) -> EventInvokeConfig:
         """Read the function's event invoke configuration."""
         config = cls()
         for entry in function.event_invoke_config:
@@ -52,7 +52,7 @@ class Terms:
             destinations = settings.get("DestinationConfig") or {}
             config = cls(
                 int(settings.get("MaximumRetryAttempts", config.retries)),
-                float(settings.get("MaximumEventAgeInSeconds", config.oldest)),
+                float(settings.get("MaximumEventAgeInSeconds", config.max_age_seconds)),
                 (destinations.get("OnFailure") or {}).get("Destination"),
                 (destinations.get("OnSuccess") or {}).get("Destination"),
             )
@@ -63,7 +63,7 @@ class AsyncQueue:
     """Processes each event in its own thread, by calling ``invoke(function, event,
     request_id)``."""
 
-    def __init__(self, world: World, calls: Calls, invoke: Invoke) -> None:
+    def __init__(self, world: World, calls: CallLog, invoke: Invoke) -> None:
         self._world = world
         self._calls = calls
         self._invoke = invoke
@@ -73,15 +73,15 @@ class AsyncQueue:
         retried after one minute and again after two more, and a service failure is retried for
         hours."""
         threading.Thread(
-            target=self._run, args=(function, event), name="lambda-event", daemon=True
+            target=self._process_event, args=(function, event), name="lambda-event", daemon=True
         ).start()
 
-    def _run(self, function: Any, event: Any) -> None:
+    def _process_event(self, function: Any, event: Any) -> None:
         """Invoke the function until it succeeds or the event is discarded, then notify the
         destination."""
-        config = Terms.of(function)
+        config = EventInvokeConfig.of(function)
         request_id = str(uuid.uuid4())
-        deadline = time.monotonic() + self._world.real(config.oldest)
+        deadline = time.monotonic() + self._world.real(config.max_age_seconds)
         attempts = 0
         for pause in (*RETRY_SECONDS[: config.retries], None):  # None marks the last attempt
             outcome = self._invoke_with_backoff(function, event, request_id, deadline)
@@ -104,7 +104,9 @@ class AsyncQueue:
         message = f"{name}: discarded an asynchronous event after {attempts} attempts"
         if outcome.in_lambda:
             condition = "EventAgeExceeded"
-            message = f"{name}: discarded an asynchronous event older than {config.oldest:.0f} s"
+            message = (
+                f"{name}: discarded an asynchronous event older than {config.max_age_seconds:.0f} s"
+            )
         self._world.events.say("lambda", message, function=name, gaveUp=True)
         if config.destination:
             record = _build_invocation_record(
@@ -117,12 +119,12 @@ class AsyncQueue:
     ) -> Outcome:
         """Invoke the function, retrying service failures until ``deadline``. Return the last
         outcome."""
-        pause = FIRST_PAUSE
+        pause = MIN_BACKOFF_SECONDS
         while True:
             outcome = self._invoke(function, event, request_id)
             if not outcome.in_lambda or time.monotonic() > deadline or self._world.sleep(pause):
                 return outcome
-            pause = min(2 * pause, LONGEST_PAUSE)
+            pause = min(2 * pause, MAX_BACKOFF_SECONDS)
 
     def _send_record(self, function: str, destination: str, record: dict[str, Any]) -> None:
         """Send an invocation record to a function or a queue, and log any failure. The call is made
@@ -141,7 +143,7 @@ class AsyncQueue:
             return
         try:
             if service == "sqs":
-                send(destination, json.dumps(record))
+                send_to_target(destination, json.dumps(record))
             else:
                 self._world.client("lambda").invoke(
                     FunctionName=destination, InvocationType="Event", Payload=json.dumps(record)

@@ -202,7 +202,7 @@ def _become(specification: dict[str, Any]) -> None:
     os.environ.clear()
     os.environ.update(specification["variables"])
     time.tzset()
-    if hosts.VARIABLE in os.environ:
+    if hosts.HOSTS_VARIABLE in os.environ:
         hosts.install_resolver()
     ours = (os.path.realpath(sys.prefix), os.path.realpath(sys.base_prefix))
     for name in [name for name, module in sys.modules.items() if not _stays(name, module, ours)]:

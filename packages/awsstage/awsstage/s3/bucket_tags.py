@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Any
 from xml.etree import ElementTree as ET
 
-from awsstage.core.wrapping import wrap
+from awsstage.core.wrapping import wrap_moto_method
 
 
 class BucketTagsEngine:
@@ -16,7 +16,12 @@ class BucketTagsEngine:
         """Patch CreateBucket."""
         from moto.s3.responses import S3Response
 
-        wrap(S3Response, "_bucket_response_put", "self request bucket_name querystring", _put)
+        wrap_moto_method(
+            S3Response,
+            "_bucket_response_put",
+            "self request bucket_name querystring",
+            _put_bucket_with_tags,
+        )
 
     def start(self) -> None:
         """Do nothing, because this engine has no background work."""
@@ -25,7 +30,9 @@ class BucketTagsEngine:
         """Do nothing, because this engine has no background work."""
 
 
-def _put(original: Any, call: Any, request: Any, bucket_name: str, querystring: Any) -> Any:
+def _put_bucket_with_tags(
+    original: Any, call: Any, request: Any, bucket_name: str, querystring: Any
+) -> Any:
     """Let moto handle a PUT request for a bucket, then store the tags if it was CreateBucket."""
     response = original(request, bucket_name, querystring)
     if call.data.get("Action") == "CreateBucket" and call.body:

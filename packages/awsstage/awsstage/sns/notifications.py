@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from awsstage.core.loud import Refused
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
+from awsstage.core.unsupported import Refused
 from awsstage.core.world import World
 
 
@@ -40,7 +40,9 @@ class NotificationsEngine:
             return original(self, message, subject, *args, **kwargs)
 
         parameters = "self message subject message_attributes group_id deduplication_id"
-        original = replace(Topic, "publish", report_and_publish, f"{parameters} message_structure")
+        original = patch_moto(
+            Topic, "publish", report_and_publish, f"{parameters} message_structure"
+        )
 
     def start(self) -> None:
         """Do nothing, because this engine has no background work."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 import time
 from typing import Any
 
-from awsstage.core.patching import expect
+from awsstage.core.patching import check_signature
 from awsstage.core.world import World
 
 
@@ -32,7 +32,9 @@ class QueuesEngine:
                 if message.sent_timestamp / 1000 > cutoff
             ]
 
-        expect(SQSBackend, "is_message_valid_based_on_retention_period", "self queue_name message")
+        check_signature(
+            SQSBackend, "is_message_valid_based_on_retention_period", "self queue_name message"
+        )
         setattr(Queue, "messages", property(messages))  # noqa: B010 # it has no setter
 
     def start(self) -> None:

@@ -10,8 +10,8 @@ import json
 import threading
 from typing import Any
 
-from awsstage.core.loud import Refused
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
+from awsstage.core.unsupported import Refused
 from awsstage.core.world import ACCOUNT, REGION, World
 
 
@@ -55,7 +55,7 @@ def _patch_sending() -> None:
 
     parameters = "self env resource_runtime_part normalised_parameters state_credentials"
     task = state_task_service_sqs.StateTaskServiceSqs
-    replace(task, "_eval_service_task", _eval_service_task, parameters)
+    patch_moto(task, "_eval_service_task", _eval_service_task, parameters)
 
 
 def _patch_waiting(world: World) -> None:
@@ -76,5 +76,5 @@ def _patch_waiting(world: World) -> None:
                 raise TaskTimedOut("Provided task does not exist anymore")
             original_notify(self, outcome)
 
-    original_wait = replace(CallbackEndpoint, "wait", wait, "self timeout")
-    original_notify = replace(CallbackEndpoint, "notify", notify, "self outcome")
+    original_wait = patch_moto(CallbackEndpoint, "wait", wait, "self timeout")
+    original_notify = patch_moto(CallbackEndpoint, "notify", notify, "self outcome")

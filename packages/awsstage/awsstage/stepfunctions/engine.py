@@ -21,7 +21,7 @@ import uuid
 from collections.abc import Callable
 from typing import Any
 
-from awsstage.core.patching import expect, replace
+from awsstage.core.patching import check_signature, patch_moto
 from awsstage.core.world import World
 from awsstage.eventbridge.events import emit
 from awsstage.lambdas.engine import LambdaEngine
@@ -59,7 +59,7 @@ class StepFunctionsEngine:
         step_functions_strict.install(self.world)
         sizes.install()
         callbacks.install(self.world)
-        step_functions_redrive.install(self.ending, self.changed)
+        step_functions_redrive.install(self.ending, self.report_status_change)
 
     def start(self) -> None:
         """Do nothing, because this engine has no background work."""
@@ -80,12 +80,12 @@ class StepFunctionsEngine:
             return Outcome(json.dumps(failure), failed=True, log="")
         return self.lambdas.invoke(function, json.loads(payload))
 
-    def changed(self, execution: Any) -> None:
+    def report_status_change(self, execution: Any) -> None:
         """Report an execution's new status to the event log and to EventBridge."""
         status = execution.status
         machine = execution.state_machine.name
         message = f"{machine} {execution.name}: {status}"
-        redrive_fields = step_functions_redrive.described(execution)
+        redrive_fields = step_functions_redrive.describe_redrives(execution)
         if status == RUNNING and redrive_fields["redriveCount"]:
             message += f" (redriven, {redrive_fields['redriveCount']})"
         if execution.error:
@@ -133,8 +133,10 @@ def _patch_time(world: World) -> None:
         def sleep(seconds: float) -> None:
             world.sleep(seconds)
 
-    replace(wait_function.WaitFunction, "_wait_interval", _wait_interval, "self env wait_seconds")
-    expect(retrier_decl.RetrierDecl, "_eval_body", "self env")
+    patch_moto(
+        wait_function.WaitFunction, "_wait_interval", _wait_interval, "self env wait_seconds"
+    )
+    check_signature(retrier_decl.RetrierDecl, "_eval_body", "self env")
     setattr(retrier_decl, "time", Clock)  # noqa: B010 # the module doesn't export this name
 
 
@@ -147,7 +149,9 @@ def _patch_delay(engine: StepFunctionsEngine) -> None:
             env.program_state_event.wait(seconds)
         original(self, env)
 
-    original = replace(ExecutionState, "_evaluate_with_timeout", _evaluate_with_timeout, "self env")
+    original = patch_moto(
+        ExecutionState, "_evaluate_with_timeout", _evaluate_with_timeout, "self env"
+    )
 
 
 def _patch_tasks(engine: StepFunctionsEngine) -> None:
@@ -163,7 +167,7 @@ def _patch_tasks(engine: StepFunctionsEngine) -> None:
         return {"StatusCode": 200, "Payload": json.loads(outcome.payload)}
 
     names = "parameters region state_credentials"
-    replace(lambda_eval_utils, "_invoke_lambda_function", _invoke_lambda_function, names)
+    patch_moto(lambda_eval_utils, "_invoke_lambda_function", _invoke_lambda_function, names)
 
 
 def _patch_starting(engine: StepFunctionsEngine) -> None:
@@ -179,7 +183,7 @@ def _patch_starting(engine: StepFunctionsEngine) -> None:
         execution_input: str | None = None,
         trace_header: Any = None,
     ) -> Any:
-        sizes.refuse_input(execution_input)
+        sizes.check_input_size(execution_input)
         name = name or str(uuid.uuid4())
         with engine.starting:  # so that concurrent calls can't both use the same name
             return original_start_execution(
@@ -188,14 +192,14 @@ def _patch_starting(engine: StepFunctionsEngine) -> None:
 
     def start(self: Any) -> None:
         self.exec_status = ExecutionStatus.RUNNING
-        engine.changed(self)
+        engine.report_status_change(self)
         original_start(self)
 
     names = "self state_machine_arn name execution_input trace_header"
-    original_start_execution = replace(
+    original_start_execution = patch_moto(
         StepFunctionsParserBackend, "start_execution", start_execution, names
     )
-    original_start = replace(Execution, "start", start, "self")
+    original_start = patch_moto(Execution, "start", start, "self")
 
 
 def _patch_ending(engine: StepFunctionsEngine) -> None:
@@ -223,8 +227,8 @@ def _patch_ending(engine: StepFunctionsEngine) -> None:
                 return
             original_terminated(self)
             if execution.status == "TIMED_OUT":
-                history.end(execution.exec_worker.env, HistoryEventType.ExecutionTimedOut)
-        engine.changed(execution)
+                history.close_history(execution.exec_worker.env, HistoryEventType.ExecutionTimedOut)
+        engine.report_status_change(execution)
 
     def stop(self: Any, stop_date: datetime.datetime, error: str | None, cause: str | None) -> None:
         with engine.ending:
@@ -233,10 +237,10 @@ def _patch_ending(engine: StepFunctionsEngine) -> None:
             env = _wait_for_environment(self)
             env.set_stop(stop_date=stop_date, error=error, cause=cause)
             details = {"executionAbortedEventDetails": {"error": error, "cause": cause}}
-            history.end(env, HistoryEventType.ExecutionAborted, details)
+            history.close_history(env, HistoryEventType.ExecutionAborted, details)
             self.exec_status = ExecutionStatus.ABORTED
             self.stop_date, self.error, self.cause = stop_date, error, cause
-        engine.changed(self)
+        engine.report_status_change(self)
 
     def stop_execution(self: Any) -> Any:
         arn = self._get_param("executionArn")
@@ -245,11 +249,11 @@ def _patch_ending(engine: StepFunctionsEngine) -> None:
         execution.stop(now, self._get_param("error"), self._get_param("cause"))
         return ActionResult({"stopDate": execution.stop_date})
 
-    original_set_error = replace(environment.Environment, "set_error", set_error, "self error")
+    original_set_error = patch_moto(environment.Environment, "set_error", set_error, "self error")
     worker_channel = executions.BaseExecutionWorkerCommunication
-    original_terminated = replace(worker_channel, "terminated", terminated, "self")
-    replace(executions.Execution, "stop", stop, "self stop_date error cause")
-    replace(StepFunctionResponse, "stop_execution", stop_execution, "self")
+    original_terminated = patch_moto(worker_channel, "terminated", terminated, "self")
+    patch_moto(executions.Execution, "stop", stop, "self stop_date error cause")
+    patch_moto(StepFunctionResponse, "stop_execution", stop_execution, "self")
 
 
 def _wait_for_environment(execution: Any) -> Any:

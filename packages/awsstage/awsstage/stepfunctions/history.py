@@ -17,10 +17,10 @@ import datetime
 import threading
 from typing import Any
 
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
 from awsstage.core.world import World
 
-MOST_EVENTS = 25_000
+MAX_HISTORY_EVENTS = 25_000
 """AWS Step Functions Developer Guide, "Service quotas", Standard workflows."""
 _DEFAULT_PAGE_SIZE = 1000
 _VERBS = {"stateEnteredEventDetails": "entered", "stateExitedEventDetails": "left"}
@@ -49,7 +49,10 @@ def _patch_reporting(world: World) -> None:
         execution = self._evaluation_details.execution_details
         machine = self._evaluation_details.state_machine_details
         execution_context = env.states.context_object.context_object_data["Execution"]
-        execution_context |= {"StartTime": iso(execution.start_time), "RedriveCount": 0}
+        execution_context |= {
+            "StartTime": format_context_time(execution.start_time),
+            "RedriveCount": 0,
+        }
         events = env.event_manager
         events.machine_and_execution = (machine.name, execution.name)
         events.closed = False
@@ -85,13 +88,13 @@ def _patch_reporting(world: World) -> None:
         original_publish(self, event_id, source_event_id, event_type, timestamp, event_details)
         _log_state_transition(world, self.machine_and_execution, event_details or {})
 
-    original_get_environment = replace(
+    original_get_environment = patch_moto(
         ExecutionWorker, "_get_evaluation_environment", _get_evaluation_environment, "self"
     )
     parameters = "self context event_type event_details timestamp update_source_event_id"
-    original_add_event = replace(EventManager, "add_event", add_event, parameters)
+    original_add_event = patch_moto(EventManager, "add_event", add_event, parameters)
     parameters = "self event_id source_event_id event_type timestamp event_details"
-    original_publish = replace(
+    original_publish = patch_moto(
         EventManager, "_publish_history_event", _publish_history_event, parameters
     )
 
@@ -102,13 +105,13 @@ def _check_history_limit(events: Any, event_type: Any) -> None:
     ends_execution = (
         event_type.name.startswith("Execution") and event_type.name != "ExecutionRedriven"
     )
-    if len(events._history_event_list) >= MOST_EVENTS - 1 and not ends_execution:
+    if len(events._history_event_list) >= MAX_HISTORY_EVENTS - 1 and not ends_execution:
         raise TooManyEvents(
-            f"The execution reached the maximum number of history events ({MOST_EVENTS})."
+            f"The execution reached the maximum number of history events ({MAX_HISTORY_EVENTS})."
         )
 
 
-def end(env: Any, event_type: Any, event_details: Any = None) -> None:
+def close_history(env: Any, event_type: Any, event_details: Any = None) -> None:
     """Add a final event to the history and close it, unless it's already closed."""
     events = env.event_manager
     with events.closing:
@@ -117,7 +120,7 @@ def end(env: Any, event_type: Any, event_details: Any = None) -> None:
         events.closed = True
 
 
-def go_on(old_env: Any, env: Any) -> None:
+def transfer_history(old_env: Any, env: Any) -> None:
     """Continue the history of ``old_env`` in ``env``, and stop ``old_env`` from adding to it."""
     old_events = old_env.event_manager
     events = env.event_manager
@@ -185,13 +188,13 @@ def _patch_reading() -> None:
             result.result["stopDate"] = execution.stop_date
         return result
 
-    replace(EventManager, "get_event_history", get_event_history, "self")
-    replace(StepFunctionResponse, "get_execution_history", get_execution_history, "self")
-    original_describe = replace(
+    patch_moto(EventManager, "get_event_history", get_event_history, "self")
+    patch_moto(StepFunctionResponse, "get_execution_history", get_execution_history, "self")
+    original_describe = patch_moto(
         StepFunctionResponse, "describe_execution", describe_execution, "self"
     )
 
 
-def iso(time: datetime.datetime) -> str:
+def format_context_time(time: datetime.datetime) -> str:
     """Format a time as in the context object: ``2026-11-22T20:14:13.192Z``."""
     return time.astimezone(datetime.UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")

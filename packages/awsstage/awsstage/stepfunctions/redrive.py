@@ -17,8 +17,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from awsstage.core.loud import NotStaged, Refused
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
+from awsstage.core.unsupported import NotStaged, Refused
 from awsstage.stepfunctions import history
 
 REDRIVABLE = frozenset({"ABORTED", "FAILED", "TIMED_OUT"})
@@ -51,15 +51,15 @@ class Redrives:
         return self.date
 
 
-def redrives(execution: Any) -> Redrives:
+def get_redrives(execution: Any) -> Redrives:
     """Return the redrive record that we attach to moto's execution, creating it on first use."""
     record: Redrives = execution.__dict__.setdefault("redrives", Redrives())
     return record
 
 
-def described(execution: Any) -> dict[str, Any]:
+def describe_redrives(execution: Any) -> dict[str, Any]:
     """Return DescribeExecution's redrive fields, with ``None`` for those that don't apply."""
-    record = redrives(execution)
+    record = get_redrives(execution)
     is_redrivable = execution.status in REDRIVABLE
     return {
         "redriveCount": record.count,
@@ -88,7 +88,7 @@ def _patch_progress() -> None:
         env.progress = env._program_state  # still names the current state after the execution ends
         original(self, env)
 
-    original = replace(Program, "eval", evaluate, "self env")
+    original = patch_moto(Program, "eval", evaluate, "self env")
 
 
 def _patch_describing() -> None:
@@ -98,11 +98,11 @@ def _patch_describing() -> None:
     def describe_execution(self: Any) -> Any:
         response = original(self)
         execution = self.stepfunction_backend.describe_execution(self._get_param("executionArn"))
-        fields = described(execution)
+        fields = describe_redrives(execution)
         response.result.update({key: value for key, value in fields.items() if value is not None})
         return response
 
-    original = replace(StepFunctionResponse, "describe_execution", describe_execution, "self")
+    original = patch_moto(StepFunctionResponse, "describe_execution", describe_execution, "self")
 
 
 def _add_operation(status_lock: threading.Lock, on_status_change: Callable[[Any], None]) -> None:
@@ -115,12 +115,12 @@ def _add_operation(status_lock: threading.Lock, on_status_change: Callable[[Any]
         token = self._get_param("clientToken")
         execution = self.stepfunction_backend.describe_execution(arn)
         with status_lock:
-            if earlier_date := redrives(execution).tokens.get(token):
+            if earlier_date := get_redrives(execution).tokens.get(token):
                 return ActionResult({"redriveDate": earlier_date})
             if execution.status not in REDRIVABLE:
                 raise NotRedrivable(_explain_not_redrivable(execution))
             resume = _prepare_interpreter(execution)
-            date = redrives(execution).add(token)
+            date = get_redrives(execution).add(token)
             _mark_redriven(execution, date)
         on_status_change(execution)
         threading.Thread(target=resume, daemon=True).start()
@@ -144,7 +144,7 @@ def _prepare_interpreter(execution: Any) -> Callable[[], None]:
     program = worker._get_evaluation_entrypoint()
     state_name, state_input = _find_resume_point(old_env, program)
     env = worker._get_evaluation_environment()
-    history.go_on(old_env, env)
+    history.transfer_history(old_env, env)
     env.states.reset(state_input)
     env.variable_store = old_env.variable_store
     program.start_at.start_at_name = state_name
@@ -177,12 +177,15 @@ def _mark_redriven(execution: Any, date: datetime.datetime) -> None:
     history."""
     from moto.stepfunctions.parser.api import ExecutionStatus, HistoryEventType
 
-    record = redrives(execution)
+    record = get_redrives(execution)
     env = execution.exec_worker.env
     execution.exec_status = ExecutionStatus.RUNNING
     execution.stop_date = execution.error = execution.cause = None
     execution_context = env.states.context_object.context_object_data["Execution"]
-    execution_context |= {"RedriveCount": record.count, "RedriveTime": history.iso(date)}
+    execution_context |= {
+        "RedriveCount": record.count,
+        "RedriveTime": history.format_context_time(date),
+    }
     env.event_manager.add_event(
         context=env.event_history_context,
         event_type=HistoryEventType.ExecutionRedriven,

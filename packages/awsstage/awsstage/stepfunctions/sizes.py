@@ -9,10 +9,10 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from awsstage.core.loud import Refused
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
+from awsstage.core.unsupported import Refused
 
-LARGEST = 262_144
+MAX_PAYLOAD_BYTES = 262_144
 """AWS Step Functions Developer Guide, "Service quotas": maximum input or output size."""
 
 _LAMBDA_RESPONSE_KEYS = {"StatusCode", "Payload"}
@@ -25,7 +25,7 @@ class InputTooLarge(Refused):
     code = "ValidationException"
 
 
-def size(value: Any) -> int:
+def measure_json_bytes(value: Any) -> int:
     return len(json.dumps(value, separators=(",", ":"), ensure_ascii=False, default=str).encode())
 
 
@@ -36,16 +36,19 @@ def install() -> None:
 
     def is_within_size_quota(value: Any) -> bool:
         is_lambda_response = isinstance(value, dict) and value.keys() == _LAMBDA_RESPONSE_KEYS
-        return size(value["Payload"] if is_lambda_response else value) <= LARGEST
+        return (
+            measure_json_bytes(value["Payload"] if is_lambda_response else value)
+            <= MAX_PAYLOAD_BYTES
+        )
 
     for module in (state, state_task_lambda):
-        replace(module, "is_within_size_quota", is_within_size_quota, "value")
+        patch_moto(module, "is_within_size_quota", is_within_size_quota, "value")
 
 
-def refuse_input(execution_input: str | None) -> None:
+def check_input_size(execution_input: str | None) -> None:
     """Raise :class:`InputTooLarge` if an execution's input exceeds the limit."""
-    if execution_input is not None and len(execution_input.encode()) > LARGEST:
+    if execution_input is not None and len(execution_input.encode()) > MAX_PAYLOAD_BYTES:
         raise InputTooLarge(
             f"1 validation error detected: the input has {len(execution_input.encode())} bytes "
-            f"and may have {LARGEST}"
+            f"and may have {MAX_PAYLOAD_BYTES}"
         )

@@ -10,7 +10,7 @@ import json
 from collections.abc import Iterator
 from typing import Any
 
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
 from awsstage.core.world import World
 
 _NEVER_CAUGHT = "States.Runtime"
@@ -27,7 +27,7 @@ def install(world: World) -> None:
     _patch_definitions()
 
 
-def astray(definition: str) -> tuple[str, ...]:
+def find_broken_transitions(definition: str) -> tuple[str, ...]:
     """Return a message for each transition to a nonexistent state in a JSON definition."""
     return tuple(_check_transitions(json.loads(definition), "the machine"))
 
@@ -84,7 +84,7 @@ def _patch_choices(world: World) -> None:
             raise RuntimeError(message)
         self.comparison_function.eval(env)
 
-    replace(comparison_variable.ComparisonVariable, "_eval_body", _eval_body, "self env")
+    patch_moto(comparison_variable.ComparisonVariable, "_eval_body", _eval_body, "self env")
 
 
 def _patch_wildcards(world: World) -> None:
@@ -105,7 +105,7 @@ def _patch_wildcards(world: World) -> None:
                 "error", f"the execution failed with {error}, because States.ALL does not match it"
             )
 
-    original = replace(ErrorEqualsDecl, "_eval_body", _eval_body, "self env")
+    original = patch_moto(ErrorEqualsDecl, "_eval_body", _eval_body, "self env")
 
 
 def _patch_paths() -> None:
@@ -122,7 +122,7 @@ def _patch_paths() -> None:
             return ExecutionState._from_error(self, env, ex)
         return original(self, env, ex)
 
-    original = replace(StateTaskLambda, "_from_error", _from_error, "self env ex")
+    original = patch_moto(StateTaskLambda, "_from_error", _from_error, "self env ex")
 
 
 def _patch_definitions() -> None:
@@ -132,9 +132,9 @@ def _patch_definitions() -> None:
 
     def _validate_definition(definition: str) -> None:
         original(definition)
-        if problems := astray(definition):
+        if problems := find_broken_transitions(definition):
             raise InvalidDefinition(f"MISSING_TRANSITION_TARGET: {'; '.join(problems)}")
 
-    original = replace(
+    original = patch_moto(
         StepFunctionsParserBackend, "_validate_definition", _validate_definition, "definition"
     )

@@ -44,7 +44,7 @@ class Backend:
     async def start(self) -> None:
         app = web.Application(client_max_size=1 << 26)
         app.router.add_get("/health", self._health)
-        app.router.add_get("/ws", self._socket)
+        app.router.add_get("/ws", self._serve_websocket)
         app.router.add_route("*", "/{path:.*}", self._serve)
         self.runner = web.AppRunner(app, access_log=None, shutdown_timeout=0.1)
         await self.runner.setup()
@@ -81,7 +81,7 @@ class Backend:
         headers = {"X-Target": self.name}
         return web.Response(body=body or self.name.encode(), headers=headers)
 
-    async def _socket(self, request: web.Request) -> web.WebSocketResponse:
+    async def _serve_websocket(self, request: web.Request) -> web.WebSocketResponse:
         """Send the target's name, then echo every message."""
         websocket = web.WebSocketResponse()
         await websocket.prepare(request)
@@ -182,7 +182,7 @@ class Rig:
         """Send the desired state, and wait until the load balancer has applied it."""
         self.version += 1
         listener = state.Listener(LISTENER, "app/lb/1", PORT, self.idle_timeout, self.rules)
-        desired = state.Desired((listener,) if listeners else (), tuple(self.groups.values()))
+        desired = state.DesiredState((listener,) if listeners else (), tuple(self.groups.values()))
         request = {"version": self.version, "desired": dataclasses.asdict(desired)}
         assert self.process.stdin is not None
         self.process.stdin.write(json.dumps(request).encode() + b"\n")
@@ -213,11 +213,11 @@ class Rig:
     def _is_healthy(self, address: str) -> bool:
         return self.health(address)[-1:] == ["healthy"]
 
-    async def until(self, holds: Any, seconds: float = 60) -> None:
+    async def until(self, predicate: Any, seconds: float = 60) -> None:
         """Wait until ``predicate()`` is true, checking after each message from the load
         balancer."""
         async with asyncio.timeout(seconds), self._new_message:
-            await self._new_message.wait_for(holds)
+            await self._new_message.wait_for(predicate)
 
     async def _listen(self, reader: asyncio.StreamReader) -> None:
         while line := await reader.readline():
@@ -226,7 +226,7 @@ class Rig:
                 self._new_message.notify_all()
 
 
-def listen(address: str, port: int) -> socket.socket:
+def occupy_port(address: str, port: int) -> socket.socket:
     """Listen on a port, to simulate another program that is using it."""
     holder = socket.socket()
     holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)

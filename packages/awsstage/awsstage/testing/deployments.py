@@ -15,8 +15,8 @@ import pytest
 from awsstage.core.world import World
 from awsstage.ecs.engine import EcsEngine
 from awsstage.server import EmbeddedAws
-from awsstage.testing.service import PORT, Stage, stage, until
-from awsstage.testing.waiting import heard
+from awsstage.testing.service import PORT, SampleService, prepare_sample_service, until
+from awsstage.testing.waiting import capture_events
 
 ALL_EVENTS = {
     "enabled": True,
@@ -26,7 +26,7 @@ ENDED = ("Succeeded", "Failed", "Stopped")
 
 
 @dataclass
-class Group:
+class DeploymentGroup:
     """A CodeDeploy deployment group, with shortcuts for an operator's API calls.
 
     ``stage``: the sample service to deploy.
@@ -34,7 +34,7 @@ class Group:
     ``hooks``: the Lambda function for each lifecycle event in the AppSpec.
     """
 
-    stage: Stage
+    stage: SampleService
     alarm: str
     hooks: dict[str, str] = field(default_factory=dict)
 
@@ -193,22 +193,26 @@ class Group:
 
 
 @pytest.fixture
-def group(world: World, aws: EmbeddedAws, monkeypatch: pytest.MonkeyPatch) -> Iterator[Group]:
+def group(
+    world: World, aws: EmbeddedAws, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[DeploymentGroup]:
     """A running service with one task. The test calls ``create`` to create its deployment group."""
     monkeypatch.setattr(world, "speed", 300)
     engine = next(e for e in aws.engines if isinstance(e, EcsEngine))
-    deployment_group = Group(stage(world, engine), f"alarm-{uuid.uuid4().hex[:6]}")
+    deployment_group = DeploymentGroup(
+        prepare_sample_service(world, engine), f"alarm-{uuid.uuid4().hex[:6]}"
+    )
     deployment_group.stage.create(desired=1)
     deployment_group.stage.steady()
     yield deployment_group
     deployment_group.stage.end()
 
 
-def listen(group: Group) -> Callable[[], list[dict[str, Any]]]:
+def capture_deployment_events(group: DeploymentGroup) -> Callable[[], list[dict[str, Any]]]:
     """Capture the application's CodeDeploy events, and return a function that lists those so
     far."""
     pattern = {"source": ["aws.codedeploy"], "detail": {"application": [group.stage.name]}}
-    return heard(group.stage.world, pattern)
+    return capture_events(group.stage.world, pattern)
 
 
 class HookCalls:
@@ -220,7 +224,7 @@ class HookCalls:
     ``None`` never reports.
     """
 
-    def __init__(self, group: Group, monkeypatch: pytest.MonkeyPatch) -> None:
+    def __init__(self, group: DeploymentGroup, monkeypatch: pytest.MonkeyPatch) -> None:
         self.asked: list[tuple[str, dict[str, str]]] = []
         self.answers: dict[str, str | None] = {}
         self._group = group
@@ -246,6 +250,6 @@ class HookCalls:
 
 
 @pytest.fixture
-def questions(group: Group, monkeypatch: pytest.MonkeyPatch) -> HookCalls:
+def questions(group: DeploymentGroup, monkeypatch: pytest.MonkeyPatch) -> HookCalls:
     """Intercepts the deployment group's hook invocations."""
     return HookCalls(group, monkeypatch)

@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import Any
 
 from awsstage.ecs.tasks.record import Instance
-from awsstage.testing.service import PORT, Stage, until
+from awsstage.testing.service import PORT, SampleService, until
 
 
 class OnInstances:
     """Runs the sample service ``stage`` on ``count`` instances, which alternate between its two
     zones."""
 
-    def __init__(self, stage: Stage, count: int) -> None:
+    def __init__(self, stage: SampleService, count: int) -> None:
         self.stage = stage
         self.instances: list[Instance] = []
         for _ in range(count):

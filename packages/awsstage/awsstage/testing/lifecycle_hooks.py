@@ -13,9 +13,9 @@ import pytest
 from awsstage.lambdas.engine import LambdaEngine
 from awsstage.lambdas.environment import Outcome
 from awsstage.server import EmbeddedAws
-from awsstage.testing.made import function_arn
 from awsstage.testing.plugin import Functions
-from awsstage.testing.service_deployments import Shifting
+from awsstage.testing.resources import function_arn
+from awsstage.testing.service_deployments import TrafficShiftingService
 
 SOURCE = """
 import json, os
@@ -37,7 +37,9 @@ def answer(event, context):
 class Hooks:
     """Creates one Lambda function that serves all of a test's hooks."""
 
-    def __init__(self, service: Shifting, functions: Functions, lambdas: LambdaEngine) -> None:
+    def __init__(
+        self, service: TrafficShiftingService, functions: Functions, lambdas: LambdaEngine
+    ) -> None:
         self._lambdas = lambdas
         self._service = service
         self._name = functions(SOURCE, "answer", BACK="SUCCEEDED")["answer"]
@@ -109,5 +111,5 @@ class Hooks:
 
 
 @pytest.fixture
-def hook(service: Shifting, functions: Functions, aws: EmbeddedAws) -> Hooks:
+def hook(service: TrafficShiftingService, functions: Functions, aws: EmbeddedAws) -> Hooks:
     return Hooks(service, functions, aws.lambdas)

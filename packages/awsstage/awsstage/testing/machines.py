@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 from awsstage.core.world import World
-from awsstage.testing.made import function_arn
+from awsstage.testing.resources import function_arn
 
 Machines = Callable[..., str]
 """The type of the ``machine`` fixture."""
@@ -22,7 +22,7 @@ def start(world: World, machine: str, data: Any = None, **parameters: Any) -> st
     return str(response["executionArn"])
 
 
-def ended(world: World, execution: str) -> dict[str, Any]:
+def wait_for_execution(world: World, execution: str) -> dict[str, Any]:
     """Wait for an execution to end, and return its description."""
     client = world.client("stepfunctions")
     deadline = time.monotonic() + 20
@@ -34,10 +34,10 @@ def ended(world: World, execution: str) -> dict[str, Any]:
 
 def run(world: World, machine: str, data: Any = None) -> dict[str, Any]:
     """Run an execution to its end, and return its description."""
-    return ended(world, start(world, machine, data))
+    return wait_for_execution(world, start(world, machine, data))
 
 
-def kinds(world: World, execution: str) -> list[str]:
+def list_event_types(world: World, execution: str) -> list[str]:
     history = world.client("stepfunctions").get_execution_history(executionArn=execution)
     return [event["type"] for event in history["events"]]
 

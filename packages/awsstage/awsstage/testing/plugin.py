@@ -55,7 +55,7 @@ def world(aws: EmbeddedAws) -> World:
 def role(world: World) -> str:
     """The ARN of a role that allows everything. Each test module gets its own, because ``mock_aws``
     in another module resets all of moto's state, including the simulation's."""
-    from awsstage.testing.made import make_role
+    from awsstage.testing.resources import make_role
 
     return make_role(world, "*")
 
@@ -64,11 +64,11 @@ def role(world: World) -> str:
 def functions(world: World, role: str) -> Functions:
     """A factory for Lambda functions. ``functions(source, "one", "two", timeout=3)`` creates a
     function for each named handler in ``source``, and returns their unique names by handler."""
-    from awsstage.lambdas.code import packed
+    from awsstage.lambdas.code import build_zip_package
 
     def make(source: str, *handlers: str, timeout: int = 60, **variables: str) -> dict[str, str]:
         # Include code.py, because a package may shadow a module of the standard library.
-        package = packed({"code.py": "", "handlers.py": source})
+        package = build_zip_package({"code.py": "", "handlers.py": source})
         names = {}
         for handler in handlers:
             names[handler] = f"{handler}-{uuid.uuid4().hex[:8]}"

@@ -15,7 +15,7 @@ import pytest
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.ecr import images
 from awsstage.ecs.engine import EcsEngine
-from awsstage.ecs.tasks.protection import MOST_MINUTES
+from awsstage.ecs.tasks.protection import MAX_PROTECTION_MINUTES
 from awsstage.server import EmbeddedAws
 
 MODULE = "awsstage.testing.tiny_task"
@@ -34,7 +34,7 @@ def until(predicate: Callable[[], Any], seconds: float = 60.0) -> Any:
 
 
 @dataclass
-class Stage:
+class SampleService:
     """An ECS service and its infrastructure, with shortcuts for API calls.
 
     ``name``: the name of the service, its cluster and its task definition family.
@@ -180,7 +180,7 @@ class Stage:
         return list(self.ecs.describe_tasks(cluster=self.name, tasks=arns)["tasks"])
 
     def protect(
-        self, tasks: list[str], on: bool = True, minutes: int = MOST_MINUTES
+        self, tasks: list[str], on: bool = True, minutes: int = MAX_PROTECTION_MINUTES
     ) -> dict[str, Any]:
         """Turn task protection on or off. It lasts as long as ECS allows by default, so that it
         doesn't expire during a test."""
@@ -206,7 +206,7 @@ def address(task: dict[str, Any]) -> str:
     )
 
 
-def stage(world: World, engine: EcsEngine) -> Stage:
+def prepare_sample_service(world: World, engine: EcsEngine) -> SampleService:
     """Create a network, load balancer, target groups, listeners and cluster, but not yet the
     service."""
     name = f"svc-{uuid.uuid4().hex[:6]}"
@@ -267,7 +267,7 @@ def stage(world: World, engine: EcsEngine) -> Stage:
         clusterName=name, capacityProviders=["FARGATE", "FARGATE_SPOT"]
     )
     network = {"awsvpcConfiguration": {"subnets": subnets, "securityGroups": [security_group]}}
-    return Stage(
+    return SampleService(
         world, engine, name, network, target_groups[0], target_groups[1], listeners[0], listeners[1]
     )
 
@@ -279,10 +279,12 @@ def engine(aws: EmbeddedAws) -> EcsEngine:
 
 
 @pytest.fixture
-def service(world: World, engine: EcsEngine, monkeypatch: pytest.MonkeyPatch) -> Iterator[Stage]:
+def service(
+    world: World, engine: EcsEngine, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[SampleService]:
     """The infrastructure for a service, at ten simulated minutes per second. The test calls
     ``create``."""
     monkeypatch.setattr(world, "speed", 600)
-    sample = stage(world, engine)
+    sample = prepare_sample_service(world, engine)
     yield sample
     sample.end()

@@ -11,7 +11,7 @@ import pytest
 from awsstage.core.world import World
 from awsstage.ecs.engine import EcsEngine
 from awsstage.server import EmbeddedAws
-from awsstage.testing.service import PORT, Stage, stage, until
+from awsstage.testing.service import PORT, SampleService, prepare_sample_service, until
 
 ENDED = ("SUCCESSFUL", "STOPPED", "ROLLBACK_SUCCESSFUL", "ROLLBACK_FAILED")
 SPEED = 600
@@ -19,7 +19,7 @@ SPEED = 600
 
 
 @dataclass
-class Shifting:
+class TrafficShiftingService:
     """A service that uses the ECS deployment controller, with shortcuts for API calls.
 
     ``stage``: the underlying sample service.
@@ -27,7 +27,7 @@ class Shifting:
     ``role``: the ARN of a role that allows everything.
     """
 
-    stage: Stage
+    stage: SampleService
     production: str
     test: str
     role: str
@@ -131,10 +131,10 @@ class Shifting:
         return [task for task in self.stage.tasks() if task["startedBy"] == started_by]
 
 
-def shifting(world: World, engine: EcsEngine, role: str) -> Shifting:
+def prepare_shifting_service(world: World, engine: EcsEngine, role: str) -> TrafficShiftingService:
     """Create the infrastructure and the production and test listener rules, but not yet the
     service."""
-    sample = stage(world, engine)
+    sample = prepare_sample_service(world, engine)
     rules = []
     for listener in (sample.production, sample.test):
         groups = [
@@ -148,17 +148,17 @@ def shifting(world: World, engine: EcsEngine, role: str) -> Shifting:
             Actions=[{"Type": "forward", "ForwardConfig": {"TargetGroups": groups}}],
         )
         rules.append(rule["Rules"][0]["RuleArn"])
-    return Shifting(sample, rules[0], rules[1], role)
+    return TrafficShiftingService(sample, rules[0], rules[1], role)
 
 
 @pytest.fixture(scope="module")
-def service(world: World, aws: EmbeddedAws, role: str) -> Iterator[Shifting]:
+def service(world: World, aws: EmbeddedAws, role: str) -> Iterator[TrafficShiftingService]:
     """A deployed service that a module's tests share. Each test must leave no deployment
     running."""
     original_speed = world.speed
     world.speed = SPEED
     engine = next(engine for engine in aws.engines if isinstance(engine, EcsEngine))
-    shared_service = shifting(world, engine, role)
+    shared_service = prepare_shifting_service(world, engine, role)
     try:
         shared_service.end(shared_service.create())
         yield shared_service

@@ -14,7 +14,7 @@ ECHO = "import json\ndef echo(event, context): print('seen ' + json.dumps(event)
 """The source of a Lambda function that prints its event."""
 
 
-def waited_for(world: World, kind: str, predicate: Callable[[Event], bool]) -> Event:
+def wait_for_event(world: World, kind: str, predicate: Callable[[Event], bool]) -> Event:
     """Return the first event of this kind that satisfies ``predicate``, waiting up to ten
     seconds."""
     deadline = time.monotonic() + 10
@@ -26,7 +26,7 @@ def waited_for(world: World, kind: str, predicate: Callable[[Event], bool]) -> E
         time.sleep(0.02)
 
 
-def heard(world: World, pattern: dict[str, Any]) -> Callable[[], list[dict[str, Any]]]:
+def capture_events(world: World, pattern: dict[str, Any]) -> Callable[[], list[dict[str, Any]]]:
     """Create an EventBridge rule with this pattern, and return a function that lists all the events
     that the rule has matched so far."""
     sqs = world.client("sqs")

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple, Protocol, runtime_checkable
 
 from awsstage.core.world import ACCOUNT, REGION
-from awsstage.core.wrapping import wrap
+from awsstage.core.wrapping import wrap_moto_method
 
 _HTTPS = 443
 _ANYWHERE = "0.0.0.0/0"
@@ -55,7 +55,7 @@ class NetworkEngine:
                 endpoint.private_dns_enabled = enabled
             return response
 
-        wrap(VPCs, "modify_vpc_endpoint", "self", modify)
+        wrap_moto_method(VPCs, "modify_vpc_endpoint", "self", modify)
 
     def start(self) -> None:
         """Do nothing, because this engine has no background work."""
@@ -87,7 +87,7 @@ class NetworkEngine:
             function = lambda_backends[ACCOUNT][REGION].get_function(name)
         except UnknownFunctionException:
             return ""
-        reasons = (why_no_way(source, service) for source in _list_interfaces(function))
+        reasons = (why_api_unreachable(source, service) for source in _list_interfaces(function))
         return next(filter(None, reasons), "")
 
 
@@ -99,7 +99,7 @@ def ports_between(source: Interface, target: Interface) -> Ports:
     )
 
 
-def why_no_way(source: Interface, service: str) -> str:
+def why_api_unreachable(source: Interface, service: str) -> str:
     """Return why an interface without a public address can't reach a service's API, or an empty
     string if it can."""
     ec2 = _ec2()

@@ -7,7 +7,7 @@ import itertools
 import math
 import time
 
-from awsstage.core.limits import Limit
+from awsstage.core.limits import LoadAwareTimeout
 from awsstage.ecs.engine import EcsEngine
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift_rehearsal.between.picture import End, Picture, Task
@@ -43,7 +43,7 @@ class Course:
         self._triggers = Triggers(now, functools.partial(observe, now.ecs, now.observer))
         self._before = 0
         self._last = Picture((), frozenset())
-        self._limit = Limit(0)
+        self._limit = LoadAwareTimeout(0)
         self._reached: float | None = None
         self._lacks = ""
 
@@ -55,7 +55,7 @@ class Course:
         self._last = self._triggers.observe()
         self._before = len(self._last.voters)
         self._triggers.happen(self._scenario, guarded=self._guarded)
-        self._limit = Limit(self._world.real(self._minutes * 60))
+        self._limit = LoadAwareTimeout(self._world.real(self._minutes * 60))
 
     @property
     def _minutes(self) -> int:

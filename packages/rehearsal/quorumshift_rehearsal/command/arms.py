@@ -16,7 +16,7 @@ import sys
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from awsstage.core.processes import die_with_parent, environment_of_child
+from awsstage.core.processes import build_child_environment, die_with_parent
 from quorumshift.cli.errors import ExitCode, add_debug, install_traceback_escaping
 from quorumshift.cli.output import print_result
 from quorumshift.cli.signals import enable_interrupts
@@ -95,7 +95,7 @@ def _run(way: Way, options: argparse.Namespace) -> tuple[int, Result | None]:
     command += [f"--command={shlex.join(options.own_command)}"] if options.own_command else []
     command += ["--debug"] if options.debug else []
     with subprocess.Popen(
-        command, stdout=subprocess.PIPE, env=environment_of_child(), text=True
+        command, stdout=subprocess.PIPE, env=build_child_environment(), text=True
     ) as arm:
         try:
             said, _ = arm.communicate()

@@ -18,7 +18,7 @@ import time
 from dataclasses import asdict
 from pathlib import Path
 
-from awsstage.core.limits import Limit
+from awsstage.core.limits import LoadAwareTimeout
 from awsstage.core.world import World
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift_rehearsal.database.authority import certificate
@@ -141,7 +141,7 @@ class Database:
         not."""
         assert self._process is not None
         assert self._folder is not None
-        limit = Limit(_DEADLINE_SECONDS)
+        limit = LoadAwareTimeout(_DEADLINE_SECONDS)
         while not (self._folder.data / READY).exists():
             if (status := self._process.poll()) is not None:
                 seen = f"it exited with code {status}"

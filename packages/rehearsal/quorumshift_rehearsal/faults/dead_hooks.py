@@ -9,9 +9,9 @@ Another one asks for more time whenever it is called. ECS waits for it until its
 
 from __future__ import annotations
 
-from awsstage.core.limits import Limit
+from awsstage.core.limits import LoadAwareTimeout
 from awsstage.core.world import World
-from awsstage.lambdas.code import packed
+from awsstage.lambdas.code import build_zip_package
 from awsstage.lambdas.queue import RETRY_SECONDS
 from awsstage.server import EmbeddedAws
 from quorumshift.names import Names, get_handler_module
@@ -36,7 +36,7 @@ def silence_hook(world: World, names: Names) -> None:
         names.function(SILENT_HOOK),
         f"{get_handler_module(SILENT_HOOK).replace('.', '/')}.py",
     )
-    package = packed({file: _SAYS})
+    package = build_zip_package({file: _SAYS})
     world.client("lambda").update_function_code(FunctionName=function, ZipFile=package)
     world.events.say("fault", f"the Lambda function {function} will never return a final result")
 
@@ -50,7 +50,7 @@ def kill_hook(
     Raises :class:`NotSeen` when it did not begin, or ended before it could be killed.
     """
     function = names.function(HOOK_AT[at])
-    limit = Limit(BEGIN_SECONDS)
+    limit = LoadAwareTimeout(BEGIN_SECONDS)
     before = len(aws.calls.all())  # ECS has asked this hook when it created the service, too
     while not any(call.caller == function for call in aws.calls.all()[before:]):
         if limit.is_over() or world.stopping.wait(_POLL_SECONDS):
@@ -60,7 +60,7 @@ def kill_hook(
     said = f"killed the running Lambda function {function}"
     world.events.say("fault", said, function=function)
     for pause in RETRY_SECONDS if tried_again else ():
-        limit = Limit(world.real(pause) + BEGIN_SECONDS)
+        limit = LoadAwareTimeout(world.real(pause) + BEGIN_SECONDS)
         while not aws.lambdas.kill(function):
             if limit.is_over() or world.stopping.wait(_POLL_SECONDS):
                 raise NotSeen(f"Lambda did not retry {function}")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Protocol
 
-from awsstage.codedeploy.models import ACTIVE as RUNS_IN_CODEDEPLOY
+from awsstage.codedeploy.models import ACTIVE_STATUSES as RUNS_IN_CODEDEPLOY
 from awsstage.core.world import World
 from awsstage.ecs.deployments.models import ENDED, IN_PROGRESS, PENDING
 from quorumshift.config import Configuration

@@ -13,11 +13,11 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from awsstage.core.limits import Limit
+from awsstage.core.limits import LoadAwareTimeout
 from awsstage.core.world import Event, World
 from awsstage.ecs.engine import EcsEngine
 from awsstage.lambdas.environment import Outcome as Answered
-from awsstage.lambdas.environment import failed_in_lambda
+from awsstage.lambdas.environment import build_service_failure
 from awsstage.server import EmbeddedAws
 from quorumshift.config import Configuration
 from quorumshift.config.settings import PREFIX
@@ -296,7 +296,7 @@ class FaultInjector:
         proceed()
         said = f"{step.kind} {step.address} succeeded, but its response was dropped"
         self._world.events.say("fault", said, node=step.address)
-        return failed_in_lambda("Lambda.SdkClientException", "The connection was reset")
+        return build_service_failure("Lambda.SdkClientException", "The connection was reset")
 
     def _cut_leader(self) -> None:
         self._cut_off(self._victims.leader(), "the leader")
@@ -344,7 +344,7 @@ class FaultInjector:
 
     def _move_leader(self, to: str = "") -> None:
         raft = EtcdRaft(EtcdClient(CLIENT_PORT))  # samples without an etcd refuse this fault
-        limit = Limit(DEADLINE_SECONDS)
+        limit = LoadAwareTimeout(DEADLINE_SECONDS)
         while True:
             old, new = self._victims.leader(), to or self._victims.follower()
             members = raft.observe([old, new]).members  # one that is listed by name must answer

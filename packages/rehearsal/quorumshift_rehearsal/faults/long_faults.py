@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from awsstage.core.limits import communicate
-from awsstage.core.processes import environment_of_child
+from awsstage.core.processes import build_child_environment
 from awsstage.core.world import World
 from awsstage.ecs.engine import EcsEngine
 from awsstage.lambdas.engine import LambdaEngine
@@ -104,7 +104,7 @@ class LongFaults:
         }
         with subprocess.Popen(
             [Path(sys.executable).with_name("quorumshift"), *words],
-            env=environment_of_child(env),
+            env=build_child_environment(env),
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 
-from awsstage.core.limits import Limit
+from awsstage.core.limits import LoadAwareTimeout
 from awsstage.core.world import World
 from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.service.peer_files import FOLDER, Cuts, PeerFiles
@@ -51,7 +51,7 @@ class PeerCuts:
     def _change(self, addresses: frozenset[str]) -> None:
         revision = self._files.cuts().revision + 1
         self._files.write_cuts(Cuts(revision, addresses))
-        limit = Limit(_DEADLINE_SECONDS)
+        limit = LoadAwareTimeout(_DEADLINE_SECONDS)
         while behind := self._behind(revision):
             if limit.is_over():
                 raise CannotCut(

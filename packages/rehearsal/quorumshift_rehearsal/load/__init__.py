@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from awsstage.core.limits import Limit
+from awsstage.core.limits import LoadAwareTimeout
 from quorumshift_rehearsal.counting.failures import Failure
 from quorumshift_rehearsal.counting.read_back import final_count
 from quorumshift_rehearsal.load.tally import LoadResult, LoadSnapshot, Second
@@ -49,7 +49,7 @@ class Load:
         """Returns once a request has been answered well. Raises ``ReporterFailed``."""
         self._child.start()
         self.snapshot()
-        first_answer = Limit(_FIRST_ANSWER_SECONDS)
+        first_answer = LoadAwareTimeout(_FIRST_ANSWER_SECONDS)
         seen = self._child.wait_for(
             lambda seen: seen.total > seen.failed or (seen.failed > 0 and first_answer.is_over()),
             "a successful request",

@@ -8,7 +8,7 @@ import time
 from dataclasses import replace
 from pathlib import Path
 
-from awsstage.cloudmap.hosts import FILE as HOSTS
+from awsstage.cloudmap.hosts import HOSTS_FILE as HOSTS
 from awsstage.cloudmap.hosts import read_hosts
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.servers.etcd.launcher.client import Gateway, Member, NoAnswer, Silent, Status

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from awsstage.core.limits import Limit
+from awsstage.core.limits import LoadAwareTimeout
 from quorumshift_rehearsal.counting.failures import Failure
 from quorumshift_rehearsal.counting.read_back import final_count
 from quorumshift_rehearsal.players.tally import PlayersResult, PlayersSnapshot, Presence
@@ -57,7 +57,7 @@ class Players:
         """Returns once all of them are connected at one time. Raises ``ReporterFailed``."""
         self._child.start()
         self.snapshot()
-        connecting = Limit(_START_SECONDS)
+        connecting = LoadAwareTimeout(_START_SECONDS)
         seen = self._child.wait_for(
             lambda seen: seen.connected >= self._count or connecting.is_over(),
             "all players to connect",

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from itertools import cycle, islice
 from pathlib import Path
 
-from awsstage.cloudmap.registry import ADDRESS
+from awsstage.cloudmap.registry import ADDRESS_ATTRIBUTE
 from awsstage.core.world import Event, World
 from awsstage.ecs.engine import EcsEngine
 
@@ -49,6 +49,6 @@ def point_names_at_instances(world: World, ecs: EcsEngine, registries: Mapping[s
         if said.get("status") == "RUNNING" and (
             registry := registries.get(said.get("service", ""))
         ):
-            ecs.cloud_map.register(registry, "node", {ADDRESS: said["address"]}, True)
+            ecs.cloud_map.register(registry, "node", {ADDRESS_ATTRIBUTE: said["address"]}, True)
 
     world.events.listen(register)

@@ -107,7 +107,7 @@ class Kafka(StockServer):
 
     def image(self, world: World, version: str, *, per_node: bool) -> Image:
         """See ``StockServer``."""
-        hosts = f"-Djdk.net.hosts.file={world.directory / cloud_map.FILE}"
+        hosts = f"-Djdk.net.hosts.file={world.directory / cloud_map.HOSTS_FILE}"
         java = [str(self.program("java")), *JVM, hosts, "-cp", f"{self.find_jars(version)}/*"]
         return Image([sys.executable, "-c", _ENTRYPOINT, *java], replication_login("rehearsal"))
 
@@ -168,7 +168,7 @@ class Kafka(StockServer):
         comes from Cloud Map, and the others are asked who leads."""
         leading = self._describe_quorum(address, seconds)
         for member in self._members:
-            for found in cloud_map.read_hosts(folder / cloud_map.FILE, [member.address]):
+            for found in cloud_map.read_hosts(folder / cloud_map.HOSTS_FILE, [member.address]):
                 self._addresses[member.raft_id] = found
         ids = {found: raft_id for raft_id, found in self._addresses.copy().items()}
         if address not in ids:
@@ -198,7 +198,7 @@ class Kafka(StockServer):
 
     async def connect(self, folder: Path, addresses: Callable[[], list[str]]) -> Store:
         """See ``StockServer``."""
-        _resolve_with_cloud_map(folder / cloud_map.FILE)
+        _resolve_with_cloud_map(folder / cloud_map.HOSTS_FILE)
         return await asyncio.to_thread(_Records, addresses, asyncio.get_running_loop())
 
 

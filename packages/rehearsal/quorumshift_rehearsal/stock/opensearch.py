@@ -98,10 +98,10 @@ class OpenSearch(StockServer):
         """See ``StockServer``. conda-forge's build brings its own Java."""
         program = self.program_of(self.name, version).resolve()
         own = [one / "lib/jvm" for one in program.parents if (one / "conda-meta").is_dir()]
-        hosts = f"-Djdk.net.hosts.file={world.directory / cloud_map.FILE}"
+        hosts = f"-Djdk.net.hosts.file={world.directory / cloud_map.HOSTS_FILE}"
         if next((program.parents[1] / "lib").glob("opensearch-2.*.jar"), None):
             policy = world.directory / "hosts.policy"  # for its security manager
-            file = f'java.io.FilePermission "{world.directory / cloud_map.FILE}", "read"'
+            file = f'java.io.FilePermission "{world.directory / cloud_map.HOSTS_FILE}", "read"'
             policy.write_text(f"grant {{ permission {file}; }};", encoding="utf-8")
             hosts += f" -Djava.security.policy={policy}"
         variables = {"PATH": os.defpath, "OPENSEARCH_JAVA_OPTS": f"{_JVM} {hosts}"}

@@ -141,7 +141,7 @@ class RabbitMq(StockServer):
         """See ``StockServer``. The Raft group is that of the queue that keeps the messages."""
         said = _api(address, f"queues/%2F/{_KEPT}?disable_stats=true", seconds=seconds)
         members = [ListedMember(one, one.partition("@")[2]) for one in said.get("members", ())]
-        hosts = folder / cloud_map.FILE
+        hosts = folder / cloud_map.HOSTS_FILE
         for one in members:
             if address in cloud_map.read_hosts(hosts, [one.address]):
                 self._names[address] = one.raft_id

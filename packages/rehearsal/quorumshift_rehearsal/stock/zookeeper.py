@@ -82,7 +82,7 @@ class ZooKeeper(StockServer):
             "PATH": os.pathsep.join(
                 (str(programs), str(self._script().parent), *os.get_exec_path())
             ),
-            "JVMFLAGS": f"{_JVM} -Djdk.net.hosts.file={world.directory / cloud_map.FILE}",
+            "JVMFLAGS": f"{_JVM} -Djdk.net.hosts.file={world.directory / cloud_map.HOSTS_FILE}",
             "JMXDISABLE": "true",
             "ZOO_LOG_DIR": "logs",
             **self._java(),
@@ -134,7 +134,7 @@ class ZooKeeper(StockServer):
             named = member.address
             is_ip = named.replace(".", "").isdecimal()
             for address in (
-                [named] if is_ip else cloud_map.read_hosts(folder / cloud_map.FILE, [named])
+                [named] if is_ip else cloud_map.read_hosts(folder / cloud_map.HOSTS_FILE, [named])
             ):
                 with contextlib.suppress(OSError):
                     if "Mode: leader" in _word(address, "srvr", seconds):

@@ -6,7 +6,7 @@ import threading
 import time
 from typing import TYPE_CHECKING, Any, TextIO
 
-from awsstage.stepfunctions.near import NearStepFunctions
+from awsstage.stepfunctions.in_process_history import InProcessStepFunctions
 from quorumshift.adapters.aws.stepfunctions.executions import (
     HandoverHistories,
     StepFunctionsExecutions,
@@ -34,7 +34,7 @@ class Page(View):
         world, names = rehearsal.world, rehearsal.configuration.names
         self._rehearsal = rehearsal
         self._machine = names.deploy
-        client = NearStepFunctions()
+        client = InProcessStepFunctions()
         self._executions = StepFunctionsExecutions(client, machine_arn(names.deploy))
         self._handovers = HandoverHistories(client, machine_arn(names.handover))
         self._story = PageModel(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from awsstage.testing.made import make_role
+from awsstage.testing.resources import make_role
 from awsstage.testing.service import engine, service, until
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.step_tasks import EcsStepTasks

@@ -15,7 +15,7 @@ import botocore.exceptions
 from awsstage.core.world import World
 from awsstage.ecs.deployment_configuration import Alarms
 
-EVERY = 0.3
+POLL_REAL_SECONDS = 0.3
 
 
 class AlarmWatch:
@@ -34,7 +34,9 @@ class AlarmWatch:
         if self._alarms.names and not self._fetch_firing_alarms():
             self._status = "MONITORING"
             name = "deployment-alarms"
-            threading.Thread(target=self._run, args=(on_alarm,), name=name, daemon=True).start()
+            threading.Thread(
+                target=self._poll_alarms, args=(on_alarm,), name=name, daemon=True
+            ).start()
 
     def stop(self) -> None:
         """Stop polling."""
@@ -47,8 +49,8 @@ class AlarmWatch:
         triggered = {"triggeredAlarmNames": self._triggered} if self._triggered else {}
         return {"status": self._status, "alarmNames": list(self._alarms.names), **triggered}
 
-    def _run(self, on_alarm: Callable[[list[str]], bool]) -> None:
-        while not self._stopped.wait(EVERY) and not self._world.stopping.is_set():
+    def _poll_alarms(self, on_alarm: Callable[[list[str]], bool]) -> None:
+        while not self._stopped.wait(POLL_REAL_SECONDS) and not self._world.stopping.is_set():
             firing = self._fetch_firing_alarms()
             if firing and on_alarm(firing):
                 self._status = "TRIGGERED"

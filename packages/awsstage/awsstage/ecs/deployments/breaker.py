@@ -15,7 +15,7 @@ MIN_THRESHOLD, MAX_THRESHOLD = 3, 200
 """The bounds of a BOUNDED_PERCENT threshold, in failed tasks."""
 
 
-def threshold(breaker: Breaker, desired: int) -> int:
+def compute_threshold(breaker: Breaker, desired: int) -> int:
     """Return the number of failed tasks that triggers the breaker, given the desired count."""
     if breaker.kind == "COUNT":
         return breaker.value
@@ -25,7 +25,7 @@ def threshold(breaker: Breaker, desired: int) -> int:
     return min(MAX_THRESHOLD, max(MIN_THRESHOLD, count))
 
 
-def failures(breaker: Breaker, revision: Revision) -> int:
+def count_failures(breaker: Breaker, revision: Revision) -> int:
     """Return how many of the revision's tasks count towards the threshold."""
     return revision.task_set.failed_tasks(resets=breaker.resets)
 
@@ -35,8 +35,8 @@ def describe(breaker: Breaker, revision: Revision, *, active: bool) -> dict[str,
     ``active`` is true until the deployment has ended."""
     if not breaker.enabled:
         return {"status": "DISABLED", "failureCount": 0, "threshold": 0}
-    count = failures(breaker, revision)
-    limit = threshold(breaker, revision.service.desired)
+    count = count_failures(breaker, revision)
+    limit = compute_threshold(breaker, revision.service.desired)
     status = "MONITORING" if active else "MONITORING_COMPLETE"
     status = "TRIGGERED" if count >= limit else status
     return {"status": status, "failureCount": count, "threshold": limit}

@@ -17,7 +17,7 @@ class Deleted(Exception):
     """The deployment's service was deleted, which also deletes the deployment."""
 
 
-def failure(reason: str, *, rollback: bool) -> Failed | Stopped:
+def build_failure(reason: str, *, rollback: bool) -> Failed | Stopped:
     """Return the exception that ends a deployment when an alarm or the circuit breaker triggers."""
     if rollback:
         return Failed(f"{ROLLED_BACK} {reason}")

@@ -18,7 +18,7 @@ from typing import Any
 
 import botocore.exceptions
 
-from awsstage.core.limits import Limit
+from awsstage.core.limits import LoadAwareTimeout
 from awsstage.core.permissions import denial
 from awsstage.core.world import World
 from awsstage.ecs.deployment_configuration import PAUSE, Hook
@@ -31,10 +31,10 @@ IN_PROGRESS = "IN_PROGRESS"
 TIMED_OUT = "TIMED_OUT"
 AWAITING_ACTION = "AWAITING_ACTION"
 
-DELAY = 30.0
+DEFAULT_CALLBACK_SECONDS = 30.0
 """Simulated seconds until a hook is invoked again after IN_PROGRESS without ``callBackDelay``."""
-LEAST_DELAY = 0.1
-LEAST_TIMEOUT = 240.0
+MIN_CALLBACK_REAL_SECONDS = 0.1
+MIN_TIMEOUT_REAL_SECONDS = 240.0
 """Hooks wait for real processes, which don't speed up with the simulated clock."""
 
 
@@ -47,7 +47,7 @@ class Unavailable(Unanswered):
 
 
 @dataclass(eq=False)
-class Asked:
+class HookRun:
     """One run of a hook, at one lifecycle stage.
 
     ``details``: the ``hookDetails`` that the function receives, and may add to.
@@ -60,7 +60,7 @@ class Asked:
     hook: Hook
     details: dict[str, Any]
     changed: threading.Condition
-    limit: Limit
+    limit: LoadAwareTimeout
     expires: datetime
     id: str
     status: str
@@ -68,25 +68,25 @@ class Asked:
     over: threading.Event = field(default_factory=threading.Event)
 
     @classmethod
-    def now(
+    def begin(
         cls, world: World, hook: Hook, details: dict[str, Any], changed: threading.Condition
-    ) -> Asked:
+    ) -> HookRun:
         """Create a run whose timeout starts now."""
-        seconds = max(LEAST_TIMEOUT, world.real(hook.minutes * 60))
+        seconds = max(MIN_TIMEOUT_REAL_SECONDS, world.real(hook.minutes * 60))
         expires = now() + timedelta(minutes=hook.minutes)
         is_pause = hook.kind == PAUSE
         return cls(
             hook,
             details,
             changed,
-            Limit(seconds),
+            LoadAwareTimeout(seconds),
             expires,
             f"ecs-{'pause' if is_pause else 'lambda'}-{secrets.token_urlsafe(32)}",
             AWAITING_ACTION if is_pause else IN_PROGRESS,
         )
 
     @property
-    def refuses(self) -> bool:
+    def fails_deployment(self) -> bool:
         """Whether the hook failed, or timed out with the ROLLBACK action."""
         timeout_rolls_back = self.status == TIMED_OUT and self.hook.on_timeout == "ROLLBACK"
         return timeout_rolls_back or self.status == FAILED
@@ -123,7 +123,9 @@ class Asked:
         }
 
 
-def ask(world: World, hook_run: Asked, event: Mapping[str, Any], uncertain: Uncertain) -> None:
+def run_lambda_hook(
+    world: World, hook_run: HookRun, event: Mapping[str, Any], uncertain: Uncertain
+) -> None:
     """Invoke the hook's function until it succeeds or fails, and record the result in ``hook_run``.
     Each hook runs in its own thread."""
     hook = hook_run.hook
@@ -139,7 +141,9 @@ def ask(world: World, hook_run: Asked, event: Mapping[str, Any], uncertain: Unce
             result = _invoke_function(world, hook, payload)
         except Unanswered as error:
             if isinstance(error, Unavailable) and uncertain.asks_lambda_again:
-                hook_run.over.wait(max(LEAST_DELAY, world.real(DELAY)))
+                hook_run.over.wait(
+                    max(MIN_CALLBACK_REAL_SECONDS, world.real(DEFAULT_CALLBACK_SECONDS))
+                )
                 continue
             hook_run.settle(FAILED, str(error))
             return
@@ -152,7 +156,12 @@ def ask(world: World, hook_run: Asked, event: Mapping[str, Any], uncertain: Unce
         if not uncertain.keeps_execution_id:
             execution_id = str(uuid.uuid4())
         delay = result.get("callBackDelay")
-        hook_run.over.wait(max(LEAST_DELAY, world.real(float(DELAY if delay is None else delay))))
+        hook_run.over.wait(
+            max(
+                MIN_CALLBACK_REAL_SECONDS,
+                world.real(float(DEFAULT_CALLBACK_SECONDS if delay is None else delay)),
+            )
+        )
 
 
 def _invoke_function(world: World, hook: Hook, event: Mapping[str, Any]) -> dict[str, Any]:

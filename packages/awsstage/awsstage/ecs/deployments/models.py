@@ -10,13 +10,13 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from awsstage.core.acting import Acted
+from awsstage.core.interruptible_thread import InterruptibleOperation
 from awsstage.core.world import ACCOUNT, REGION
 from awsstage.ecs.deployment_configuration import Breaker, Configuration, Hook
 from awsstage.ecs.deployments import breaker
 from awsstage.ecs.deployments.alarms import AlarmWatch
 from awsstage.ecs.deployments.errors import Deleted, Failed, Stopped
-from awsstage.ecs.deployments.hooks import Asked
+from awsstage.ecs.deployments.hooks import HookRun
 from awsstage.ecs.deployments.revisions import Revision
 from awsstage.ecs.deployments.routes import Routes
 from awsstage.ecs.tasks.record import now
@@ -42,7 +42,7 @@ TEST = "TEST_TRAFFIC_SHIFT"
 CLEAN_UP = "CLEAN_UP"
 
 
-def shown(configuration: dict[str, Any], uncertain: Uncertain) -> dict[str, Any]:
+def describe_configuration(configuration: dict[str, Any], uncertain: Uncertain) -> dict[str, Any]:
     """Return a deployment configuration for an API response, without ``hookDetails`` if the
     simulator is set to hide them."""
     if uncertain.shows_hook_details or not configuration.get("lifecycleHooks"):
@@ -55,7 +55,7 @@ def shown(configuration: dict[str, Any], uncertain: Uncertain) -> dict[str, Any]
 
 
 @dataclass(eq=False)
-class ServiceDeployment(Acted):
+class ServiceDeployment(InterruptibleOperation):
     """A deployment from the ``source`` revision (``None`` for a new service) to ``target``.
 
     ``raw_configuration``: the deployment configuration in the API's format.
@@ -68,7 +68,7 @@ class ServiceDeployment(Acted):
     target: Revision
     source: Revision | None
     configuration: Configuration
-    asked: dict[str, Any]
+    raw_configuration: dict[str, Any]
     watch: AlarmWatch
     uncertain: Uncertain
     others: list[Revision] = field(default_factory=list)
@@ -79,16 +79,16 @@ class ServiceDeployment(Acted):
     routes: Routes | None = None
     production: float = 0.0
     test: float = 0.0
-    reached: tuple[float, float] | None = None
+    weights_before_rollback: tuple[float, float] | None = None
     created: datetime = field(default_factory=now)
     updated: datetime = field(default_factory=now)
     started: datetime | None = None
     finished: datetime | None = None
     stopped: datetime | None = None
     rollback: dict[str, Any] = field(default_factory=dict)
-    hooks: list[Asked] = field(default_factory=list)
+    hooks: list[HookRun] = field(default_factory=list)
     _details: dict[int, dict[str, Any]] = field(default_factory=dict)
-    _last: dict[str, Any] | None = None
+    _final_description: dict[str, Any] | None = None
 
     @property
     def arn(self) -> str:
@@ -119,7 +119,7 @@ class ServiceDeployment(Acted):
     def start(self) -> None:
         """Move from PENDING to IN_PROGRESS."""
         self.started = now()
-        self.turn(IN_PROGRESS)
+        self.set_status(IN_PROGRESS)
 
     def enter(self, stage: str) -> None:
         """Begin a lifecycle stage, and clear the previous stage's hook runs."""
@@ -145,7 +145,7 @@ class ServiceDeployment(Acted):
                 self.interruption = why
                 self.changed.notify_all()
 
-    def turn(self, status: str, reason: str = "") -> None:
+    def set_status(self, status: str, reason: str = "") -> None:
         """Change the status. A final status freezes the description, including its task counts."""
         with self.changed:
             self.reason = reason or self.reason
@@ -156,7 +156,7 @@ class ServiceDeployment(Acted):
                 self.stopped = self.updated
             self.status = status
             if status in ENDED:
-                self._last = self.describe()
+                self._final_description = self.describe()
             self.changed.notify_all()
 
     def brief(self) -> dict[str, Any]:
@@ -177,24 +177,28 @@ class ServiceDeployment(Acted):
 
     def describe(self) -> dict[str, Any]:
         """Return the deployment's entry in a DescribeServiceDeployments response."""
-        if self._last is not None:
-            return self._last
+        if self._final_description is not None:
+            return self._final_description
         description = self.brief()
         del description["targetServiceRevisionArn"]
-        stale_weights = None if self.uncertain.resets_weights else self.reached
+        stale_weights = None if self.uncertain.resets_weights else self.weights_before_rollback
         production, test = stale_weights or (self.production, self.test)
         sources: list[dict[str, Any]] = []
-        if self.source and self._names(self.source):
-            sources = [{**self.source.summary(), **self._weights(100.0 - production, 100 - test)}]
+        if self.source and self._should_list_source(self.source):
+            sources = [
+                {**self.source.summary(), **self._describe_weights(100.0 - production, 100 - test)}
+            ]
             sources += [other.summary() for other in self.others]
         description |= {
             "updatedAt": self.updated,
             "sourceServiceRevisions": sources,
             "targetServiceRevision": {
                 **self.target.summary(),
-                **self._weights(production, test),
+                **self._describe_weights(production, test),
             },
-            "deploymentConfiguration": shown(self.asked, self.uncertain),
+            "deploymentConfiguration": describe_configuration(
+                self.raw_configuration, self.uncertain
+            ),
             "alarms": self.watch.describe(),
             "deploymentCircuitBreaker": breaker.describe(
                 self.breaker, self.target, active=self.active
@@ -210,11 +214,11 @@ class ServiceDeployment(Acted):
             description["rollback"] = self.rollback
         return description
 
-    def _names(self, source: Revision) -> bool:
+    def _should_list_source(self, source: Revision) -> bool:
         """Return whether to list the source revision. ECS may omit one that CodeDeploy created."""
         return self.uncertain.revises_task_sets or not source.task_set.of_codedeploy
 
-    def _weights(self, production: float, test: float) -> dict[str, float]:
+    def _describe_weights(self, production: float, test: float) -> dict[str, float]:
         if self.routes is None:
             return {}
         weights = {"requestedProductionTrafficWeight": production}

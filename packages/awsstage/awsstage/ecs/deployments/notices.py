@@ -7,11 +7,11 @@ https://docs.aws.amazon.com/AmazonECS/latest/developerguide/ecs_hook_state_chang
 from __future__ import annotations
 
 from awsstage.core.world import World
-from awsstage.ecs.deployments.hooks import Asked
+from awsstage.ecs.deployments.hooks import HookRun
 from awsstage.ecs.deployments.models import ServiceDeployment
 from awsstage.ecs.deployments.revisions import Revision
 from awsstage.ecs.tasks.record import now
-from awsstage.eventbridge.events import emit, iso
+from awsstage.eventbridge.events import emit, format_event_time
 
 
 def notify_state(world: World, revision: Revision, state: str, reason: str) -> None:
@@ -21,14 +21,14 @@ def notify_state(world: World, revision: Revision, state: str, reason: str) -> N
         "eventType": "ERROR" if state == "FAILED" else "INFO",
         "eventName": f"SERVICE_DEPLOYMENT_{state}",
         "deploymentId": revision.task_set.id,
-        "updatedAt": iso(now()),
+        "updatedAt": format_event_time(now()),
         "reason": reason,
     }
     arn = revision.service.record.arn
     emit(world, "aws.ecs", "ECS Deployment State Change", detail, [arn])
 
 
-def notify_hook(world: World, deployment: ServiceDeployment, hook_run: Asked) -> None:
+def notify_hook(world: World, deployment: ServiceDeployment, hook_run: HookRun) -> None:
     """Send a hook state change event with the hook's current status."""
     service = deployment.target.service.record
     detail = {
@@ -36,11 +36,11 @@ def notify_hook(world: World, deployment: ServiceDeployment, hook_run: Asked) ->
         "eventName": f"HOOK_{hook_run.status}",
         "hookId": hook_run.id,
         "hookType": hook_run.hook.kind,
-        "expiresAt": iso(hook_run.expires),
+        "expiresAt": format_event_time(hook_run.expires),
         "lifecycleStage": deployment.stage,
         "clusterArn": service.cluster_arn,
         "serviceArn": service.arn,
         "serviceDeploymentArn": deployment.arn,
-        "updatedAt": iso(now()),
+        "updatedAt": format_event_time(now()),
     }
     emit(world, "aws.ecs", "ECS Hook State Change", detail, [deployment.arn])

@@ -22,7 +22,7 @@ _REVISION_ATTRIBUTES = (
 """Changing any of these attributes of moto's service record creates a new revision."""
 
 
-def revised(record: Any) -> dict[str, Any]:
+def get_revision_settings(record: Any) -> dict[str, Any]:
     """Return the settings in moto's service record that define a revision."""
     return {name: getattr(record, name) for name in _REVISION_ATTRIBUTES}
 
@@ -38,7 +38,7 @@ class Revision:
 
     service: Service
     task_set: TaskSet
-    made_of: dict[str, Any]
+    service_settings: dict[str, Any]
     routes: Routes | None = None
     completed: bool = False
 
@@ -61,7 +61,7 @@ class Revision:
 
     def restore_record(self) -> None:
         """Write this revision's settings back to moto's service record."""
-        for name, value in self.made_of.items():
+        for name, value in self.service_settings.items():
             setattr(self.service.record, name, value)
 
     def is_steady(self) -> bool:
@@ -87,7 +87,7 @@ class Revision:
             "taskDefinition": task_set.task_definition["taskDefinitionArn"],
             **task_set.launch,
             "platformFamily": "Linux",
-            "loadBalancers": self.made_of["load_balancers"],
+            "loadBalancers": self.service_settings["load_balancers"],
             "serviceRegistries": record.service_registries,
             "networkConfiguration": task_set.network,
             "containerImages": [

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from awsstage.core.world import World
 from awsstage.ecs.deployment_configuration import HOOK_STAGES, EarlySuccess
 from awsstage.ecs.deployments import breaker, notices
-from awsstage.ecs.deployments.errors import Failed, Stopped, failure
+from awsstage.ecs.deployments.errors import Failed, Stopped, build_failure
 from awsstage.ecs.deployments.lifecycle import NO_CANDIDATE, Lifecycle
 from awsstage.ecs.deployments.models import (
     ROLLBACK_FAILED,
@@ -25,7 +25,7 @@ from awsstage.ecs.deployments.revisions import Revision
 from awsstage.ecs.services import Service
 from awsstage.ecs.task_sets import STEADY
 
-ALARM_BAKE = 5.0
+ALARM_BAKE_MINUTES = 5.0
 """How long alarms are monitored after the last old task stops, unless a bake time is set. ECS
 computes this from the alarms, and doesn't say how."""
 _FAILED_TO_START = "tasks failed to start."
@@ -57,31 +57,31 @@ class RollingLifecycle(Lifecycle):
     def forget(self, *revisions: Revision) -> None:
         """Do nothing, because the scheduler drops an old deployment after its last task stops."""
 
-    def _forward(self) -> None:
+    def _deploy(self) -> None:
         """Let the scheduler launch the new tasks, wait until they've replaced the old ones, and
         bake. AWS doesn't document which hooks run, so ``rolling_hooks`` decides."""
         deployment, configuration = self.deployment, self.deployment.configuration
         self._start()
-        deployment.watch.start(self._fires)
+        deployment.watch.start(self._handle_alarms)
         hook_mode = deployment.uncertain.rolling_hooks
         stages_before = () if hook_mode == "none" else (_PRE_SCALE_UP,)
         stages_after = _LATER_STAGES if hook_mode == "all" else ()
-        self._invoke(*stages_before)
+        self._run_hook_stages(*stages_before)
         with self._service.lock:
-            self.go_on()
+            self.raise_if_interrupted()
             deployment.target.task_set.launches = True
-        self.poll(lambda: self._succeeded(configuration.early_success))
-        self._invoke(*stages_after)
-        minutes = configuration.bake or (ALARM_BAKE if configuration.alarms.names else 0.0)
+        self.poll(lambda: self._has_succeeded(configuration.early_success))
+        self._run_hook_stages(*stages_after)
+        minutes = configuration.bake or (ALARM_BAKE_MINUTES if configuration.alarms.names else 0.0)
         self.wait(lambda: False, minutes * 60)
 
-    def _invoke(self, *stages: str) -> None:
+    def _run_hook_stages(self, *stages: str) -> None:
         """Run the hooks of these stages, then clear the deployment's ``lifecycleStage``."""
         for stage in stages:
-            self._hooked(stage)
+            self._run_hook_stage(stage)
         self.deployment.enter("")
 
-    def _succeeded(self, early_success: EarlySuccess | None) -> bool:
+    def _has_succeeded(self, early_success: EarlySuccess | None) -> bool:
         """Return whether the primary revision has replaced the others, or meets the early success
         criteria. Raises if the circuit breaker triggers or the deployment is interrupted.
 
@@ -93,12 +93,12 @@ class RollingLifecycle(Lifecycle):
         settings = deployment.configuration.breaker
         leaves_protected = deployment.uncertain.superseded == "leave"
         with service.lock:
-            self.go_on()
-            threshold = breaker.threshold(settings, service.desired)
-            if settings.enabled and breaker.failures(settings, self._primary) >= threshold:
+            self.raise_if_interrupted()
+            threshold = breaker.compute_threshold(settings, service.desired)
+            if settings.enabled and breaker.count_failures(settings, self._primary) >= threshold:
                 self._detector = "ECS deployment circuit breaker"
                 reason = f"the deployment circuit breaker was triggered: {_FAILED_TO_START}"
-                raise failure(reason, rollback=settings.rollback)
+                raise build_failure(reason, rollback=settings.rollback)
             has_old_tasks = any(
                 task.last_status != STOPPED
                 and not (leaves_protected and other.superseded and task.protected)
@@ -113,13 +113,13 @@ class RollingLifecycle(Lifecycle):
             )
             return enough_healthy and (early_success.deferred or not has_old_tasks)
 
-    def _stopped(self, why: Stopped) -> None:
+    def _mark_stopped(self, why: Stopped) -> None:
         """End the deployment as STOPPED. Report a failure unless a newer deployment superseded
         it."""
         with self._service.lock:
             if self._service.deployment is self.deployment:
                 self._fail(why)
-        self.deployment.turn(STOPPED, str(why))
+        self.deployment.set_status(STOPPED, str(why))
 
     def _fail(self, why: Exception) -> None:
         """Stop the primary revision from launching tasks, and report its rollout as FAILED."""
@@ -127,7 +127,7 @@ class RollingLifecycle(Lifecycle):
         cause = _FAILED_TO_START if str(why).endswith(_FAILED_TO_START) else str(why)
         task_set.launches = False
         self._announce("FAILED", f"{self._detector}: {cause}")
-        self._service.events.tell(
+        self._service.events.add_event(
             f"(service {self._service.name}) (deployment {task_set.id}) deployment failed: {cause}"
         )
 
@@ -142,18 +142,18 @@ class RollingLifecycle(Lifecycle):
         try:
             with self._service.lock:  # so that a newer deployment can't start partway through
                 self.begin_rollback(why)
-                self.go_on()
+                self.raise_if_interrupted()
                 self._fail(why)
                 if self._completed is None:
-                    deployment.turn(ROLLBACK_FAILED, NO_CANDIDATE)
+                    deployment.set_status(ROLLBACK_FAILED, NO_CANDIDATE)
                     return
                 self._restore(self._completed)
-            self.poll(lambda: self._succeeded(None))
+            self.poll(lambda: self._has_succeeded(None))
             self.finish(ROLLBACK_SUCCESSFUL, self._primary)
         except Failed as error:
             with self._service.lock:
                 self._fail(error)
-            deployment.turn(ROLLBACK_FAILED, str(error))
+            deployment.set_status(ROLLBACK_FAILED, str(error))
 
     def _restore(self, completed: Revision) -> None:
         """Make ``completed`` primary again or, without ``rollback_keeps_tasks``, deploy a new
@@ -172,4 +172,6 @@ class RollingLifecycle(Lifecycle):
         self._announce(
             "IN_PROGRESS", f"{self._detector}: rolling back to deploymentId {deployment_id}."
         )
-        service.events.tell(f"(service {service.name}) rolling back to deployment {deployment_id}.")
+        service.events.add_event(
+            f"(service {service.name}) rolling back to deployment {deployment_id}."
+        )

@@ -12,10 +12,10 @@ from typing import Any
 
 import botocore.exceptions
 
-from awsstage.core.loud import NotStaged
 from awsstage.core.permissions import denial
+from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import World
-from awsstage.ecs.deployment_configuration import invalid
+from awsstage.ecs.deployment_configuration import invalid_parameter_error
 from awsstage.ecs.deployments.errors import ROLLED_BACK, Failed
 from awsstage.elb import forwarding
 
@@ -44,7 +44,7 @@ class Routes:
         total = 100 if float(percent).is_integer() else 1000  # weights are whole numbers
         share = round(percent * total / 100)
         try:
-            weights = forwarding.weights(world, rule)
+            weights = forwarding.read_weights(world, rule)
             if weights.get(self.target, 0) * total == share * sum(weights.values()):
                 return
             if reason := denial(
@@ -52,12 +52,12 @@ class Routes:
             ):
                 stage = "TEST_TRAFFIC_SHIFT" if rule == self.test else "PRODUCTION_TRAFFIC_SHIFT"
                 raise Failed(f"{ROLLED_BACK} {stage} lifecycle hook(s) failed. {reason}")
-            forwarding.send(world, rule, {self.source: total - share, self.target: share})
+            forwarding.set_weights(world, rule, {self.source: total - share, self.target: share})
         except (botocore.exceptions.ClientError, forwarding.ForwardsNothing) as error:
             raise Failed(f"{_INVALID_NETWORKING}. {error}") from error
 
 
-def check(balancers: Sequence[Mapping[str, Any]]) -> None:
+def validate_balancers(balancers: Sequence[Mapping[str, Any]]) -> None:
     """Raise ``InvalidParameterException`` if CreateService and UpdateService would reject these
     ``loadBalancers`` for a strategy that shifts traffic."""
     if len(balancers) > 1:
@@ -65,26 +65,26 @@ def check(balancers: Sequence[Mapping[str, Any]]) -> None:
     for balancer in balancers:
         advanced = balancer.get("advancedConfiguration")
         if not advanced:
-            raise invalid(
+            raise invalid_parameter_error(
                 "advancedConfiguration field is required for all loadBalancers when using a"
                 " non-ROLLING deployment strategy"
             )
         for name in _RULE_KEYS:
             rule = advanced.get(name)
             if rule and ":listener-rule/" not in rule:
-                raise invalid(
+                raise invalid_parameter_error(
                     f"{name} has an invalid ARN format. Must be RuleArn for ALB or ListenerArn for"
                     f" NLB. Got: {rule}"
                 )
         production, test = (advanced.get(name) for name in _RULE_KEYS)
         if production == test:
-            raise invalid(
+            raise invalid_parameter_error(
                 "The following rules cannot be used as both production and test listener rules:"
                 f" {production}"
             )
 
 
-def between(balancers: Sequence[Mapping[str, Any]], source: str) -> Routes | None:
+def build_routes(balancers: Sequence[Mapping[str, Any]], source: str) -> Routes | None:
     """Return the routes from the ``source`` target group to the service's other group. Return
     ``None`` if there's no load balancer, or ``source`` is neither of its two groups."""
     if not balancers:
@@ -99,7 +99,7 @@ def between(balancers: Sequence[Mapping[str, Any]], source: str) -> Routes | Non
     return Routes(source, other, production, test, str(advanced["roleArn"]))
 
 
-def find(world: World, balancers: Sequence[Mapping[str, Any]]) -> Routes | None:
+def fetch_routes(world: World, balancers: Sequence[Mapping[str, Any]]) -> Routes | None:
     """Return the routes for a new deployment, or ``None`` without a load balancer.
 
     The new revision gets the target group that has no production traffic *now*. ECS doesn't check
@@ -114,8 +114,8 @@ def find(world: World, balancers: Sequence[Mapping[str, Any]]) -> Routes | None:
     production = str(advanced["productionListenerRule"])
     test = advanced.get("testListenerRule")
     try:
-        production_weights = forwarding.weights(world, production)
-        test_weights = forwarding.weights(world, test) if test else {}
+        production_weights = forwarding.read_weights(world, production)
+        test_weights = forwarding.read_weights(world, test) if test else {}
     except (botocore.exceptions.ClientError, forwarding.ForwardsNothing) as error:
         raise Failed(f"{_INVALID_NETWORKING}. {error}") from error
     serving = [group for group, weight in production_weights.items() if weight > 0]
@@ -137,4 +137,4 @@ def find(world: World, balancers: Sequence[Mapping[str, Any]]) -> Routes | None:
                 f"{_INVALID_NETWORKING}: Target group {group} is not associated with either"
                 " productionListenerRule or testListenerRule."
             )
-    return between(balancers, serving[0])
+    return build_routes(balancers, serving[0])

@@ -69,7 +69,7 @@ class Decision:
     blocked: bool
 
 
-def limits(desired: int, min_percent: int, max_percent: int) -> tuple[int, int]:
+def compute_task_limits(desired: int, min_percent: int, max_percent: int) -> tuple[int, int]:
     """Return the minimum healthy task count (rounded up) and the maximum total (rounded down)."""
     return -(-desired * min_percent // 100), desired * max_percent // 100
 

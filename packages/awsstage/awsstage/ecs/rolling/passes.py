@@ -11,7 +11,14 @@ from collections.abc import Sequence
 
 from awsstage.ecs import placement
 from awsstage.ecs.deployment_configuration import Percentages
-from awsstage.ecs.rolling.decision import Decision, Deployment, State, Task, decide, limits
+from awsstage.ecs.rolling.decision import (
+    Decision,
+    Deployment,
+    State,
+    Task,
+    compute_task_limits,
+    decide,
+)
 from awsstage.ecs.service_events import ServiceEvents
 from awsstage.ecs.task_sets import PRIMARY, TaskSet
 from awsstage.ecs.tasks.record import SCHEDULER, STOPPED, TaskRecord
@@ -32,14 +39,14 @@ def run(
     primary one is healthy. ``task_sets`` is oldest first, and includes the primary one."""
     (primary,) = [task_set for task_set in task_sets if task_set.status == PRIMARY]
     old = [task_set for task_set in task_sets if task_set is not primary]
-    tasks = _observe(primary, old, uncertain)
+    tasks = _observe_tasks(primary, old, uncertain)
     for task_set in task_sets:
         task_set.note_failed_starts()  # after the observation, so that no back-off is skipped
     decision = decide(
-        _deployment(primary, desired),
-        [_deployment(task_set, desired) for task_set in old],
+        _to_deployment(primary, desired),
+        [_to_deployment(task_set, desired) for task_set in old],
         tasks,
-        *limits(desired, percentages.least, percentages.most),
+        *compute_task_limits(desired, percentages.minimum_healthy, percentages.maximum),
     )
     for task_set in old:
         task_set.cap = min(task_set.desired(desired), decision.old_count)
@@ -53,11 +60,11 @@ def run(
             task_set.drain()
 
 
-def _deployment(task_set: TaskSet, desired: int) -> Deployment:
+def _to_deployment(task_set: TaskSet, desired: int) -> Deployment:
     return Deployment(task_set.id, task_set.desired(desired), task_set.launches)
 
 
-def _observe(primary: TaskSet, old: Sequence[TaskSet], uncertain: Uncertain) -> list[Task]:
+def _observe_tasks(primary: TaskSet, old: Sequence[TaskSet], uncertain: Uncertain) -> list[Task]:
     """Return the tasks that haven't stopped, in the order in which ECS would stop them: the newest
     deployment's first and, within a deployment, so that the zones stay balanced."""
     release_delay = primary.world.real(LATE_SECONDS) if uncertain.stops_released == "late" else 0.0
@@ -71,17 +78,17 @@ def _observe(primary: TaskSet, old: Sequence[TaskSet], uncertain: Uncertain) -> 
             for task in tasks
             if ignores_protection or time.time() >= task.protected_until + release_delay
         ]
-        stop_order = placement.first_to_end(
+        stop_order = placement.choose_tasks_to_stop(
             [task for task in unprotected if task.wanted], wanted, len(unprotected)
         )
         observed += [
-            Task(task.id, task_set.id, _state(task_set, task), task not in unprotected)
+            Task(task.id, task_set.id, _classify_task(task_set, task), task not in unprotected)
             for task in stop_order + [task for task in tasks if task not in stop_order]
         ]
     return observed
 
 
-def _state(task_set: TaskSet, task: TaskRecord) -> State:
+def _classify_task(task_set: TaskSet, task: TaskRecord) -> State:
     if not task.wanted:
         return State.STOPPING
     if task_set.failed_check(task):

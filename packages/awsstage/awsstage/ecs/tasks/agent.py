@@ -17,7 +17,7 @@ from awsstage.core import task_metadata
 from awsstage.core.world import World
 from awsstage.ecs.tasks.record import RUNNING, TaskRecord, now
 
-CREDENTIALS_LAST = timedelta(hours=6)
+CREDENTIALS_LIFETIME = timedelta(hours=6)
 
 
 class Agent:
@@ -61,7 +61,7 @@ class Agent:
         assert self._server is not None
         self._tasks[task.id] = task
         url = f"http://{self._world.block.aws}:{self._server.server_address[1]}"
-        variables = {task_metadata.VARIABLE: f"{url}/v4/{task.id}"}
+        variables = {task_metadata.METADATA_URI_VARIABLE: f"{url}/v4/{task.id}"}
         if task.task_definition.get("taskRoleArn"):
             variables["AWS_CONTAINER_CREDENTIALS_FULL_URI"] = f"{url}/v2/credentials/{task.id}"
         return variables
@@ -70,12 +70,15 @@ class Agent:
         """Return the HTTP status and JSON document for a request path."""
         match path.strip("/").split("/"):
             case ["v4", task_id] if task := self._tasks.get(task_id):
-                return 200, _container(task)
+                return 200, _build_container_metadata(task)
             case ["v4", task_id, "task"] if task := self._tasks.get(task_id):
-                return 200, _task(task)
+                return 200, _build_task_metadata(task)
             case ["v2", "credentials", task_id] if task := self._tasks.get(task_id):
                 return 200, self._issue_credentials(task)
-        return 404, {"error": f"{path}: the stage serves ${task_metadata.VARIABLE} and its /task"}
+        return 404, {
+            "error": f"{path}: "
+            f"the stage serves ${task_metadata.METADATA_URI_VARIABLE} and its /task"
+        }
 
     def _issue_credentials(self, task: TaskRecord) -> dict[str, Any]:
         """Return fake credentials, and record which role and task their access key belongs to."""
@@ -87,7 +90,7 @@ class Agent:
             "SecretAccessKey": "rehearsal",
             "Token": "rehearsal",
             "RoleArn": role,
-            "Expiration": now() + CREDENTIALS_LAST,
+            "Expiration": now() + CREDENTIALS_LIFETIME,
         }
 
 
@@ -105,7 +108,7 @@ def _format_timestamp(time: datetime) -> str:
     return time.strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 
-def _task(task: TaskRecord) -> dict[str, Any]:
+def _build_task_metadata(task: TaskRecord) -> dict[str, Any]:
     definition = task.task_definition
     cpu, memory = definition.get("cpu", ""), definition.get("memory", "")
     is_numeric = cpu.isdigit() and memory.isdigit()  # and not "1 vCPU"
@@ -122,11 +125,11 @@ def _task(task: TaskRecord) -> dict[str, Any]:
         "PullStoppedAt": task.times.get("pullStoppedAt"),
         "AvailabilityZone": task.place.zone,
         "LaunchType": "EC2" if task.instance else "FARGATE",
-        "Containers": [_container(task)],
+        "Containers": [_build_container_metadata(task)],
     }
 
 
-def _container(task: TaskRecord) -> dict[str, Any]:
+def _build_container_metadata(task: TaskRecord) -> dict[str, Any]:
     described = task.describe()["containers"][0]
     labels = {
         "cluster": task.cluster_arn,

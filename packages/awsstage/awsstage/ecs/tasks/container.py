@@ -28,7 +28,7 @@ class CannotRun(Exception):
     """A program could not be started; the message names it, the cause, and what to do."""
 
 
-def volumes_of(world: World, task: TaskRecord) -> dict[str, Path]:
+def prepare_volumes(world: World, task: TaskRecord) -> dict[str, Path]:
     """Create the local folders that back the task's EFS volumes, and return them by container path.
     They outlive the task. Raises :class:`CannotRun` if a file system doesn't exist."""
     efs_volumes = {
@@ -72,7 +72,8 @@ class Container:
         self._disk = disk
         self._log = log
         # This environment entry is unique to the task, so it identifies the processes to kill.
-        self._mark = f"{task_metadata.VARIABLE}={variables[task_metadata.VARIABLE]}"
+        variable = task_metadata.METADATA_URI_VARIABLE
+        self._mark = f"{variable}={variables[variable]}"
         self._session = 0
         self._ended = False
         self._lock = threading.Lock()
@@ -126,14 +127,14 @@ class Container:
         """Kill the container's remaining processes, and prevent further health checks."""
         with self._lock:
             self._ended = True
-        processes.kill_rest(self._mark, self._session)
+        processes.kill_task_processes(self._mark, self._session)
         self._reaper.forget(self._mark)
 
     def _start(self, command: Sequence[str], log: Path) -> subprocess.Popen[bytes]:
         try:
             return self._world.processes.program(command, self._variables, log, self._disk)
         except OSError as error:
-            raise self._cannot_run(command[0], error.errno or 0) from error
+            raise self._build_exec_error(command[0], error.errno or 0) from error
 
     def _start_with_etc(
         self, command: Sequence[str], cloud_map: CloudMap, volumes: Mapping[str, Path]
@@ -170,10 +171,10 @@ class Container:
                 "folder must exist on this machine"
             )
         if "mount" in errno_by_step:
-            cloud_map.cannot_mount(os.strerror(errno_by_step["mount"]))
+            cloud_map.warn_mount_failed(os.strerror(errno_by_step["mount"]))
         if "exec" in errno_by_step:
             process.wait()
-            raise self._cannot_run(command[0], errno_by_step["exec"])
+            raise self._build_exec_error(command[0], errno_by_step["exec"])
         return process
 
     def _start_relocated(
@@ -186,13 +187,13 @@ class Container:
         settings = {
             name: value for name, value in self._variables.items() if not _is_host_path(name)
         }
-        if paths := relocation.unreferenced(volumes, [*arguments, *settings.values()]):
+        if paths := relocation.find_unreferenced_mounts(volumes, [*arguments, *settings.values()]):
             raise CannotRun(
                 f"cannot mount {', '.join(paths)} without user namespaces; enable them, or pass "
                 "the path to the program in an argument or an environment variable"
             )
         if cloud_map.etc.exists():
-            cloud_map.cannot_mount("user namespaces are unavailable")
+            cloud_map.warn_mount_failed("user namespaces are unavailable")
             with contextlib.suppress(FileExistsError):  # a task's containers share its disk
                 (self._disk / relocation.ETC).symlink_to(cloud_map.etc)
         relocate = functools.partial(relocation.relocate_paths, volumes=volumes)
@@ -200,10 +201,10 @@ class Container:
         self._variables = {**self._variables, **settings}
         return self._start([program, *map(relocate, arguments)], self._log)
 
-    def _cannot_run(self, program: str, error_number: int) -> CannotRun:
-        return CannotRun(f'exec: "{program}": {self._cause(program, error_number)}')
+    def _build_exec_error(self, program: str, error_number: int) -> CannotRun:
+        return CannotRun(f'exec: "{program}": {self._explain_exec_error(program, error_number)}')
 
-    def _cause(self, program: str, error_number: int) -> str:
+    def _explain_exec_error(self, program: str, error_number: int) -> str:
         """Return why the program couldn't be executed, and how to fix that."""
         path = self._variables.get("PATH", os.defpath)
         if error_number == errno.EACCES:

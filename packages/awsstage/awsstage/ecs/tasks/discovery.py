@@ -4,16 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from awsstage.cloudmap.registry import ADDRESS, CloudMap
+from awsstage.cloudmap.registry import ADDRESS_ATTRIBUTE, CloudMap
 from awsstage.core.world import REGION
 from awsstage.ecs.tasks.record import HEALTHY, RUNNING, TaskRecord
 
 
-def update(cloud_map: CloudMap, registries: Iterable[Mapping[str, str]], task: TaskRecord) -> None:
+def update_registration(
+    cloud_map: CloudMap, registries: Iterable[Mapping[str, str]], task: TaskRecord
+) -> None:
     """Register a running task with the attributes that ECS sets. Deregister a task that isn't
     running, or has been told to stop."""
     attributes = {
-        ADDRESS: task.address,
+        ADDRESS_ATTRIBUTE: task.address,
         "AVAILABILITY_ZONE": task.place.zone,
         "REGION": REGION,
         "ECS_CLUSTER_NAME": task.cluster_arn.rpartition("/")[2],

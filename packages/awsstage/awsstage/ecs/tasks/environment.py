@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Protocol
 
-from awsstage.cloudmap.hosts import resolver_variables
+from awsstage.cloudmap.hosts import build_resolver_variables
 from awsstage.cloudmap.registry import CloudMap
 from awsstage.core.world import REGION, World
 from awsstage.ecr import images
@@ -54,7 +54,7 @@ def environment(
         **read_secrets(world, task, container),
         **host.agent.admit(task),
     }
-    variables |= resolver_variables(host.cloud_map.hosts, variables.get("PYTHONPATH", ""))
+    variables |= build_resolver_variables(host.cloud_map.hosts, variables.get("PYTHONPATH", ""))
     if host.stage_variables:
         variables |= {
             "AWSSTAGE_TASK_ADDRESS": task.own_address,

@@ -17,21 +17,21 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
 
-from awsstage.core.limits import Limit
+from awsstage.core.limits import LoadAwareTimeout
 from awsstage.core.world import World
-from awsstage.elb.balancer.groups import REAL_START
+from awsstage.elb.balancer.groups import STARTUP_GRACE_SECONDS
 
 _URL = re.compile(r"""(?<=['"])https?://[^'"]+|https?://[^\s'"|;&]+""")
 """Matches a quoted URL, or an unquoted one up to the next shell separator."""
 _CURL = re.compile(r"(?<![\w.-])curl(?![\w./-])")
 _LOCALHOST = re.compile(r"//(localhost|127\.0\.0\.1)(?![\w.-])")
 
-LEAST_INTERVAL = 0.25
-LEAST_COMMAND_INTERVAL = 0.5
-LEAST_HEALTHY_COMMAND_INTERVAL = 3.0
+MIN_INTERVAL_SECONDS = 0.25
+MIN_COMMAND_INTERVAL_SECONDS = 0.5
+MIN_HEALTHY_COMMAND_INTERVAL_SECONDS = 3.0
 """These three intervals are real time. A command runs less often than an HTTP request, especially
 after its first success, because each run starts a process."""
-LEAST_START_PERIOD = 10.0
+MIN_START_PERIOD_SECONDS = 10.0
 """Real seconds that a node may need to find its cluster, unless the task definition grants less."""
 
 
@@ -58,24 +58,24 @@ class HealthCheck:
     unscaled_interval: float = 0.0
 
 
-def at_own_address(words: Sequence[str], address: str) -> list[str]:
+def replace_localhost(words: Sequence[str], address: str) -> list[str]:
     """Point each URL with ``localhost`` at the task. On AWS its containers share that interface."""
     return [_LOCALHOST.sub(f"//{address}", word) for word in words]
 
 
-def health_check(world: World, check: Mapping[str, Any], address: str) -> HealthCheck:
+def parse_health_check(world: World, check: Mapping[str, Any], address: str) -> HealthCheck:
     """Parse a container's ``healthCheck``, converting its times to real seconds. Raises
     :class:`CannotCheck`."""
-    words = at_own_address(check.get("command", []), address)
+    words = replace_localhost(check.get("command", []), address)
     url, command = _parse_command(words)
-    min_interval = LEAST_COMMAND_INTERVAL if command else LEAST_INTERVAL
+    min_interval = MIN_COMMAND_INTERVAL_SECONDS if command else MIN_INTERVAL_SECONDS
     start_period = check.get("startPeriod", 0)
     return HealthCheck(
         url=url,
         interval=max(min_interval, world.real(check.get("interval", 30))),
         timeout=float(check.get("timeout", 5)),
         retries=int(check.get("retries", 3)),
-        start_period=max(world.real(start_period), min(start_period, LEAST_START_PERIOD)),
+        start_period=max(world.real(start_period), min(start_period, MIN_START_PERIOD_SECONDS)),
         command=command,
         unscaled_interval=check.get("interval", 30),
     )
@@ -99,7 +99,7 @@ def _parse_command(words: list[str]) -> tuple[str, tuple[str, ...]]:
     raise CannotCheck(f"health check {text!r} must be CMD or CMD-SHELL followed by a command")
 
 
-def ask(url: str, timeout: float) -> bool:
+def probe_url(url: str, timeout: float) -> bool:
     """Return whether the URL responds in time with a status below 400, as ``curl -f`` requires.
 
     Raises ``ConnectionRefusedError`` if nothing is listening.
@@ -118,7 +118,7 @@ def ask(url: str, timeout: float) -> bool:
         connection.close()
 
 
-def listens(address: str, ports: Sequence[int]) -> bool:
+def is_listening(address: str, ports: Sequence[int]) -> bool:
     """Return whether any of the ports accepts a connection."""
     for port in ports:
         with socket.socket() as probe:
@@ -132,7 +132,7 @@ def watch(
     check: HealthCheck,
     pause: Callable[[float], bool],
     report: Callable[[bool], None],
-    run: Callable[[HealthCheck], bool] = lambda check: ask(check.url, check.timeout),
+    run: Callable[[HealthCheck], bool] = lambda check: probe_url(check.url, check.timeout),
 ) -> None:
     """Repeat a health check until the task ends or becomes unhealthy, when ECS replaces it.
 
@@ -142,8 +142,8 @@ def watch(
 
     There are two grace periods: one for the process to start listening, then the start period.
     """
-    new_limit = functools.partial(Limit, interval=check.interval + check.timeout)
-    grace = new_limit(REAL_START)
+    new_limit = functools.partial(LoadAwareTimeout, interval=check.interval + check.timeout)
+    grace = new_limit(STARTUP_GRACE_SECONDS)
     starting = True
     has_succeeded = False
     failures = 0
@@ -167,7 +167,7 @@ def watch(
                 has_succeeded = True
                 report(True)
                 if check.command:
-                    interval = max(interval, LEAST_HEALTHY_COMMAND_INTERVAL)
+                    interval = max(interval, MIN_HEALTHY_COMMAND_INTERVAL_SECONDS)
         elif has_succeeded or grace.is_over():
             failures += 1
             if failures >= check.retries:

@@ -11,11 +11,11 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from awsstage.core.limits import Limit
+from awsstage.core.limits import LoadAwareTimeout
 from awsstage.core.world import World
 from awsstage.ecr import images
 from awsstage.ecs.tasks import environment, health, processes, targets
-from awsstage.ecs.tasks.container import CannotRun, Container, volumes_of
+from awsstage.ecs.tasks.container import CannotRun, Container, prepare_volumes
 from awsstage.ecs.tasks.record import (
     CONTAINER_EXITED,
     FAILED_TO_START,
@@ -35,9 +35,9 @@ PULLING_SECONDS = 5.0
 """Both durations are simulated time. Fargate often takes longer."""
 PROVED_SECONDS = 60.0
 """Simulated seconds after which a task without a health check has started successfully."""
-NOTICE = 0.03
-STOP_TIMEOUT = 30
-MOST_STOP_TIMEOUT = 120
+EXIT_POLL_REAL_SECONDS = 0.03
+DEFAULT_STOP_SECONDS = 30
+MAX_STOP_SECONDS = 120
 """Fargate's default and maximum ``stopTimeout`` (developer guide, container timeouts)."""
 _START_ERRORS = (images.CannotPull, CannotResolve, health.CannotCheck, CannotRun)
 
@@ -129,7 +129,7 @@ class TaskLife:
         if task.bridged:
             self._start_bridge()
         self._container = Container(world, self._host.reaper, variables, self._disk, self.log)
-        self._process = self._start(self._container, image)
+        self._process = self._start_main_process(self._container, image)
         task.pid = self._process.pid
         self._start_sidecars()
         task.times["startedAt"] = now()
@@ -171,7 +171,9 @@ class TaskLife:
             if not ready.readline():
                 raise _CannotStart("CannotStartContainerError: a port of the instance is in use")
 
-    def _start(self, container: Container, image: images.Image) -> subprocess.Popen[bytes]:
+    def _start_main_process(
+        self, container: Container, image: images.Image
+    ) -> subprocess.Popen[bytes]:
         """Start the entry point or, if none applies, the Python module that the image stands
         for."""
         definition = self.task.container
@@ -182,7 +184,7 @@ class TaskLife:
             return container.start_module(image.module, arguments)
         entrypoint = definition.get("entryPoint") or image.entrypoint
         try:
-            volumes = volumes_of(self._world, self.task)
+            volumes = prepare_volumes(self._world, self.task)
             return container.start_program([*entrypoint, *arguments], self._host.cloud_map, volumes)
         except CannotRun as error:
             self.task.container_reason = f"CannotStartContainerError: {error}"
@@ -192,11 +194,11 @@ class TaskLife:
         """Run the health check once. If it fails before the process has begun to listen, raise
         ``ConnectionRefusedError``, so that :func:`health.watch` allows more time."""
         if not check.command:
-            return health.ask(check.url, check.timeout)
+            return health.probe_url(check.url, check.timeout)
         assert self._container is not None
         task = self.task
         ports = [mapping["containerPort"] for mapping in task.container.get("portMappings", [])]
-        started = task.proved or health.listens(task.own_address, ports)
+        started = task.proved or health.is_listening(task.own_address, ports)
         try:
             healthy = self._container.check(check.command, check.timeout)
         except CannotRun as error:
@@ -221,7 +223,7 @@ class TaskLife:
             return (
                 image,
                 variables,
-                health.health_check(world, check, task.own_address) if check else None,
+                health.parse_health_check(world, check, task.own_address) if check else None,
             )
         except images.CannotPull as error:
             raise _CannotStart(f"CannotPullContainerError: {error}") from error
@@ -240,7 +242,7 @@ class TaskLife:
         if process is None:
             return
         seconds_to_prove = None if task.container.get("healthCheck") else PROVED_SECONDS
-        while process.poll() is None and not task.stopping.wait(NOTICE):
+        while process.poll() is None and not task.stopping.wait(EXIT_POLL_REAL_SECONDS):
             if any(sidecar.ends_task for sidecar in self._sidecars):
                 task.end("Essential container in task exited", CONTAINER_EXITED)
             if seconds_to_prove is not None and not task.proved:
@@ -248,7 +250,7 @@ class TaskLife:
                 task.proved = uptime >= max(1.0, self._world.real(seconds_to_prove))
         if process.poll() is not None:
             task.pid = None
-            task.exit_code = processes.exit_code(process.returncode)
+            task.exit_code = processes.to_container_exit_code(process.returncode)
             task.end("Essential container in task exited", CONTAINER_EXITED)
 
     def _stop(self) -> None:
@@ -260,13 +262,13 @@ class TaskLife:
             self._set_status("DEACTIVATING")
             targets.deregister(world, self._balancers, task.address)
             if task.stop_code != SPOT_INTERRUPTION:
-                world.stopping.wait(targets.draining_seconds(world, self._balancers))
+                world.stopping.wait(targets.fetch_draining_seconds(world, self._balancers))
             self._set_status("STOPPING")
-        timeout = min(MOST_STOP_TIMEOUT, task.container.get("stopTimeout", STOP_TIMEOUT))
+        timeout = min(MAX_STOP_SECONDS, task.container.get("stopTimeout", DEFAULT_STOP_SECONDS))
         grace = 0.0 if world.stopping.is_set() else world.real(timeout)  # for a quick shutdown
-        limit = Limit(max(processes.LEAST_STOP_TIMEOUT, grace))
+        limit = LoadAwareTimeout(max(processes.MIN_STOP_REAL_SECONDS, grace))
         processes.terminate(self._process, limit.is_over)
-        task.exit_code = processes.exit_code(self._process.returncode)
+        task.exit_code = processes.to_container_exit_code(self._process.returncode)
 
     def _clean_up(self) -> None:
         """Kill leftover processes, deliver the logs, delete the disk, and mark the task STOPPED."""
@@ -305,7 +307,7 @@ class TaskLife:
 # https://docs.aws.amazon.com/AmazonECS/latest/developerguide/using_awslogs.html
 
 
-MOST_LINES = 200
+MAX_LOG_LINES = 200
 """Only the last lines are delivered, because tasks write more than anybody reads."""
 
 
@@ -320,7 +322,7 @@ def deliver_logs(world: World, task: TaskRecord, output: Path) -> None:
         "logStreamName": f"{options['awslogs-stream-prefix']}/{task.container['name']}/{task.id}",
     }
     timestamp = int(now().timestamp() * 1000)
-    lines = output.read_text(encoding="utf-8", errors="replace").splitlines()[-MOST_LINES:]
+    lines = output.read_text(encoding="utf-8", errors="replace").splitlines()[-MAX_LOG_LINES:]
     events = [{"timestamp": timestamp, "message": line} for line in lines if line]
     logs = world.client("logs")
     try:

@@ -19,7 +19,7 @@ def notify(world: World, task: TaskRecord) -> None:
     """Send a task state change event. Errors are only logged, so that they can't affect the
     task."""
     try:
-        emit(world, "aws.ecs", DETAIL_TYPE, _told(task.describe()), [task.arn])
+        emit(world, "aws.ecs", DETAIL_TYPE, _build_event_detail(task.describe()), [task.arn])
     except Exception as error:  # noqa: BLE001 # as the docstring says
         message = (
             f"task {task.id}: failed to send the state change event: {type(error).__name__}: "
@@ -28,7 +28,7 @@ def notify(world: World, task: TaskRecord) -> None:
         world.events.say("error", message, task=task.arn)
 
 
-def _told(description: dict[str, Any]) -> dict[str, Any]:
+def _build_event_detail(description: dict[str, Any]) -> dict[str, Any]:
     """Return a task's description without its ``None`` values, and with times in ISO 8601."""
     return {
         name: value.isoformat(timespec="milliseconds").replace("+00:00", "Z")

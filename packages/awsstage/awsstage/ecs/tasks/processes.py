@@ -15,7 +15,7 @@ import threading
 from collections.abc import Callable
 from pathlib import Path
 
-LEAST_STOP_TIMEOUT = 2.0
+MIN_STOP_REAL_SECONDS = 2.0
 """The minimum time between SIGTERM and SIGKILL. A graceful shutdown takes real time."""
 
 
@@ -29,7 +29,7 @@ def terminate(process: subprocess.Popen[bytes], has_timed_out: Callable[[], bool
     process.wait()
 
 
-def kill_rest(mark: str, session: int = 0) -> None:
+def kill_task_processes(mark: str, session: int = 0) -> None:
     """Send SIGKILL to every process that has ``mark`` in its environment or is in ``session``.
 
     Orphans can't be found through their parent. A process may also have replaced its environment or
@@ -43,7 +43,7 @@ def kill_rest(mark: str, session: int = 0) -> None:
                 os.kill(pid, signal.SIGKILL)
 
 
-def innermost(pid: int) -> list[int]:
+def list_leaf_processes(pid: int) -> list[int]:
     """Return the descendants of ``pid`` that have no children, or ``[pid]`` if it has none."""
     children: dict[int, list[int]] = {}
     for child_pid in _list_pids():
@@ -119,10 +119,10 @@ def _reap() -> None:
         else:
             watched.pop(mark, None)
     for task in watched.items():
-        kill_rest(*task)
+        kill_task_processes(*task)
 
 
-def exit_code(returncode: int) -> int:
+def to_container_exit_code(returncode: int) -> int:
     """Convert a subprocess's return code. A container killed by signal N exits with 128 + N."""
     return 128 - returncode if returncode < 0 else returncode
 

@@ -22,15 +22,15 @@ from awsstage.core.world import World
 from awsstage.ecs.tasks.record import TaskRecord
 
 DEFAULT_MINUTES = 120
-MOST_MINUTES = 2880
-MOST_TASKS = 10
-MOST_ASKED = 100
-CHANGING = threading.Lock()
+MAX_PROTECTION_MINUTES = 2880
+MAX_TASKS_PER_UPDATE = 10
+MAX_TASKS_PER_GET = 100
+CHANGE_LOCK = threading.Lock()
 """Held while protection changes, and while the rolling scheduler reads it and stops tasks."""
 
-Find = Callable[[str], TaskRecord | None]
-Blocked = Callable[[TaskRecord], str]
-Answer = dict[str, list[dict[str, Any]]]
+FindTask = Callable[[str], TaskRecord | None]
+ExplainBlocked = Callable[[TaskRecord], str]
+ProtectionResponse = dict[str, list[dict[str, Any]]]
 
 
 def update(
@@ -38,25 +38,25 @@ def update(
     names: Sequence[str],
     enabled: bool,
     minutes: int | None,
-    find_task: Find,
-    explain_blocked: Blocked,
-) -> Answer:
+    find_task: FindTask,
+    explain_blocked: ExplainBlocked,
+) -> ProtectionResponse:
     """Handle UpdateTaskProtection for the task IDs or ARNs in ``names``.
 
     ``explain_blocked(task)`` returns why a task can't be protected, or an empty string. ``minutes``
     is simulated time, so at speed 60 a minute lasts one real second. Raises
     ``InvalidParameterException`` if it's out of range.
     """
-    if minutes is not None and not 1 <= minutes <= MOST_MINUTES:
+    if minutes is not None and not 1 <= minutes <= MAX_PROTECTION_MINUTES:
         raise ECSException(
             "InvalidParameterException",
-            f"expiresInMinutes must be between 1 and {MOST_MINUTES}, not {minutes}.",
+            f"expiresInMinutes must be between 1 and {MAX_PROTECTION_MINUTES}, not {minutes}.",
         )
     until = time.time() + world.real((minutes or DEFAULT_MINUTES) * 60)
-    response: Answer = {"protectedTasks": [], "failures": []}
+    response: ProtectionResponse = {"protectedTasks": [], "failures": []}
     for name in names:
         task = find_task(name)
-        with CHANGING:
+        with CHANGE_LOCK:
             failure = _find_failure(name, task, enabled, explain_blocked)
             if task is not None and failure is None:
                 task.protected_until = until if enabled else min(task.protected_until, time.time())
@@ -75,9 +75,9 @@ def update(
     return response
 
 
-def get(world: World, names: Sequence[str], find_task: Find) -> Answer:
+def get(world: World, names: Sequence[str], find_task: FindTask) -> ProtectionResponse:
     """Handle GetTaskProtection for the task IDs or ARNs in ``names``."""
-    response: Answer = {"protectedTasks": [], "failures": []}
+    response: ProtectionResponse = {"protectedTasks": [], "failures": []}
     for name in names:
         task = find_task(name)
         if task is None:
@@ -87,7 +87,7 @@ def get(world: World, names: Sequence[str], find_task: Find) -> Answer:
     return response
 
 
-def check_names(names: Sequence[str], max_tasks: int) -> None:
+def check_task_count(names: Sequence[str], max_tasks: int) -> None:
     """Raise ``InvalidParameterException`` if a request lists no tasks, or too many."""
     if not 1 <= len(names) <= max_tasks:
         raise ECSException(
@@ -99,7 +99,7 @@ def _find_failure(
     name: str,
     task: TaskRecord | None,
     enabled: bool,
-    explain_blocked: Blocked,
+    explain_blocked: ExplainBlocked,
 ) -> dict[str, str] | None:
     """Return the task's entry in ``failures``, or ``None`` if the update is allowed."""
     if task is None:

@@ -108,8 +108,8 @@ class TaskRecord:
     protected_until: float = 0.0
     tags: dict[str, str] = field(default_factory=dict)
     times: dict[str, datetime] = field(default_factory=lambda: {"createdAt": now()})
-    told: tuple[str, ...] = ()
-    noticed: tuple[str, ...] = ()
+    last_logged: tuple[str, ...] = ()
+    last_notified: tuple[str, ...] = ()
     sidecars: list[Callable[[], dict[str, Any]]] = field(default_factory=list)
     stopping: threading.Event = field(default_factory=threading.Event)
     _scheduled_replacement: tuple[float, str, bool] = _NO_REPLACEMENT
@@ -212,7 +212,7 @@ class TaskRecord:
             "clusterArn": self.cluster_arn,
             "connectivity": "CONNECTED",
             "containers": [
-                self._container(interface_id),
+                self._describe_container(interface_id),
                 *(describe() for describe in self.sidecars),
             ],
             "cpu": definition.get("cpu"),
@@ -267,7 +267,7 @@ class TaskRecord:
             }
         return description
 
-    def _container(self, interface_id: str) -> dict[str, Any]:
+    def _describe_container(self, interface_id: str) -> dict[str, Any]:
         started = self.last_status not in ("PROVISIONING", "PENDING")
         ended = self.exit_code is not None or self.last_status == STOPPED
         status = RUNNING if started else "PENDING"

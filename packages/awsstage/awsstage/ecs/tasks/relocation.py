@@ -56,7 +56,7 @@ def relocate_paths(text: str, volumes: Mapping[str, Path]) -> str:
     return re.sub(whole_path, lambda match: folders[match[0]], text)
 
 
-def unreferenced(volumes: Mapping[str, Path], texts: Iterable[str]) -> list[str]:
+def find_unreferenced_mounts(volumes: Mapping[str, Path], texts: Iterable[str]) -> list[str]:
     """Return the mount paths that appear in none of ``texts``. The program probably has them built
     in, and would write to this machine's own folder instead of the volume."""
     text = "\n".join(texts)

@@ -37,14 +37,14 @@ class Sidecar:
         self._digest = image.digest
         variables = environment.environment(world, host, task, image, disk, disk, definition)
         check = definition.get("healthCheck")
-        self._check = health.health_check(world, check, task.own_address) if check else None
+        self._check = health.parse_health_check(world, check, task.own_address) if check else None
         log = log.with_suffix(f".{definition['name']}.log")
         self._container = Container(world, host.reaper, variables, disk, log)
         program = definition.get("entryPoint") or image.entrypoint
         if not program:
             raise CannotRun(f"the sidecar {definition['name']} needs an entryPoint")
         command = [*program, *definition.get("command", [])]
-        command = health.at_own_address(command, task.own_address)
+        command = health.replace_localhost(command, task.own_address)
         self._process = self._container.start_program(command, host.cloud_map, {})
         task.sidecars.append(self.describe)
 
@@ -59,7 +59,7 @@ class Sidecar:
         def run(check: health.HealthCheck) -> bool:
             if check.command:
                 return self._container.check(check.command, check.timeout)
-            return health.ask(check.url, check.timeout)
+            return health.probe_url(check.url, check.timeout)
 
         def keep_watching() -> None:
             while self._check and not task_ended.is_set():

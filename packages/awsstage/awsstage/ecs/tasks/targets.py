@@ -11,7 +11,7 @@ from awsstage.core.world import ACCOUNT, REGION, World
 LoadBalancers = Sequence[Mapping[str, Any]]
 """``loadBalancers`` of a service or task set: targetGroupArn, containerName, containerPort."""
 
-LEAST_DRAINING = 0.3
+MIN_DRAINING_REAL_SECONDS = 0.3
 """The minimum time between deregistration and SIGTERM. Requests in flight take real time."""
 
 
@@ -35,7 +35,7 @@ def deregister(world: World, balancers: LoadBalancers, address: str) -> None:
             )
 
 
-def draining_seconds(world: World, balancers: LoadBalancers) -> float:
+def fetch_draining_seconds(world: World, balancers: LoadBalancers) -> float:
     """Return the real seconds to wait after :func:`deregister`: the longest deregistration
     delay."""
     delays = [
@@ -46,7 +46,7 @@ def draining_seconds(world: World, balancers: LoadBalancers) -> float:
         )["Attributes"]
         if attribute["Key"] == "deregistration_delay.timeout_seconds"
     ]
-    return max(LEAST_DRAINING, world.real(max(delays))) if delays else 0.0
+    return max(MIN_DRAINING_REAL_SECONDS, world.real(max(delays))) if delays else 0.0
 
 
 def states(balancers: LoadBalancers) -> list[dict[str, str]]:

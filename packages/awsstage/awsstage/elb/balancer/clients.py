@@ -15,14 +15,14 @@ from awsstage.elb.balancer.counters import BalancerCounters
 from awsstage.elb.balancer.framing import BadFraming
 from awsstage.elb.balancer.groups import Target, TargetConnection
 from awsstage.elb.balancer.heads import (
-    LONGEST_HEAD,
+    MAX_HEAD_BYTES,
     BadHead,
     Request,
     Response,
     read_request,
     read_response,
 )
-from awsstage.elb.balancer.routing import Forward, Router, choose_target
+from awsstage.elb.balancer.routing import Router, RuleAction, choose_target
 from awsstage.elb.balancer.streams import Stream
 
 
@@ -105,7 +105,7 @@ class Client(asyncio.Protocol):
             self.exchange.from_client(data)
         else:
             self.buffer += data
-            self._next()
+            self._start_next_request()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.listener.clients.discard(self)
@@ -116,14 +116,14 @@ class Client(asyncio.Protocol):
     def pause_writing(self) -> None:
         """Stop reading from the target while the client's write buffer is full."""
         if self.exchange is not None and self.exchange.connection is not None:
-            self.exchange.connection.hold(True)
+            self.exchange.connection.set_reading_paused(True)
 
     def resume_writing(self) -> None:
         """Resume reading from the target, now that the client has caught up."""
         if self.exchange is not None and self.exchange.connection is not None:
-            self.exchange.connection.hold(False)
+            self.exchange.connection.set_reading_paused(False)
 
-    def hold(self, paused: bool) -> None:
+    def set_reading_paused(self, paused: bool) -> None:
         """Pause or resume reading from the client, for flow control."""
         if paused is not self._paused and not self.transport.is_closing():
             self._paused = paused
@@ -132,38 +132,38 @@ class Client(asyncio.Protocol):
             else:
                 self.transport.resume_reading()
 
-    def keep(self, data: bytes) -> None:
+    def buffer_data(self, data: bytes) -> None:
         """Buffer bytes that can't be forwarded yet, and pause reading if there are too many."""
         self.buffer += data
-        if len(self.buffer) > LONGEST_HEAD:
-            self.hold(True)
+        if len(self.buffer) > MAX_HEAD_BYTES:
+            self.set_reading_paused(True)
 
-    def take(self) -> bytes:
+    def take_buffer(self) -> bytes:
         """Return the buffered bytes, empty the buffer, and resume reading."""
         data, self.buffer = self.buffer, b""
-        self.hold(False)
+        self.set_reading_paused(False)
         return data
 
-    def done(self) -> None:
+    def finish_request(self) -> None:
         """After a response, either close the connection or move on to the next request."""
         self.exchange = None
         self.last_active = time.monotonic()
         if not self.keep_alive or self.listener.closed:
             self.transport.close()
             return
-        self.hold(False)
+        self.set_reading_paused(False)
         if self.buffer:
-            asyncio.get_running_loop().call_soon(self._next)
+            asyncio.get_running_loop().call_soon(self._start_next_request)
 
-    def refuse(self, status: int) -> None:
+    def send_error(self, status: int) -> None:
         """Send the load balancer's own error page, and count it for the metrics."""
         error_counts = self.listener.counters.own
         error_counts[status] = error_counts.get(status, 0) + 1
         phrase = HTTPStatus(status).phrase
         page = f"<html><head><title>{status} {phrase}</title></head></html>\r\n"
-        self.answer(status, page.encode(), "text/html")
+        self.send_response(status, page.encode(), "text/html")
 
-    def answer(self, status: int, body: bytes, content_type: str) -> None:
+    def send_response(self, status: int, body: bytes, content_type: str) -> None:
         """Send a complete response that comes from the load balancer instead of a target."""
         head = (
             f"HTTP/1.1 {status} {HTTPStatus(status).phrase}\r\nServer: awselb/2.0\r\n"
@@ -180,13 +180,13 @@ class Client(asyncio.Protocol):
         elif self.last_active < cutoff:
             self.transport.close()
 
-    def _next(self) -> None:
+    def _start_next_request(self) -> None:
         """Parse and serve the next request, if its head has arrived and no other is in progress."""
         if self.exchange is not None or self.transport.is_closing():
             return
         end = self.buffer.find(b"\r\n\r\n")
         if end < 0:
-            if len(self.buffer) > LONGEST_HEAD:
+            if len(self.buffer) > MAX_HEAD_BYTES:
                 self._reject(400)
             return
         head, self.buffer = self.buffer[:end], self.buffer[end + 4 :]
@@ -200,7 +200,7 @@ class Client(asyncio.Protocol):
     def _reject(self, status: int) -> None:
         """Respond to an invalid request with an error, and close the connection."""
         self.keep_alive = False
-        self.refuse(status)
+        self.send_error(status)
         self.transport.close()
 
     def _serve(self, request: Request) -> None:
@@ -214,13 +214,13 @@ class Client(asyncio.Protocol):
             self.exchange = Exchange(self, request, forward, target)
             self.exchange.start()
             return
-        self.keep_alive = request.keep and request.framing.done
+        self.keep_alive = request.keep_alive and request.framing.done
         if forward is not None and forward.action.status:
             action = forward.action
-            self.answer(action.status, action.body.encode(), action.content_type)
+            self.send_response(action.status, action.body.encode(), action.content_type)
         else:
-            self.refuse(503)
-        self.done()
+            self.send_error(503)
+        self.finish_request()
 
 
 # Proxying a request to a target, and its response back. Failures are handled as on an ALB:
@@ -262,7 +262,9 @@ class Exchange:
         "tunnel",
     )
 
-    def __init__(self, client: Client, request: Request, forward: Forward, target: Target) -> None:
+    def __init__(
+        self, client: Client, request: Request, forward: RuleAction, target: Target
+    ) -> None:
         self.client = client
         self.request = request
         self.forward = forward
@@ -302,7 +304,7 @@ class Exchange:
                 target = target.group.pick(tried)
                 continue
             if self.over:
-                target.give_back(connection)
+                target.release_connection(connection)
             else:
                 self.target = target
                 self._send_request(connection)
@@ -318,7 +320,7 @@ class Exchange:
         head = self.request.to_target(client.address, client.listener.port)
         self.last_active = self._sent_at = time.monotonic()
         if client.buffer and not self.request.framing.done:
-            self._forward_request_body(client.take(), head)
+            self._forward_request_body(client.take_buffer(), head)
         else:
             connection.transport.write(head)
 
@@ -329,7 +331,7 @@ class Exchange:
             self.last_active = time.monotonic()
             self.connection.transport.write(data)
         elif self.connection is None or self.request.framing.done:
-            self.client.keep(data)
+            self.client.buffer_data(data)
         else:
             self.last_active = time.monotonic()
             self._forward_request_body(data)
@@ -344,7 +346,7 @@ class Exchange:
             self._fail(400)
             return
         if end < len(data):
-            self.client.keep(data[end:])
+            self.client.buffer_data(data[end:])
             data = data[:end]
         self.connection.transport.write(head + data if head else data)
 
@@ -367,7 +369,7 @@ class Exchange:
         while self._response is None:
             end = self._head.find(b"\r\n\r\n")
             if end < 0:
-                if len(self._head) > LONGEST_HEAD:
+                if len(self._head) > MAX_HEAD_BYTES:
                     raise BadHead(502, "the answer's head is too long")
                 return
             head, rest = self._head[:end], self._head[end + 4 :]
@@ -384,26 +386,26 @@ class Exchange:
         bytes received after the head. Status 101 turns the exchange into a tunnel."""
         client, request = self.client, self.request
         group = self.target.group
-        group.counters.answered(response.status, self.last_active - self._sent_at)
+        group.counters.record_response(response.status, self.last_active - self._sent_at)
         if response.status == 101 and not request.upgrade:
             raise BadHead(502, "an upgrade that nobody asked for")
         self._response = response
         self.tunnel = response.status == 101
         client.keep_alive = (
-            request.keep
-            and not response.endless
+            request.keep_alive
+            and not response.ends_on_close
             and request.framing.done
             and not client.listener.closed
         )
         if request.header(_TARGET_HEADER.lower()):
             response.fields.append(b"%b: %b" % (_TARGET_HEADER, self.target.spec.id.encode()))
         head = response.to_client(
-            client.keep_alive, request.modern, self.forward.cookies(self.target, group.speed)
+            client.keep_alive, request.is_http_11, self.forward.cookies(self.target, group.speed)
         )
         if self.tunnel:
             client.transport.write(head + rest)
             if client.buffer and self.connection is not None:
-                self.connection.transport.write(client.take())
+                self.connection.transport.write(client.take_buffer())
         else:
             self._forward_response_body(head, rest)
 
@@ -434,10 +436,10 @@ class Exchange:
         self.over = True
         if connection is not None:
             if reusable:
-                self.target.give_back(connection)
+                self.target.release_connection(connection)
             else:
                 connection.close()
-        self.client.done()
+        self.client.finish_request()
 
     def _fail(self, status: int) -> None:
         """End with an error response, or abort if the target's response has already started."""
@@ -451,9 +453,9 @@ class Exchange:
     def _respond_with_error(self, status: int) -> None:
         """Send an error page. The connection can stay open only if the whole request was read."""
         client = self.client
-        client.keep_alive = self.request.keep and self.request.framing.done
-        client.refuse(status)
-        client.done()
+        client.keep_alive = self.request.keep_alive and self.request.framing.done
+        client.send_error(status)
+        client.finish_request()
 
     def _abort_both_connections(self) -> None:
         self.over = True
@@ -469,7 +471,7 @@ class Exchange:
 
     def hold_client(self, paused: bool) -> None:
         """Pause or resume reading the request."""
-        self.client.hold(paused)
+        self.client.set_reading_paused(paused)
 
     def target_lost(self) -> None:
         """Handle the target's disconnection, and send 502 if it hadn't started to respond.
@@ -484,7 +486,7 @@ class Exchange:
         self.over = True
         if response is None:
             self._respond_with_error(502)
-        elif self.tunnel or response.endless:
+        elif self.tunnel or response.ends_on_close:
             self.client.transport.close()
         else:
             self.client.transport.abort()

@@ -10,13 +10,13 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from awsstage.core.statistics import AWS_PERIOD, Statistic
+from awsstage.core.statistics import METRIC_PERIOD_SECONDS, Statistic
 from awsstage.elb.balancer import state
 from awsstage.elb.balancer.clients import Listener
 from awsstage.elb.balancer.counters import BalancerCounters, GroupCounters
 from awsstage.elb.balancer.groups import Group, Target
 from awsstage.elb.balancer.routing import Router
-from awsstage.elb.balancer.state import read_desired
+from awsstage.elb.balancer.state import parse_desired_state
 
 _IDLE_CHECK_SECONDS = 1.0
 _LAG_SAMPLE_SECONDS = 0.05
@@ -40,7 +40,7 @@ class Balancer:
         self._loop_lag = Statistic()
         self._background_tasks: list[asyncio.Task[None]] = []
 
-    async def apply(self, desired: state.Desired) -> list[dict[str, Any]]:
+    async def apply(self, desired: state.DesiredState) -> list[dict[str, Any]]:
         """Apply the desired state, and return the listeners that couldn't be opened, and why.
 
         Target groups are updated first. Each listener's rules then change in one assignment, so a
@@ -68,7 +68,7 @@ class Balancer:
             loop.create_task(self._expire_idle_connections()),
             loop.create_task(self._measure_loop_lag()),
         ]
-        period = AWS_PERIOD / self.speed
+        period = METRIC_PERIOD_SECONDS / self.speed
         bucket = int(time.time() // period)
         while True:
             await asyncio.sleep(max(0.0, (bucket + 1) * period - time.time()))
@@ -76,7 +76,7 @@ class Balancer:
                 self._flush_metrics(bucket)
                 bucket = now
 
-    async def _sync_listeners(self, desired: state.Desired) -> list[dict[str, Any]]:
+    async def _sync_listeners(self, desired: state.DesiredState) -> list[dict[str, Any]]:
         """Close obsolete listeners and open new ones. Return those that couldn't be opened."""
         desired_keys = {(spec.arn, spec.port) for spec in desired.listeners}
         for listener in list(self._listeners.values()):
@@ -187,6 +187,6 @@ async def serve(address: str, speed: float) -> None:
     send_message({"kind": "ready"})
     while line := await reader.readline():
         update = json.loads(line)
-        refused = await balancer.apply(read_desired(update["desired"]))
+        refused = await balancer.apply(parse_desired_state(update["desired"]))
         send_message({"kind": "applied", "version": update["version"], "refused": refused})
     metrics_task.cancel()

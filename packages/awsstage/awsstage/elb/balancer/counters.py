@@ -25,7 +25,7 @@ class GroupCounters:
     healthy: Statistic = field(default_factory=Statistic)
     unhealthy: Statistic = field(default_factory=Statistic)
 
-    def answered(self, status: int, seconds: float) -> None:
+    def record_response(self, status: int, seconds: float) -> None:
         """Count a target's response, which took ``seconds`` to start."""
         self.time.add(seconds)
         status_class = status // 100

@@ -34,7 +34,7 @@ class NoBody:
         return start
 
 
-class Length:
+class FixedLength:
     """The framing of a body with a ``Content-Length``."""
 
     __slots__ = ("_bytes_left", "done")

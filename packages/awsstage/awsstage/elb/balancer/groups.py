@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Collection
 from typing import Protocol
 
-from awsstage.core.limits import Limit
+from awsstage.core.limits import LoadAwareTimeout
 from awsstage.elb.balancer import state
 from awsstage.elb.balancer.counters import GroupCounters
 
@@ -38,7 +38,7 @@ UNUSED = (
     "Target.NotInUse",
     "Target group is not configured to receive traffic from the load balancer",
 )
-GONE = (
+NOT_REGISTERED = (
     "unused",
     "Target.NotRegistered",
     "Target is not registered to the target group",
@@ -70,7 +70,7 @@ class Target:
         """Take a reusable connection from the pool, if any, closing broken ones along the way."""
         while self.idle:
             connection = self.idle.pop()
-            if connection.quiet():
+            if connection.is_reusable():
                 self.active.add(connection)
                 return connection
             connection.close()
@@ -94,14 +94,14 @@ class Target:
         self.active.add(connection)
         return connection
 
-    def give_back(self, connection: TargetConnection) -> None:
+    def release_connection(self, connection: TargetConnection) -> None:
         """Return a connection to the pool, or close it if the target has been deregistered."""
         self.active.discard(connection)
         connection.exchange = None
-        if self.health is DRAINING or self.health is GONE:
+        if self.health is DRAINING or self.health is NOT_REGISTERED:
             connection.close()
         else:
-            connection.rest()
+            connection.mark_idle()
             self.idle.append(connection)
 
     def close_idle(self, cutoff: float | None = None) -> None:
@@ -116,20 +116,20 @@ class Target:
         for connection in stale:
             connection.close()
 
-    def cut_tunnels(self) -> None:
+    def abort_tunnels(self) -> None:
         """Abort the target's WebSockets and TCP streams."""
         for connection in list(self.active):
             if connection.exchange is not None and connection.exchange.tunnel:
                 connection.abort()
 
-    def cut(self) -> None:
+    def close_connections(self) -> None:
         """Close all connections immediately, including those with a request in progress."""
         self.close_idle()
         for connection in list(self.active):
             connection.abort()
 
 
-class Borrower(Protocol):
+class ConnectionUser(Protocol):
     """The HTTP exchange or TCP stream that is using a connection to a target.
 
     ``tunnel``: whether it relays raw bytes, as for a WebSocket, instead of a single request.
@@ -154,14 +154,14 @@ class TargetConnection(asyncio.Protocol):
 
     transport: asyncio.Transport
 
-    def __init__(self, target: Target, link: socket.socket) -> None:
+    def __init__(self, target: Target, sock: socket.socket) -> None:
         self.target = target
-        self.exchange: Borrower | None = None
+        self.exchange: ConnectionUser | None = None
         self.last_active = time.monotonic()
-        self._socket = link
+        self._socket = sock
         self._paused = False
 
-    def quiet(self) -> bool:
+    def is_reusable(self) -> bool:
         """Whether the connection is open and has no unexpected data, so that a read would block."""
         if self.transport.is_closing():
             return False
@@ -173,12 +173,12 @@ class TargetConnection(asyncio.Protocol):
             return False
         return False
 
-    def rest(self) -> None:
+    def mark_idle(self) -> None:
         """Restart the idle timer and resume reading, before the connection returns to the pool."""
         self.last_active = time.monotonic()
-        self.hold(False)
+        self.set_reading_paused(False)
 
-    def hold(self, paused: bool) -> None:
+    def set_reading_paused(self, paused: bool) -> None:
         """Pause or resume reading from the target, because the client is slow or has caught up."""
         if paused is not self._paused and not self.transport.is_closing():
             self._paused = paused
@@ -237,44 +237,44 @@ class TargetConnection(asyncio.Protocol):
 # is also in real time, so that the target has as long to recover as on AWS.
 
 
-SHORTEST_INTERVAL = 0.1
-REAL_START = 60.0
+MIN_INTERVAL_SECONDS = 0.1
+STARTUP_GRACE_SECONDS = 60.0
 """Real seconds that a process may take to start listening. A sample's node needed 13 when it shared
 two cores with five busy programs."""
 _MAX_RESPONSE_BYTES = 65536
 
-Verdict = tuple[str, str, str]
+CheckResult = tuple[str, str, str]
 """A health state, reason and description."""
-REFUSED: Verdict = "unhealthy", "Target.FailedHealthChecks", "Health checks failed"
-TIMED_OUT: Verdict = "unhealthy", "Target.Timeout", "Request timed out"
+REFUSED: CheckResult = "unhealthy", "Target.FailedHealthChecks", "Health checks failed"
+TIMED_OUT: CheckResult = "unhealthy", "Target.Timeout", "Request timed out"
 
 
-async def watch(target: Target) -> None:
+async def run_health_checks(target: Target) -> None:
     """Check the target's health at its group's interval, until cancelled.
 
     The interval runs from the start of a check, so only a check that outlasts it delays the next.
     """
     loop = asyncio.get_running_loop()
-    startup_grace = Limit(
-        REAL_START, interval=target.group.spec.health.interval / target.group.speed
+    startup_grace = LoadAwareTimeout(
+        STARTUP_GRACE_SECONDS, interval=target.group.spec.health.interval / target.group.speed
     )
     while True:
         began = loop.time()
         check, speed = target.group.spec.health, target.group.speed
-        result = await ask(target.spec, check, target.group.source, check.timeout)
+        result = await check_health(target.spec, check, target.group.source, check.timeout)
         starting = target.health[0] == "initial" and not startup_grace.is_over()
         if result != REFUSED or not starting:
-            note(target, result)
+            record_check_result(target, result)
         needs_recovery_time = result == TIMED_OUT and target.health == HEALTHY
         interval = (
             check.interval
             if needs_recovery_time
-            else max(check.interval / speed, SHORTEST_INTERVAL)
+            else max(check.interval / speed, MIN_INTERVAL_SECONDS)
         )
         await asyncio.sleep(max(0.0, began + interval - loop.time()))
 
 
-def note(target: Target, result: Verdict) -> None:
+def record_check_result(target: Target, result: CheckResult) -> None:
     """Count a health check's result, and update the target's health if it reaches a threshold.
 
     If the target is already unhealthy, a different failure only updates the reason.
@@ -298,7 +298,9 @@ def note(target: Target, result: Verdict) -> None:
         target.group.changed(target, result)
 
 
-async def ask(spec: state.Target, check: state.HealthCheck, source: str, timeout: float) -> Verdict:
+async def check_health(
+    spec: state.Target, check: state.HealthCheck, source: str, timeout: float
+) -> CheckResult:
     """Run one TCP or HTTP health check, and return ``HEALTHY`` or the details of the failure."""
     port = check.port or spec.port
     try:
@@ -312,7 +314,7 @@ async def ask(spec: state.Target, check: state.HealthCheck, source: str, timeout
         return TIMED_OUT
     except (OSError, ValueError):
         return REFUSED
-    if matches(check.codes, status):
+    if matches_status(check.codes, status):
         return HEALTHY
     description = f"Health checks failed with these codes: [{status}]"
     return "unhealthy", "Target.ResponseCodeMismatch", description
@@ -337,7 +339,7 @@ async def _fetch_status(address: str, port: int, path: str, source: str) -> int:
         writer.close()
 
 
-def matches(codes: str, status: int) -> bool:
+def matches_status(codes: str, status: int) -> bool:
     """Whether the status satisfies an AWS matcher, such as ``200``, ``200,202`` or ``200-299``."""
     for part in codes.split(","):
         low, _, high = part.partition("-")
@@ -354,7 +356,7 @@ def matches(codes: str, status: int) -> bool:
 # this), so a group with only such targets returns 503, like an empty group.
 
 
-Report = Callable[[Target], None]
+HealthCallback = Callable[[Target], None]
 
 _DRAIN_POLL_SECONDS = 0.02
 
@@ -366,7 +368,9 @@ class Group:
     ``spec.used``: whether any listener forwards to the group.
     """
 
-    def __init__(self, spec: state.Group, source: str, speed: float, report: Report) -> None:
+    def __init__(
+        self, spec: state.Group, source: str, speed: float, report: HealthCallback
+    ) -> None:
         self.spec = spec
         self.source = source
         self.speed = speed
@@ -406,7 +410,7 @@ class Group:
 
     def find(self, name: str) -> Target | None:
         """Return the target that a sticky cookie names, if it can still receive requests."""
-        return next((target for target in self._ready if name_of(target) == name), None)
+        return next((target for target in self._ready if format_target_id(target) == name), None)
 
     def changed(self, target: Target, health: tuple[str, str, str]) -> None:
         """Set a target's health, update the routing and the metrics, and report the change."""
@@ -439,7 +443,7 @@ class Group:
         if used and target.watch is None:
             target.successes = target.failures = 0
             self.changed(target, INITIAL)
-            target.watch = asyncio.get_running_loop().create_task(watch(target))
+            target.watch = asyncio.get_running_loop().create_task(run_health_checks(target))
         elif not used and target.watch is not None:
             self._stop_health_checks(target)
             self.changed(target, UNUSED)
@@ -467,7 +471,7 @@ class Group:
         """Abort the target's tunnels, and remove it when its requests end or the deadline
         passes."""
         loop = asyncio.get_running_loop()
-        target.cut_tunnels()
+        target.abort_tunnels()
         if target.active and loop.time() < deadline:
             loop.call_later(_DRAIN_POLL_SECONDS, self._end_drain, target, deadline)
         else:
@@ -478,8 +482,8 @@ class Group:
         if self.targets.get((target.spec.id, target.spec.port, target.spec.registration)) is target:
             self._stop_health_checks(target)
             del self.targets[target.spec.id, target.spec.port, target.spec.registration]
-            self.changed(target, GONE)
-            target.cut()
+            self.changed(target, NOT_REGISTERED)
+            target.close_connections()
 
     def _update_routable_targets(self) -> None:
         """Route to the healthy targets, or fail open to the unhealthy ones if there are none."""
@@ -489,7 +493,7 @@ class Group:
         self._ready = by_state["healthy"] or by_state["unhealthy"]
 
 
-def name_of(target: Target) -> str:
+def format_target_id(target: Target) -> str:
     """Return the string that identifies a target in a sticky cookie."""
     spec = target.spec
     return f"{target.group.spec.arn}|{spec.id}:{spec.port}|{spec.registration}"

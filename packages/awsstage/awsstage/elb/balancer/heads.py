@@ -5,13 +5,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from awsstage.elb.balancer.framing import Chunked, Framing, Length, NoBody, UntilClose
+from awsstage.elb.balancer.framing import Chunked, FixedLength, Framing, NoBody, UntilClose
 
-LONGEST_HEAD = 65536  # an ALB's limit for a whole request head
+MAX_HEAD_BYTES = 65536  # an ALB's limit for a whole request head
 
 # Hop-by-hop headers apply to one connection, and are never forwarded (RFC 9110, section 7.6.1).
 _HOP_BY_HOP = frozenset((b"connection", b"keep-alive", b"proxy-connection", b"te", b"upgrade"))
-_READ = _HOP_BY_HOP | {
+_PARSED_HEADERS = _HOP_BY_HOP | {
     b"content-length",
     b"transfer-encoding",
     b"host",
@@ -43,10 +43,10 @@ class Request:
 
     method: bytes
     target: bytes
-    modern: bool
+    is_http_11: bool
     fields: list[bytes]
     framing: Framing
-    keep: bool
+    keep_alive: bool
     upgrade: bytes
     host: bytes
     cookie: bytes
@@ -58,7 +58,7 @@ class Request:
         forwarded_for = self.forwarded + b", " + client if self.forwarded else client
         if self.upgrade:
             connection_headers = b"\r\nConnection: Upgrade\r\nUpgrade: " + self.upgrade
-        elif self.modern:
+        elif self.is_http_11:
             connection_headers = b""
         else:
             connection_headers = b"\r\nConnection: close"
@@ -67,7 +67,7 @@ class Request:
                 self.method,
                 b" ",
                 self.target,
-                b" HTTP/1.1\r\n" if self.modern else b" HTTP/1.0\r\n",
+                b" HTTP/1.1\r\n" if self.is_http_11 else b" HTTP/1.0\r\n",
                 b"\r\n".join(self.fields),
                 b"\r\nX-Forwarded-For: " if self.fields else b"X-Forwarded-For: ",
                 forwarded_for,
@@ -102,7 +102,7 @@ class Response:
     framing: Framing
     reusable: bool
     upgrade: bytes
-    endless: bool
+    ends_on_close: bool
 
     def to_client(self, keep_alive: bool, is_http_11: bool, cookies: list[bytes]) -> bytes:
         """Serialize the head for the client, adding the cookies and any ``Connection`` header that
@@ -197,7 +197,7 @@ def _parse_headers(lines: list[bytes]) -> _Headers:
         if not colon or not name or name[:1] in b" \t" or name[-1:] in b" \t":
             raise BadHead(400, "a header line is malformed")
         key = name.lower()
-        if key in _READ:
+        if key in _PARSED_HEADERS:
             _record_header(headers, key, value.strip(), line)
         elif key not in _REPLACED_HEADERS:
             passed.append(line)
@@ -262,5 +262,5 @@ def _choose_framing(headers: _Headers, default: Framing) -> Framing:
             raise BadHead(501, "the only transfer coding spoken here is chunked")
         return Chunked()
     if headers.length is not None:
-        return Length(int(headers.length)) if headers.length.strip(b"0") else NoBody()
+        return FixedLength(int(headers.length)) if headers.length.strip(b"0") else NoBody()
     return default

@@ -18,11 +18,11 @@ from collections.abc import Mapping
 from itertools import accumulate
 
 from awsstage.elb.balancer import state
-from awsstage.elb.balancer.groups import Group, Target, name_of
+from awsstage.elb.balancer.groups import Group, Target, format_target_id
 from awsstage.elb.balancer.heads import Request
 
 
-class Forward:
+class RuleAction:
     """A rule's action, with its target group ARNs resolved to the running groups."""
 
     def __init__(self, action: state.Action, groups: Mapping[str, Group]) -> None:
@@ -60,7 +60,9 @@ class Forward:
         cookies = []
         spec = target.group.spec
         if spec.sticky:
-            cookies.append(make_cookie(TARGET_COOKIE, name_of(target), spec.sticky / speed))
+            cookies.append(
+                make_cookie(TARGET_COOKIE, format_target_id(target), spec.sticky / speed)
+            )
         if self._sticky:
             cookies.append(make_cookie(GROUP_COOKIE, spec.arn, self.action.sticky / speed))
         return cookies
@@ -80,14 +82,14 @@ class Router:
     last."""
 
     def __init__(self, rules: tuple[state.Rule, ...], groups: Mapping[str, Group]) -> None:
-        self._rules = [(rule.conditions, Forward(rule.action, groups)) for rule in rules]
+        self._rules = [(rule.conditions, RuleAction(rule.action, groups)) for rule in rules]
 
     @property
-    def default(self) -> Forward:
+    def default(self) -> RuleAction:
         """The action of the default rule."""
         return self._rules[-1][1]
 
-    def route(self, request: Request) -> Forward | None:
+    def route(self, request: Request) -> RuleAction | None:
         """Return the action of the first rule whose conditions all match the request."""
         for conditions, forward in self._rules:
             if all(_matches_condition(condition, request) for condition in conditions):

@@ -120,16 +120,16 @@ class Listener:
 
 
 @dataclass(frozen=True, slots=True)
-class Desired:
+class DesiredState:
     """All listeners and target groups. A request never sees a partly applied state."""
 
     listeners: tuple[Listener, ...]
     groups: tuple[Group, ...]
 
 
-def read_desired(value: Mapping[str, Any]) -> Desired:
+def parse_desired_state(value: Mapping[str, Any]) -> DesiredState:
     """Rebuild the state from its JSON form, which ``dataclasses.asdict`` produced."""
-    return Desired(
+    return DesiredState(
         tuple(
             Listener(**_override(listener, rules=tuple(map(_parse_rule, listener["rules"]))))
             for listener in value["listeners"]

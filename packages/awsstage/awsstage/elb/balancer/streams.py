@@ -60,12 +60,12 @@ class Stream(asyncio.Protocol):
     def pause_writing(self) -> None:
         """Stop reading from the target while the client's write buffer is full."""
         if self._target is not None:
-            self._target.hold(True)
+            self._target.set_reading_paused(True)
 
     def resume_writing(self) -> None:
         """Resume reading from the target, now that the client has caught up."""
         if self._target is not None:
-            self._target.hold(False)
+            self._target.set_reading_paused(False)
 
     def from_target(self, data: bytes) -> None:
         """Forward the target's bytes to the client."""

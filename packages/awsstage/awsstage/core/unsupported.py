@@ -12,12 +12,12 @@ from collections.abc import Mapping
 from typing import Any
 from xml.sax.saxutils import escape
 
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
 
-MISSING = "StageDoesNotImplement"
-BROKEN = "StageBroke"
+UNSUPPORTED_ERROR_CODE = "StageDoesNotImplement"
+INTERNAL_ERROR_CODE = "StageBroke"
 
-Answer = tuple[int, list[tuple[str, str]], bytes]
+HttpResponse = tuple[int, list[tuple[str, str]], bytes]
 """The status, headers and body."""
 
 
@@ -38,7 +38,9 @@ class Refused(Exception):
     code = "ValidationException"
 
 
-def refuse(environ: Mapping[str, Any], service: str, code: str, message: str) -> Answer:
+def build_error_response(
+    environ: Mapping[str, Any], service: str, code: str, message: str
+) -> HttpResponse:
     """Return a 400 response in the same protocol as the WSGI request ``environ``."""
     if environ.get("HTTP_X_AMZ_TARGET"):
         return _build_json_error(code, message, "application/x-amz-json-1.1")
@@ -50,7 +52,7 @@ def refuse(environ: Mapping[str, Any], service: str, code: str, message: str) ->
     return _build_json_error(code, message, "application/json")
 
 
-def missing(service: str, operation: str, reason: str = "") -> str:
+def describe_unsupported_operation(service: str, operation: str, reason: str = "") -> str:
     """Return the error message for an operation that isn't implemented."""
     return (
         f"{service}:{operation} is not supported by the AWS simulator"
@@ -59,12 +61,12 @@ def missing(service: str, operation: str, reason: str = "") -> str:
     )
 
 
-def _build_json_error(code: str, message: str, content_type: str) -> Answer:
+def _build_json_error(code: str, message: str, content_type: str) -> HttpResponse:
     body = json.dumps({"__type": code, "message": message}).encode()
     return 400, [("Content-Type", content_type), ("x-amzn-errortype", code)], body
 
 
-def _build_query_protocol_error(service: str, code: str, message: str) -> Answer:
+def _build_query_protocol_error(service: str, code: str, message: str) -> HttpResponse:
     inner = f"<Code>{code}</Code><Message>{escape(message)}</Message>"
     if service == "ec2":
         return _build_xml_error(f"<Response><Errors><Error>{inner}</Error></Errors></Response>")
@@ -73,11 +75,11 @@ def _build_query_protocol_error(service: str, code: str, message: str) -> Answer
     )
 
 
-def _build_xml_error(text: str) -> Answer:
+def _build_xml_error(text: str) -> HttpResponse:
     return 400, [("Content-Type", "text/xml")], f'<?xml version="1.0"?>{text}'.encode()
 
 
-class LoudEngine:
+class UnsupportedFeaturesEngine:
     """Raises an error for features that moto would silently ignore."""
 
     def install(self) -> None:
@@ -90,7 +92,7 @@ class LoudEngine:
                 raise NotStaged(f"the filter pattern {self.term!r} (use plain or quoted terms)")
             return True
 
-        replace(UnsupportedFilterPattern, "matches", matches, "self message")
+        patch_moto(UnsupportedFilterPattern, "matches", matches, "self message")
 
     def start(self) -> None:
         """Do nothing, because this engine has no background work."""

@@ -10,22 +10,22 @@ import threading
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from awsstage.core.acting import Actor
+from awsstage.core.interruptible_thread import InterruptibleRunner
 from awsstage.core.world import World
 from awsstage.ecs.deployment_configuration import PAUSE
 from awsstage.ecs.deployments import notices
 from awsstage.ecs.deployments.errors import ROLLED_BACK, Failed
-from awsstage.ecs.deployments.hooks import FAILED, SUCCEEDED, TIMED_OUT, Asked, ask
+from awsstage.ecs.deployments.hooks import FAILED, SUCCEEDED, TIMED_OUT, HookRun, run_lambda_hook
 from awsstage.ecs.deployments.models import ROLLBACK_IN_PROGRESS, ServiceDeployment
 from awsstage.ecs.deployments.revisions import Revision
 from awsstage.ecs.tasks.record import STOPPED, now
-from awsstage.ecs.uncertain import Protected
+from awsstage.ecs.uncertain import ProtectedTaskPolicy
 
-STAGE_LIMIT = 24 * 3600.0
+MAX_STAGE_SECONDS = 24 * 3600.0
 """A lifecycle stage's timeout in simulated time (developer guide, blue/green workflow)."""
 
 
-class Run(Actor):
+class DeploymentRunner(InterruptibleRunner):
     """The base class of deployments and rollbacks. Subclasses put the steps in order."""
 
     def __init__(self, world: World, deployment: ServiceDeployment) -> None:
@@ -33,7 +33,7 @@ class Run(Actor):
         self.deployment = deployment
 
     @property
-    def protected(self) -> Protected:
+    def protected(self) -> ProtectedTaskPolicy:
         """How to treat protected tasks that should stop: ``wait`` for them, ``leave`` them running,
         or ``end`` them despite their protection."""
         return self.deployment.uncertain.protected
@@ -47,14 +47,14 @@ class Run(Actor):
         """End the deployment with ``status``, mark ``revision`` as completed, and drop the
         ``replaced`` revisions. Raises if the deployment was interrupted at the last moment."""
         with self.deployment.changed:
-            self.go_on()
+            self.raise_if_interrupted()
             self.forget(*replaced)
             revision.completed = True
             revision.task_set.rollout = ("COMPLETED", "")
-            self.deployment.turn(status)
+            self.deployment.set_status(status)
         message = f"ECS deployment {revision.task_set.id} completed."
         notices.notify_state(self.world, revision, "COMPLETED", message)
-        revision.service.events.tell(
+        revision.service.events.add_event(
             f"(service {revision.service.name}) (deployment {revision.task_set.id}) deployment"
             " completed."
         )
@@ -63,9 +63,9 @@ class Run(Actor):
         """Record the failure, and move the deployment to ROLLBACK_IN_PROGRESS."""
         deployment = self.deployment
         deployment.rollback = {"reason": str(why), "startedAt": now()}
-        deployment.reached = deployment.production, deployment.test
+        deployment.weights_before_rollback = deployment.production, deployment.test
         with deployment.changed:
-            deployment.turn(ROLLBACK_IN_PROGRESS, str(why))
+            deployment.set_status(ROLLBACK_IN_PROGRESS, str(why))
             if isinstance(deployment.interruption, Failed):
                 deployment.interruption = None  # or it would interrupt the rollback too
         self.say(str(why))
@@ -73,11 +73,11 @@ class Run(Actor):
     def enter(self, stage: str) -> None:
         """Begin a lifecycle stage. Raises if the deployment was interrupted."""
         with self.deployment.changed:
-            self.go_on()
+            self.raise_if_interrupted()
             self.deployment.enter(stage)
         self.say(f"{stage} started")
 
-    def ask(self, production: float | None = None, test: float | None = None) -> None:
+    def run_hooks(self, production: float | None = None, test: float | None = None) -> None:
         """Run the current stage's hooks in parallel, and raise :class:`Failed` if any fails.
 
         ``production`` and ``test`` are the target's traffic percentages to report to the hooks.
@@ -90,45 +90,45 @@ class Run(Actor):
             "executionDetails": {
                 "serviceArn": deployment.target.service.record.arn,
                 "targetServiceRevisionArn": deployment.target.arn,
-                "testTrafficWeights": self._told(test),
-                "productionTrafficWeights": self._told(production),
+                "testTrafficWeights": self._build_traffic_weights(test),
+                "productionTrafficWeights": self._build_traffic_weights(production),
             },
         }
         hook_runs = [
-            Asked.now(self.world, hook, deployment.details_of(hook), deployment.changed)
+            HookRun.begin(self.world, hook, deployment.details_of(hook), deployment.changed)
             for hook in hooks
         ]
         deployment.hooks += hook_runs
         for hook_run in hook_runs:
-            self._begin(hook_run, event)
+            self._start_hook(hook_run, event)
         try:
             self.wait(lambda: _is_outcome_known(hook_runs), float("inf"))
         finally:
             for hook_run in hook_runs:
                 hook_run.over.set()
-                self._report(hook_run)
-        if reasons := [hook_run.why for hook_run in hook_runs if hook_run.refuses]:
+                self._report_hook_result(hook_run)
+        if reasons := [hook_run.why for hook_run in hook_runs if hook_run.fails_deployment]:
             message = f"{ROLLED_BACK} {stage} lifecycle hook(s) failed."
             raise Failed(" ".join([message, *reasons]))
 
-    def _begin(self, hook_run: Asked, event: dict[str, Any]) -> None:
+    def _start_hook(self, hook_run: HookRun, event: dict[str, Any]) -> None:
         notices.notify_hook(self.world, self.deployment, hook_run)
         if hook_run.hook.kind == PAUSE:
             return  # it waits for ContinueServiceDeployment
         threading.Thread(
-            target=ask,
+            target=run_lambda_hook,
             args=(self.world, hook_run, event, self.deployment.uncertain),
             name=f"hook-{hook_run.id}",
             daemon=True,
         ).start()
 
-    def _report(self, hook_run: Asked) -> None:
+    def _report_hook_result(self, hook_run: HookRun) -> None:
         self.say(f"{self.deployment.stage}: {hook_run.hook.name} {hook_run.status}")
         silent = hook_run.status == FAILED and not self.deployment.uncertain.tells_failed_hooks
         if hook_run.status in (SUCCEEDED, FAILED, TIMED_OUT) and not silent:
             notices.notify_hook(self.world, self.deployment, hook_run)
 
-    def _told(self, percent: float | None) -> dict[str, float]:
+    def _build_traffic_weights(self, percent: float | None) -> dict[str, float]:
         """Return each revision's traffic percentage by ARN for a hook's event, given the target's.
         Whole numbers are sent as integers."""
         if percent is None:
@@ -178,11 +178,11 @@ class Run(Actor):
 
     def await_health(self, is_healthy: Callable[[], bool]) -> None:
         """Wait until ``is_healthy()``. Raises :class:`Failed` if the stage times out."""
-        if not self.wait(is_healthy, STAGE_LIMIT):
-            hours = f"{STAGE_LIMIT / 3600:.0f} hours"
+        if not self.wait(is_healthy, MAX_STAGE_SECONDS):
+            hours = f"{MAX_STAGE_SECONDS / 3600:.0f} hours"
             raise Failed(f"{ROLLED_BACK} its tasks did not become healthy within {hours}.")
 
-    def end(self, revision: Revision, timeout: float = float("inf")) -> None:
+    def stop_tasks(self, revision: Revision, timeout: float = float("inf")) -> None:
         """Scale the revision to zero and wait for its tasks to stop, treating protected tasks as
         :attr:`protected` says. Raises :class:`Failed` after ``timeout`` simulated seconds."""
         policy = self.protected
@@ -205,7 +205,7 @@ class Run(Actor):
             revision.task_set.drain(even_protected=forced)
 
 
-def _is_outcome_known(hook_runs: Sequence[Asked]) -> bool:
+def _is_outcome_known(hook_runs: Sequence[HookRun]) -> bool:
     """Return whether every hook has finished, or any hook has failed the deployment."""
     pending = [hook_run for hook_run in hook_runs if not hook_run.is_over()]
-    return not pending or any(hook_run.refuses for hook_run in hook_runs)
+    return not pending or any(hook_run.fails_deployment for hook_run in hook_runs)

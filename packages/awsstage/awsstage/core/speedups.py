@@ -11,11 +11,11 @@ import threading
 import types
 from typing import Any
 
-from awsstage.core.patching import replace
+from awsstage.core.patching import patch_moto
 
 
 @functools.cache
-def take_shortcuts() -> None:
+def install_moto_speedups() -> None:
     """Apply the speed-ups to moto, once for the whole process."""
     from moto.core import responses
     from moto.core.serialize import ResponseSerializer
@@ -26,17 +26,17 @@ def take_shortcuts() -> None:
     from moto.stepfunctions.parser.asl.parse.asl_parser import AmazonStateLanguageParser
     from moto.stepfunctions.parser.asl.utils import json_path
 
-    replace(responses, "method_names_from_class", _LazyMethodNames, "clazz")
-    replace(json_path, "parse", functools.cache(json_path.parse), "path debug")
+    patch_moto(responses, "method_names_from_class", _LazyMethodNames, "clazz")
+    patch_moto(json_path, "parse", functools.cache(json_path.parse), "path debug")
     parse = _build_caching_parser(AmazonStateLanguageParser.parse)
-    replace(AmazonStateLanguageParser, "parse", parse, "definition")
+    patch_moto(AmazonStateLanguageParser, "parse", parse, "definition")
     get_value = _build_caching_getter(ResponseSerializer.get_value)
-    replace(ResponseSerializer, "get_value", get_value, "self value key shape")
+    patch_moto(ResponseSerializer, "get_value", get_value, "self value key shape")
     for module in (execute_state, result_path, states, string_expression):
-        vars(module)["copy"] = types.SimpleNamespace(**vars(copy) | {"deepcopy": copy_of})
+        vars(module)["copy"] = types.SimpleNamespace(**vars(copy) | {"deepcopy": fast_deepcopy})
 
 
-def copy_of(value: Any) -> Any:
+def fast_deepcopy(value: Any) -> Any:
     """Like ``copy.deepcopy``, but faster for JSON values. moto copies all of a Step Functions
     execution's data many times in each state."""
     try:
@@ -106,16 +106,16 @@ def _build_caching_getter(original: Any) -> Any:
 # of that call, and the alarms parse their metric math in another.
 
 
-TURN = threading.RLock()
+AST_PARSE_LOCK = threading.RLock()
 _ORIGINAL_AST_PARSE = ast.parse
 
 
 @functools.wraps(_ORIGINAL_AST_PARSE)
 def _parse_with_lock(*args: Any, **kwargs: Any) -> Any:
-    with TURN:
+    with AST_PARSE_LOCK:
         return _ORIGINAL_AST_PARSE(*args, **kwargs)
 
 
-def parse_in_turns() -> None:
+def install_ast_parse_lock() -> None:
     """Make every later ``ast.parse`` call in this process take the lock."""
     vars(ast)["parse"] = _parse_with_lock

@@ -14,7 +14,7 @@ from botocore.exceptions import ClientError
 from awsstage.core.world import ACCOUNT, REGION
 
 
-class NearStepFunctions:
+class InProcessStepFunctions:
     """Implements two operations of ``world.client("stepfunctions")``, with the same errors."""
 
     def describe_execution(self, **parameters: Any) -> dict[str, Any]:

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from awsstage.cloudformation.stack_events import add_event
-from awsstage.core.loud import NotStaged, Refused
+from awsstage.core.unsupported import NotStaged, Refused
 
 
 class CreationFailed(Refused):
@@ -17,7 +17,7 @@ class CreationFailed(Refused):
 
 
 @contextmanager
-def blame(
+def track_resource_operation(
     logical_id: str,
     kind: str,
     resources: Any,

@@ -11,7 +11,7 @@ from pathlib import Path
 from awsstage.ecs.tasks.record import TaskRecord
 
 
-class Instances:
+class InstancesFile:
     """A JSON file that lists the tasks with a running process, as ``{"instances": [{"address",
     "sequence", "task", "digest"}]}``."""
 

@@ -10,7 +10,7 @@ import botocore.exceptions
 from moto.ecs.exceptions import ECSException
 
 from awsstage.core.world import World
-from awsstage.ecs.deployment_configuration import invalid, read
+from awsstage.ecs.deployment_configuration import invalid_parameter_error, parse_configuration
 from awsstage.ecs.deployments.alarms import AlarmWatch
 from awsstage.ecs.deployments.errors import Deleted, Failed, Stopped
 from awsstage.ecs.deployments.hooks import AWAITING_ACTION, FAILED, SUCCEEDED
@@ -25,10 +25,10 @@ from awsstage.ecs.deployments.models import (
     SUCCESSFUL,
     ServiceDeployment,
 )
-from awsstage.ecs.deployments.revisions import Revision, revised
+from awsstage.ecs.deployments.revisions import Revision, get_revision_settings
 from awsstage.ecs.deployments.rolling import RollingLifecycle
 from awsstage.ecs.services import Service
-from awsstage.ecs.uncertain import Survivor, Uncertain
+from awsstage.ecs.uncertain import SurvivorPolicy, Uncertain
 from awsstage.elb import forwarding
 
 
@@ -55,7 +55,7 @@ class Deployments:
         """Start a deployment from ``source`` to the settings that are now in the service's record.
         The service's unfinished deployments are stopped first."""
         raw_configuration = dict(service.record.kept["deploymentConfiguration"])
-        configuration = read(raw_configuration)
+        configuration = parse_configuration(raw_configuration)
         watch = AlarmWatch(self._world, configuration.alarms)
         with service.lock, self._lock:
             superseded = [earlier for earlier in self.of(service) if earlier.active]
@@ -81,7 +81,7 @@ class Deployments:
             for earlier in superseded:
                 with earlier.changed:
                     if earlier.active:
-                        earlier.turn(STOP_REQUESTED)
+                        earlier.set_status(STOP_REQUESTED)
                         earlier.overrule(
                             Stopped("Service deployment stopped by a newer deployment.")
                         )
@@ -102,7 +102,9 @@ class Deployments:
         with self._lock:
             for task_set in service.task_sets:
                 if task_set.status == "PRIMARY":
-                    revision = Revision(service, task_set, revised(service.record), completed=True)
+                    revision = Revision(
+                        service, task_set, get_revision_settings(service.record), completed=True
+                    )
                     return self._revisions.setdefault(task_set.revision_arn, revision)
         return None
 
@@ -127,7 +129,7 @@ class Deployments:
     def stop(self, deployment: ServiceDeployment, stop_type: str) -> None:
         """Handle StopServiceDeployment. ``stop_type`` is ROLLBACK or ABORT."""
         if stop_type == "ABORT" and not self.uncertain.takes_abort:
-            raise invalid("Invalid stopType. Valid values are: ROLLBACK")
+            raise invalid_parameter_error("Invalid stopType. Valid values are: ROLLBACK")
         with deployment.changed:
             already_stopping = deployment.active and deployment.status not in (PENDING, IN_PROGRESS)
             if already_stopping:
@@ -140,10 +142,10 @@ class Deployments:
                     f" {deployment.stage}: it can no longer be stopped.",
                 )
             if stop_type == "ABORT":
-                deployment.turn(STOP_REQUESTED)
+                deployment.set_status(STOP_REQUESTED)
                 deployment.overrule(Stopped("Service deployment stopped by user request."))
             else:
-                deployment.turn(ROLLBACK_REQUESTED)
+                deployment.set_status(ROLLBACK_REQUESTED)
                 deployment.interrupt(Failed("Service deployment rolled back by user."))
 
     def proceed(self, deployment: ServiceDeployment, hook_id: str, action: str) -> None:
@@ -155,7 +157,9 @@ class Deployments:
                 if hook_run.id == hook_id and hook_run.is_open
             ]
             if not paused or paused[0].status != AWAITING_ACTION:
-                raise invalid(f"The service deployment does not wait for the hook {hook_id}.")
+                raise invalid_parameter_error(
+                    f"The service deployment does not wait for the hook {hook_id}."
+                )
             if action == "CONTINUE":
                 paused[0].settle(SUCCEEDED)
             else:
@@ -186,7 +190,7 @@ class Deployments:
             service.roll_to(task_set)
         else:
             service.make_primary(task_set.id)
-        revision = Revision(service, task_set, revised(record))
+        revision = Revision(service, task_set, get_revision_settings(record))
         with self._lock:
             self._revisions[revision.arn] = revision
         return revision
@@ -260,7 +264,7 @@ def choose_survivor(
     world: World,
     live_revisions: Sequence[Revision],
     deployments: Sequence[ServiceDeployment],
-    policy: Survivor,
+    policy: SurvivorPolicy,
 ) -> Revision | None:
     """Choose the revision that a new blue/green deployment keeps as its source.
 
@@ -298,7 +302,7 @@ def _rank_target_groups(world: World, live_revisions: Sequence[Revision]) -> lis
         revision.routes.production for revision in live_revisions if revision.routes is not None
     }
     try:
-        weights = [forwarding.weights(world, rule) for rule in rules]
+        weights = [forwarding.read_weights(world, rule) for rule in rules]
     except (botocore.exceptions.ClientError, forwarding.ForwardsNothing):
         return []  # the deployment itself will report the invalid rule
     shares = {group: share for rule_weights in weights for group, share in rule_weights.items()}

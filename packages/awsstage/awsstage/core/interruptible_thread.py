@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from awsstage.core.limits import Limit
+from awsstage.core.limits import LoadAwareTimeout
 from awsstage.core.world import World
 
 POLL_SECONDS = 0.1
@@ -20,7 +20,7 @@ class StageEnds(Exception):
 
 
 @dataclass(kw_only=True, eq=False)
-class Acted:
+class InterruptibleOperation:
     """The state that an operation's thread shares with other threads.
 
     ``interruption``: the exception to raise in the thread, once it has been interrupted.
@@ -43,39 +43,39 @@ class Acted:
             return True
 
 
-class Actor:
+class InterruptibleRunner:
     """The base class for the code that an operation's thread runs. Its waits can be interrupted."""
 
-    def __init__(self, world: World, operation: Acted) -> None:
+    def __init__(self, world: World, operation: InterruptibleOperation) -> None:
         self.world = world
-        self._acted = operation
+        self._operation = operation
 
-    def go_on(self) -> None:
+    def raise_if_interrupted(self) -> None:
         """Raise :class:`StageEnds` if the simulation is stopping, or else any pending
         interruption."""
         if self.world.stopping.is_set():
             raise StageEnds
-        if self._acted.interruption is not None and not self._acted.final:
-            raise self._acted.interruption
+        if self._operation.interruption is not None and not self._operation.final:
+            raise self._operation.interruption
 
-    def wait(self, holds: Callable[[], bool], aws_seconds: float) -> bool:
+    def wait(self, predicate: Callable[[], bool], aws_seconds: float) -> bool:
         """Return whether ``predicate`` becomes true within ``aws_seconds`` of simulated time. It's
         called with the operation's lock held. Raises like :meth:`raise_if_interrupted`."""
         deadline = time.monotonic() + self.world.real(aws_seconds)
-        with self._acted.changed:
+        with self._operation.changed:
             while True:
-                self.go_on()
+                self.raise_if_interrupted()
                 seconds_left = deadline - time.monotonic()
-                if holds():
+                if predicate():
                     return True
                 if seconds_left <= 0:
                     return False
-                self._acted.changed.wait(min(seconds_left, POLL_SECONDS))
+                self._operation.changed.wait(min(seconds_left, POLL_SECONDS))
 
     def poll(self, predicate: Callable[[], bool], aws_seconds: float = float("inf")) -> bool:
         """Like :meth:`wait`, but ``predicate`` runs without the lock, so it may call AWS. The
         timeout is extended while the machine is overloaded."""
-        limit = Limit(self.world.real(aws_seconds))
+        limit = LoadAwareTimeout(self.world.real(aws_seconds))
         while not predicate():
             if limit.is_over():
                 return False
