@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 
 from benchmarks.page import Section, section, spread
-from tests.cli.test_list import Region
+from tests.cli.fake_region import Region
 
 GUARDS, CALL_SECONDS, GOAL_SECONDS, RUNS = 100, 0.05, 10.0, 5
 

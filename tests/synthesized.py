@@ -18,8 +18,7 @@ from quorumshift.config import load
 from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.greenfield import in_the_clear
 from quorumshift_rehearsal.synthesis import ROOT, Described, assemblies
-from tests.config.test_adopt import ALL, VPC
-from tests.config.test_rules import CERTIFICATE
+from tests.config.sample_keys import ALL, CERTIFICATE, VPC
 
 LAUNCHED = ROOT / "examples" / "etcd" / "quorumshift.toml"
 HTTP = ROOT / "examples" / "http" / "quorumshift.toml"

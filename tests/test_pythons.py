@@ -12,10 +12,9 @@ from packaging.utils import parse_wheel_filename
 from packaging.version import Version
 
 from tests.config.files import ROOT
+from tests.python_versions import MINORS
 
 pytestmark = pytest.mark.extended
-
-MINORS = range(11, 16)
 LINUX = [f"manylinux{tag}_x86_64" for tag in (1, 2010, 2014, *(f"_2_{n}" for n in range(5, 35)))]
 NEED_NO_WHEEL = {"pysyncobj", "stepfunctions", "pywin32"}
 """Two are plain Python; one is for Windows."""

@@ -3,8 +3,6 @@ with all of the team's safeguards, or one of the two says what is in the way."""
 
 from __future__ import annotations
 
-import contextlib
-import io
 import json
 import operator
 import tempfile
@@ -14,27 +12,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorumshift.adapters.aws.client import Client
-from quorumshift.cli.main import main
 from quorumshift.config import load
 from tests.cli.accounts import ACCOUNT, BLUE, CODEDEPLOY, ECS, OTHER, REGION, TRAITS, Account, Trait
+from tests.cli.running import run
 
 pytestmark = pytest.mark.extended
-
-
-def run(account: Account, file: Path, *words: str) -> tuple[int, str, str]:
-    out, err = io.StringIO(), io.StringIO()
-    with (
-        pytest.MonkeyPatch.context() as patch,
-        contextlib.redirect_stdout(out),
-        contextlib.redirect_stderr(err),
-    ):
-        patch.setattr(
-            "quorumshift.adapters.aws.account.Account.client",
-            lambda _, service, *more, **named: Client(lambda: account.api(service)),
-        )
-        code = main([*words, "--config", str(file), "--region", REGION])
-    return code, out.getvalue(), " ".join(err.getvalue().split())
 
 
 def failed(account: Account, file: Path) -> dict[str, str]:

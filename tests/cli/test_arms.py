@@ -9,7 +9,7 @@ from quorumshift_rehearsal.command import arms
 from quorumshift_rehearsal.deploying.ways import Way
 from quorumshift_rehearsal.result import Result
 from tests.report.matching import fitting
-from tests.report.test_side_by_side import BAD, GOOD
+from tests.report.sample_results import BAD, GOOD
 
 pytestmark = pytest.mark.extended
 

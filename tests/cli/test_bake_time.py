@@ -12,9 +12,9 @@ from quorumshift.cli.main import main
 from quorumshift.domain.serialization import to_json
 from quorumshift.report.pages import format_preview_page
 from quorumshift_rehearsal.samples import ETCD
+from tests.domain.strategies import fleet
 from tests.rehearsal.quick import quick
-from tests.report.test_plan import fleet
-from tests.report.test_preview import PREVIEW
+from tests.report.sample_results import PREVIEW
 
 RISK = "for 7 min after the handover"
 

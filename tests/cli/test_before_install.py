@@ -11,7 +11,8 @@ from quorumshift.cli.main import COMMANDS, _list_options, build_parser, main
 from quorumshift.config import load
 from tests.adapters.aws.api import refusal
 from tests.cli.accounts import REGION
-from tests.cli.test_adoption import run
+from tests.cli.running import run
+from tests.cli.unguarded_account import Unguarded
 from tests.install.account import GuardedAccount
 
 pytestmark = pytest.mark.extended
@@ -45,20 +46,6 @@ def test_without_a_file_it_names_the_ways_that_it_has(command, tmp_path, monkeyp
     assert "quorumshift.toml: no such file. Run `quorumshift init` to create one" in said
     by_name = "with `quorumshift list --region eu-west-1` and pass --guard NAME"
     assert (by_name in said) is (command != "install")
-
-
-class Unguarded(GuardedAccount):
-    executions = refusal("StateMachineDoesNotExist")
-
-    def _answers(self):
-        missing = ("invoke", "get_item", "get_log_events")
-        absent = dict.fromkeys(missing, refusal("ResourceNotFoundException"))
-        lists = {
-            "list_executions": self.executions,
-            "list_tasks": {"taskArns": []},
-            "list_task_definitions": {"taskDefinitionArns": []},
-        }
-        return super()._answers() | absent | lists
 
 
 @pytest.mark.parametrize("command", OPERATING)

@@ -8,9 +8,8 @@ import pytest
 from quorumshift.cli import waiting
 from quorumshift.cli.commands import watch
 from quorumshift.cli.errors import ExitCode
+from tests.engines.rolling.scenarios import applying, followers, hang
 from tests.engines.rolling.terminal import terminal
-from tests.engines.rolling.test_paging import followers, hang
-from tests.engines.rolling.test_waiting import applying
 
 pytestmark = pytest.mark.extended
 

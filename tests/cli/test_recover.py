@@ -18,6 +18,7 @@ from quorumshift.cli.main import main
 from quorumshift.domain.errors import QuorumshiftError, SnapshotFailed, Transient
 from tasks import recover, save_snapshot
 from tests.adapters.aws.api import Api, refusal
+from tests.cli.running import on_a_terminal
 from tests.config.files import IN_THE_CLEAR
 from tests.crash.bootstrap import KINDS, BootstrapWorld
 from tests.crash.faults import read
@@ -58,14 +59,6 @@ def restart(world, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> MemoryRes
     world.lose(BLUE_2, BLUE_3)
     world.sleep(20)
     return restart
-
-
-def on_a_terminal(monkeypatch: pytest.MonkeyPatch, said: str) -> None:
-    monkeypatch.delenv("COLUMNS", raising=False)  # or the messages would be wrapped
-    terminal = io.StringIO(said)
-    monkeypatch.setattr(terminal, "isatty", lambda: True, raising=False)
-    monkeypatch.setattr("sys.stdin", terminal)
-    monkeypatch.setattr(sys.stderr, "isatty", lambda: True, raising=False)
 
 
 def test_it_shows_what_may_be_lost_asks_twice_and_does_it(

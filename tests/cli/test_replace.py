@@ -18,11 +18,9 @@ from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.releases import infer_early_release
 from quorumshift.usecases.observer import Observer
-from tests.cli.test_recover import on_a_terminal
+from tests.cli.running import on_a_terminal
 from tests.config.files import IN_THE_CLEAR
-from tests.usecases.test_between_deployments import quiet, reconcile
-from tests.usecases.test_iterations import POLICY
-from tests.usecases.test_replacing import finish, replacing
+from tests.usecases.handover_runs import POLICY, finish, quiet, reconcile, replacing
 
 pytestmark = pytest.mark.extended
 

@@ -19,7 +19,7 @@ from quorumshift.domain.serialization import to_json
 from quorumshift.report import pages as history
 from quorumshift.report import record as chronicle
 from quorumshift_rehearsal.samples import ETCD
-from tests.usecases.test_stopping import ADA, FAILED, Account, stop
+from tests.usecases.stop_account import ADA, FAILED, Account, stop
 
 
 @pytest.mark.parametrize(

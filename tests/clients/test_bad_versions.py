@@ -20,12 +20,11 @@ from quorumshift_rehearsal.membership_events import report_membership
 from quorumshift_rehearsal.rolling.late_failure import CRASH, LateFailure
 from quorumshift_rehearsal.samples import ROOT
 from quorumshift_rehearsal.stock import stock_server
-from quorumshift_rehearsal.views.lines import line
+from tests.clients.progress import SPEED, show
 from tests.clients.team import EtcdTeam, ZooKeeperTeam
 from tests.clients.tofu import PROGRAM
 
 TEAMS = {team.server: team for team in (ZooKeeperTeam, EtcdTeam)}
-SPEED = 20
 
 
 @pytest.mark.slow
@@ -90,11 +89,6 @@ def default_percentages(team):
 
 
 STEPS = {step.__name__.replace("_", "-"): step for step in (good, late_crash, default_percentages)}
-
-
-def show(event):
-    if text := line(event):
-        print(f"{event.at:6.1f} {text}", flush=True)
 
 
 def play(server, folder, steps):

@@ -18,8 +18,8 @@ from awsstage.stage import Stage
 from quorumshift_rehearsal.deploying.execution import machine_arn
 from quorumshift_rehearsal.samples import ROOT
 from quorumshift_rehearsal.stock import stock_server
+from tests.clients.progress import SPEED, show
 from tests.clients.team import NODES, ZooKeeperTeam
-from tests.clients.test_bad_versions import SPEED, show
 from tests.clients.tofu import PROGRAM
 
 

@@ -20,10 +20,10 @@ from awsstage.stage import Stage
 from quorumshift_rehearsal.deploying.execution import machine_arn
 from quorumshift_rehearsal.programs import images
 from quorumshift_rehearsal.samples import ROOT
+from tests.clients.progress import SPEED, show
 from tests.clients.team import SECONDS, Team
-from tests.clients.test_bad_versions import SPEED, show
 from tests.clients.tofu import PROGRAM
-from tests.github.test_workflows import inputs_of_a_push
+from tests.github.push_inputs import inputs_of_a_push
 from tests.pages.blocks import blocks
 from tests.rehearsal.action_runner import Runner
 

@@ -9,10 +9,7 @@ import pytest
 from quorumshift.config import checked, load
 from quorumshift_rehearsal.greenfield import in_the_clear
 from tests.config.files import SMALLEST, refusal
-from tests.config.test_adopt import ALL, BALANCER, PUBLIC, VPC
-
-CERTIFICATE = "arn:aws:acm:eu-west-1:123456789012:certificate/5f0c6e52-93f5-4f0e-9d55-3c1c8f0b7a21"
-
+from tests.config.sample_keys import ALL, BALANCER, CERTIFICATE, PUBLIC, VPC
 
 SECURED = f'certificate = "{CERTIFICATE}"\nhost = "play.example.com"\n'
 

@@ -4,7 +4,7 @@ import pytest
 
 from tests.crash.campaign import run
 from tests.crash.faults import read
-from tests.crash.rolling.test_rolling import ends
+from tests.crash.rolling.runs import ends
 
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])

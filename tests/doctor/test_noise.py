@@ -13,8 +13,8 @@ from quorumshift.doctor.report import as_json, as_text
 from quorumshift.domain.releases import VERSION, StackRelease
 from quorumshift.install.changes import Action, ResourceChange, format_stack_changes
 from quorumshift.install.stacks import Stacks
-from tests.cli.test_adoption import run
-from tests.cli.test_before_install import Unguarded
+from tests.cli.running import run
+from tests.cli.unguarded_account import Unguarded
 from tests.doctor.accounts import EXPECTED, expecting, fit
 
 BASE = EXPECTED.configuration

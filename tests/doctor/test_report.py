@@ -10,29 +10,7 @@ from quorumshift.doctor.diagnose import diagnose
 from quorumshift.doctor.report import COLOURS, as_json, as_text
 from quorumshift.domain.text import escape_and_colour
 from tests.doctor.accounts import EXPECTED, bare
-
-WHY = "because there is no service"
-TREE = (
-    Group("account", (Check("region", CheckState.OK, "us-east-1"),)),
-    Group(
-        "service",
-        (
-            Check(
-                "service",
-                CheckState.FAIL,
-                "there is no active service app " + 7 * "far and wide ",
-                "fix it",
-            ),
-            Check("controller", CheckState.SKIP, WHY),
-            Check("steady", CheckState.SKIP, WHY),
-            Check(
-                "cluster",
-                CheckState.SKIP,
-                "not allowed: the permission ecs:DescribeClusters is missing",
-            ),
-        ),
-    ),
-)
+from tests.doctor.sample_report import TREE, WHY
 
 
 def test_each_check_is_a_line_with_its_fix_below() -> None:

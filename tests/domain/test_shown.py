@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import unicodedata
 
 import pytest
 from hypothesis import example, given
@@ -18,21 +17,10 @@ from quorumshift.domain.text import (
     escape_workflow_data,
     one_line,
 )
+from tests.domain.unsafe_text import unsafe
 
 SOME = "a\x1b[31mb\x9b2J\x7f\u202ec\ud800\u2066"
 SHOWN = r"a\x1b[31mb\x9b2J\x7f\u202ec\ud800\u2066"
-BIDIRECTIONAL = ("LRE", "RLE", "LRO", "RLO", "PDF", "LRI", "RLI", "FSI", "PDI")
-
-
-def unsafe(text: str) -> list[str]:
-    """What a terminal obeys, an eye is misled by, or no encoding takes; by Unicode's own tables."""
-    return [
-        one
-        for one in text
-        if unicodedata.category(one) in ("Cc", "Cs", "Zl", "Zp")
-        or unicodedata.bidirectional(one) in BIDIRECTIONAL
-        or one in "\u200e\u200f\u061c"
-    ]
 
 
 @given(st.text(st.characters(codec=None)))

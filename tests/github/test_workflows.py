@@ -1,18 +1,11 @@
 """What the workflows run, and what they wait for."""
 
-import os
 import shutil
-import subprocess
-
-import yaml
 
 from tests.config.files import ROOT
+from tests.github.push_inputs import inputs_of_a_push, jobs
 from tests.parts.table import PARTS
-from tests.test_pythons import MINORS
-
-
-def jobs(workflow):
-    return yaml.safe_load((ROOT / f".github/workflows/{workflow}.yml").read_text())["jobs"]
+from tests.python_versions import MINORS
 
 
 def test_each_part_has_a_job_with_the_history():
@@ -31,17 +24,6 @@ def test_the_parts_run_each_night_and_before_the_wheels_of_a_tag():
 def test_the_gate_runs_on_the_oldest_and_the_newest_python():
     pythons = jobs("ci")["test"]["strategy"]["matrix"]["python"]
     assert pythons == [f"3.{MINORS[0]}", f"3.{MINORS[-1]}"]
-
-
-def inputs_of_a_push(folder, commit):
-    """What the example workflow gives to the action after a push of this folder."""
-    steps = {step.get("id"): step for step in jobs("deploy")["deploy"]["steps"]}
-    job = {"GITHUB_REPOSITORY": "a/b", "GITHUB_SHA": commit, "GITHUB_OUTPUT": "/dev/stdout"}
-    script = ["bash", "-ec", steps["push"]["run"]]
-    printed = subprocess.check_output(script, cwd=folder, env=os.environ | job, text=True)
-    outputs = dict(line.split("=") for line in printed.splitlines())
-    assert all(f"steps.push.outputs.{key} " in steps["deploy"]["with"][key] for key in outputs)
-    return outputs
 
 
 def test_a_push_is_built_only_if_the_configuration_has_a_build(tmp_path):

@@ -24,8 +24,8 @@ from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import Watch
 from quorumshift.guard.model.unlocking import Unlock
 from tests.guard.observations import DEAD, DOWN, UNLOCKED, observation, says
-from tests.guard.situations import each, record, version
-from tests.guard.test_decision import (
+from tests.guard.sample_advice import FIVE, HELD, gaps
+from tests.guard.sample_decisions import (
     BACK,
     BEGUN,
     MANAGED,
@@ -36,17 +36,12 @@ from tests.guard.test_decision import (
     three,
     turned,
 )
-from tests.guard.test_outage import ALONE, DECLARED, SAID, STALLED, TWO
+from tests.guard.sample_outages import ALONE, DECLARED, SAID, STALLED, TWO
+from tests.guard.situations import each, version
 
 LOCAL = {"cluster": {"membership": MemberListSource.LOCAL}}
 UNLOCK = {"unlock": Unlock(0, 2000, {})}
-HELD = {
-    "status": RecordStatus.HELD,
-    "primaries_when_held": ("new1",) * 3,
-    "failed_deployment_ids": ("new1",),
-}
 WAITS = "good0 > new1 | good0 > new1 | good0 > new1 | new1"
-FIVE = record("new1 " * 5, "good0 " * 5)
 FIVE_BACK = "good0 | good0 | good0 | new1:sick > good2 | new1 > good2"
 FIVE_TURNED = replace(FIVE, status=RecordStatus.ROLLING_BACK, failed_deployment_ids=("new1",))
 STARTS = {**DOWN, **UNLOCKED}
@@ -281,11 +276,6 @@ def test_a_lasting_trouble_is_repeated_at_growing_intervals():
     assert reminders.list_due_causes(told, ["down", "other"], now) == ["other"]
     assert reminders.drop_resolved(told, []) == ()
     assert reminders.interval(0) == 3600
-
-
-def gaps(find, text, known=None, seen=None, **keys):
-    found = replace(observation(text, known, **{"desired": 1} | keys), **seen or {})
-    return {gap.code: gap for gap in find(found)}
 
 
 def test_the_codes_of_gaps_are_stored_so_they_never_change():

@@ -11,6 +11,9 @@ from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.events import Completed, Observed
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import Watch
+from tests.guard.sample_changes import AGAIN, GOOD, NEXT, WATCH, after_first
+from tests.guard.sample_requests import begun, followed, requested
+from tests.guard.sample_states import FAILED, state
 from tests.guard.situations import (
     each,
     record,
@@ -20,20 +23,6 @@ from tests.guard.situations import (
     version,
     with_deployment,
 )
-from tests.guard.test_requests import begun, followed, requested
-from tests.guard.test_state import FAILED, state
-
-GOOD, WATCH = "good0 good0", Watch("r-1", 2800.0)
-NEXT, AGAIN = "new1 | good0 > new2", "good1 | good0 > good2"
-
-
-def after_first(to="new1", good=GOOD, watch=WATCH, **fields):
-    usual = {"status": RecordStatus.SUCCEEDED, "started_externally": True, "baked": ("proof",)}
-    last = record(
-        to, good, target_versions=to, edits=("image",) if to == "new1" else (), **usual | fields
-    )
-    return state(f"{to} {good.split()[1]}", good, record=last, watch=watch)
-
 
 PARTS = {
     "the same image": (after_first(), NEXT, True),

@@ -13,6 +13,9 @@ from quorumshift.guard.decisions.change.continuation import continue_change
 from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import RejectedVersion, Watch
+from tests.guard.sample_changes import GOOD, NEXT, WATCH, after_first
+from tests.guard.sample_requests import MIXED, begun, followed, held, requested
+from tests.guard.sample_states import FAILED, state
 from tests.guard.situations import (
     each,
     record,
@@ -22,9 +25,6 @@ from tests.guard.situations import (
     version,
     with_deployment,
 )
-from tests.guard.test_changes import GOOD, NEXT, WATCH, after_first
-from tests.guard.test_requests import MIXED, begun, followed, held, requested
-from tests.guard.test_state import FAILED, state
 
 OF_THE_LAST_EXECUTION = {
     "id": "r-0",

@@ -20,13 +20,13 @@ from quorumshift.guard.model.services import (
     why_twins,
 )
 from quorumshift.guard.model.unlocking import Unlock
-from tests.guard import test_decision, test_verdict
+from tests.guard import sample_decisions, sample_histories
 from tests.guard.observations import DEAD, DOWN, UNLOCKED, observation, says
+from tests.guard.sample_advice import FIVE
+from tests.guard.sample_decisions import BEGUN, ONE, STATIC, decided, three, turned
+from tests.guard.sample_moves import BAKING, DECLARED, OLD, PINNED, STEADY, SWAP, flags, moved, rule
+from tests.guard.sample_outages import DECLARED as CLUSTER
 from tests.guard.situations import each, version
-from tests.guard.test_advice import FIVE
-from tests.guard.test_decision import BEGUN, ONE, STATIC, decided, three, turned
-from tests.guard.test_nodes import BAKING, DECLARED, OLD, PINNED, STEADY, SWAP, flags, moved, rule
-from tests.guard.test_outage import DECLARED as CLUSTER
 
 NO = says(unhealthy_reason="is not ready")
 STARTS = NO | UNLOCKED
@@ -106,7 +106,7 @@ def test_a_scale_in_is_drained_although_nobody_deploys():
     nobody = {"deployment": Deployment("", DeploymentStatus.RUNNING)}
     settings = replace(STATIC, requests=frozenset({StepKind.DRAIN}))
     found = decided(STEADY, settings=settings, poll=nobody, desired=2, **CLUSTER)
-    assert test_decision.step(found) == "drain n0"
+    assert sample_decisions.step(found) == "drain n0"
 
 
 @pytest.mark.parametrize(
@@ -179,7 +179,7 @@ def test_a_no_is_an_echo_if_all_but_the_one_that_is_away_say_it(keys, echoes):
 
 
 def test_an_echo_unsettles_nothing():
-    assert test_verdict.of_cluster(test_verdict.poll(), **ECHO, **CLUSTER) == {
+    assert sample_histories.of_cluster(sample_histories.poll(), **ECHO, **CLUSTER) == {
         "none_ready_since": 1000.0
     }
 
@@ -197,19 +197,21 @@ def test_an_echo_unsettles_nothing():
     ],
 )
 def test_a_new_nodes_no_counts_not_while_another_is_away(keys, counts):
-    assert ("missed" in test_verdict.of_version(**CLUSTER | keys)) is counts
+    assert ("missed" in sample_histories.of_version(**CLUSTER | keys)) is counts
 
 
 def test_a_new_nodes_failures_are_forgotten_while_another_node_is_away_unless_it_is_unresponsive():
-    before = {"unhealthy_periods": {test_verdict.NEW: UnhealthyPeriod(5.0, 1, 999.0)}}
-    assert test_verdict.of_version(before, n1=STARTS, n2=NO, **CLUSTER) == {"unhealthy_periods": {}}
-    assert "troubles" not in test_verdict.of_version(before, n1=STARTS, n2=DOWN, **CLUSTER)
+    before = {"unhealthy_periods": {sample_histories.NEW: UnhealthyPeriod(5.0, 1, 999.0)}}
+    assert sample_histories.of_version(before, n1=STARTS, n2=NO, **CLUSTER) == {
+        "unhealthy_periods": {}
+    }
+    assert "troubles" not in sample_histories.of_version(before, n1=STARTS, n2=DOWN, **CLUSTER)
 
 
 @pytest.mark.parametrize(("keys", "applied"), [({}, {"s2/new1/0": 100}), (CLUSTER, {})])
 def test_only_a_raft_has_a_log_that_loads(keys, applied):
     seen = observation(ONE, n2=NO, term=0, **keys)
-    assert node_history.remember_loading(test_verdict.STEADY, seen).applied == applied
+    assert node_history.remember_loading(sample_histories.STEADY, seen).applied == applied
 
 
 def test_only_the_one_service_of_all_nodes_has_no_twins():
@@ -376,18 +378,18 @@ def test_a_silent_node_that_was_unlocked_and_has_stayed_is_not_taken_for_a_start
     assert ("`quorumshift replace 12`" in next_step(seen, STATIC)) is replaces
 
 
-@pytest.mark.parametrize(("fields", "locks"), [({}, False), (test_decision.RESTORING, True)])
+@pytest.mark.parametrize(("fields", "locks"), [({}, False), (sample_decisions.RESTORING, True)])
 def test_the_last_node_of_a_way_back_is_locked_although_it_is_not_ready(fields, locks):
     keys = {**ECHO, "n2": STARTS | {"colour": Colour.GREEN}, **CLUSTER}
     known = replace(three(**fields), versions=each(version, "new0 new0 new0"))
-    found = decided(test_decision.ALL, known, **keys)
-    assert (test_decision.step(found) == "lock n2") is locks
+    found = decided(sample_decisions.ALL, known, **keys)
+    assert (sample_decisions.step(found) == "lock n2") is locks
 
 
 def test_the_rules_choice_goes_before_a_rescue():
     text, history = "good0 | new1 > good2 | new1:sick > good2", {"down_since": 900.0}
     found = decided(text, turned(), history=history, n1=DOWN, n2=DOWN, **CLUSTER)
-    assert test_decision.step(found) == "release n1"
+    assert sample_decisions.step(found) == "release n1"
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,6 @@ from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.events import (
     AtRest,
     Completed,
-    FailureDetected,
     Observed,
     Orphaned,
     Paused,
@@ -23,19 +22,29 @@ from quorumshift.guard.model.events import (
     Updated,
     WatchEnded,
 )
-from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import Watch
 from quorumshift.guard.model.unlocking import Unlock
 from quorumshift.guard.model.versions import MINOR, IrreversibleUpgrades
+from tests.guard.sample_analyses import facts
+from tests.guard.sample_events import (
+    CRASHED,
+    HELD,
+    MIXED,
+    OBSERVED,
+    RESTORING,
+    ROLLING_BACK,
+    RUNNING,
+    SUCCEEDED,
+    SUPERSEDED,
+    after,
+    outcome,
+    turned,
+    two,
+)
+from tests.guard.sample_states import FAILED, state
 from tests.guard.situations import each, record, situation, target, version
-from tests.guard.test_rules import facts
-from tests.guard.test_state import FAILED, state
 
-RUNNING, SUCCEEDED, ROLLING_BACK, ROLLED_BACK, HELD, SUPERSEDED = RecordStatus
-OBSERVED, CRASHED = Observed("r-1"), FailureDetected("r-1", "it crashed.")
 URGENT = replace(CRASHED, urgent=True)
-MIXED = "good0 new1 > new1"
-RESTORING = {"started_externally": True, "ignores_alarms_and_freeze": True}
 AT_START = {
     "static": True,
     "irreversible_upgrades": IrreversibleUpgrades(("etcd",), MINOR, at_first_start=True),
@@ -46,29 +55,8 @@ AT_END = {
 }
 
 
-def outcome(last, event, text, pins="", **keys):
-    known = replace(state(pins=pins), record=last, good=last.versions)
-    return apply_event(known, event, situation(text, **keys))
-
-
-def after(last, event, text, **keys):
-    return outcome(last, event, text, **keys).state.record
-
-
-def two(targets="new1 new1", **fields):
-    return record(targets, "good0 good0", **fields)
-
-
 def on_hold(text="new1", **fields):
     return record(text, status=HELD, primaries_when_held=tuple(text.split()), **fields)
-
-
-def turned(targets="new1", **fields):
-    return record(
-        targets,
-        **{"status": ROLLING_BACK, "failed_deployment_ids": ("new1",), "target_versions": "new1"}
-        | fields,
-    )
 
 
 # What its tasks show

@@ -8,9 +8,9 @@ from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.events import Expiring, Stopped, Updated
 from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.unlocking import Unlock
+from tests.guard.sample_events import HELD, ROLLING_BACK, RUNNING, SUCCEEDED, two
+from tests.guard.sample_requests import begun, followed, requested
 from tests.guard.situations import each, services, situation, target, version, with_deployment
-from tests.guard.test_events import HELD, ROLLING_BACK, RUNNING, SUCCEEDED, two
-from tests.guard.test_requests import begun, followed, requested
 
 HALF, MIXED, WITHDRAWN = "new1 | good0 > new1", "new1 | good0 new1 > new1", "new1 | good0"
 HOLD = {"status": HELD, "primaries_when_held": ("new1", "new1")}

@@ -9,6 +9,7 @@ from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.events import Observed, Orphaned, Updated
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import GuardState
+from tests.guard.sample_events import MIXED, OBSERVED, RESTORING, after, outcome, turned, two
 from tests.guard.situations import (
     each,
     record,
@@ -18,7 +19,6 @@ from tests.guard.situations import (
     target,
     with_deployment,
 )
-from tests.guard.test_events import MIXED, OBSERVED, RESTORING, after, outcome, turned, two
 
 IN_OUTAGE = {"target_versions": "good1", "started_externally": True, "old_version_was_down": True}
 

@@ -11,7 +11,7 @@ from quorumshift.guard.decisions.labels import build_labels, use_node_names
 from quorumshift.guard.decisions.verdict import build_fault
 from quorumshift.guard.model.poll_state import WAIT, DoneStep, Label, PollState, UnhealthyPeriod
 from tests.guard.observations import DEAD, observation
-from tests.guard.test_decision import BAD, BEGUN, MANAGED, OLD, ONE, STATIC, decided, three
+from tests.guard.sample_decisions import BAD, BEGUN, MANAGED, OLD, ONE, STATIC, decided, three
 
 CRASHED = "good0 > new1 | new1:failed > new1 | good0 > new1"
 UNPLACED = "(service s1) was unable to place a task."

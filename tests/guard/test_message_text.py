@@ -6,8 +6,9 @@ import pytest
 
 from quorumshift.guard.decisions.gaps import find_hold_gaps
 from quorumshift.guard.model.services import describe_running_versions
+from tests.guard.sample_advice import HELD, gaps
+from tests.guard.sample_decisions import ONE, STATIC, three
 from tests.guard.situations import services
-from tests.guard.test_advice import HELD, ONE, STATIC, gaps, three
 from tests.pages.playground import playground
 
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Colour, MemberListSource, Replacement
+from quorumshift.domain.cluster.observation import Colour, Replacement
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.rules import Gate, ReplacementReason, Rule
@@ -24,40 +24,30 @@ from tests.guard.observations import (
     observation,
     says,
 )
+from tests.guard.sample_moves import (
+    BAKING,
+    DECLARED,
+    HELD,
+    LAGS,
+    OLD,
+    PINNED,
+    SPARES,
+    STEADY,
+    SWAP,
+    flags,
+    moved,
+    rule,
+)
 
-STEADY, OLD = "good0 good0 good0", "good0 good0 good0 > new1"
-SWAP, SPARES = "good0 good0 good0 new1 > new1", "good0 good0 good0 new1 new1 > new1"
 EACH, EACH_STEADY = "good0 > new1 | good0 > new1 | good0 > new1", "good0 | good0 | good0"
 AUTOMATIC = replace(ETCD, automatic_promotion=True, learners_at_a_time=0)
 NO_TRANSFER = replace(ETCD, leadership_transfer=False)
 VOTES_AT_ONCE = replace(ETCD, learners_at_a_time=0, joins_need_every_voter=False)
-BAKING, HELD = Gate(Rule.BAKING, "It bakes."), Gate(Rule.HELD, "It is held.")
 STABILISING = Gate(Rule.STABILISING, "")
-LAGS, PINNED = says(unhealthy_reason="lags"), {"foreign_until": LATER}
 STARTING = OUTSIDE | {"ready": False}
-DECLARED = {"managed": False, "cluster": {"membership": MemberListSource.DECLARED}}
 STATIC = {"managed": False}
 ODD = {"cluster": {"unsupported": ("It is odd.",)}}
 STOPPING = {"task": None, "stopping": True, "locked_until": None}
-
-
-def moved(text, gate=None, *, managed=True, odd=(), proving=(), service=None, **keys):
-    """``service``: fields of each service, or by its name. Tasks are named by their addresses."""
-    desired = 1 if "|" in text else 3
-    seen = observation(text, **{"desired": desired} | keys)
-    tasks = {task.address: task.arn for one in seen.services for task in one.tasks}
-
-    def changed(one):
-        given = (service or {}).get(one.name, service or {})
-        fields = {key: value for key, value in given.items() if not key[-1].isdigit()}
-        for key in fields.keys() & {"unproven", "unlocked"}:
-            fields[key] = frozenset(tasks[at] for at in fields[key].split())
-        if "due" in fields:
-            fields["due"] = {tasks[at]: why for at, why in fields["due"].items()}
-        return replace(one, **fields)
-
-    each, proving = list(map(changed, seen.tasks)), [tasks[one] for one in proving]
-    return next_move(seen.analysis, each, gate, managed=managed, odd=odd, proving=proving)
 
 
 def step(*arguments, **keys):
@@ -68,17 +58,6 @@ def step(*arguments, **keys):
 
 def order(*arguments, **keys):
     return " ".join(one.address for one in moved(*arguments, **keys).due)
-
-
-def rule(*arguments, **keys):
-    return moved(*arguments, **keys).due[0].rule
-
-
-def flags(*arguments, **keys):
-    move = moved(*arguments, **keys)
-    return " ".join(
-        n for n in ("shared", "at_rest", "whole", "pending", "compare") if getattr(move, n)
-    )
 
 
 def health(text, **keys):

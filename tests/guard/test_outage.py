@@ -12,8 +12,7 @@ from quorumshift.guard.decisions.rescue import RESCUED, release_broken_node, rel
 from quorumshift.guard.model.poll_state import WAIT, Bake, DoneStep, Loading, UnhealthyPeriod
 from quorumshift.guard.model.unlocking import Unlock
 from tests.guard.observations import DEAD, DOWN, LATER, OUTSIDE, UNLOCKED, observation, says
-from tests.guard.situations import record, services
-from tests.guard.test_decision import (
+from tests.guard.sample_decisions import (
     BAD,
     BAKES,
     BEGUN,
@@ -27,14 +26,10 @@ from tests.guard.test_decision import (
     three,
     turned,
 )
+from tests.guard.sample_outages import ALONE, DECLARED, SAID, STALLED, TWO
+from tests.guard.situations import record, services
 
 WAITS = "good0 > new1 | good0 > new1 | good0"
-DECLARED = {"cluster": {"membership": MemberListSource.DECLARED}}
-TWO = {"n1": DOWN, "n2": DOWN}
-ALONE = says(leader=None)
-SAID = {"n0": ALONE, **TWO}
-"""Two do not answer, and the third has no leader."""
-STALLED = dict.fromkeys(("n0", "n1", "n2"), ALONE)
 LOCAL = {"membership": MemberListSource.LOCAL}
 LASTS = {"down_since": 970.0, "outage_is_unrelated": True}
 FAILED = {"fault": BAD, "fault_at": 1000.0}

@@ -11,8 +11,8 @@ from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.events import FailureDetected
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import GuardState, RejectedVersion
+from tests.guard.sample_decisions import BEGUN, ONE, decided, step, three
 from tests.guard.situations import each, follow, record, services, situation, target, version
-from tests.guard.test_decision import BEGUN, ONE, decided, step, three
 
 BAD = {
     "status": RecordStatus.ROLLING_BACK,

@@ -6,44 +6,14 @@ import pytest
 
 from quorumshift.domain.deployment.metadata import build_metadata
 from quorumshift.domain.deployment.progress import EndedBy
-from quorumshift.domain.request.request import Request
 from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.guard.decisions.change.transitions import apply_event
-from quorumshift.guard.model.events import Requested
 from quorumshift.guard.model.record import RecordStatus, derive_record_id
+from tests.guard.sample_requests import ARN, MIXED, begun, followed, held, requested
+from tests.guard.sample_states import FAILED, state
 from tests.guard.situations import each, record, situation, target, version
-from tests.guard.test_state import FAILED, state
 
-ARN = "arn:aws:states:us-east-1:1:execution:deploy:next"
 ASKS = ("before-traffic",)
-MIXED = "good0 new1 > new1"
-
-
-def requested(revision="new", *, event=None, **keys):
-    return Requested(ARN, Request("rolling", **keys), version(revision).revision, **event or {})
-
-
-def followed(revision="new", *, automatic=True, event=None, **keys):
-    event = {"automatic": automatic, "firing_alarms": ("5xx",), **(event or {})}
-    return requested(revision, event=event, follow=True, **keys)
-
-
-def begun(event, text="good0", known=None, **keys):
-    found = apply_event(known or state(), event, situation(text, **keys))
-    assert (found.refusal, found.rolls_back) == ("", False)
-    return found.state.record
-
-
-def held(text="new1", **fields):
-    """A deployment that was found bad."""
-    primaries = tuple(text.split())
-    usual = {
-        "status": RecordStatus.HELD,
-        "primaries_when_held": primaries,
-        "failed_deployment_ids": primaries,
-        "target_versions": text,
-    }
-    return state(record=record(text, **usual | fields))
 
 
 def test_the_first_record_has_what_a_rollback_needs():

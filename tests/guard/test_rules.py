@@ -8,9 +8,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.observation import MemberListSource
-from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
-from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.maintenance.plan import (
     Circumstances,
@@ -23,23 +21,9 @@ from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.guard.decisions import copies
 from quorumshift.guard.decisions.nodes import next_move
 from quorumshift.guard.model.services import ServiceTasks
-from tests.domain.cluster_builder import cluster
-from tests.domain.handover.model.worlds import ETCD
+from tests.guard.sample_analyses import LATER, facts
 
-LATER = 10**6
 NAMES = ("b1", "b2", "b3")
-
-
-def facts(down=(), membership=MemberListSource.CONFIRMED, **changes):
-    """Three locked voters, of which b1 leads, so b2 is next. ``changes``: address → its fields."""
-
-    def changed(node):
-        fields = {"locked_until": LATER, **changes.get(node.address, {})}
-        says = fields.pop("says", {})
-        return replace(node, report=node.report and replace(node.report, **says), **fields)
-
-    seen = cluster(down=down, membership=membership)
-    return analyse_cluster(replace(seen, nodes=tuple(map(changed, seen.nodes))), ETCD, Policy())
 
 
 def services(current=(), **changes):

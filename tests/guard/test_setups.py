@@ -7,8 +7,8 @@ import pytest
 
 from quorumshift.guard.model import service_settings
 from quorumshift.guard.model.state import EarlierVersion, GuardState
+from tests.guard.sample_states import state
 from tests.guard.situations import record, service, version, with_deployment
-from tests.guard.test_state import state
 
 OLD, NEW = {"platformVersion": "1.3.0"}, {"platformVersion": "1.4.0"}
 CONNECT = "serviceConnectConfiguration"

@@ -12,8 +12,9 @@ from quorumshift.guard.decisions.change.history import accept_as_good
 from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.events import Observed
 from quorumshift.guard.model.record import RecordStatus
-from quorumshift.guard.model.state import EarlierVersion, GuardState, Watch
+from quorumshift.guard.model.state import GuardState, Watch
 from quorumshift.guard.model.versions import Image, Version
+from tests.guard.sample_states import FAILED, leaves, state
 from tests.guard.situations import (
     each,
     of_task,
@@ -24,16 +25,6 @@ from tests.guard.situations import (
     target,
     version,
 )
-
-FAILED = Watch("r-1", 2000.0, failure="a task stopped")
-
-
-def state(good="good0", *earlier, pins="", **fields):
-    """``earlier``: newest first."""
-    before = (EarlierVersion(each(version, one)) for one in earlier)
-    return GuardState(
-        good=each(version, good), earlier=tuple(before), pins=each(target, pins), **fields
-    )
 
 
 def test_a_record_alone_knows_the_good_version():
@@ -278,13 +269,6 @@ def test_a_stale_fingerprint_of_a_revision_is_no_change_and_is_renewed(text, set
         services(text)
     )
     assert known.good["s0"].settings == known.record.get_good_version("s0").settings == settings
-
-
-def leaves(value, path=""):
-    if not isinstance(value, dict | list):
-        return {path: value}
-    parts = value.items() if isinstance(value, dict) else enumerate(value)
-    return {at: leaf for key, part in parts for at, leaf in leaves(part, f"{path}/{key}").items()}
 
 
 def test_a_state_of_0_4_0_is_read_and_written_back_whole():

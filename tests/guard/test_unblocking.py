@@ -13,8 +13,8 @@ from quorumshift.guard.model.poll_state import PollHistory, PollState
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.unlocking import Unlock
 from tests.guard.observations import DOWN, UNLOCKED, observation, says
-from tests.guard.test_decision import BEGUN, OLD, ONE, STATIC, decided, step, three, turned
-from tests.guard.test_outage import ALONE, DECLARED, SAID, TWO
+from tests.guard.sample_decisions import BEGUN, OLD, ONE, STATIC, decided, step, three, turned
+from tests.guard.sample_outages import ALONE, DECLARED, SAID, TWO
 
 FULL = {"n0": says(alarms=("NOSPACE",))}
 WAITING = Move("", due=(DueNode("n0", ReplacementReason.OUTDATED, Rule.NO_ROOM),))

@@ -15,53 +15,30 @@ from quorumshift.guard.model.poll_state import (
     Bake,
     ComparisonHistory,
     DoneStep,
-    PollHistory,
-    PollState,
     UnhealthyPeriod,
 )
 from quorumshift.guard.model.record import RecordStatus
 from tests.domain.handover.model.worlds import ETCD
 from tests.guard.observations import DEAD, DOWN, OUTSIDE, observation, says
-from tests.guard.situations import each, record, target
-
-MIXED = "good0 good0 new1 > new1"
-OLD, NEW = ("s0/good0/0", "s0/good0/1"), "s0/new1/2"
-TARGETS = each(target, "new1")
-STEADY = PollHistory(
-    900.0,
-    TARGETS,
-    (*OLD, NEW),
-    steady_since=900.0,
-    outdated_count=2,
-    progress_at=900.0,
-    voted=dict.fromkeys((*OLD, NEW), 900.0),
-    leader=OLD[0],
-    term=7,
-    earlier_alarms=(),
+from tests.guard.sample_histories import (
+    MIXED,
+    NEW,
+    OLD,
+    STEADY,
+    UNKNOWN,
+    of_cluster,
+    of_version,
+    poll,
 )
+from tests.guard.situations import record
+
 LIMITS = GuardSettings(managed=True, node_seconds=900, bake_seconds=300, roll_back_others=None)
 STATIC = replace(LIMITS, managed=False)
 MISSED = {"missed": (NEW,)}
 NOBODY = {"n0": DOWN, "n1": DOWN, "n2": DOWN}
 UNSUPPORTED = {"cluster": {"unsupported": ("It is odd.",)}}
-UNKNOWN = {"cluster": {"membership": MemberListSource.UNKNOWN}}
 FULL = says(alarms=("NOSPACE", "CORRUPT"))
 RESTORING = {"started_externally": True, "ignores_alarms_and_freeze": True}
-
-
-def poll(history=None, **fields):
-    first = PollState.create_initial("r-1", 999.0, 3600, Phase.REPLACING)
-    return replace(first, history=replace(STEADY, **history or {}), **fields)
-
-
-def changes(before, after):
-    names = before.__dataclass_fields__
-    return {n: getattr(after, n) for n in names if getattr(after, n) != getattr(before, n)}
-
-
-def of_cluster(last, text=MIXED, known=None, **keys):
-    seen = observation(text, known or record(), **keys)
-    return changes(last.history, node_history.remember_cluster(last, seen))
 
 
 def test_a_steady_cluster_changes_nothing():
@@ -150,12 +127,6 @@ def test_a_poll_remembers_the_data_that_only_one_member_had_when_it_last_respond
     found = of_cluster(last, n0=says(sole_copies=("mails",)), n2=DOWN)
     assert found["sole_copies"] == {"id-n0": ("mails",), "id-n2": ("jobs",)}
     assert "sole_copies" not in of_cluster(last, n0=OUTSIDE, n1=OUTSIDE, n2=OUTSIDE)
-
-
-def of_version(history=None, gap=2.0, known=None, **keys):
-    before, known = replace(STEADY, **history or {}), known or record()
-    after = node_history.remember_version(before, observation(MIXED, known, **keys), known, gap)
-    return changes(before, after)
 
 
 def test_the_time_in_which_a_new_voter_is_unhealthy_adds_up_from_its_second_observation():

@@ -9,8 +9,8 @@ from quorumshift.guard.decisions import waits
 from quorumshift.guard.decisions.node_history import new_nodes
 from quorumshift.guard.model.poll_state import PollHistory
 from tests.guard.observations import DOWN, LEARNS, OUTSIDE, observation, says
+from tests.guard.sample_histories import MIXED, UNKNOWN, poll
 from tests.guard.situations import record
-from tests.guard.test_verdict import MIXED, UNKNOWN, poll
 
 OLD, SWAP = "good0 good0 good0 > new1", "good0 good0 good0 new1 > new1"
 PENDING = "good0 good0 new1:pending > new1"

@@ -8,7 +8,7 @@ import pytest
 
 from quorumshift.config import Configuration, load
 from quorumshift.config.settings import PREFIX, Settings
-from tests.config.test_adopt import ALL
+from tests.config.sample_keys import ALL
 from tests.infra.template import Template, as_list, metrics_of, stacks
 from tests.synthesized import ADOPT
 

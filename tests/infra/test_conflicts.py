@@ -11,7 +11,7 @@ from infra.app import main, refuse_conflicts
 from quorumshift.config import load
 from quorumshift.domain.errors import InvalidConfiguration
 from tests.config.files import IN_THE_CLEAR
-from tests.config.test_adopt import ALL, BALANCER, GROUPS, LISTENERS, PRODUCTION, VPC
+from tests.config.sample_keys import ALL, BALANCER, GROUPS, LISTENERS, PRODUCTION, VPC
 from tests.synthesized import ADOPT, ETCD, SNAKETRON
 
 

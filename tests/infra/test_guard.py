@@ -9,6 +9,7 @@ from fnmatch import fnmatch
 import pytest
 
 from quorumshift.config.settings import Settings
+from tests.infra.guard_template import FUNCTION, ROLE, functions, guard
 from tests.infra.template import Template, as_list, merged, stacks
 from tests.pages.blocks import ROOT
 from tests.synthesized import (
@@ -22,21 +23,11 @@ from tests.synthesized import (
     synthesized,
 )
 
-FUNCTION, ROLE = "AWS::Lambda::Function", "AWS::IAM::Role"
 MACHINE, CUSTOM = "AWS::StepFunctions::StateMachine", "AWS::CloudFormation::CustomResource"
 ECS = "arn:aws:ecs:us-east-1:123456789012"
 SERVICES = [f"{ECS}:service/shared/zk-{number}" for number in (1, 2, 3)]
 HANDOVER = {"plan", "act", "answer-succeeded", "conclude", "recover"}
 ADOPTED = pytest.mark.parametrize("keys", [{}, GUARDS_ONE, GUARDS_NINE], ids=["3", "1", "9"])
-
-
-def guard(keys=None):
-    return Template(merged(synthesized(ROLLING, keys or {})))
-
-
-def functions(template):
-    """By their names without the service's."""
-    return {one["FunctionName"].partition("-")[2]: one for one in template.of(FUNCTION).values()}
 
 
 def granted(template, function):

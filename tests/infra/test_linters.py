@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from quorumshift_rehearsal.database.authority import ca_file
-from tests.config.test_adopt import PUBLIC, VPC
+from tests.config.sample_keys import PUBLIC, VPC
 from tests.synthesized import (
     ADOPT,
     BOOTSTRAPPED,

@@ -13,7 +13,7 @@ from quorumshift.config import load
 from quorumshift.config.reading import as_stored
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.domain.messages.console import link_to_dashboard
-from tests.install.test_template import properties, stack
+from tests.install.guard_stack import properties, stack
 from tests.synthesized import GUARDS_NINE, IN_A_COMPANY, ROLLING, SMALLEST, synthesized
 
 APP = """

@@ -7,7 +7,7 @@ import pytest
 from quorumshift.adapters.aws.listener_guard import route_name
 from quorumshift.domain.releases import VERSION
 from tests.infra.template import Template, merged
-from tests.releases.test_promises import RECORDS, promised
+from tests.releases.recordings import RECORDS, promised
 from tests.synthesized import LAUNCHED, synthesized
 
 

@@ -12,7 +12,7 @@ from quorumshift.install.service_stacks import ServiceStacks
 from quorumshift.install.stacks import Stacks
 from quorumshift.install.teardown import remove_hooks_and_alarms
 from quorumshift.names import Names
-from tests.config.test_adopt import ALL as ADOPT_EVERYTHING
+from tests.config.sample_keys import ALL as ADOPT_EVERYTHING
 from tests.install.miniature import answer_prompt, miniature, parameter, resource
 
 __all__ = ["engine", "miniature"]

@@ -11,7 +11,7 @@ from quorumshift.cli.service import Service
 from quorumshift.config import load
 from quorumshift.domain.errors import InvalidRequest
 from tests.cli.accounts import REGION
-from tests.cli.test_adoption import run
+from tests.cli.running import run
 from tests.install.account import GuardedAccount
 
 pytestmark = pytest.mark.extended

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 import fnmatch
 import json
-from unittest import mock
 
 import pytest
 from policy_sentry.shared.iam_data import get_service_prefix_data
 
-from awsstage.iam.simulator import SimulatorEngine
-from infra.permissions.callers import COMMANDS, ROLLING
+from infra.permissions.callers import ROLLING
 from quorumshift.config import load
-from quorumshift.doctor.diagnose import list_all_queries
 from quorumshift.guard.model import unlocking
 from quorumshift.install.kms_key import (
     build_creator_statements,
@@ -26,13 +23,12 @@ from quorumshift.install.policy_splitting import split_policy
 from tests import synthesized
 from tests.adapters.aws.api import Api, refusal
 from tests.cli.accounts import ACCOUNT
-from tests.cli.test_adoption import run
+from tests.cli.running import run
 from tests.install.account import GuardedAccount
-from tests.install.test_template import stack
+from tests.install.guard_stack import stack
+from tests.install.policy_checks import PREFIX, allows, arn_for, needed
 
 pytestmark = pytest.mark.extended
-
-PREFIX = "arn:aws::us-east-1:123456789012:"
 KEYS = [{}, synthesized.GUARDS_ONE, synthesized.GUARDS_NINE, synthesized.IN_A_COMPANY]
 ROLE = {"adopt.task_role": "arn:aws:iam::123456789012:role/task"}
 NAMED = {
@@ -61,23 +57,6 @@ def policies(keys, looked_up=LOOKED_UP):
     return Policies(load(synthesized.ROLLING, keys), PREFIX, looked_up)
 
 
-def arn_for(action, resource):
-    service = action.partition(":")[0]
-    region = "" if service in ("iam", "s3") or resource.startswith("dashboard/") else "us-east-1"
-    return f"arn:aws:{service}:{region}:{'' if service == 's3' else '123456789012'}:{resource}"
-
-
-def allows(policy, action, resource=None, context=None):
-    """Without a resource: whether the action is allowed on any."""
-    if resource is None:
-        patterns = (one for statement in policy["Statement"] for one in statement["Action"])
-        return any(fnmatch.fnmatchcase(action, one) for one in patterns)
-    given = {key: [value] for key, value in (context or {}).items()}
-    with mock.patch("awsstage.iam.simulator.policies_of", return_value=[json.dumps(policy)]):
-        result = SimulatorEngine().result("role", action, arn_for(action, resource), given)
-    return result["EvalDecision"] == "allowed"
-
-
 def grants(*documents):
     statements = (statement for policy in documents for statement in policy["Statement"])
     return [one | {"Resource": arn} for one in statements for arn in one["Resource"]]
@@ -93,17 +72,6 @@ def test_each_action_exists_and_iam_takes_the_size(kind, keys):
     for action in {one for statement in policy["Statement"] for one in statement["Action"]}:
         service, _, name = action.partition(":")
         assert fnmatch.filter(get_service_prefix_data(service)["privileges"], name), action
-
-
-def needed(*verbs):
-    found = {
-        one
-        for names, needs in COMMANDS.items()
-        if {*names} & {*verbs}
-        for one in needs.list_actions()
-    }
-    found |= {action for query in list_all_queries() for action in query.actions}
-    return {one for one in found if not one.startswith("codedeploy:")}
 
 
 def test_on_call_has_what_the_operating_commands_need_and_cannot_change_the_guard():

@@ -15,10 +15,10 @@ from quorumshift.cli.installed import (
 )
 from quorumshift.config import Environment, load
 from quorumshift.config.settings import evidence_group
-from quorumshift.install.assembly import stacks_of
 from quorumshift.install.bucket import PackageBucket
 from quorumshift.install.stacks import Stacks
 from tests.adapters.aws.api import Api, refusal
+from tests.install.guard_stack import properties, stack
 from tests.synthesized import (
     GUARDS_NINE,
     GUARDS_ONE,
@@ -26,20 +26,9 @@ from tests.synthesized import (
     NAMED_AFTER_A_SERVICE,
     READY_BY_HTTP,
     ROLLING,
-    synthesized,
 )
 
 NAMES = "LogGroupName TableName FunctionName StateMachineName QueueName TopicName AlarmName Name"
-
-
-def stack(keys, kept_log=""):
-    (found,) = stacks_of(synthesized(ROLLING, keys), kept_log)
-    return found
-
-
-def properties(keys, kind=""):
-    resources = stack(keys).template["Resources"].values()
-    return [one.get("Properties", {}) for one in resources if one["Type"].endswith(kind)]
 
 
 @pytest.mark.extended

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import io
-import re
 from pathlib import Path
 
 import pytest
@@ -14,14 +13,15 @@ from quorumshift.cli.main import main
 from quorumshift.config import load
 from quorumshift.domain.messages import guard
 from tests.adapters.aws.api import refusal
-from tests.cli.test_adoption import run
+from tests.cli.running import run
 from tests.engines.rolling.accounts import RollingAccount
+from tests.engines.rolling.override_scenarios import hang
 from tests.engines.rolling.saving import saving
 from tests.engines.rolling.terminal import Terminal
-from tests.engines.rolling.test_overruling import hang
 from tests.pages.blocks import ROOT, blocks, is_excerpt, shown
 from tests.pages.playground import CLUSTER, GUARD, like_the_playground, playground
-from tests.servers.declared.test_nodes import serving
+from tests.pages.sample_output import BLOCKS
+from tests.servers.declared.fake_node import serving
 
 pytestmark = pytest.mark.extended
 
@@ -127,16 +127,6 @@ SITUATIONS = {
     (RUNBOOK, "The guard is broken", "status"): after(hangs(1, 2, 3), 60),
     ("docs/deploy.md", "A bad version", "watch"): guarded(deploying_for=1, faults=CRASHES, code=3),
 }
-BLOCKS = {
-    (one.page, one.heading, re.findall(r"\$ quorumshift (\w+)", one.text)[0]): one
-    for one in blocks()
-    if one.language == "console"
-}
-INSTALLS = [BLOCKS.pop(place) for place in list(BLOCKS) if place[2] == "install"]
-LIST = BLOCKS.pop(
-    ("docs/reference/operations.md", "Manage guards without a configuration file", "list")
-)
-"""They need a stage: tests/rehearsal/test_rolling_commands.py."""
 BLUE_GREEN = BLOCKS.pop(("docs/blue-green/getting-started.md", "4. Deploy", "deploy"))
 """Compared in tests/rehearsal/test_documented_service.py."""
 GUARD_EXAMPLE = BLOCKS.pop(("docs/guard-example.md", "A deployment", "watch"))

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from awsstage.testing.service import until
 from tests.browser import chromium
-from tests.report.web.test_in_a_browser import WRITE_DOWN, shows, text
+from tests.report.web.page_reader import WRITE_DOWN, shows, text
 
 if TYPE_CHECKING:
     from playwright.sync_api import Page, Route

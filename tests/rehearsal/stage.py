@@ -22,9 +22,9 @@ from awsstage.core.world import REGION
 from awsstage.testing.service import until
 from quorumshift.cli.main import main
 from quorumshift_rehearsal.samples import ETCD, ROOT
+from tests.rehearsal.command_runner import nothing_is_left_in
 from tests.rehearsal.on_the_page import a_rehearsal_is_watched
 from tests.rehearsal.quick import quick
-from tests.rehearsal.test_rehearsal import nothing_is_left_in
 from tests.report.matching import fitting
 
 KEPT = ("rehearse", "--keep", "--rate", "20", "--output", "json")

@@ -24,10 +24,7 @@ from quorumshift_rehearsal.rolling.services import NodeServices, create_network
 from quorumshift_rehearsal.samples import ROOT
 from quorumshift_rehearsal.stock import nats, stock_server
 from quorumshift_rehearsal.waiting import wait_for
-
-SPEED, SECONDS = 20, 600
-NODES = ("node-1", "node-2", "node-3")
-BIN = Path(sys.executable).parent
+from tests.rehearsal.account_settings import BIN, NODES, SECONDS, SPEED
 
 
 class DefaultPercentages(NodeServices):

@@ -8,20 +8,21 @@ from pathlib import Path
 
 import pytest
 
+from quorumshift.names import Names
 from quorumshift_rehearsal.used_actions import FILE
 from tests.browser import CHROMIUM, MISSING
-from tests.infra.permissions.test_grants import Names, functions
+from tests.infra.deployment.resources import functions
 from tests.infra.template import Template, merged
-from tests.rehearsal.on_the_page import a_person_approves_and_then_stops
-from tests.rehearsal.stage import SharedStage, Stage, Step, cases
-from tests.rehearsal.test_every_verb import (
+from tests.rehearsal.blue_green_steps import (
     a_deployment_that_is_rejected,
     a_node_is_replaced,
     a_rollback_that_is_stopped,
     plan_foretells_what_was_called,
     while_nothing_runs,
 )
-from tests.rehearsal.test_rehearsal import ended_as_documented
+from tests.rehearsal.command_runner import ended_as_documented
+from tests.rehearsal.on_the_page import a_person_approves_and_then_stops
+from tests.rehearsal.stage import SharedStage, Stage, Step, cases
 from tests.synthesized import BY_ECS, LAUNCHED, synthesized
 
 NAMES = Names("sample")

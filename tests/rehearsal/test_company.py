@@ -31,7 +31,7 @@ from quorumshift_rehearsal.programs.images import push_stock_etcd
 from quorumshift_rehearsal.rolling.services import NodeServices, create_network
 from quorumshift_rehearsal.samples import ROOT
 from quorumshift_rehearsal.waiting import wait_for
-from tests.rehearsal.test_accounts import BIN, NODES, SECONDS, SPEED
+from tests.rehearsal.account_settings import BIN, NODES, SECONDS, SPEED
 
 CLUSTERS = ("prod", "staging")
 ROLE = f"arn:aws:iam::{ACCOUNT}:role/{{}}"

@@ -7,7 +7,7 @@ import pytest
 
 from awsstage.core.preflight import CannotStart
 from quorumshift_rehearsal.stock import stock_server
-from tests.rehearsal.test_rehearsal import COMMAND
+from tests.rehearsal.command_runner import COMMAND
 
 pytestmark = pytest.mark.slow
 

@@ -11,8 +11,7 @@ from quorumshift.config import Adopt, load
 from quorumshift_rehearsal.greenfield import greenfield
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.synthesis import ROOT
-from tests.config.test_adopt import ALL
-from tests.config.test_rules import CERTIFICATE
+from tests.config.sample_keys import ALL, CERTIFICATE
 
 pytestmark = pytest.mark.extended
 

@@ -10,7 +10,7 @@ from quorumshift_rehearsal.command.endings import exit_code
 from quorumshift_rehearsal.counting.failures import Overwrites
 from quorumshift_rehearsal.result import GrpcClient, Outcome, Quorum, losses
 from quorumshift_rehearsal.views.outcome import as_text
-from tests.report.test_side_by_side import GOOD
+from tests.report.sample_results import GOOD
 
 
 @pytest.mark.parametrize("outcome", [Outcome.DEPLOYED, Outcome.ROLLED_BACK])

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from quorumshift.config import load
+from tests.rehearsal.blue_green_steps import found_by_doctor, while_nothing_runs
+from tests.rehearsal.command_runner import ended_as_documented
 from tests.rehearsal.stage import Stage, kept
-from tests.rehearsal.test_every_verb import found_by_doctor, while_nothing_runs
-from tests.rehearsal.test_rehearsal import ended_as_documented
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1200)]
 

@@ -24,10 +24,10 @@ from quorumshift_rehearsal.playground import CLUSTER, NODES, deploy_all_at_once,
 from quorumshift_rehearsal.samples import ROOT
 from quorumshift_rehearsal.service.node import CLIENT_PORT
 from quorumshift_rehearsal.waiting import wait_for
-from tests.clients.test_bad_versions import show
+from tests.clients.progress import show
+from tests.rehearsal.init_command import INIT
 
 SPEED = 20
-INIT = "init --observe"
 KEY = "observe_only = true"
 READS = ("Describe", "Get", "List")
 

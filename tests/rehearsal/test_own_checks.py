@@ -8,8 +8,8 @@ import pytest
 
 from quorumshift_rehearsal.samples import ETCD
 from tests.pages.blocks import blocks
+from tests.rehearsal.command_runner import rehearse
 from tests.rehearsal.quick import quick
-from tests.rehearsal.test_rehearsal import rehearse
 
 pytestmark = pytest.mark.slow
 

@@ -19,8 +19,8 @@ from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs.dockerfile import read_dockerfile
 from quorumshift_rehearsal.programs.etcd import BUNDLED, find_etcd
 from quorumshift_rehearsal.samples import ETCD, HTTP
+from tests.rehearsal.command_runner import COMMAND
 from tests.rehearsal.quick import quick
-from tests.rehearsal.test_rehearsal import COMMAND
 from tests.synthesized import ETCD as OWN_SUPERVISOR
 
 pytestmark = pytest.mark.extended

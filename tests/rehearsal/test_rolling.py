@@ -15,7 +15,7 @@ from quorumshift.config import load
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.rolling.shapes import SHAPES
 from tests.config.files import ROOT
-from tests.rehearsal.test_rehearsal import COMMAND
+from tests.rehearsal.command_runner import COMMAND
 
 pytestmark = pytest.mark.extended
 

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import io
 import json
-import lzma
 import tomllib
 from collections.abc import Mapping
 from dataclasses import is_dataclass, replace
-from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -35,13 +33,12 @@ from quorumshift_rehearsal.faults.table import parse_fault
 from tests.crash import functions, machines
 from tests.crash.faults import read
 from tests.crash.world import FIRST, World
-from tests.guard.test_state import leaves
+from tests.guard.sample_states import leaves
 from tests.releases import record
 from tests.releases.record import ROOT
+from tests.releases.recordings import RECORDS, promised, stored
 
 pytestmark = pytest.mark.extended
-
-RECORDS = {file.parent.name: file.parent for file in Path(__file__).parent.glob("*/interface.txt")}
 FORMAT_1, FORMAT_2 = "0.1.0-format-1", "0.1.0-format-2"
 LOST = {
     FORMAT_1: {
@@ -59,14 +56,6 @@ EACH_RUN = pytest.mark.parametrize(
     # docs/reference/upgrading.md: the stacks of format 1 are updated only while nothing runs.
     [(one, faults) for one in sorted(RECORDS.keys() - {FORMAT_1}) for faults in record.RUNS],
 )
-
-
-def promised(release):
-    return record.from_text((RECORDS[release] / "interface.txt").read_text())
-
-
-def stored(release):
-    return json.loads(lzma.decompress((RECORDS[release] / "stored.json.xz").read_bytes()))
 
 
 def test_the_three_distributions_have_the_version_that_the_stacks_report():

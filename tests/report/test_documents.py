@@ -15,10 +15,12 @@ from rich.console import Console
 
 from quorumshift.cli.documents import DOCUMENTS
 from quorumshift.cli.main import build_parser, main
+from quorumshift.doctor.report import as_json
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import Event, EventType, Execution
 from quorumshift.domain.serialization import to_json
 from quorumshift.report.github import format_job_summary
+from quorumshift.report.plan import format_plan_json as plan_as_json
 from quorumshift.report.record import (
     build_execution_record,
     format_entry,
@@ -28,12 +30,11 @@ from quorumshift.report.record import (
 from quorumshift.report.timeline import Timeline
 from quorumshift.report.watch_screen import Picture, build_scene
 from quorumshift.report.web.page import PageModel, render_html
-from tests.doctor.test_report import TREE, as_json
+from tests.doctor.sample_report import TREE
 from tests.report.matching import misfits
 from tests.report.recorded import NAMES, replayed
-from tests.report.test_plan import format_plan_json as plan_as_json
-from tests.report.test_plan import prospect
-from tests.report.test_preview import PREVIEW
+from tests.report.sample_plans import prospect
+from tests.report.sample_results import PREVIEW
 from tests.report.web.histories import RESULTS
 
 OF_THE_REHEARSAL = {"rehearse"}

@@ -42,7 +42,7 @@ from quorumshift.report.timeline import Timeline
 from quorumshift.report.watch_screen import Picture, build_scene
 from quorumshift_rehearsal.views.live import Kept, Log
 from tests.domain.strategies import fleet
-from tests.domain.test_shown import unsafe
+from tests.domain.unsafe_text import unsafe
 from tests.report.recorded import NAMES, Told, replayed
 
 ROOT = Path(__file__).parents[2]

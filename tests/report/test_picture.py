@@ -13,21 +13,9 @@ from quorumshift.domain.deployment.approval import build_handover_approval_reque
 from quorumshift.domain.serialization import to_json
 from quorumshift.report.terminal import can_draw, live_display
 from quorumshift.report.timeline import Timeline
-from quorumshift.report.watch_screen import Picture, Scene, WatchScreen, build_scene
-from tests.report.recorded import Told, is_as_kept, replayed
-
-
-def seen(told: Told) -> Scene:
-    return build_scene(told.execution, told.timeline, told.timeline.entries[-1].at)
-
-
-def drawn(seen: Scene, after: float = 1.0, width: int = 80, height: int = 40) -> str:
-    stream = io.StringIO()
-    console = Console(
-        file=stream, width=width, height=height, force_terminal=True, color_system=None
-    )
-    console.print(Picture(seen, seen.polled_at + after))
-    return stream.getvalue()
+from quorumshift.report.watch_screen import Picture, WatchScreen, build_scene
+from tests.report.recorded import is_as_kept, replayed
+from tests.report.screens import drawn, seen
 
 
 def test_before_anything_is_known() -> None:

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
-from quorumshift.domain.cluster.policy import Capabilities, Policy
+from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.serialization import from_json
 from quorumshift.registry import server_kind
-from quorumshift.report.forecast import PlanPreview, PredictedOutcome, TaskLoss, preview_handover
+from quorumshift.report.forecast import PredictedOutcome, TaskLoss, preview_handover
 from quorumshift.report.nodes import NodeNames
 from quorumshift.report.plan import (
     LOSS_LEGEND,
@@ -23,18 +23,10 @@ from quorumshift.report.plan import (
     format_loss_cell,
     format_plan_json,
 )
-from tests.domain import cases
 from tests.domain.strategies import ETCD, NEITHER, fleet
+from tests.report.sample_plans import prospect
 
 PAGES = Path(__file__).parent.parent / "testdata" / "plan"
-
-
-def prospect(name: str) -> PlanPreview:
-    asked = cases.question("handover", name)
-    dialect, policy = from_json(Capabilities, asked["dialect"]), from_json(Policy, asked["policy"])
-    return preview_handover(
-        cases.observation("handover", name), Colour(asked["goal"]), dialect, policy
-    )
 
 
 @pytest.mark.parametrize(

@@ -7,21 +7,10 @@ from dataclasses import replace
 from quorumshift.domain.deployment.progress import (
     build_all_at_once_steps,
     build_canary_steps,
-    build_linear_steps,
 )
-from quorumshift.domain.request.preview import Change, Preview
+from quorumshift.domain.request.preview import Change
 from quorumshift.report.pages import format_preview_page
-
-PREVIEW = Preview(
-    before="arn:aws:ecs:r:1:task-definition/app:3",
-    after=None,
-    image="app@sha256:2",
-    changes=(Change("app.image", "app@sha256:1", "app@sha256:2"),),
-    config="CodeDeployDefault.ECSLinear10PercentEvery1Minutes",
-    steps=build_linear_steps(10, 1),
-    termination_minutes=5,
-    handover="green votes, in 14 steps; tolerance never below 1; leadership moves once",
-)
+from tests.report.sample_results import PREVIEW
 
 
 def test_the_whole_page() -> None:

@@ -7,8 +7,6 @@ from dataclasses import replace
 
 from quorumshift.domain.serialization import from_json
 from quorumshift_rehearsal.result import (
-    Duration,
-    Leader,
     Outcome,
     PlayersFound,
     Quorum,
@@ -17,33 +15,8 @@ from quorumshift_rehearsal.result import (
     Writes,
 )
 from quorumshift_rehearsal.views.side_by_side import as_json, as_text
+from tests.report.sample_results import BAD, GOOD
 
-GOOD = Result(
-    outcome=Outcome.DEPLOYED,
-    cause="",
-    version_served="2",
-    fault=None,
-    nodes=3,
-    requests=Requests(7488, 0, 3.5, 13.5),
-    writes=Writes(3744, 0, 38.8, failed=0, unreadable=0),
-    quorum=Quorum(0.0, lost_at_end=False),
-    leader=Leader(1, 0.03, 0.03),
-    hooks=(),
-    states=("Receive",),
-    api_calls=402,
-    duration=Duration(44.9),
-    logs="/tmp/quorumshift-rehearsal-b",
-)
-BAD = replace(
-    GOOD,
-    requests=Requests(5844, 2344, 8.1, 10899.8),
-    writes=Writes(1752, 0, 10980.2, failed=1172, unreadable=1752),
-    quorum=Quorum(24.38, lost_at_end=True),
-    leader=Leader(0, 24.4, 24.41),
-    states=(),
-    api_calls=0,
-    logs="/tmp/quorumshift-rehearsal-a",
-)
 BOTH = {"baseline": BAD, "quorumshift": GOOD}
 
 PAGE = """\

@@ -10,7 +10,7 @@ from awsstage.core.world import ACCOUNT
 from awsstage.ecr.images import push
 from quorumshift.probe.sandbox.service import EcsSandbox
 from quorumshift.selftest.removal import Remover
-from tests.rehearsal.test_account_probes import LIMITS, SPEED, Hurried
+from tests.rehearsal.fast_clock import LIMITS, SPEED, Hurried
 from tests.report.matching import misfits
 from tests.selftest.account import deny, inventory, report
 from tests.selftest.manual import is_shown

@@ -21,9 +21,9 @@ from quorumshift.config.settings import evidence_group
 from quorumshift.selftest.names import PREFIX, RunNames
 from quorumshift_rehearsal.playground import SPEED, start_cluster
 from quorumshift_rehearsal.waiting import wait_for
-from tests.pages.blocks import ROOT
 from tests.selftest.account import TESTER, grant, inventory
 from tests.selftest.manual import is_shown
+from tests.selftest.subprocess_runner import play_apart
 
 SECONDS = 600
 STEPWISE = """
@@ -208,12 +208,6 @@ def the_guard_has_a_bug(tester):
 DIAGNOSED = (the_guard_is_denied_a_call, capacity_runs_out, the_guard_has_a_bug)
 FAILURES = (a_guard_releases_two, it_is_killed, *DIAGNOSED)
 SCENARIOS = {play.__name__: play for play in (it_holds, *FAILURES)}
-
-
-def play_apart(scenario, folder, *program):
-    """Play a scenario in a process of its own, because a process can have only one stage."""
-    command = [sys.executable, "-m", "tests.selftest.test_playground", scenario, folder, *program]
-    assert subprocess.run(command, cwd=ROOT, check=False).returncode == 0
 
 
 @pytest.mark.slow

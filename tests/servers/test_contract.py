@@ -8,16 +8,9 @@ import pytest
 from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
 from quorumshift.domain.errors import ChangeRefused, Transient
 from tests.servers.bench import RaftBench, ids, leader, persist, standings, until
+from tests.servers.member_ids import NOBODY, followers
 
 pytestmark = pytest.mark.extended
-
-NOBODY = "123456789"
-
-
-def followers(bench: RaftBench) -> list[str]:
-    at = leader(bench.control.observe(bench.voters))
-    assert at is not None
-    return [address for address in bench.voters if address != at]
 
 
 def test_all_nodes_tell_one_story(bench: RaftBench) -> None:

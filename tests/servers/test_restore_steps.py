@@ -1,26 +1,18 @@
 """The steps that ``recover`` prints."""
 
 import subprocess
-from importlib import import_module
 
 import pytest
 
 from quorumshift import registry
-from quorumshift.domain.recovery.quorum_recovery import ManualStep
-from quorumshift.servers.restore import SNAPSHOT_FILE, RestoreTarget
+from quorumshift.servers.restore import SNAPSHOT_FILE
+from tests.servers.restore_script import script
 
 SAVED = [
     name
     for name in registry.SERVERS
     if "raft.snapshot_days" in registry.server_kind(name).own_keys.exclusive
 ]
-
-
-def script(server, **containers):
-    """The commands of all its steps."""
-    target = RestoreTarget(containers, ManualStep("stop"), ManualStep("start"), "now")
-    steps = import_module(f"{registry.SERVERS[server]}.restore").steps(target)
-    return "\n".join(line for step in steps for line in step.commands)
 
 
 @pytest.mark.parametrize("containers", [{}, {"node": {}}], ids=["managed", "static"])

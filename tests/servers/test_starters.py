@@ -6,7 +6,7 @@ from quorumshift import starter
 from quorumshift.config import load
 from quorumshift_rehearsal.synthesis import assemblies
 from tests.engines.rolling.accounts import RollingAccount
-from tests.infra.service.test_stock_server import admitted
+from tests.infra.service.resources import admitted
 from tests.infra.template import Template, merged
 
 pytestmark = pytest.mark.extended

@@ -20,7 +20,7 @@ from quorumshift.ports.tasks import Roster
 from quorumshift.report.forecast import preview_handover
 from quorumshift.wiring import Wiring
 from tests.doctor.accounts import expecting, fit
-from tests.engines.rolling.test_config import ONE_SERVICE
+from tests.engines.rolling.configuration_files import ONE_SERVICE
 from tests.sample import SETTINGS
 from tests.servers.etcd.strangers import PORT, answer, listening
 

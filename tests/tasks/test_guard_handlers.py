@@ -6,7 +6,7 @@ from greenlet import getcurrent
 from tasks import release_locks
 from tasks.rolling import recover
 from tests.crash.functions import Context, Invocation
-from tests.crash.rolling.test_rolling import ends
+from tests.crash.rolling.runs import ends
 from tests.engines.rolling.saving import saving
 from tests.engines.rolling.terminal import terminal
 

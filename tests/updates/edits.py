@@ -13,8 +13,17 @@ from quorumshift.config.reading import load_raft
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.updates.model import Revision, get_value
 from quorumshift_rehearsal.database.authority import ca_file
-from tests.config.test_adopt import ALL, BALANCER, GROUPS, LISTENERS, PUBLIC, ROLE, TRAFFIC, VPC
-from tests.config.test_rules import CERTIFICATE
+from tests.config.sample_keys import (
+    ALL,
+    BALANCER,
+    CERTIFICATE,
+    GROUPS,
+    LISTENERS,
+    PUBLIC,
+    ROLE,
+    TRAFFIC,
+    VPC,
+)
 from tests.synthesized import IN_A_COMPANY, PRIVATE_BUILD, ROLLING, ROOT, SMALLEST
 from tests.updates.services import ENGINES, FAMILY, ORDERS, REGISTRY, SECRETS, FakeService
 

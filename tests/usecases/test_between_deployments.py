@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
@@ -11,56 +10,24 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from quorumshift.domain.cluster.observation import Colour, RaftRole, Task, quorum
-from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import SAME_CAUSE_SECONDS, ClusterState
 from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.handover.iteration import next_iteration
-from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
+from quorumshift.domain.handover.memory import IterationDecision
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.reconciling import Reconciler, ReconcileResult
 from quorumshift.usecases.vote_locks import VoteLocks
-from tests.servers.memory_cluster import MemoryNode
+from tests.usecases.handover_runs import (
+    POLICY,
+    Executions,
+    add_elsewhere,
+    has_quorum,
+    machine,
+    quiet,
+    reconcile,
+)
 from tests.usecases.service import MemoryService
-from tests.usecases.test_iterations import POLICY, machine
-
-
-class Executions:
-    """Of the handover: names of those that were started."""
-
-    def __init__(self) -> None:
-        self.started: list[str] = []
-
-    def running(self) -> tuple[str, ...]:
-        return ()
-
-    def reconcile(self, cause: str) -> str:
-        self.started.append(cause)
-        return cause
-
-
-def reconcile(
-    service: MemoryService,
-    policy: Policy = POLICY,
-    meddle: Callable[[], None] = lambda: None,
-) -> Iteration:
-    """The state machine's loop until it ends; ``meddle`` is called before each look and step."""
-    handover = machine(service, policy)
-    planned: Iteration | None = None
-    act: StepResult | None = None
-    for _ in range(200):
-        meddle()
-        look = ClusterState(handover.observe(None).cluster, stopped=False)
-        planned = next_iteration(
-            look, Colour.BLUE, planned, act, service.raft.dialect, policy, between_deployments=True
-        )
-        if planned.decision in (IterationDecision.DONE, IterationDecision.BLOCKED):
-            return planned
-        if planned.decision is IterationDecision.STEP:
-            meddle()
-            act = handover.act(planned, look, None)
-        service.clock.sleep(planned.settle_seconds)
-    raise AssertionError(f"no end: {planned}")
 
 
 @settings(max_examples=25, deadline=None)
@@ -118,18 +85,6 @@ def test_there_is_no_last_resort() -> None:
     assert service.voters() == {"b1", "b2", "b3"}
 
 
-def quiet(size: int) -> MemoryService:
-    """A service that no deployment concerns."""
-    service = MemoryService(size, green=False)
-    service.rollout = replace(service.rollout, progress=DeploymentStatus.SUCCEEDED)
-    return service
-
-
-def has_quorum(service: MemoryService) -> bool:
-    voters = service.cluster.voters()
-    return sum(node.up for node in voters) >= quorum(len(voters))
-
-
 @pytest.mark.parametrize(("before", "wanted"), [(7, 3), (9, 3), (5, 3), (5, 4), (9, 5)])
 def test_fewer_tasks_are_wanted_and_ecs_ends_none_that_votes(before: int, wanted: int) -> None:
     service = quiet(before)
@@ -147,13 +102,6 @@ def test_fewer_tasks_are_wanted_and_ecs_ends_none_that_votes(before: int, wanted
     assert planned.decision is IterationDecision.DONE
     assert len(service.tasks) == wanted
     assert service.locked == service.voters() == set(service.tasks)
-
-
-def add_elsewhere(service: MemoryService, standing: RaftRole) -> None:
-    """A member that a team runs outside the service."""
-    cluster = service.cluster
-    cluster.nodes["9"] = MemoryNode("e1", "9", up=True, applied=len(cluster.log))
-    cluster.commit({**cluster.config(), "9": standing})
 
 
 def test_a_read_replica_outside_the_service_stays() -> None:

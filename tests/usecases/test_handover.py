@@ -19,8 +19,8 @@ from quorumshift.usecases.handover import (
     RETRY_SECONDS,
     Handover,
 )
+from tests.usecases.handover_runs import POLICY, machine
 from tests.usecases.service import DEPLOYMENT, MemoryService
-from tests.usecases.test_iterations import POLICY, machine
 
 
 @dataclass

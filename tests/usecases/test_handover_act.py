@@ -13,8 +13,8 @@ from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import Step, StepKind
 from tests.servers.memory_cluster import MemoryNode
+from tests.usecases.handover_runs import POLICY, machine
 from tests.usecases.service import DEPLOYMENT, MemoryService
-from tests.usecases.test_iterations import POLICY, machine
 
 OTHER = Deployment("d-2", DeploymentStatus.RUNNING)
 

@@ -24,23 +24,14 @@ from quorumshift.domain.handover.memory import Iteration, IterationDecision, Ste
 from quorumshift.domain.handover.steps import LONGEST_SECONDS, Step, StepKind
 from quorumshift.domain.recovery.rollback import RollbackDecision
 from quorumshift.domain.serialization import from_json, to_json
-from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
 from quorumshift.usecases.watching import PollIntervals, RollbackStatus
 from tests.domain.strategies import NO_LEARNERS, NO_TRANSFER
+from tests.usecases.handover_runs import POLICY, machine
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
-POLICY = Policy(stabilisation_seconds=2, settle_deadline_seconds=20)
 Meddle = Callable[[int], None]
-
-
-def machine(service: MemoryService, policy: Policy = POLICY) -> Handover:
-    observer = Observer(service, service.raft, service.clock, policy)
-    locks = VoteLocks(observer, service, policy)
-    return Handover(
-        observer, service.raft, locks, service, service.clock, policy, stop_task=service.end_task
-    )
 
 
 def run(

@@ -17,8 +17,8 @@ from quorumshift.domain.errors import (
 from quorumshift.ports.tasks import Roster
 from quorumshift.usecases.observer import PAUSE, HealthWait, Observer, require_healthy
 from tests.domain.strategies import fleet
+from tests.usecases.handover_runs import add_elsewhere
 from tests.usecases.service import DEPLOYMENT, MemoryService
-from tests.usecases.test_between_deployments import add_elsewhere
 
 POLICY = Policy(stabilisation_seconds=5, settle_deadline_seconds=20)
 

@@ -20,10 +20,9 @@ from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.reconciling import Reconciler
 from quorumshift.usecases.recovering import QuorumRecovery
 from tasks import recover
+from tests.usecases.handover_runs import POLICY, Executions, has_quorum, machine, quiet, reconcile
 from tests.usecases.recovery import MemoryRestart, MemorySnapshots
 from tests.usecases.service import MemoryService
-from tests.usecases.test_between_deployments import Executions, has_quorum, quiet, reconcile
-from tests.usecases.test_iterations import POLICY, machine
 
 CONTEXT = SimpleNamespace(get_remaining_time_in_millis=lambda: 900_000)
 

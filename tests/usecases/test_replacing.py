@@ -2,64 +2,19 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 import pytest
 
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
 from quorumshift.domain.cluster.observation import Replacement, quorum
-from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replacement import REPLACEMENT_TIMEOUT_SECONDS, ReplacementProgress
 from quorumshift.domain.handover.memory import IterationDecision
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.reconciling import NodeReplacer
 from tests.adapters.aws.ecs.one_target import OneTarget
+from tests.usecases.handover_runs import POLICY, Size, finish, quiet, reconcile, replacing
 from tests.usecases.service import MemoryService
-from tests.usecases.test_between_deployments import quiet, reconcile
-from tests.usecases.test_iterations import POLICY
-
-
-@dataclass
-class Size:
-    """``ports.ServiceSize`` of a service in memory. ECS starts and ends tasks at once."""
-
-    service: MemoryService
-    started: int = 0
-    starts: bool = True
-
-    def remember(self, replacement: Replacement) -> None:
-        self.service.replacement = replacement
-
-    def forget(self, replacement: Replacement) -> None:
-        assert replacement == self.service.replacement
-        self.service.replacement = None
-
-    def change(self, before: int, after: int) -> None:
-        if self.service.size == before:
-            self.service.size = after
-            self.adjust()
-
-    def stop(self, task: str, reason: str) -> None:
-        for address, known in list(self.service.tasks.items()):
-            if known.arn == task:
-                self.service.kill(address)
-        self.adjust()
-
-    def adjust(self) -> None:
-        while self.starts and len(self.service.tasks) < self.service.size:
-            self.started += 1
-            self.service.add(f"n{self.started}")
-        self.service.scale_in()
-
-
-def replacing(service: MemoryService) -> tuple[NodeReplacer, Size]:
-    size = Size(service)
-    return NodeReplacer(size, service), size
-
-
-def finish(service: MemoryService, use: NodeReplacer, policy: Policy) -> ReplacementProgress | None:
-    seen = Observer(service, service.raft, service.clock, policy).observe(None)
-    return use.finish_if_over(seen, policy)
 
 
 def begin(service: MemoryService, use: NodeReplacer, address: str) -> None:

@@ -8,17 +8,7 @@ import pytest
 
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.usecases.retries import RESERVE_SECONDS, RETRY_PAUSE_SECONDS, RetryBudget
-
-
-@dataclass
-class Clock:
-    time: float = 1000.0
-
-    def now(self) -> float:
-        return self.time
-
-    def sleep(self, seconds: float) -> None:
-        self.time += seconds
+from tests.usecases.fake_clock import Clock
 
 
 @dataclass

@@ -26,8 +26,8 @@ from quorumshift.domain.handover.steps import LONGEST_SECONDS
 from quorumshift.domain.serialization import from_json, to_json
 from tests.servers.memory_cluster import MemoryNode
 from tests.usecases import test_reverse_handover as tests
+from tests.usecases.handover_runs import POLICY, machine
 from tests.usecases.service import DEPLOYMENT, MemoryService
-from tests.usecases.test_iterations import POLICY, machine
 
 Meddle = Callable[[Iteration | None], None]
 TURNS = 400

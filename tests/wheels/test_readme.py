@@ -15,8 +15,8 @@ from pathlib import Path
 import pytest
 
 from tests.pages.blocks import ROOT, in_block
+from tests.rehearsal.command_runner import ended_as_documented
 from tests.rehearsal.quick import calm
-from tests.rehearsal.test_rehearsal import ended_as_documented
 from tests.synthesized import ROLLING
 from tests.wheels.conftest import Installed
 

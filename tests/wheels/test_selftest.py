@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.selftest.test_playground import play_apart
+from tests.selftest.subprocess_runner import play_apart
 
 
 @pytest.mark.slow

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import json
 import uuid
+from collections.abc import Callable
 from typing import Any
 
 import pytest
 from botocore.exceptions import ClientError
+
+from awsstage.core.world import World
 
 
 def resource(kind: str, **properties: Any) -> dict[str, Any]:
@@ -78,3 +81,25 @@ class Stack:
 @pytest.fixture
 def stack(world):
     return Stack(world)
+
+
+Create = Callable[..., dict[str, str]]
+
+
+@pytest.fixture
+def create(world: World) -> Create:
+    """``create(resources, outputs)``: the outputs of a stack with these resources."""
+
+    def make(resources: dict[str, Any], outputs: dict[str, Any] | None = None) -> dict[str, str]:
+        client = world.client("cloudformation")
+        stack = f"stack-{uuid.uuid4().hex[:8]}"
+        template = {
+            "Resources": resources,
+            "Outputs": {key: {"Value": value} for key, value in (outputs or {}).items()},
+        }
+        client.create_stack(StackName=stack, TemplateBody=json.dumps(template))
+        (made,) = client.describe_stacks(StackName=stack)["Stacks"]
+        assert made["StackStatus"] == "CREATE_COMPLETE"
+        return {out["OutputKey"]: out["OutputValue"] for out in made.get("Outputs", [])}
+
+    return make

@@ -14,8 +14,7 @@ from awsstage.cloudmap.hosts import build_resolver_variables, write_hosts
 from awsstage.lambdas.code import build_zip_package
 from awsstage.testing.service import engine, service, until
 from awsstage_tests.programs import READY, define, disk, inside, launch, started
-from awsstage_tests.stacks import att, ref, resource
-from awsstage_tests.test_cloudformation import create
+from awsstage_tests.stacks import att, create, ref, resource
 
 __all__ = ["create", "engine", "service"]
 

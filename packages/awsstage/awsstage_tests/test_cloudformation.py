@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import io
 import json
-import uuid
 import zipfile
-from collections.abc import Callable
 from typing import Any
 
 import botocore.session
@@ -18,28 +16,9 @@ from awsstage.cloudformation.kinds import CREATED_BY_API, NATIVE, RECORDED
 from awsstage.cloudformation.shapes import to_api_parameters
 from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import World
-from awsstage_tests.stacks import att, ref, resource, unique
+from awsstage_tests.stacks import Create, att, create, ref, resource, unique
 
-Create = Callable[..., dict[str, str]]
-
-
-@pytest.fixture
-def create(world: World) -> Create:
-    """``create(resources, outputs)``: the outputs of a stack with these resources."""
-
-    def make(resources: dict[str, Any], outputs: dict[str, Any] | None = None) -> dict[str, str]:
-        client = world.client("cloudformation")
-        stack = f"stack-{uuid.uuid4().hex[:8]}"
-        template = {
-            "Resources": resources,
-            "Outputs": {key: {"Value": value} for key, value in (outputs or {}).items()},
-        }
-        client.create_stack(StackName=stack, TemplateBody=json.dumps(template))
-        (made,) = client.describe_stacks(StackName=stack)["Stacks"]
-        assert made["StackStatus"] == "CREATE_COMPLETE"
-        return {out["OutputKey"]: out["OutputValue"] for out in made.get("Outputs", [])}
-
-    return make
+__all__ = ["create"]
 
 
 def refused(create: Create, resources: dict[str, Any]) -> str:

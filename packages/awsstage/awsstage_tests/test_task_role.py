@@ -7,8 +7,7 @@ import pytest
 from awsstage.core.world import ACCOUNT, REGION
 from awsstage.testing.service import engine, service
 from awsstage_tests.programs import define, inside, launch
-from awsstage_tests.stacks import att, ref, resource
-from awsstage_tests.test_cloudformation import create
+from awsstage_tests.stacks import att, create, ref, resource
 
 __all__ = ["create", "engine", "service"]
 

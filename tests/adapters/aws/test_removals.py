@@ -10,7 +10,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from quorumshift.probe.sandbox.infrastructure import CLEANUP_TIMEOUT_SECONDS, Removals
-from tests.usecases.test_retries import Clock
+from tests.usecases.fake_clock import Clock
 
 
 def test_what_cannot_be_removed_is_tried_for_long_and_then_named(

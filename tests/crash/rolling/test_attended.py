@@ -12,6 +12,7 @@ from quorumshift.guard.decisions.duties import warnings
 from tests.crash.campaign import tally_of_seeds
 from tests.crash.faults import read
 from tests.crash.rolling.attended import ATTENDED_ENGINES, NO_EVENTS, SPOKEN_AGAINST, AttendedWorld
+from tests.crash.rolling.runs import day
 from tests.crash.rolling.world import KINDS
 
 pytestmark = pytest.mark.extended
@@ -19,11 +20,6 @@ pytestmark = pytest.mark.extended
 PARTS, SEEDS = 2, 30
 EXCUSED = {15: NO_EVENTS, 35: SPOKEN_AGAINST, 47: SPOKEN_AGAINST}
 """The seeds that are worse than their day without a guard by an exception, and why."""
-
-
-def day(engine, faults, size=3):
-    world = AttendedWorld(read(faults, KINDS), size, engine=f"rolling:{engine},attended")
-    return world, world.run()
 
 
 @pytest.mark.parametrize(

@@ -20,9 +20,9 @@ from tests.crash.rolling.attended import (
     GUESSED,
 )
 from tests.crash.rolling.declared import DECLARATION
+from tests.crash.rolling.runs import ends
 from tests.crash.rolling.scheduler import BAD, NEVER_JOINS, POOLS
-from tests.crash.rolling.test_rolling import ends
-from tests.engines.rolling.test_bad_days import cluster, followers, hang, voters
+from tests.engines.rolling.scenarios import cluster, followers, hang, voters
 
 pytestmark = pytest.mark.extended
 

@@ -15,7 +15,7 @@ from tests.crash.faults import read
 from tests.crash.rolling.scheduler import FIRST_GROUP, JOINING, POOLS, SHAPES
 from tests.crash.rolling.world import FIRST, KINDS, RollingWorld
 from tests.crash.rolling.world import OLD as FIRST_REVISION
-from tests.engines.rolling.test_bad_days import (
+from tests.engines.rolling.scenarios import (
     BOTH,
     HOUR,
     NEW,

@@ -20,10 +20,11 @@ from tests.crash.campaign import again, run, tally_of_seeds
 from tests.crash.faults import read
 from tests.crash.rolling import roles
 from tests.crash.rolling.judges import UNSEEN
+from tests.crash.rolling.runs import ends
 from tests.crash.rolling.scheduler import BAD, JOINING, SHAPES
 from tests.crash.rolling.world import KINDS, ROLLING_ENGINES, RollingWorld
 from tests.crash.world import BEGAN
-from tests.releases.test_promises import stored
+from tests.releases.recordings import stored
 
 pytestmark = pytest.mark.extended
 
@@ -33,13 +34,6 @@ EXCUSED = {
     104: UNSEEN,  # all events are lost, so it crashes for ten minutes
 }
 """The seeds that lose the quorum where no guard could have kept it, and why."""
-
-
-def ends(engine: str, faults: str = "", size: int = 3) -> list[str]:
-    """How the executions of ``deploy`` end in a run in which nothing is wrong."""
-    ran = run(read(faults, KINDS), size, engine=f"rolling:{engine.removeprefix('rolling:')}")
-    assert (ran.wrong, ran.forced) == ((), "")
-    return [end for name, end in ran.ends.items() if name.startswith("deploy/")]
 
 
 @pytest.mark.parametrize("engine", ["double", "stop-first,outside", "static,outside,deaf", "each"])

@@ -20,7 +20,7 @@ from quorumshift.domain.cluster.observation import (
     Node,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.handover.steps import Step, StepKind
 from tests.domain.strategies import ETCD, LAST, LATER, NOW, TERM, fleet
 
 _ENDED = {"task": None, "colour": Colour.NONE, "ready": False, "locked_until": None}
@@ -109,3 +109,11 @@ class Sketch:
             if node.report and node.address in self.addresses(word):
                 node = replace(node, report=replace(node.report, **change))
         return node
+
+
+def words(step: Step | None) -> str:
+    """What the step does to whom."""
+    if step is None:
+        return "nothing"
+    targets = [task.removeprefix("task/") for task in step.tasks] or [step.address]
+    return f"{step.kind} {' '.join(targets)}"

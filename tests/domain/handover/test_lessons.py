@@ -23,7 +23,7 @@ from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.locks import plan_locking_all_voters, plan_quorum_lock
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.planner import choose_fallback_goal, plan_handover
-from quorumshift.domain.handover.steps import Goal, LockCover, Plan, Step
+from quorumshift.domain.handover.steps import Goal, LockCover, Plan
 from quorumshift.report.forecast import (
     Objective,
     predict_outcome,
@@ -31,7 +31,7 @@ from quorumshift.report.forecast import (
     preview_handover,
 )
 from tests.domain.cases import TESTDATA
-from tests.domain.handover.sketch import Sketch
+from tests.domain.handover.sketch import Sketch, words
 from tests.domain.strategies import NOW
 
 
@@ -74,14 +74,6 @@ def _answered(questions: list[str]) -> Iterator[str]:
             answer = QUESTIONS[word](Sketch(told))
         yield line
         yield from (f"    {each}" for each in answer)
-
-
-def words(step: Step | None) -> str:
-    """What the step does to whom."""
-    if step is None:
-        return "nothing"
-    targets = [task.removeprefix("task/") for task in step.tasks] or [step.address]
-    return f"{step.kind} {' '.join(targets)}"
 
 
 def _notes(**notes: object) -> str:

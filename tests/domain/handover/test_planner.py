@@ -33,7 +33,7 @@ from quorumshift.domain.handover.steps import (
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.report.forecast import assume_caught_up
 from tests.domain import cases
-from tests.domain.handover import test_lessons as lessons
+from tests.domain.handover import sketch
 from tests.domain.handover.sketch import Sketch
 from tests.domain.strategies import (
     ETCD,
@@ -264,7 +264,7 @@ def test_following_the_plan_ends_with_green_alone() -> None:
     """The steps in order, as in the log of a rehearsal."""
     path = plan_handover(fleet(3, 3), GREENS, ETCD, Policy()).path
     steps = [row.step for row in path if row.step]
-    assert [lessons.words(step) for step in steps] == [
+    assert [sketch.words(step) for step in steps] == [
         "lock b1 b2 g1",
         "admit g1",
         "promote g1",

@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import json
 import shlex
-from collections.abc import Callable
 from dataclasses import replace
-from typing import Any
 
 import pytest
 
@@ -18,7 +15,6 @@ from quorumshift.domain.messages.headlines import Event, Headline
 from quorumshift.domain.messages.notice import (
     Notification,
     build_approval_notice,
-    build_handover_resumed_notice,
     build_quorum_lost_notice,
     build_stuck_rollback_notice,
     build_watchdog_cleanup_notice,
@@ -26,31 +22,9 @@ from quorumshift.domain.messages.notice import (
     describe_voters,
     format_subject,
 )
-from quorumshift.domain.messages.outcome import (
-    Outcome,
-)
-from tests.domain.cluster.test_state import lost, without_quorum
-from tests.domain.messages.test_outcome import ARN, SAID_NO, SAYS, observed, state
-
-EXECUTION = "arn:aws:states:eu-west-1:123456789012:execution:sample-deploy:one"
-CAUGHT = {"Error": "ClusterUnsafe", "Cause": json.dumps({"errorMessage": "1 of 3 is down"})}
-VERIFIED = {"reasons": ["3 of 3 voters are healthy"]}
-
-
-def told(**more: Any) -> DeployState:
-    return state(execution={"id": EXECUTION}, verification=VERIFIED, **more)
-
-
-UNDONE = told(observation=observed((SAID_NO,)), stop={"wasRunning": False})
-MESSAGES: dict[str, Callable[[], Notification | Outcome]] = {
-    "started": lambda: SAYS.started(told()),
-    "rolling back": lambda: SAYS.rolling_back(UNDONE, Policy()),
-    "rolled back": lambda: SAYS.rolled_back(UNDONE, Policy()),
-    "deployed": lambda: SAYS.deployed(told()),
-    "failed": lambda: SAYS.failed(told(failure=CAUGHT), "It stands so", touched=True),
-    "refused": lambda: SAYS.failed(told(failure=CAUGHT), "Nothing was touched", touched=False),
-    "resumed": lambda: build_handover_resumed_notice("sample", "d-1", EXECUTION),
-}
+from tests.domain.cluster.lost_quorum import lost, without_quorum
+from tests.domain.messages.sample_notices import CAUGHT, EXECUTION, MESSAGES, UNDONE, told
+from tests.domain.messages.samples import ARN, SAID_NO, SAYS, observed, state
 
 
 @pytest.mark.parametrize("which", MESSAGES)

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from quorumshift.domain.messages.notice import Event
 from quorumshift.domain.messages.slack import MAX_BLOCKS, MAX_SECTION_LENGTH, build_slack_payload
-from tests.domain.messages.test_notice import EXECUTION, MESSAGES
+from tests.domain.messages.sample_notices import EXECUTION, MESSAGES
 
 
 def texts(subject: str, message: str) -> list[str]:

@@ -18,7 +18,7 @@ from quorumshift.domain.recovery.periodic import (
     find_periodic_gaps,
 )
 from quorumshift.domain.recovery.rollback import MAX_REVERSE_HANDOVERS
-from tests.domain.cluster.test_state import without_quorum
+from tests.domain.cluster.lost_quorum import without_quorum
 from tests.domain.strategies import NOW, fleet
 
 POLICY = Policy()

@@ -21,7 +21,7 @@ from quorumshift.domain.recovery.quorum_recovery import (
     plan_recovery,
     plan_restore,
 )
-from tests.domain.cluster.test_state import without_quorum
+from tests.domain.cluster.lost_quorum import without_quorum
 from tests.domain.strategies import fleet
 
 LOGS = {"b1": (7, 1000), "b5": (7, 1003)}

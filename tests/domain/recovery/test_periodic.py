@@ -33,7 +33,7 @@ from quorumshift.domain.recovery.periodic import (
     needs_renewal,
 )
 from quorumshift.domain.recovery.rollback import MAX_REVERSE_HANDOVERS
-from tests.domain.cluster.test_state import without_quorum
+from tests.domain.cluster.lost_quorum import without_quorum
 from tests.domain.strategies import LATER, fleet
 
 POLICY = Policy()

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 
 from tests.adapters.aws.api import refusal
 from tests.cli.accounts import ACCOUNT, ECS, REGION, Account
-from tests.cli.test_adoption import run
+from tests.cli.running import run
 
 EFS = {"efsVolumeConfiguration": {"fileSystemId": "fs-1"}}
 VPC = "vpc-" + "a" * 8

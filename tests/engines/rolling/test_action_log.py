@@ -8,7 +8,7 @@ from quorumshift.domain.errors import Transient
 from quorumshift.domain.logged_action import LoggedAction
 from quorumshift.report.pages import format_actions_page
 from tests.crash.service import LOST
-from tests.engines.rolling.test_bad_days import cluster, followers
+from tests.engines.rolling.scenarios import cluster, followers
 
 pytestmark = pytest.mark.extended
 

@@ -10,25 +10,15 @@ import pytest
 from quorumshift.config import load
 from quorumshift.config.reading import as_stored
 from tests.cli.accounts import ACCOUNT, BALANCER, BLUE, ECR, NIGHTLY, OTHER, schedule
-from tests.cli.test_adoption import run
+from tests.cli.running import run
 from tests.engines.rolling.accounts import RollingAccount
+from tests.engines.rolling.configuration_files import NODES, failed, file
+
+__all__ = ["file"]
 
 pytestmark = pytest.mark.extended
-
-NODES = ("db-1", "db-2", "db-3")
 TARGET = {"targetGroupArn": BLUE, "containerName": "app", "containerPort": 8080}
 SPOT = [{"capacityProvider": "FARGATE_SPOT", "weight": 1}]
-
-
-@pytest.fixture
-def file(tmp_path):
-    return tmp_path / "quorumshift.toml"
-
-
-def failed(checks):
-    return {
-        name: f"{one['seen']} {one['fix']}" for name, one in checks.items() if one["state"] == "ng"
-    }
 
 
 def behind(kind, *targets):

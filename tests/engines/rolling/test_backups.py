@@ -5,8 +5,8 @@ import re
 import pytest
 
 from tests.adapters.aws.api import refusal
+from tests.engines.rolling.override_scenarios import hang
 from tests.engines.rolling.saving import DAYS_KEPT, HOUR, saving
-from tests.engines.rolling.test_overruling import hang
 
 pytestmark = pytest.mark.slow
 OBSERVED = "static,observes"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import re
 from collections import Counter
 from dataclasses import replace
@@ -14,72 +13,28 @@ from tests.adapters.aws.api import refusal
 from tests.crash.faults import Fault
 from tests.crash.rolling.scheduler import JOINING, SHAPES
 from tests.crash.service import LOST
-from tests.engines.rolling.terminal import terminal
+from tests.engines.rolling.scenarios import (
+    BOTH,
+    DEPLOY,
+    HOUR,
+    NEW,
+    OLD,
+    change_reports,
+    cluster,
+    followers,
+    hang,
+    node,
+    subjects,
+    until_it_bakes,
+    voters,
+)
 from tests.pages.blocks import ROOT
 from tests.report.recorded import told
-from tests.report.test_picture import drawn, seen
+from tests.report.screens import drawn, seen
+
+__all__ = ["cluster"]
 
 pytestmark = pytest.mark.extended
-
-DEPLOY = f"deploy --image sha256:{'a' * 64} --yes"
-OLD, NEW = ["11"] * 3, ["12"] * 3
-HOUR = 3600
-BOTH = pytest.mark.parametrize("shape", ["double", "static"])
-
-
-@pytest.fixture
-def cluster(tmp_path):
-    """Opens a terminal. The judges of the matrix watch it, and no loss of the quorum is excused."""
-    with contextlib.ExitStack() as stack:
-
-        def open_(shape, faults=""):
-            at = stack.enter_context(terminal(shape, tmp_path, faults))
-            stack.callback(lambda: assert_quorum(at))
-            return at
-
-        yield open_
-
-
-def assert_quorum(at):
-    assert not at.world.watcher.is_lost
-
-
-def subjects(at):
-    return [subject.partition(": ")[2] for _, subject, _ in at.world.aws.messages]
-
-
-def voters(at, revision=""):
-    return [task for task in at.world.watcher.voting() if task.set.revision.endswith(revision)]
-
-
-def node(at, task):
-    return at.world.cluster.at(task.address)
-
-
-def followers(at):
-    return [one for one in voters(at, ":11") if node(at, one).raft_id != at.world.cluster.leader]
-
-
-def hang(at, task):
-    node(at, task).up = False
-    at.world.service.touch()
-
-
-def change_reports(at, change):
-    """``change``: a report → the one that its node gives instead."""
-    observe = at.world._observe
-
-    def changed(addresses):
-        view = observe(addresses)
-        return replace(view, reports={key: change(one) for key, one in view.reports.items()})
-
-    at.world._observe = changed
-
-
-def until_it_bakes(at):
-    at.somebody_deploys()
-    at.until(lambda: at.world.first.state == "Baking")
-    return voters(at, ":12")[0]
 
 
 def test_a_node_whose_data_has_no_other_place_goes_last(cluster):

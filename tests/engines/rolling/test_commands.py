@@ -15,16 +15,18 @@ from quorumshift_rehearsal.samples import ETCD
 from tests.crash.aws import ALARM
 from tests.crash.calls import LATENCY
 from tests.crash.rolling.scheduler import SHAPES
+from tests.engines.rolling.command_scenarios import (
+    APPROVALS,
+    DEPLOY,
+    OF_BLUE_GREEN,
+    rolled_back_after_a_node,
+)
 from tests.engines.rolling.terminal import terminal
 from tests.report.recorded import told
-from tests.report.test_picture import drawn, seen
+from tests.report.screens import drawn, seen
 
 pytestmark = pytest.mark.extended
-
-DEPLOY = f"deploy --image sha256:{'a' * 64} --yes"
 BOTH = pytest.mark.parametrize("shape", ["double", "static"])
-OF_BLUE_GREEN = re.compile(r"(?i)traffic|hook|listener|codedeploy|blue|green|watchdog|handover")
-APPROVALS = re.compile(r"(?i)before-(traffic|handover)|handover-?approval")
 OLD, NEW = ["11"] * 3, ["12"] * 3
 
 
@@ -332,12 +334,6 @@ def test_what_cannot_apply_is_refused_before_anything_changes(cluster, code, lin
 def test_resume_is_only_for_rolling_deployments(capsys):
     assert main(["resume", "--yes", "--config", str(ETCD.configuration)]) == 2
     assert "applies only to rolling deployments" in capsys.readouterr().err
-
-
-def rolled_back_after_a_node(at):
-    at.run(0, f"{DEPLOY} --approval-at before-handover --wait-until handover-approval")
-    at.run(0, "reject --comment slow")
-    at.until_ended()
 
 
 @BOTH

@@ -12,20 +12,9 @@ from quorumshift.config import checked, load
 from quorumshift.config.reading import as_stored, from_stored
 from quorumshift.domain.errors import InvalidConfiguration
 from tests.config.files import refusal
+from tests.engines.rolling.configuration_files import ONE_SERVICE
 from tests.servers.http.admin_api import EXAMPLES
 
-ONE_SERVICE = """\
-[service]
-name = "ledger"
-[deployment]
-engine = "rolling"
-[adopt]
-vpc = "vpc-aaaaaaaa"
-private_subnets = ["subnet-aaaaaaaa", "subnet-bbbbbbbb"]
-tasks_security_group = "sg-aaaaaaaa"
-cluster = true
-service = true
-"""
 PER_NODE = {"cluster.services": ["n1", "n2", "n3"]}
 RANGES = ["10.0.0.0/16"]
 GROUP = f"arn:aws:elasticloadbalancing:us-east-1:111122223333:targetgroup/a/{'a' * 16}"

@@ -8,8 +8,8 @@ from quorumshift.cli.commands import wait
 from tests.adapters.aws.api import refusal
 from tests.crash.rolling.judges import OLD
 from tests.crash.rolling.world import FIRST
+from tests.engines.rolling.notifications import subjects, until_message
 from tests.engines.rolling.terminal import terminal
-from tests.engines.rolling.test_hotfixes import subjects, until_message
 
 pytestmark = pytest.mark.extended
 

@@ -7,7 +7,7 @@ from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.decision import decide
 from tests.crash.faults import read
 from tests.crash.rolling.world import KINDS, RollingWorld
-from tests.engines.rolling.test_bad_days import cluster
+from tests.engines.rolling.scenarios import cluster
 
 pytestmark = pytest.mark.extended
 

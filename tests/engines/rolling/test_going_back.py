@@ -7,14 +7,16 @@ import re
 import pytest
 
 from tests.crash.faults import Fault
-from tests.crash.rolling.world import TAG_OF_IMAGE
-from tests.engines.rolling.test_bad_days import (
+from tests.engines.rolling.scenarios import (
     BOTH,
+    CRASHES,
     DEPLOY,
     HOUR,
     NEW,
     OLD,
     cluster,
+    deploys,
+    digests,
     hang,
     subjects,
     until_it_bakes,
@@ -25,11 +27,6 @@ from tests.sample import DIGEST
 pytestmark = pytest.mark.extended
 
 __all__ = ["cluster"]
-CRASHES = "bad:voter@0+60"
-
-
-def digests(at):
-    return [at.world.service.digest(task.set) for task in voters(at)]
 
 
 def nodes_that_ran(at, digest):
@@ -42,16 +39,6 @@ def nodes_that_ran(at, digest):
 
     at.world.hub.looks = looks
     return lambda: most[0]
-
-
-def deploys(at, name):
-    """A pipeline pushes an image, and deploys it. Returns when the guard has sent its last word."""
-    told = len(subjects(at))
-    at.world.update_all(at.world.register(name))
-    ends = ("deployed", "rolled back", "held")
-    at.until(lambda: any(one.startswith(ends) for one in subjects(at)[told:]))
-    at.until_ended()
-    return at.world.aws.source.tags[TAG_OF_IMAGE]
 
 
 def fails_after_deployment(at, deed):

@@ -10,21 +10,14 @@ from quorumshift.cli.commands import wait
 from tests.adapters.aws.api import refusal
 from tests.crash.faults import Fault
 from tests.crash.rolling.judges import OLD
+from tests.crash.rolling.runs import day
 from tests.crash.rolling.scheduler import FIRST_GROUP, OTHER_GROUP
-from tests.crash.rolling.test_attended import day
 from tests.crash.rolling.world import FIRST
+from tests.engines.rolling.action_job import Job, inputs
+from tests.engines.rolling.notifications import subjects, until_message
 from tests.engines.rolling.terminal import terminal
-from tests.engines.rolling.test_waiting_action import Job, inputs
 
 pytestmark = pytest.mark.extended
-
-
-def subjects(at):
-    return [subject.partition(": ")[2] for _, subject, _ in at.world.aws.messages]
-
-
-def until_message(at, start):
-    at.until(lambda: any(subject.startswith(start) for subject in subjects(at)))
 
 
 def install_tool(at, monkeypatch, deploy):

@@ -11,17 +11,17 @@ from quorumshift.domain.maintenance.plan import DuePlan, DueVoter
 from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.domain.serialization import to_json
 from tests.crash.faults import Fault
-from tests.crash.machines import DEPLOY
 from tests.crash.rolling.scheduler import RETIRED
 from tests.crash.rolling.world import RollingWorld, retirement
 from tests.crash.service import LOST
 from tests.engines.rolling.accounts import RollingAccount
-from tests.engines.rolling.test_bad_days import (
+from tests.engines.rolling.scenarios import (
     BOTH,
     HOUR,
     NEW,
     OLD,
     cluster,
+    executions,
     followers,
     hang,
     node,
@@ -86,10 +86,6 @@ def test_if_all_voters_are_stopping_a_task_that_is_ready_takes_over(cluster, sha
 
 WEEK = 7 * 24 * HOUR
 WAITS = "voters must be replaced"
-
-
-def executions(at):
-    return [one for one in at.world.machines.all.values() if one.machine == DEPLOY]
 
 
 def stopped(at):

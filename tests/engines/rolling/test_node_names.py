@@ -17,8 +17,8 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.report.nodes import NodeNames
 from tests.adapters.aws.api import refusal
+from tests.engines.rolling.override_scenarios import hang
 from tests.engines.rolling.terminal import terminal
-from tests.engines.rolling.test_overruling import hang
 
 pytestmark = pytest.mark.extended
 

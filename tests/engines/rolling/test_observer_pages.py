@@ -6,10 +6,10 @@ import pytest
 
 from tests.adapters.aws.api import refusal
 from tests.crash.rolling.world import FIRST
+from tests.engines.rolling.observe_only import mend, observed, switch, titles
+from tests.engines.rolling.override_scenarios import hang
+from tests.engines.rolling.scenarios import troubles
 from tests.engines.rolling.terminal import terminal
-from tests.engines.rolling.test_observing import mend, observed, switch, titles
-from tests.engines.rolling.test_overruling import hang
-from tests.engines.rolling.test_paging import troubles
 
 pytestmark = pytest.mark.extended
 

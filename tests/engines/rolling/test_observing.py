@@ -1,18 +1,14 @@
 """A guard that only observes, with its real handlers and commands in the simulation."""
 
-import contextlib
-import os
 import re
-from dataclasses import replace
 
 import pytest
 
-import tasks.wiring
 from quorumshift.config import load
 from quorumshift.config.reading import as_stored
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.domain.observe_only_text import NOT_GUARDED
-from tests.cli.test_adoption import run
+from tests.cli.running import run
 from tests.crash.aws import when
 from tests.crash.faults import read
 from tests.crash.machines import DEPLOY, HANDOVER
@@ -21,8 +17,9 @@ from tests.crash.rolling.observing import ObservedWorld
 from tests.crash.rolling.world import FIRST, KINDS
 from tests.crash.service import STARTS_SECONDS
 from tests.engines.rolling.accounts import RollingAccount
+from tests.engines.rolling.observe_only import mend, observed, switch, titles
+from tests.engines.rolling.override_scenarios import hang
 from tests.engines.rolling.terminal import terminal
-from tests.engines.rolling.test_overruling import hang
 from tests.synthesized import ROLLING
 
 pytestmark = pytest.mark.extended
@@ -34,28 +31,6 @@ def day(shape, faults=""):
     world = ObservedWorld(read(faults, KINDS), engine=f"rolling:{shape},outside")
     assert not world.run().wrong
     return world
-
-
-@contextlib.contextmanager
-def observed(folder, faults=""):
-    with terminal("static,observes", folder) as at:
-        at.wait(30)
-        for fault in read(faults, KINDS):
-            at.world.deeds.do(fault)
-        yield at
-        assert "denied" not in at.world.watcher.wrong
-        at.world.watcher.wrong.clear()  # those judges expect a guard
-
-
-def titles(at):
-    assert all(NOT_GUARDED in text for _, _, text in at.world.aws.messages)
-    return [re.fullmatch(r"\w+: (.*) \[not guarded]", sent[1])[1] for sent in at.world.aws.messages]
-
-
-def mend(at):
-    for task in at.world.service.tasks:
-        at.world.cluster.at(task.address).up = True
-    at.world.service.touch()
 
 
 def test_the_report_has_the_nodes_the_true_outage_and_where_a_guard_would_have_waited():
@@ -194,13 +169,6 @@ def test_an_execution_from_the_console_the_action_or_a_schedule_changes_nothing(
         assert (deploy.status, repair.status) == ("FAILED", "SUCCEEDED")
         assert "guard is in observe-only mode" in deploy.ended.cause
         assert "Nothing was changed" in at.message("failed")
-
-
-def switch(at, *, observes):
-    """Change the functions' variables and roles, as an update of the stack does."""
-    at.world.settings = replace(at.world.settings, observe_only=observes)
-    os.environ.update(at.world.settings.environment())
-    tasks.wiring.wiring.cache_clear()
 
 
 def test_a_guard_that_returns_takes_what_was_deployed_meanwhile_as_the_good_version(tmp_path):

@@ -11,8 +11,15 @@ from quorumshift.guard.decisions import legacy_records
 from quorumshift.guard.model.journals import Identity
 from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
 from tests.adapters.aws.api import refusal
-from tests.engines.rolling.test_bad_days import BOTH, change_reports, cluster, subjects
-from tests.engines.rolling.test_going_back import CRASHES, deploys, digests
+from tests.engines.rolling.scenarios import (
+    BOTH,
+    CRASHES,
+    change_reports,
+    cluster,
+    deploys,
+    digests,
+    subjects,
+)
 from tests.sample import DIGEST
 
 pytestmark = pytest.mark.extended

@@ -20,8 +20,7 @@ from quorumshift.guard.service_requirements import check_service_requirements
 from tests.crash.rolling.ecs import RollingAws
 from tests.crash.rolling.world import RollingWorld
 from tests.crash.world import BEGAN
-from tests.engines.rolling.test_bad_days import HOUR, cluster, voters
-from tests.engines.rolling.test_maintenance import executions
+from tests.engines.rolling.scenarios import HOUR, cluster, executions, voters
 
 pytestmark = pytest.mark.extended
 

@@ -10,8 +10,8 @@ from quorumshift.domain.cluster.observation import RaftRole
 from tests.crash.faults import Fault
 from tests.crash.rolling.scheduler import CRASHES_AS_VOTER
 from tests.crash.rolling.world import CUT, FIRST, FLAKY, HANG
+from tests.engines.rolling.override_scenarios import NEW, OLD, locked, subjects
 from tests.engines.rolling.terminal import terminal
-from tests.engines.rolling.test_overruling import NEW, OLD, locked, subjects
 from tests.servers.memory_cluster import MemoryNode
 
 pytestmark = pytest.mark.extended

@@ -7,11 +7,10 @@ import pytest
 
 from quorumshift.guard.model.unlocking import ENDED, TAG
 from tests.crash.aws import ALARM
+from tests.engines.rolling.override_scenarios import NEW, OLD, hang, locked, subjects
 from tests.engines.rolling.terminal import terminal
 
 pytestmark = pytest.mark.extended
-
-OLD, NEW = ["11"] * 3, ["12"] * 3
 
 
 @pytest.fixture
@@ -21,22 +20,6 @@ def cluster(tmp_path):
         at.world.hub.looks = lambda: None
         yield at
         at.world.watcher.wrong.clear()
-
-
-def locked(at):
-    now = at.world.hub.now
-    return sorted(t.set.group for t in at.world.service.staying if (t.locked_until or 0) > now)
-
-
-def subjects(at):
-    return [subject.partition(": ")[2] for _, subject, _ in at.world.aws.messages]
-
-
-def hang(at, *services):
-    for task in at.world.service.tasks:
-        if task.set.group in services:
-            at.world.cluster.at(task.address).up = False
-    at.world.service.touch()
 
 
 def advised(text):

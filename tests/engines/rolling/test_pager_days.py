@@ -5,9 +5,9 @@ import pytest
 from quorumshift.domain.messages.guard import GuardSender
 from tests.crash.aws import when
 from tests.crash.rolling.ecs import RollingAws
+from tests.engines.rolling.override_scenarios import hang
+from tests.engines.rolling.scenarios import troubles
 from tests.engines.rolling.terminal import terminal
-from tests.engines.rolling.test_overruling import hang
-from tests.engines.rolling.test_paging import troubles
 
 
 def test_a_message_says_no_sentence_twice():

@@ -16,7 +16,8 @@ from quorumshift.guard.aws.alerts import build_gap_for_error, read_open_alerts, 
 from quorumshift.guard.model.alerts import KINDS, OTHER
 from quorumshift.guard.model.notifications import Publish
 from quorumshift.names import Names
-from tests.engines.rolling.test_store import client, store
+from tests.adapters.aws.conftest import client
+from tests.engines.rolling.store_fixtures import store
 from tests.pages.blocks import ROOT, in_block
 from tests.sample import SETTINGS
 

@@ -8,9 +8,18 @@ import shlex
 import pytest
 
 from tests.adapters.aws.api import refusal
+from tests.engines.rolling.scenarios import (
+    BOTH,
+    CRASHES,
+    DEPLOY,
+    HOUR,
+    followers,
+    hang,
+    node,
+    subjects,
+    troubles,
+)
 from tests.engines.rolling.terminal import terminal
-from tests.engines.rolling.test_bad_days import BOTH, DEPLOY, HOUR, followers, hang, node, subjects
-from tests.engines.rolling.test_going_back import CRASHES
 
 pytestmark = pytest.mark.extended
 
@@ -28,11 +37,6 @@ def cluster(tmp_path):
         yield open_
         for at in opened:
             assert "other" not in {sent["event"] for sent in at.world.aws.attributes}, subjects(at)
-
-
-def troubles(at, severity="critical"):
-    sent = (sent for sent in at.world.aws.attributes if sent["severity"] == severity)
-    return [f"{message['event']} {message['state']}" for message in sent if "state" in message]
 
 
 def wake(at, *tasks):

@@ -2,7 +2,6 @@
 
 import json
 import time
-import uuid
 from dataclasses import is_dataclass, replace
 from typing import get_args, get_type_hints
 
@@ -21,32 +20,13 @@ from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
 from quorumshift.guard.model.state import EarlierVersion, GuardState
 from tests.adapters.aws.api import Api, refusal
 from tests.adapters.aws.conftest import client
+from tests.engines.rolling.store_fixtures import store
 from tests.guard.situations import version
-from tests.guard.test_life import play
+from tests.guard.transition_player import play
+
+__all__ = ["store"]
 
 __all__ = ["client"]
-
-
-@pytest.fixture
-def store(client):
-    """Returns a store of a function, or with ``command`` of a command. All share one guard."""
-    name, dynamodb, logs = uuid.uuid4().hex, client("dynamodb"), client("logs")
-    logs.create_log_group(logGroupName=name)
-
-    def open_(*, command=False):
-        found = Store(DynamoTable(dynamodb, name), logs, name, SystemClock())
-        return with_log_fallback(found, lambda: False) if command else found
-
-    def create_table():
-        dynamodb.create_table(
-            TableName=name,
-            KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}],
-            AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}],
-            BillingMode="PAY_PER_REQUEST",
-        )
-
-    open_.create_table = create_table
-    return open_
 
 
 RUNNING = play().state

@@ -9,22 +9,10 @@ from quorumshift.cli.commands import wait
 from tests.crash.faults import Fault
 from tests.crash.rolling.judges import OLD
 from tests.crash.rolling.world import FIRST
+from tests.engines.rolling.scenarios import applying
 from tests.engines.rolling.terminal import terminal
 
 pytestmark = pytest.mark.extended
-
-
-def applying(at, monkeypatch, *, deploys=True, lasts=10, code=0):
-    """The team's tool updates its services, and ends after ``lasts`` seconds."""
-
-    def run(words, **_):
-        assert words == ["apply"]
-        if deploys:
-            at.world.update_all(at.world.register(FIRST))
-        at.world.hub.sleep(lasts)
-        return SimpleNamespace(returncode=code)
-
-    monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=run))
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.function_specs import FUNCTIONS
 from quorumshift.names import KEEP, RECONCILE, RECOVER
-from tests.infra.deployment.test_functions import role
+from tests.infra.deployment.resources import role
 from tests.infra.template import Template, merged
 from tests.synthesized import BOOTSTRAPPED, BY_ECS, HTTP, WITHOUT_RECONCILE, synthesized
 

@@ -9,8 +9,8 @@ import pytest
 from quorumshift.config import load
 from quorumshift.domain.deployment.strategy import VOTE_RETURN_STAGES, stage_of_hook
 from quorumshift.names import HOOKS, Names
-from tests.infra.deployment.test_functions import functions
-from tests.infra.service.test_load_balancing import groups
+from tests.infra.deployment.resources import functions
+from tests.infra.service.resources import groups
 from tests.infra.template import Template, merged, metrics_of, stacks
 from tests.synthesized import ADOPT, BY_ECS, ETCD, OWN, SCALING, SLOWLY, synthesized
 

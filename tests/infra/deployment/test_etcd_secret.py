@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorumshift.function_specs import READ_SECRET, SPECS
-from tests.infra.deployment.test_functions import functions, role
+from tests.infra.deployment.resources import functions, role
 from tests.infra.template import Template, merged
 from tests.synthesized import ETCD, SECURED, synthesized
 

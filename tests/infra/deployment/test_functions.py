@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 from fnmatch import fnmatchcase
-from typing import Any
 
 import pytest
 
@@ -32,26 +31,14 @@ from quorumshift.names import (
     RECOVER,
     WAKE,
     WATCHDOG,
-    Names,
     to_snake_case,
 )
 from tests.handlers import HANDLERS
+from tests.infra.deployment.resources import NAMES, functions, role
 from tests.infra.template import Template, as_list, merged
 from tests.sample import EVERY_SPEC
 from tests.synthesized import ETCD, ROOT, WITHOUT_TRANSFER, synthesized
 from tests.workflows.interpreter import type_of
-
-NAMES = Names("sample")
-
-
-def functions(template: Template) -> dict[str, dict[str, Any]]:
-    """Function name → properties, of those that deploy."""
-    found = template.deploying_functions().values()
-    return {properties["FunctionName"]: properties for properties in found}
-
-
-def role(template: Template, state: str) -> str:
-    return template.target(functions(template)[NAMES.function(state)]["Role"])
 
 
 def test_every_state_has_a_function_and_every_function_a_state(template: Template) -> None:

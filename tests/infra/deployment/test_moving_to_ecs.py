@@ -11,8 +11,8 @@ from quorumshift.config.settings import measure_environment
 from quorumshift.domain.deployment.existing_service import ExistingService
 from quorumshift.domain.serialization import from_json
 from quorumshift.names import Names
-from tests.infra.deployment.test_functions import functions
-from tests.infra.service.test_load_balancing import groups
+from tests.infra.deployment.resources import functions
+from tests.infra.service.resources import groups
 from tests.infra.template import Template, merged, stacks
 from tests.synthesized import (
     ADOPTED_FROM_ECS,

@@ -11,7 +11,7 @@ import pytest
 from quorumshift.config.checks import MAX_CHECKS_CHARACTERS, OwnCheck
 from quorumshift.config.settings import Settings, measure_environment
 from quorumshift.function_specs import FUNCTIONS
-from tests.infra.deployment.test_functions import functions, role
+from tests.infra.deployment.resources import functions, role
 from tests.infra.template import Template, merged
 from tests.synthesized import BY_ECS, ETCD, OWN, synthesized
 

@@ -10,7 +10,7 @@ import pytest
 from quorumshift.function_specs import FUNCTIONS
 from quorumshift.names import RECOVER, Names
 from quorumshift.states import SAVE_SNAPSHOT
-from tests.infra.deployment.test_functions import functions, role
+from tests.infra.deployment.resources import functions, role
 from tests.infra.template import Template, merged
 from tests.synthesized import DAILY_SNAPSHOTS, ETCD, SECURED, synthesized
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 import re
-from typing import Any
 
 import pytest
 
 from quorumshift.names import Names
 from quorumshift.states import DEPLOY, HANDOVER, list_function_names
+from tests.infra.deployment.resources import function_of, machine
 from tests.infra.template import Template
 from tests.synthesized import ROOT
 from tests.workflows.interpreter import type_of
@@ -20,17 +20,6 @@ MACHINES = {
     "sample-deploy": (list_function_names(DEPLOY), "deploy.asl.json"),
     "sample-handover": (list_function_names(HANDOVER), "handover.asl.json"),
 }
-
-
-def machine(template: Template, name: str) -> dict[str, Any]:
-    found = template.of("AWS::StepFunctions::StateMachine").values()
-    (properties,) = [each for each in found if each["StateMachineName"] == name]
-    return properties
-
-
-def function_of(template: Template, value: Any) -> str:
-    logical_id = template.target(value)
-    return str(template.of("AWS::Lambda::Function")[logical_id]["FunctionName"])
 
 
 @pytest.mark.parametrize("name", MACHINES)

@@ -11,7 +11,7 @@ import pytest
 from awsstage.eventbridge.schedules import parse_schedule_expression
 from quorumshift.domain.request.request import parse_request
 from quorumshift.names import PING
-from tests.infra.deployment.test_state_machines import machine
+from tests.infra.deployment.resources import machine
 from tests.infra.template import Template
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.infra.deployment.test_state_machines import function_of
+from tests.infra.deployment.resources import function_of
 from tests.infra.template import Template
 from tests.synthesized import ETCD, WITHOUT_RECONCILE, synthesized
 

@@ -14,8 +14,8 @@ from infra.permissions.actions import NETWORK_INTERFACES
 from quorumshift.function_specs import FUNCTIONS
 from quorumshift.names import Names
 from quorumshift_rehearsal.used_actions import used_actions
-from tests.config.test_adopt import ALL
-from tests.infra.deployment.test_functions import functions
+from tests.config.sample_keys import ALL
+from tests.infra.deployment.resources import functions
 from tests.infra.permissions.unused_grants import OWN, unused
 from tests.infra.template import Template, as_list, merged
 from tests.synthesized import ADOPTS_EVERYTHING, ETCD, MOVED, synthesized

@@ -7,14 +7,9 @@ from typing import Any
 import pytest
 
 from quorumshift.config import load
+from tests.infra.service.resources import groups
 from tests.infra.template import Template, metrics_of
 from tests.synthesized import SNAKETRON
-
-
-def groups(template: Template) -> dict[str, str]:
-    """Name → logical id."""
-    found = template.of("AWS::ElasticLoadBalancingV2::TargetGroup")
-    return {properties["Name"]: name for name, properties in found.items()}
 
 
 def listeners(template: Template) -> dict[int, tuple[str, dict[str, Any]]]:

@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from tests.infra.service.resources import admitted
 from tests.infra.template import Template, merged
 from tests.synthesized import SMALLEST, STOCK, STOCK_BY_ECS, synthesized
 
@@ -22,24 +23,6 @@ def keys(request):
 @pytest.fixture(scope="module")
 def stock(keys):
     return Template(merged(synthesized(SMALLEST, keys)))
-
-
-def admitted(template, group):
-    """Port → the ranges, and the names of the groups, that may connect to it."""
-    (name,) = (one for one in template.of("AWS::EC2::SecurityGroup") if group in one)
-    rules = [
-        *template.resources[name]["Properties"].get("SecurityGroupIngress", ()),
-        *(
-            rule
-            for rule in template.of("AWS::EC2::SecurityGroupIngress").values()
-            if template.target(rule["GroupId"]) == name
-        ),
-    ]
-    found = {}
-    for rule in rules:
-        source = rule.get("CidrIp") or template.target(rule["SourceSecurityGroupId"])[6:-8]
-        found.setdefault(rule["FromPort"], set()).add(source)
-    return found
 
 
 def test_the_tasks_register_in_cloud_map(stock, keys):

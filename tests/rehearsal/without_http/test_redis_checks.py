@@ -9,8 +9,7 @@ import pytest
 from awsstage.core.block import take_block
 from awsstage.testing.service import until
 from tests.rehearsal.without_http.servers import INSTALLED
-from tests.servers.declared.test_containers import printed
-from tests.servers.declared.test_presets import ALL, running
+from tests.servers.declared.sample_services import ALL, printed, running
 
 PROGRAMS = INSTALLED / "redis-server-7.4.7/bin"
 

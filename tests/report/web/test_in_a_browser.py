@@ -21,10 +21,15 @@ from quorumshift.report.views import choose_view
 from quorumshift.report.web.page import render_html
 from quorumshift.report.web.snapshots import STAGE_CAPTIONS
 from tests.browser import CHROMIUM, MISSING, chromium
+from tests.engines.rolling.command_scenarios import (
+    APPROVALS,
+    OF_BLUE_GREEN,
+    rolled_back_after_a_node,
+)
 from tests.engines.rolling.terminal import terminal
-from tests.engines.rolling.test_commands import APPROVALS, OF_BLUE_GREEN, rolled_back_after_a_node
 from tests.report.web.histories import deployment, document, long_story, replayed, turned_back
-from tests.report.web.test_page import HOSTILE, report_of_a_crash
+from tests.report.web.hostile_report import HOSTILE, report_of_a_crash
+from tests.report.web.page_reader import WRITE_DOWN, shows, text
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, Page
@@ -68,16 +73,6 @@ def opened(page: Page, tmp_path: Path) -> Open:
         page.goto(file.as_uri() + ("" if seconds is None else f"#at={seconds}"))
 
     return show
-
-
-def text(page: Page, name: str) -> str:
-    """What an element shows; empty if it is hidden."""
-    return page.locator(f"#{name}").inner_text() if page.locator(f"#{name}").is_visible() else ""
-
-
-def shows(page: Page, name: str, said: str) -> None:
-    """Wait until it does."""
-    page.locator(f"#{name}", has_text=said).wait_for()
 
 
 def test_a_moment_of_a_deployment(page: Page, opened: Open) -> None:
@@ -178,14 +173,6 @@ def test_a_connection_that_was_lost(page: Page) -> None:
     assert told[-1] == text(page, "link") == ""
     log = page.locator("#log").text_content() or ""
     assert [one["text"] for one in document()["news"] if one["text"] not in log] == []
-
-
-WRITE_DOWN = """() => {
-    const link = document.getElementById("link");
-    window.told = [];
-    new MutationObserver(() => told.push(link.textContent)).observe(link, { childList: true });
-}"""
-"""What the page says about its connection, from now on."""
 
 
 def test_a_page_that_is_opened_before_the_first_update(page: Page) -> None:

@@ -234,3 +234,6 @@ class AutopilotBench:
             shutil.rmtree(self.directory / address, ignore_errors=True)
         self._spawner.close()
         self._block.lock.close()
+
+
+LEAST = {"consul": 'operator = "write"\nagent_prefix "" { policy = "write" }'}

@@ -14,10 +14,11 @@ from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
 from quorumshift.servers.autopilot.control import AutopilotRaft, AutopilotSnapshots
 from quorumshift.servers.autopilot.nodes import NO_VOTE
+from tests.servers import member_ids
 from tests.servers import test_contract as contract
-from tests.servers.autopilot.cluster import AUTOPILOT, MANAGEMENT, program
+from tests.servers.autopilot.cluster import AUTOPILOT, LEAST, MANAGEMENT, program
 from tests.servers.bench import ids, leader, persist, standings, until
-from tests.servers.test_restore_steps import script
+from tests.servers.restore_script import script
 
 
 @pytest.mark.parametrize(
@@ -80,7 +81,7 @@ def test_a_removal_that_is_not_committed_is_not_confirmed(start, name):
     """The leader's lease lasts two seconds, in which it lists the removal and claims to lead."""
     bench = start(name, slowness=4)
     before = bench.control.observe(bench.voters)
-    at, gone = leader(before), contract.followers(bench)
+    at, gone = leader(before), member_ids.followers(bench)
     for address in gone:
         bench.crash(address)
     bench.call(at, "DELETE", f"operator/raft/peer?id={ids(before)[gone[0]]}", seconds=0.3)
@@ -94,7 +95,6 @@ def test_a_removal_that_is_not_committed_is_not_confirmed(start, name):
         bench.control.remove(ids(before)[gone[0]], [at])
 
 
-LEAST = {"consul": 'operator = "write"\nagent_prefix "" { policy = "write" }'}
 READ_ONLY = {
     "consul": 'operator = "read"\nagent_prefix "" { policy = "read" }',
     "nomad": 'operator { policy = "read" }\nagent { policy = "read" }',

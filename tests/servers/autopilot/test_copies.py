@@ -14,8 +14,7 @@ from quorumshift.adapters.access import Access
 from quorumshift.domain.cluster.replica_consistency import Agreement
 from quorumshift.servers.autopilot.control import AutopilotSnapshots
 from quorumshift.servers.autopilot.copies import Listing, Unread, reading_of
-from tests.servers.autopilot.cluster import program
-from tests.servers.autopilot.test_cluster import LEAST
+from tests.servers.autopilot.cluster import LEAST, program
 from tests.servers.bench import leader, until
 
 ADDRESS = ("ADDR", "HTTP_ADDR")

@@ -8,8 +8,7 @@ import pytest
 from quorumshift.adapters.access import Access
 from quorumshift.domain.errors import SnapshotFailed
 from quorumshift.servers.autopilot.control import AutopilotSnapshots
-from tests.servers.autopilot.cluster import AutopilotBench
-from tests.servers.autopilot.test_cluster import AUTOPILOT
+from tests.servers.autopilot.cluster import AUTOPILOT, AutopilotBench
 from tests.servers.bench import ids, leader, persist, until
 
 pytestmark = pytest.mark.slow

@@ -1,7 +1,5 @@
 """A server without HTTP: what its containers mean, and what ``init`` and ``doctor`` say of them."""
 
-import json
-import re
 import subprocess
 
 import pytest
@@ -17,9 +15,8 @@ from quorumshift.servers.declared import KIND
 from quorumshift.servers.declared.config import Declaration
 from quorumshift.servers.declared.control import DeclaredNodes
 from quorumshift.servers.declared.upgrades import IRREVERSIBLE_UPGRADES
-from tests.cli.test_adoption import run
-from tests.engines.rolling.test_adoption import NODES, failed, file
-from tests.servers.declared.test_presets import ALL, one_service, running
+from tests.engines.rolling.configuration_files import NODES, failed, file
+from tests.servers.declared.sample_services import ALL, one_service, printed, running
 
 pytestmark = pytest.mark.extended
 
@@ -56,13 +53,6 @@ def test_a_task_from_before_the_containers_is_spared_on_the_word_of_those_that_h
 def test_a_node_leads_only_if_that_container_is_healthy():
     tasks = (old(), new("ready"), new("ready", "leader"))
     assert [reports(task)[task.address].leader for task in tasks] == [None, None, "new"]
-
-
-def printed(account, file):
-    page = run(account, file, "doctor")[1]
-    (lines,) = re.findall(r"in containerDefinitions:\n((?: +\{.*\n)+)", page)
-    assert not re.search(r"[$%]\{", lines), "Terraform would fill that in"
-    return json.loads(f"[{lines}]"), " ".join(page.split())
 
 
 @pytest.mark.parametrize(

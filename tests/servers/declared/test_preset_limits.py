@@ -12,9 +12,8 @@ from quorumshift.config import load
 from quorumshift.config.reading import as_stored
 from quorumshift.servers.declared.control import CallResult, DeclaredNodes
 from quorumshift.servers.declared.members import find_rival_leaders
-from tests.engines.rolling.test_adoption import NODES, failed, file
-from tests.servers.declared.test_containers import printed
-from tests.servers.declared.test_presets import ALL, running
+from tests.engines.rolling.configuration_files import NODES, failed, file
+from tests.servers.declared.sample_services import ALL, printed, running
 
 pytestmark = pytest.mark.extended
 

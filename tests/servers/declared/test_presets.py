@@ -12,25 +12,17 @@ from quorumshift.config.settings import Settings
 from quorumshift.servers.declared.config import Declaration
 from quorumshift.servers.declared.upgrades import why_outdated
 from quorumshift_rehearsal.stock import NAMES
-from tests.cli.test_adoption import run
-from tests.engines.rolling.accounts import RollingAccount
-from tests.engines.rolling.test_adoption import NODES, failed, file
-from tests.infra.test_guard import functions, guard
+from tests.cli.running import run
+from tests.engines.rolling.configuration_files import failed, file
+from tests.infra.guard_template import functions, guard
 from tests.pages.blocks import ROOT
 from tests.rehearsal.without_http.servers import SERVERS
+from tests.servers.declared.sample_services import ALL, one_service, running
 from tests.synthesized import READY_BY_ECS, READY_BY_HTTP
 
 pytestmark = pytest.mark.extended
 
 __all__ = ["file"]
-ALL = f"main/{','.join(NODES)}"
-
-
-def running(image, port):
-    account = RollingAccount(*NODES)
-    for name in NODES:
-        account.app_of(name).update(image=image, portMappings=[{"containerPort": port}])
-    return account
 
 
 @pytest.mark.parametrize(
@@ -54,18 +46,6 @@ def test_the_image_selects_the_preset(file):
     assert "to do" not in said
     assert (load(file).raft.options.server, load(file).service.port) == ("opensearch", 9200)
     assert failed(account.doctor(file)) == {}
-
-
-def one_service(count=3, image="acme/own:1", ports=(), least=66, most=100, **container):
-    account = RollingAccount("db")
-    mapped = [{"containerPort": port} for port in ports]
-    account.app_of("db").update(image=image, portMappings=mapped, environment=[])
-    account.app_of("db").update(container)
-    account.services["db"]["desiredCount"] = count
-    account.services["db"]["deploymentConfiguration"].update(
-        minimumHealthyPercent=least, maximumPercent=most
-    )
-    return account
 
 
 def variable(name):

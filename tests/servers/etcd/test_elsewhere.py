@@ -22,7 +22,7 @@ from quorumshift.usecases.observer import Observer
 from tests.sample import SETTINGS, wired
 from tests.servers.bench import persist, until
 from tests.servers.etcd.cluster import CLIENT, EtcdBench, server_version
-from tests.servers.etcd.test_way_back import Service
+from tests.servers.etcd.ecs_service import Service
 
 pytestmark = pytest.mark.slow
 

@@ -19,9 +19,8 @@ from quorumshift.wiring import Wiring
 from tests.sample import SETTINGS
 from tests.servers.bench import persist, until
 from tests.servers.etcd.cluster import CLIENT, ROOT_USER, EtcdBench
+from tests.servers.etcd.fixtures import credentials, one_etcd, seen_by
 from tests.servers.etcd.strangers import answer, listening
-from tests.servers.etcd.test_limits import one_etcd
-from tests.servers.etcd.test_security import credentials, seen_by
 
 pytestmark = pytest.mark.extended
 

@@ -35,17 +35,12 @@ from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift_rehearsal.database.authority import certificate
 from tests.servers.bench import until
 from tests.servers.etcd.cluster import CLIENT, ROOT_USER, EtcdBench, server_version
+from tests.servers.etcd.fixtures import one_etcd
 from tests.servers.etcd.strangers import answer, listening, request
 
 pytestmark = pytest.mark.extended
 
 POLICY = Policy(tolerance=0, minimum_voters=1)
-
-
-@contextlib.contextmanager
-def one_etcd(folder: Path, **options: Any) -> Iterator[EtcdBench]:
-    with contextlib.closing(EtcdBench(folder, size=1, **options)) as bench:
-        yield bench
 
 
 def joined(view: RaftView, *addresses: str) -> ClusterObservation:

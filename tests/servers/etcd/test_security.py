@@ -17,7 +17,7 @@ from quorumshift.adapters import http as json_http
 from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.connection import NoReply
-from quorumshift.domain.cluster.observation import MemberListSource, RaftRole, RaftView
+from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
 from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
 from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
 from quorumshift.servers.etcd.control import EtcdRaft
@@ -26,16 +26,7 @@ from tests.adapters.aws.api import Api, refusal
 from tests.sample import SETTINGS
 from tests.servers.bench import persist, standings, until
 from tests.servers.etcd.cluster import CLIENT, ROOT_USER, EtcdBench
-
-
-def credentials(bench: EtcdBench, **others: str) -> NodeCredentials:
-    assert bench.authority is not None
-    return bench.authority.credentials(**others)
-
-
-def seen_by(bench: EtcdBench, known: NodeCredentials, name: str = "") -> RaftView:
-    client = EtcdClient(CLIENT, Access(lambda: known, tls=True, name=name))
-    return EtcdRaft(client, timeout=30).observe(bench.voters)
+from tests.servers.etcd.fixtures import credentials, seen_by
 
 
 @pytest.mark.slow

@@ -17,7 +17,7 @@ from tests.servers.bench import ids, persist, standings, until
 from tests.servers.examples.cluster import ExampleBench, HashicorpBench
 from tests.servers.http.cluster import PORT
 from tests.servers.http.contract import expect_answer
-from tests.servers.test_contract import NOBODY, followers
+from tests.servers.member_ids import NOBODY, followers
 
 pytestmark = pytest.mark.slow
 

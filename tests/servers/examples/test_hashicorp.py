@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.rehearsal.test_rehearsal import rehearse
+from tests.rehearsal.command_runner import rehearse
 from tests.servers.examples.programs import HASHICORP, build_hashicorp, run_go
 
 pytestmark = pytest.mark.slow

@@ -14,8 +14,8 @@ from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.nats.client import REMOVE, NoAnswerError
 from tests.servers import test_contract as contract
 from tests.servers.bench import ids, leader, persist, standings, until
+from tests.servers.member_ids import NOBODY, followers
 from tests.servers.nats.cluster import binary
-from tests.servers.test_contract import NOBODY, followers
 
 
 @pytest.mark.seam("nats")

@@ -16,7 +16,7 @@ from quorumshift.servers.nats.client import MOVE
 from quorumshift.servers.nats.copies import Samples
 from quorumshift.servers.nats.replies import ConsumerProgress, Messages, Replica, Server
 from tests.servers.bench import leader, until
-from tests.servers.nats.test_view import peer
+from tests.servers.nats.sample_streams import peer
 
 AGREE, DIFFER, UNKNOWN = Agreement.AGREE, Agreement.DIFFER, Agreement.UNKNOWN
 

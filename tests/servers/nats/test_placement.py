@@ -17,7 +17,7 @@ from quorumshift.servers.nats.replies import (
 )
 from tests.servers.bench import ids, persist, until
 from tests.servers.nats.cluster import ACCOUNTS
-from tests.servers.nats.test_view import LOG, ORDERS, peer
+from tests.servers.nats.sample_streams import LOG, ORDERS, peer
 
 ROOMY = {False: StorageUsage(1000, 0), True: StorageUsage(1000, 0)}
 BIG = replace(ORDERS, messages=Messages(count=1, size=600))

@@ -10,25 +10,14 @@ from quorumshift.domain.cluster.storage import Storage, StorageChange
 from quorumshift.servers.nats import KIND
 from quorumshift.servers.nats.replies import (
     ConsumerProgress,
-    Peer,
-    Replica,
     Server,
     StorageUsage,
-    derive_raft_id,
 )
 from quorumshift.servers.nats.view import build_view
 from quorumshift.servers.statuses import UnreachableReason
+from tests.servers.nats.sample_streams import LOG, ORDERS, B, C, peer
 
 SILENT = UnreachableReason("no answer")
-
-
-def peer(name, **changes):
-    return replace(Peer(derive_raft_id(name), name, True, False, 0.5, 0), **changes)
-
-
-B, C = peer("b"), peer("c")
-ORDERS = Replica("APP", "orders", "", 3, "a", (B, C), False)
-LOG = Replica("APP", "log", "", 1, "a", (), False)
 
 
 def view(*, managed=True, **changes):

@@ -11,13 +11,12 @@ from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.vault.client import RAFT
 from tests.servers.bench import ids, leader, persist, until
-from tests.servers.test_contract import (
-    NOBODY,
-    followers,
-    test_all_nodes_tell_one_story,  # noqa: F401 # pytest collects them here
-    test_another_voter_leads_after_the_leader_died,  # noqa: F401 # pytest collects them here
-    test_members_that_do_not_exist,  # noqa: F401 # pytest collects them here
-    test_the_first_address_need_not_answer_and_one_must,  # noqa: F401 # pytest collects them here
+from tests.servers.member_ids import NOBODY, followers  # fixtures
+from tests.servers.test_contract import (  # noqa: F401 # fixtures
+    test_all_nodes_tell_one_story,
+    test_another_voter_leads_after_the_leader_died,
+    test_members_that_do_not_exist,
+    test_the_first_address_need_not_answer_and_one_must,
 )
 from tests.servers.vault.cluster import NEW, OLD, VaultBench
 

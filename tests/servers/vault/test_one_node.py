@@ -16,7 +16,7 @@ from quorumshift.domain.errors import ChangeRefused, SnapshotFailed
 from quorumshift.servers.vault.client import RAFT, VaultClient
 from quorumshift.servers.vault.config import Login
 from tests.servers.bench import ids, leader, until
-from tests.servers.test_restore_steps import script
+from tests.servers.restore_script import script
 from tests.servers.vault.cluster import POLICY, TLS_NAME, VaultBench, program
 
 slow = pytest.mark.slow

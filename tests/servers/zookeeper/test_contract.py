@@ -11,6 +11,7 @@ from kazoo.protocol.serialization import Reconfig
 from quorumshift.adapters.connection import Deadline, NoReply
 from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
 from quorumshift.domain.errors import ChangeRefused, Transient
+from tests.servers import member_ids
 from tests.servers import test_contract as contract
 from tests.servers.bench import ids, leader, persist, standings, until
 from tests.servers.zookeeper.cluster import DYNAMIC, Ensemble, needs_zookeeper
@@ -90,7 +91,7 @@ def test_a_change_that_was_planned_on_an_older_list_is_not_made(bench, monkeypat
 def test_a_frozen_follower_may_go_but_costs_no_healthy_one(bench):
     """ZooKeeper itself would begin to remove the healthy one, and then commit nothing."""
     control, members = bench.control, ids(bench.control.observe(bench.voters))
-    frozen, healthy = contract.followers(bench)
+    frozen, healthy = member_ids.followers(bench)
     bench.freeze(frozen)
     with pytest.raises(Transient, match="1 of the 2 voters"):
         control.remove(members[healthy], bench.voters)
@@ -102,7 +103,7 @@ def test_a_frozen_follower_may_go_but_costs_no_healthy_one(bench):
 @slow
 def test_an_uncommitted_list_is_not_confirmed_though_srvr_says_leader(bench):
     control = bench.control
-    at, (one, two) = leader(control.observe(bench.voters)), contract.followers(bench)
+    at, (one, two) = leader(control.observe(bench.voters)), member_ids.followers(bench)
     line = f"server.77={bench.spare(0)}:2888:3888:observer;{bench.spare(0)}:2181"
     with pytest.raises(NoReply), bench.client.session(at, Deadline(1)) as session:  # noqa: PT012 # the session must be older than the freeze
         bench.freeze(one)

@@ -10,7 +10,6 @@ import trustme
 from kazoo.protocol.serialization import SetACL
 from kazoo.security import make_acl, make_digest_acl
 
-from quorumshift import starter
 from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.adapters.connection import Deadline
 from quorumshift.domain.errors import ChangeRefused, Transient
@@ -18,31 +17,12 @@ from quorumshift.launcher.task import CA, CA_KEY, LaunchError
 from quorumshift.servers.zookeeper.client import ZooKeeperClient
 from quorumshift.servers.zookeeper.control import ZooKeeperRaft
 from quorumshift.servers.zookeeper.launcher.member import MemberList, read_options
-from tests.launcher.tasks import PYTHON, Launchers
 from tests.rehearsal.fleet import control, until
-from tests.servers.bench import ids, leader
-from tests.servers.zookeeper.cluster import CHEAP, PATH, PORT, needs_zookeeper, whole_class_path
+from tests.servers.bench import ids
+from tests.servers.zookeeper.cluster import PORT, needs_zookeeper, whole_class_path
+from tests.servers.zookeeper.launched_tasks import Tasks
 
 pytestmark = pytest.mark.extended
-
-
-class Tasks(Launchers):
-    def __init__(self, directory):
-        super().__init__(directory)
-        self.launcher.write_bytes(starter.build_launcher("zookeeper"))
-
-    def spawn(self, variables, log, directory):
-        ports = {"QUORUMSHIFT_RAFT_PORT": str(PORT), "QUORUMSHIFT_PEER_PORT": "2888"}
-        marked = {**variables, **CHEAP, **ports, "PATH": PATH, "FLEET": str(self.world.directory)}
-        self._reaper.watch(f"FLEET={self.world.directory}")
-        command = [PYTHON, str(self.launcher), "zookeeper", "forceSync=no", "preAllocSize=64"]
-        return self.world.processes.program(command, marked, log, directory)
-
-    def found(self, raft, **environment):
-        addresses = [self.start(**environment) for _ in range(3)]
-        self.bootstrap()
-        until(lambda: len((view := raft.observe(addresses)).reports) == 3 and leader(view))
-        return addresses
 
 
 @pytest.fixture

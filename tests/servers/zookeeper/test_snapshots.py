@@ -20,9 +20,9 @@ from quorumshift.servers.zookeeper.control import ZooKeeperRaft
 from quorumshift.servers.zookeeper.snapshots import AdminServer
 from tests.rehearsal.fleet import until
 from tests.servers.bench import leader
-from tests.servers.test_restore_steps import script
+from tests.servers.restore_script import script
 from tests.servers.zookeeper.cluster import PORT, Ensemble, needs_zookeeper, whole_class_path
-from tests.servers.zookeeper.test_launcher import Tasks
+from tests.servers.zookeeper.launched_tasks import Tasks
 
 pytestmark = [needs_zookeeper, pytest.mark.slow]
 ADMIN_PORT, USER = 8080, NodeCredentials(username="quorumshift", password="not-a-secret")

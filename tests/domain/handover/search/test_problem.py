@@ -15,12 +15,12 @@ from quorumshift.domain.handover.search.problem import (
     Move,
     NodeGroup,
     Operation,
-    Problem,
     Tally,
     count_votes,
 )
 from quorumshift.domain.handover.search.space import Space
 from quorumshift.domain.handover.steps import LockCover
+from tests.domain.handover.search.sample_problem import BLUE, GREEN, PROBLEM
 
 
 @pytest.mark.parametrize(
@@ -86,43 +86,6 @@ def test_a_learner_counts_as_one_until_it_votes() -> None:
     assert [count_votes([(three, voting)], 3).learners for voting in range(4)] == [3, 2, 1, 0]
 
 
-# The worked example in the description of the packed state.
-
-
-BLUE = NodeGroup(
-    goal=False,
-    colour=Colour.BLUE,
-    healthy=True,
-    learner=False,
-    leads=True,
-    fully_capable=True,
-    refused=(),
-    externally_protected=False,
-    size=1,
-)
-GREEN = NodeGroup(
-    goal=True,
-    colour=Colour.GREEN,
-    healthy=True,
-    learner=False,
-    leads=False,
-    fully_capable=True,
-    refused=(),
-    externally_protected=False,
-    size=2,
-)
-PROBLEM = Problem(
-    groups=(BLUE, GREEN),
-    lock_budget=3,
-    tolerance=0,
-    minimum_voters=1,
-    learners=1,
-    unwanted_learners=0,
-    transfer=True,
-    removal=True,
-    joins_need_every_voter=False,
-    cover=LockCover.QUORUM,
-)
 B1_AND_G1_VOTE = [Counts(voters=1, locked=1, others=0), Counts(voters=1, locked=1, others=1)]
 
 

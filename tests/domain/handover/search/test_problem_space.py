@@ -13,7 +13,7 @@ from quorumshift.domain.handover.search.problem import OPERATION, UNLOCKED_QUORU
 from quorumshift.domain.handover.search.space import Space
 from quorumshift.domain.handover.steps import LockCover
 from tests.domain.handover.oracle import Puzzle, State
-from tests.domain.handover.search.test_problem import BLUE, PROBLEM
+from tests.domain.handover.search.sample_problem import BLUE, PROBLEM
 
 NODES = ("b1", "b2", "b3", "g1", "g2", "g3", "n1")
 COLOURS = {"b": Colour.BLUE, "g": Colour.GREEN, "n": Colour.NONE}

@@ -1,0 +1,86 @@
+"""TODO"""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import json
+import time
+from dataclasses import replace
+from types import SimpleNamespace
+from unittest import mock
+
+from quorumshift.cli.main import main
+from quorumshift.names import GUARD_DESCRIPTION_SUFFIX, Names
+from tests.adapters.aws.api import refusal
+from tests.crash.rolling.world import RollingWorld
+
+PAGE = 30
+
+
+def _paged(items, key, token):
+    def page(**asked):
+        start = int(asked.get(token, 0))
+        more = {token: str(start + PAGE)} if start + PAGE < len(items) else {}
+        return {key: items[start : start + PAGE], **more}
+
+    return page
+
+
+class Region:
+    """Guards that all see the same simulated cluster. Each call takes ``seconds``. The function of
+    a guard in ``mute`` fails."""
+
+    region = "us-east-1"
+
+    def __init__(self, count, seconds=0.0, mute=()):
+        self.names, self.calls = [f"guard-{number:03}" for number in range(count)], []
+        self._seconds, world = seconds, RollingWorld(engine="rolling:static")
+        with world.patched(), contextlib.closing(world.hub):
+            process = world.hub.spawn(lambda: world.functions.call("Observe", {}))
+            world.hub.run(lambda: process.over, 60)
+
+        def function(FunctionName):
+            cluster = FunctionName.removesuffix("-observe")
+            variables = replace(world.settings, cluster=cluster).environment()
+            return {"Configuration": {"Environment": {"Variables": variables}}}
+
+        def invoke(FunctionName, **_):
+            if FunctionName.removesuffix("-observe") in mute:
+                raise refusal("AccessDeniedException", "Invoke")
+            return {"Payload": io.BytesIO(json.dumps(process.value).encode())}
+
+        stacks = [
+            {"StackName": Names(n).stack, "Description": f"{n}: {GUARD_DESCRIPTION_SUFFIX}"}
+            for n in self.names
+        ]
+        ecs = {
+            "list_clusters": _paged(self.names, "clusterArns", "nextToken"),
+            "list_services": _paged(world.settings.services, "serviceArns", "nextToken"),
+        }
+        self.operations = world.aws.operations | {
+            "cloudformation": {"describe_stacks": _paged(stacks, "Stacks", "NextToken")},
+            "lambda": {"get_function": function, "invoke": invoke},
+            "ecs": world.aws.operations["ecs"] | ecs,
+        }
+
+    def client(self, service, *_):
+        def slow(name, answer):
+            def call(**asked):
+                self.calls.append(name)
+                time.sleep(self._seconds)
+                return answer(**asked)
+
+            return call
+
+        its = self.operations.get(service, {})
+        return SimpleNamespace(**{name: slow(name, one) for name, one in its.items()})
+
+    def listed(self):
+        """Returns the exit code and the JSON."""
+        with (
+            mock.patch("quorumshift.adapters.aws.account.Account", return_value=self),
+            contextlib.redirect_stdout(io.StringIO()) as printed,
+        ):
+            code = main(["list", "--output", "json"])
+        return code, json.loads(printed.getvalue())

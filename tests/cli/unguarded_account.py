@@ -1,0 +1,20 @@
+"""TODO"""
+
+from __future__ import annotations
+
+from tests.adapters.aws.api import refusal
+from tests.install.account import GuardedAccount
+
+
+class Unguarded(GuardedAccount):
+    executions = refusal("StateMachineDoesNotExist")
+
+    def _answers(self):
+        missing = ("invoke", "get_item", "get_log_events")
+        absent = dict.fromkeys(missing, refusal("ResourceNotFoundException"))
+        lists = {
+            "list_executions": self.executions,
+            "list_tasks": {"taskArns": []},
+            "list_task_definitions": {"taskDefinitionArns": []},
+        }
+        return super()._answers() | absent | lists

@@ -1,0 +1,40 @@
+"""TODO"""
+
+from __future__ import annotations
+
+from typing import Any
+
+CERTIFICATE = "arn:aws:acm:eu-west-1:123456789012:certificate/5f0c6e52-93f5-4f0e-9d55-3c1c8f0b7a21"
+
+
+_ELASTIC = "arn:aws:elasticloadbalancing:us-east-1:123456789012"
+_BALANCER = "app/shared/0123456789abcdef"
+ROLE = "arn:aws:iam::123456789012:role/tasks"
+VPC: dict[str, Any] = {
+    "vpc": "vpc-0a1b2c3d4e5f60718",
+    "private_subnets": ["subnet-0a1b2c3d", "subnet-1a1b2c3d", "subnet-2a1b2c3d"],
+}
+PUBLIC: dict[str, Any] = {
+    "public_subnets": ["subnet-3a1b2c3d", "subnet-4a1b2c3d"],
+    "outgoing_addresses": ["203.0.113.7"],
+}
+BALANCER = {
+    "load_balancer": f"{_ELASTIC}:loadbalancer/{_BALANCER}",
+    "load_balancer_dns_name": "shared-1234.us-east-1.elb.amazonaws.com",
+    "load_balancer_security_group": "sg-0a1b2c3d",
+}
+GROUPS = {
+    "blue_target_group": f"{_ELASTIC}:targetgroup/blue/0123456789abcdef",
+    "green_target_group": f"{_ELASTIC}:targetgroup/green/0123456789abcdef",
+}
+PRODUCTION = {"production_listener": f"{_ELASTIC}:listener/{_BALANCER}/0000000000000001"}
+LISTENERS = {**PRODUCTION, "test_listener": f"{_ELASTIC}:listener/{_BALANCER}/0000000000000002"}
+SERVICE: dict[str, Any] = {
+    "service": True,
+    "cluster": True,
+    "tasks_security_group": "sg-1a1b2c3d",
+    "task_role": ROLE,
+    "execution_role": f"{ROLE}-execution",
+}
+TRAFFIC = {**VPC, **BALANCER, **GROUPS, **LISTENERS}
+ALL = {**TRAFFIC, **SERVICE, "functions_security_group": "sg-2a1b2c3d"}

@@ -1,0 +1,28 @@
+"""TODO"""
+
+from __future__ import annotations
+
+from quorumshift.doctor.checks import Check, CheckState, Group
+
+WHY = "because there is no service"
+TREE = (
+    Group("account", (Check("region", CheckState.OK, "us-east-1"),)),
+    Group(
+        "service",
+        (
+            Check(
+                "service",
+                CheckState.FAIL,
+                "there is no active service app " + 7 * "far and wide ",
+                "fix it",
+            ),
+            Check("controller", CheckState.SKIP, WHY),
+            Check("steady", CheckState.SKIP, WHY),
+            Check(
+                "cluster",
+                CheckState.SKIP,
+                "not allowed: the permission ecs:DescribeClusters is missing",
+            ),
+        ),
+    ),
+)

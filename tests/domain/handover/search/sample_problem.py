@@ -1,0 +1,48 @@
+"""TODO"""
+
+from __future__ import annotations
+
+from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.handover.search.problem import (
+    NodeGroup,
+    Problem,
+)
+from quorumshift.domain.handover.steps import LockCover
+
+# The worked example in the description of the packed state.
+
+
+BLUE = NodeGroup(
+    goal=False,
+    colour=Colour.BLUE,
+    healthy=True,
+    learner=False,
+    leads=True,
+    fully_capable=True,
+    refused=(),
+    externally_protected=False,
+    size=1,
+)
+GREEN = NodeGroup(
+    goal=True,
+    colour=Colour.GREEN,
+    healthy=True,
+    learner=False,
+    leads=False,
+    fully_capable=True,
+    refused=(),
+    externally_protected=False,
+    size=2,
+)
+PROBLEM = Problem(
+    groups=(BLUE, GREEN),
+    lock_budget=3,
+    tolerance=0,
+    minimum_voters=1,
+    learners=1,
+    unwanted_learners=0,
+    transfer=True,
+    removal=True,
+    joins_need_every_voter=False,
+    cover=LockCover.QUORUM,
+)

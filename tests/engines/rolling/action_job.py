@@ -1,0 +1,58 @@
+"""TODO"""
+
+import io
+import json
+from itertools import pairwise
+from pathlib import Path
+from types import SimpleNamespace
+
+from quorumshift.cli.action import aws_cli
+from quorumshift.cli.action.request import asked
+from quorumshift.cli.action.wait import wait
+from quorumshift.report.github import JobLog
+from tests.crash.machines import ARNS, DEPLOY
+
+_PARAMETERS = {
+    "--execution-arn": "executionArn",
+    "--state-machine-arn": "stateMachineArn",
+    "--status-filter": "statusFilter",
+}
+
+
+def inputs(**given):
+    given = {"state_machine": ARNS[DEPLOY], "every_seconds": "30", **given}
+    return {"GITHUB_RUN_ID": "1"} | {f"QUORUMSHIFT_{key.upper()}": given[key] for key in given}
+
+
+class Job:
+    """Its AWS CLI asks the simulated world."""
+
+    def __init__(self, at, monkeypatch):
+        self.at = at
+        monkeypatch.setattr(aws_cli, "subprocess", SimpleNamespace(run=self._aws, DEVNULL=None))
+
+    def _aws(self, words, **_):
+        call = self.at.world.aws.operations[words[1]][words[2].replace("-", "_")]
+        options = dict(pairwise(words))
+        answer = {"StatusCode": 200}
+        if words[1] == "lambda":
+            event = Path(options["--payload"].removeprefix("fileb://")).read_bytes()
+            Path(words[3]).write_bytes(call(options["--function-name"], event)["Payload"].read())
+        else:
+            answer = call(
+                **{_PARAMETERS[key]: options[key] for key in options.keys() & _PARAMETERS}
+            )
+        return SimpleNamespace(returncode=0, stdout=json.dumps(answer, default=str))
+
+    def step(self, **given):
+        """Returns the exit code and the output ``ending``."""
+        outputs, log = self.at.folder / "outputs", io.StringIO()
+        outputs.write_text("")
+        variables = inputs(**given) | {"RUNNER_TEMP": self.at.folder, "GITHUB_OUTPUT": outputs}
+        process = self.at.world.hub.spawn(lambda: wait(asked(variables), variables, JobLog(log)))
+        self.at.until(lambda: process.over)
+        if process.error:
+            raise process.error
+        self.log = log.getvalue()
+        values = dict(line.split("=", 1) for line in outputs.read_text().splitlines())
+        return process.value, values.get("ending")

@@ -1,0 +1,23 @@
+"""TODO"""
+
+import os
+import subprocess
+
+import yaml
+
+from tests.config.files import ROOT
+
+
+def jobs(workflow):
+    return yaml.safe_load((ROOT / f".github/workflows/{workflow}.yml").read_text())["jobs"]
+
+
+def inputs_of_a_push(folder, commit):
+    """What the example workflow gives to the action after a push of this folder."""
+    steps = {step.get("id"): step for step in jobs("deploy")["deploy"]["steps"]}
+    job = {"GITHUB_REPOSITORY": "a/b", "GITHUB_SHA": commit, "GITHUB_OUTPUT": "/dev/stdout"}
+    script = ["bash", "-ec", steps["push"]["run"]]
+    printed = subprocess.check_output(script, cwd=folder, env=os.environ | job, text=True)
+    outputs = dict(line.split("=") for line in printed.splitlines())
+    assert all(f"steps.push.outputs.{key} " in steps["deploy"]["with"][key] for key in outputs)
+    return outputs

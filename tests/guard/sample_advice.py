@@ -1,0 +1,19 @@
+"""TODO"""
+
+from dataclasses import replace
+
+from quorumshift.guard.model.record import RecordStatus
+from tests.guard.observations import observation
+from tests.guard.situations import record
+
+HELD = {
+    "status": RecordStatus.HELD,
+    "primaries_when_held": ("new1",) * 3,
+    "failed_deployment_ids": ("new1",),
+}
+FIVE = record("new1 " * 5, "good0 " * 5)
+
+
+def gaps(find, text, known=None, seen=None, **keys):
+    found = replace(observation(text, known, **{"desired": 1} | keys), **seen or {})
+    return {gap.code: gap for gap in find(found)}

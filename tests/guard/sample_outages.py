@@ -1,0 +1,11 @@
+"""TODO"""
+
+from quorumshift.domain.cluster.observation import MemberListSource
+from tests.guard.observations import DOWN, says
+
+DECLARED = {"cluster": {"membership": MemberListSource.DECLARED}}
+TWO = {"n1": DOWN, "n2": DOWN}
+ALONE = says(leader=None)
+SAID = {"n0": ALONE, **TWO}
+"""Two do not answer, and the third has no leader."""
+STALLED = dict.fromkeys(("n0", "n1", "n2"), ALONE)

@@ -1,0 +1,5 @@
+"""TODO"""
+
+from __future__ import annotations
+
+MINORS = range(11, 16)

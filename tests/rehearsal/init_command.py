@@ -1,0 +1,3 @@
+"""TODO"""
+
+INIT = "init --observe"

@@ -1,0 +1,311 @@
+"""TODO"""
+
+from __future__ import annotations
+
+import json
+import re
+
+from awsstage.core.world import REGION
+from awsstage.testing.service import until
+from quorumshift.config import load
+from quorumshift.config.settings import evidence_group
+from quorumshift.domain.arns import arn_suffix
+from quorumshift.domain.releases import VERSION
+from quorumshift_rehearsal.rolling.shapes import alarm_of
+from tests.pages.blocks import is_excerpt, shown
+from tests.pages.playground import CLUSTER, GUARD
+from tests.pages.sample_output import INSTALLS, LIST
+from tests.rehearsal.action_runner import Runner
+from tests.rehearsal.stage import Stage, Step
+
+SECONDS = 240.0
+
+
+def nodes(stage: Stage) -> list[dict]:
+    """The nodes, once there are three and each of them votes and is locked."""
+
+    def at_rest():
+        found = stage.json(0, "status")["nodes"]
+        locked = [one["standing"] == "voter" and one["lockedUntil"] is not None for one in found]
+        return found if locked == [True] * 3 else None
+
+    return until(at_rest, SECONDS)
+
+
+def versions(stage: Stage) -> set[str]:
+    """The numbers of the revisions that run."""
+    return {one["revision"].rpartition(":")[2] for one in nodes(stage)}
+
+
+def set_alarm(stage: Stage, state: str) -> None:
+    name = alarm_of(load(stage.described))
+    stage.client("cloudwatch").set_alarm_state(AlarmName=name, StateValue=state, StateReason="test")
+
+
+def somebody_deploys_and_is_held(stage: Stage, revision: int) -> None:
+    """The alarm fires once the guard follows. One that fired before would count against the
+    version that runs, and must not hold up the way back from it."""
+    configuration, ecs = load(stage.described), stage.client("ecs")
+    for service in configuration.ecs_services:
+        ecs.update_service(
+            cluster=configuration.names.cluster,
+            service=service,
+            taskDefinition=f"{service}:{revision}",
+        )
+
+    def is_followed():
+        execution = stage.json(0, "status")["execution"]
+        return execution and execution["deployment"]
+
+    until(is_followed, SECONDS)
+    set_alarm(stage, "ALARM")
+
+    def is_held():
+        found = stage.json(0, "status")
+        return found["hold"] and not found["execution"]
+
+    until(is_held, SECONDS)
+    set_alarm(stage, "OK")
+
+
+def while_nothing_runs(stage: Stage) -> None:
+    assert versions(stage) == {"2"}
+    page, _ = stage.run(0, "status")
+    assert "deployment none in progress" in page
+    assert stage.run(0, "verify")[0].startswith("Healthy")
+    leader = next(one["address"] for one in nodes(stage) if one["leads"])
+    order = [one["address"] for one in stage.json(0, "plan")["order"]]
+    assert leader in order[1:]  # the first new node takes the leadership over, for its bake
+    assert "minimum fault tolerance" in " ".join(
+        stage.run(0, "deploy", "--dry-run", "--every-node")[1].split()
+    )
+    assert stage.json(0, "watch")["nodeByNode"]["replaced"] == 3
+    stage.run(0, "report", "-o", str(stage.folder / "page.html"))
+    assert "no deployment is held" in stage.run(4, "resume", "--yes")[1]
+    stage.run(0, "resume", "--accept-cluster", "--yes")
+    assert stage.run(0, "verify")[0].startswith("Healthy")
+    where = ("--region", REGION, "--profile", "stage", "--debug")
+    assert stage.json(0, "wait", *where, "--timeout", "5m", "--skip-queue", "true") == {
+        "unchanged": True
+    }
+
+
+def a_held_deployment_is_stopped(stage: Stage) -> None:
+    somebody_deploys_and_is_held(stage, 1)
+    assert "`quorumshift resume` to continue" in " ".join(stage.run(0, "status")[0].split())
+    assert "ECS would stop the old voters" in " ".join(
+        stage.run(4, "uninstall", "--yes")[0].split()
+    )
+    assert stage.run(3, "stop")[0].startswith("Restored")
+    assert versions(stage) == {"2"}
+
+
+def a_held_deployment_is_resumed(stage: Stage) -> None:
+    somebody_deploys_and_is_held(stage, 1)
+    with stage.on_a_terminal("no\n"):
+        _, said = stage.run(4, "resume", "--no-wait", "--web", "--override-freeze", "urgent")
+    assert "is held: an alarm fired" in said
+    why = ("--reason", "a false alarm", "--initiator", "ada")
+    where = ("--region", REGION, "--profile", "stage", "--debug")
+    done = stage.json(0, "resume", "--yes", "--wait", "--timeout", "10m", *why, *where)
+    assert done["request"]["description"].endswith("a false alarm")
+    assert versions(stage) == {"1"}
+
+
+def a_rollback_is_approved(stage: Stage) -> None:
+    stage.run(0, "rollback", "--yes", "--no-bake", "--approval", "--wait-until", "approval")
+    assert "next, the first node is replaced" in stage.run(0, "approve")[0]
+    assert stage.json(0, "watch")["request"]["skipBake"]
+    assert versions(stage) == {"2"}
+
+
+def the_leader_is_replaced(stage: Stage) -> None:
+    before = nodes(stage)
+    (leader,) = (one for one in before if one["leads"])
+    assert stage.run(0, "replace", leader["stableName"], "--yes")[0].startswith("Replaced.")
+    stayed = {one["task"] for one in before} & {one["task"] for one in nodes(stage)}
+    assert stayed == {one["task"] for one in before if one is not leader}
+
+
+def the_action_deploys(stage: Stage) -> None:
+    (machine,) = (
+        one["stateMachineArn"]
+        for one in stage.client("stepfunctions").list_state_machines()["stateMachines"]
+        if one["name"].endswith("-deploy")
+    )
+    runner = Runner(stage.folder, stage)  # it reads only the endpoint
+    with runner.start(machine, **{"task-definition": "current"}) as step:
+        assert step.wait(SECONDS) == 0, runner.told
+    assert runner.outputs["ending"] == "deployed"
+    assert "can be replaced safely" in runner.told or "is not a cluster member" in runner.told
+    assert len(re.findall(r"\| (?:sample-\d/)?[0-9a-f]{6,} \| pass \|", runner.summary)) == 3
+
+
+def protected(stage: Stage) -> dict[str, bool]:
+    """Each task → whether it is protected."""
+    ecs, cluster = stage.client("ecs"), load(stage.described).names.cluster
+    tasks = ecs.list_tasks(cluster=cluster)["taskArns"]
+    found = ecs.get_task_protection(cluster=cluster, tasks=tasks)["protectedTasks"]
+    return {one["taskArn"]: one["protectionEnabled"] for one in found}
+
+
+def the_operator_overrules(stage: Stage) -> None:
+    where = ("--region", REGION, "--profile", "stage", "--debug")
+    why = ("--reason", "it hangs (again)", "--initiator", "ada")
+    with stage.on_a_terminal("no\n"):
+        assert "Too few nodes remain for a quorum" in stage.run(4, "unlock", "--all")[1]
+    node = nodes(stage)[0]
+    done = stage.json(0, "unlock", node["stableName"], "--for", "2h", "--yes", *why, *where)
+    assert done["released"] == [node["task"]]
+    free = [arn_suffix(task) for task, is_locked in protected(stage).items() if not is_locked]
+    assert free == [arn_suffix(node["task"])]
+    first = " ".join(stage.run(0, "status")[0].partition("\nquorum")[0].split())
+    assert re.fullmatch(r"unlocked ada unlocked \S+ until .* UTC: it hangs \(again\)\.", first)
+    stage.run(0, "resume")
+    assert len(nodes(stage)) == 3
+
+    stage.run(0, "deploy", "--yes", "--no-wait")
+    until(lambda: (stage.json(0, "status")["execution"] or {}).get("deployment"), SECONDS)
+    stage.json(0, "pause", *why, *where)
+    assert "If you skip the baking rule" in stage.run(0, "resume", "--skip", "baking", "--yes")[1]
+    until(lambda: "paused: Paused by ada" in stage.run(0, "status")[0], SECONDS)
+    stage.run(0, "resume")
+    assert stage.json(0, "watch")["ending"] == "deployed"
+    logged = {
+        one["action"]
+        for one in json.loads(stage.run(0, "history", "--actions", "--output", "json")[0])
+    }
+    assert {"pause", "unlock", "lock", "release", "message"} <= logged
+
+
+BY_NAME = (
+    *("doctor", "uninstall --yes", "deploy --yes --image v1", "status", "watch", "wait -- true"),
+    *("report", "approve", "reject", "verify", "stop", "pause", "unlock --all --yes", "resume"),
+    *("rollback --yes", "replace node --yes", "recover", "history", "plan"),
+)
+
+
+def no_file_is_needed_on_call(stage: Stage) -> None:
+    configuration, voters = load(stage.described), nodes(stage)
+    where = ("--region", REGION, "--profile", "stage", "--debug")
+    found, name = stage.json(0, "list", *where), configuration.service.name
+    (guard,) = found["guards"]
+    assert (guard["guard"], guard["services"]) == (name, [*configuration.ecs_services])
+    assert (guard["quorum"], guard["healthy"], guard["phase"]) == (True, 3, "idle")
+    assert (guard["release"], found["unguarded"]) == (VERSION, [])
+    printed = stage.run(0, "list")[0]
+    here = {GUARD: "sample", CLUSTER: "sample-cluster"}
+    assert printed.split() == [here.get(word, word) for word in shown(LIST)[0][1].split()]
+    by_name = stage.json(0, "status", "--guard", name)["nodes"]
+    assert [one["task"] for one in by_name] == [one["task"] for one in voters]
+    assert stage.run(0, "status")[1] == "", "the file is what is installed"
+    for verb, *rest in map(str.split, BY_NAME):
+        assert "no guard named 'nobody'" in stage.run(2, verb, "--guard", "nobody", *rest)[1]
+
+
+def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
+    configuration, before = load(stage.described), protected(stage)
+    (stage.folder / "python").mkdir()
+    where = ("--region", REGION, "--profile", "stage", "--debug")
+    install = ("install", "--libraries", str(stage.folder))
+
+    def guard_functions():
+        functions = stage.client("lambda").list_functions()["Functions"]
+        in_service_stack = configuration.names.function("KeepRevision")
+        return sorted({function["FunctionName"] for function in functions} - {in_service_stack})
+
+    def left():
+        buckets = [one["Name"] for one in stage.client("s3").list_buckets()["Buckets"]]
+        return [one for one in buckets if "-guard-" in one] + guard_functions()
+
+    policy = stage.run(0, "policy", "on-call", *where)[0]
+    assert all(f"/{name}" in policy for name in configuration.ecs_services)
+    assert stage.run(0, "policy", "on-call", "--guard", configuration.names.root)[0] == policy
+    assert "part 2 of" in stage.run(0, "policy", "install", "--part", "2")[1]
+    assert stage.json(0, "uninstall", "--dry-run", *where)["ending"] == "previewed"
+    with stage.on_a_terminal("no\n"):
+        assert "Lambda::Function" in stage.run(4, "uninstall")[1]
+    assert protected(stage) == dict.fromkeys(before, True)
+    assert stage.run(0, "uninstall", "--yes", "--verbose")[0].startswith("Removed the guard")
+    assert (protected(stage), left()) == (dict.fromkeys(before, False), [])
+    (unguarded,) = stage.json(0, "list")["unguarded"]
+    assert unguarded["services"] == [*configuration.ecs_services]
+    assert "so it loses quorum" in " ".join(stage.run(1, "plan")[0].split())
+
+    planned = stage.json(0, *install, "--dry-run", *where)
+    assert {one["action"] for one in planned["changes"]} >= {"add"}
+    assert left() == []
+    taken = {"logGroupName": configuration.names.shared_logs}
+    stage.client("logs").create_log_group(**taken)
+    why = stage.run(1, *install, "--yes")[1].splitlines()[-1]
+    assert re.search(
+        r"SharedLogs\w+ \(AWS::Logs::LogGroup\) failed: .*exists.* The stack was deleted", why
+    )
+    assert guard_functions() == []
+    stage.client("logs").delete_log_group(**taken)
+    stage.client("logs").create_log_group(logGroupName=evidence_group(configuration.names.store))
+    printed = stage.run(0, *install, "--yes", "--skip-check", "server")[0]
+    assert [is_excerpt(shown(block)[0][1], printed) for block in INSTALLS] == [True, True]
+    assert protected(stage) == dict.fromkeys(before, True)
+
+    assert stage.json(0, *install, "--yes")["ending"] == "unchanged"
+    changed = stage.folder / "changed.toml"
+    text = stage.described.read_text()
+    changed.write_text(re.sub(r"node_minutes = \d+", "node_minutes = 77", text))
+    done = stage.json(0, *install, "--yes", "--force", "--verbose", "--config", str(changed))
+    assert {one["action"] for one in done["changes"]} == {"modify"}
+    assert {key: one["to"] for key, one in done["keys"].items()} == {"deployment.node_minutes": 77}
+    assert protected(stage) == dict.fromkeys(before, True)
+
+
+STEPS = (
+    Step(
+        while_nothing_runs,
+        uses=(
+            "deploy --every-node",
+            "resume --accept-cluster",
+            "wait --skip-queue --timeout --config --region --profile --debug --output",
+        ),
+    ),
+    Step(a_held_deployment_is_stopped),
+    Step(
+        a_held_deployment_is_resumed,
+        uses=(
+            "resume --reason --initiator --override-freeze --yes --wait --no-wait --timeout --web",
+            "resume --config --region --profile --debug --output",
+        ),
+    ),
+    Step(
+        a_rollback_is_approved, uses=("rollback --no-bake",), needs=(a_held_deployment_is_resumed,)
+    ),
+    Step(the_action_deploys),
+    Step(
+        the_operator_overrules,
+        uses=(
+            "unlock --all --for --reason --initiator --yes",
+            "unlock --config --region --profile --debug --output",
+            "pause --reason --initiator --config --region --profile --debug --output",
+            "resume --skip",
+            "history --actions",
+        ),
+    ),
+    Step(
+        no_file_is_needed_on_call,
+        uses=(
+            "list --region --profile --debug --output",
+            *(f"{line.split()[0]} --guard" for line in BY_NAME),
+        ),
+    ),
+    Step(
+        the_guard_is_removed_and_installed_again,
+        uses=(
+            "install --dry-run --yes --libraries --config --region --profile --debug --output",
+            "install --skip-check --force --verbose",
+            "uninstall --verbose",
+            "policy --part --config --guard --region --profile --debug",
+            "uninstall --dry-run --yes --config --region --profile --debug --output",
+        ),
+    ),
+    # Last, because it may leave two voters in one zone. ECS moves one of them once the locks go.
+    Step(the_leader_is_replaced),
+)

@@ -1,0 +1,17 @@
+"""TODO"""
+
+from __future__ import annotations
+
+from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.cluster.policy import Capabilities, Policy
+from quorumshift.domain.serialization import from_json
+from quorumshift.report.forecast import PlanPreview, preview_handover
+from tests.domain import cases
+
+
+def prospect(name: str) -> PlanPreview:
+    asked = cases.question("handover", name)
+    dialect, policy = from_json(Capabilities, asked["dialect"]), from_json(Policy, asked["policy"])
+    return preview_handover(
+        cases.observation("handover", name), Colour(asked["goal"]), dialect, policy
+    )

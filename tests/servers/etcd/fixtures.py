@@ -1,0 +1,30 @@
+"""TODO"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from quorumshift.adapters.access import Access, NodeCredentials
+from quorumshift.domain.cluster.observation import RaftView
+from quorumshift.servers.etcd.client import EtcdClient
+from quorumshift.servers.etcd.control import EtcdRaft
+from tests.servers.etcd.cluster import CLIENT, EtcdBench
+
+
+@contextlib.contextmanager
+def one_etcd(folder: Path, **options: Any) -> Iterator[EtcdBench]:
+    with contextlib.closing(EtcdBench(folder, size=1, **options)) as bench:
+        yield bench
+
+
+def credentials(bench: EtcdBench, **others: str) -> NodeCredentials:
+    assert bench.authority is not None
+    return bench.authority.credentials(**others)
+
+
+def seen_by(bench: EtcdBench, known: NodeCredentials, name: str = "") -> RaftView:
+    client = EtcdClient(CLIENT, Access(lambda: known, tls=True, name=name))
+    return EtcdRaft(client, timeout=30).observe(bench.voters)

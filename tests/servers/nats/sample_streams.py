@@ -1,0 +1,18 @@
+"""TODO"""
+
+from dataclasses import replace
+
+from quorumshift.servers.nats.replies import (
+    Peer,
+    Replica,
+    derive_raft_id,
+)
+
+
+def peer(name, **changes):
+    return replace(Peer(derive_raft_id(name), name, True, False, 0.5, 0), **changes)
+
+
+B, C = peer("b"), peer("c")
+ORDERS = Replica("APP", "orders", "", 3, "a", (B, C), False)
+LOG = Replica("APP", "log", "", 1, "a", (), False)

@@ -1,0 +1,14 @@
+"""TODO"""
+
+from importlib import import_module
+
+from quorumshift import registry
+from quorumshift.domain.recovery.quorum_recovery import ManualStep
+from quorumshift.servers.restore import RestoreTarget
+
+
+def script(server, **containers):
+    """The commands of all its steps."""
+    target = RestoreTarget(containers, ManualStep("stop"), ManualStep("start"), "now")
+    steps = import_module(f"{registry.SERVERS[server]}.restore").steps(target)
+    return "\n".join(line for step in steps for line in step.commands)

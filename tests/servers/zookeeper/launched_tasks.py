@@ -1,0 +1,26 @@
+"""TODO"""
+
+from quorumshift import starter
+from tests.launcher.tasks import PYTHON, Launchers
+from tests.rehearsal.fleet import until
+from tests.servers.bench import leader
+from tests.servers.zookeeper.cluster import CHEAP, PATH, PORT
+
+
+class Tasks(Launchers):
+    def __init__(self, directory):
+        super().__init__(directory)
+        self.launcher.write_bytes(starter.build_launcher("zookeeper"))
+
+    def spawn(self, variables, log, directory):
+        ports = {"QUORUMSHIFT_RAFT_PORT": str(PORT), "QUORUMSHIFT_PEER_PORT": "2888"}
+        marked = {**variables, **CHEAP, **ports, "PATH": PATH, "FLEET": str(self.world.directory)}
+        self._reaper.watch(f"FLEET={self.world.directory}")
+        command = [PYTHON, str(self.launcher), "zookeeper", "forceSync=no", "preAllocSize=64"]
+        return self.world.processes.program(command, marked, log, directory)
+
+    def found(self, raft, **environment):
+        addresses = [self.start(**environment) for _ in range(3)]
+        self.bootstrap()
+        until(lambda: len((view := raft.observe(addresses)).reports) == 3 and leader(view))
+        return addresses
