@@ -96,8 +96,8 @@ hashicorps:
 golden:
 	@scripts/setup.sh rehearsal infra workflows dev
 	$(RUN)/python -m workflows
-	$(RUN)/python -m tests.pages.failures
-	$(RUN)/python -m tests.pages.reference
+	$(RUN)/python -m tests.docs.failures
+	$(RUN)/python -m tests.docs.reference
 
 # Run this after `uv lock`. It exports the locked versions for the Lambda layer and for pip users.
 libraries:

@@ -12,7 +12,7 @@ from typing import Any
 
 from benchmarks import page
 from benchmarks.rehearsals import rehearse
-from quorumshift_rehearsal.between.scenarios import SCENARIOS, Trigger
+from quorumshift_rehearsal.between_deployments.scenarios import SCENARIOS, Trigger
 
 HEAD = (
     "scenario",

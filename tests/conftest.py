@@ -13,7 +13,12 @@ from hypothesis import HealthCheck, settings
 from awsstage.testing.isolation import isolate_from_aws
 from quorumshift.cli.signals import SIGNALS
 
-pytest.register_assert_rewrite("tests.rehearsal.stage")
+pytest.register_assert_rewrite(
+    "tests.rehearsal.blue_green_steps",
+    "tests.rehearsal.command_runner",
+    "tests.rehearsal.rolling_steps",
+    "tests.rehearsal.stage",
+)
 
 # By default Hypothesis fails an example that takes 200 ms, as any may on a busy machine.
 settings.register_profile("untimed", deadline=None, suppress_health_check=[HealthCheck.too_slow])

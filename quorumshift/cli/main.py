@@ -230,7 +230,7 @@ def _import_option_adder(command: str) -> Any:
         return import_module(f"quorumshift.cli.commands.{command}").add_to
     from quorumshift.cli.installation import why_no_rehearsals
 
-    return None if why_no_rehearsals() else import_module("quorumshift_rehearsal.verb").add_to
+    return None if why_no_rehearsals() else import_module("quorumshift_rehearsal.cli").add_to
 
 
 def _list_options(top_parser: argparse.ArgumentParser, command: str) -> list[str]:

@@ -17,8 +17,8 @@ from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.request import parse_request
 from quorumshift_rehearsal.samples import ETCD, ROOT
 from tests.crash.aws import ALARM
-from tests.life.simulation import SimulatedService
 from tests.rehearsal.push_workflow import inputs_of_push
+from tests.service_lifecycle.simulation import SimulatedService
 
 FILE = "quorumshift.toml"
 MACHINE = "arn:aws:states:us-east-1:123456789012:stateMachine:sample-deploy"

@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.cli.main import build_parser
 from quorumshift_rehearsal.command import arms
-from quorumshift_rehearsal.deploying.ways import Way
+from quorumshift_rehearsal.deploying.modes import Way
 from quorumshift_rehearsal.result import Result
 from tests.report.matching import fitting
 from tests.report.sample_results import BAD, GOOD

@@ -10,7 +10,7 @@ import pytest
 
 from quorumshift.cli.commands import plan
 from quorumshift.cli.main import main
-from quorumshift_rehearsal import verb as rehearse
+from quorumshift_rehearsal import cli as rehearse
 from tests.config.files import ROOT
 
 
@@ -42,7 +42,7 @@ def test_an_error_nobody_thought_of_is_one_line_unless_debugged(
 COMMAND_LINE = (
     "quorumshift/cli/**/*.py",
     "quorumshift/report/*.py",
-    "packages/rehearsal/quorumshift_rehearsal/command/verb.py",
+    "packages/rehearsal/quorumshift_rehearsal/cli.py",
     "packages/rehearsal/quorumshift_rehearsal/command/arms.py",
     "packages/rehearsal/quorumshift_rehearsal/views/*.py",
 )

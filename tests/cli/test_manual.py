@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.cli.commands.manual import MOVED, list_pages, split_sections
 from quorumshift.cli.main import main
-from tests.pages.blocks import ROOT
+from tests.docs.blocks import ROOT
 
 pytestmark = pytest.mark.extended
 

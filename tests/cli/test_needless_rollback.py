@@ -11,7 +11,7 @@ from quorumshift.domain.messages.unfinished_release import warn_of_unfinished_re
 from quorumshift.domain.request.request import Request
 from quorumshift.usecases.revisions import RevisionChoice
 from tests.crash.machines import DEPLOY
-from tests.life.simulation import SimulatedService
+from tests.service_lifecycle.simulation import SimulatedService
 
 
 def preview_warning(service, target):

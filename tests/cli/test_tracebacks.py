@@ -35,7 +35,7 @@ sys.exit(entry.main())
 """
 _ARM = """
 from quorumshift_rehearsal.command import arms
-from quorumshift_rehearsal.deploying.ways import WAYS
+from quorumshift_rehearsal.deploying.modes import WAYS
 arms._run_here = {act}
 arms.die_with_parent = lambda: None
 sys.argv = ["arms", next(iter(WAYS)), "--debug"]

@@ -23,8 +23,8 @@ from quorumshift_rehearsal.samples import ROOT
 from tests.clients.progress import SPEED, show
 from tests.clients.team import SECONDS, Team
 from tests.clients.tofu import PROGRAM
+from tests.docs.blocks import blocks
 from tests.github.push_inputs import inputs_of_a_push
-from tests.pages.blocks import blocks
 from tests.rehearsal.action_runner import Runner
 
 LINES = {

@@ -18,7 +18,7 @@ from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.servers.base import ServerKind
 from tests.config.files import SMALLEST, refusal
-from tests.pages import reference
+from tests.docs import reference
 from tests.sample import SETTINGS
 
 TOY = SMALLEST + '[raft]\ndialect = "Toy"\n[raft.toy]\nsize = "Large"\nweights = { b = 2 }\n'

@@ -12,12 +12,12 @@ from typing import Any
 from tests.adapters.aws.api import refusal
 from tests.adapters.aws.ecs.one_target import ARN as TARGET_ARN
 from tests.crash.engine import Deployment, Engine, info
-from tests.crash.hub import Hub
 from tests.crash.logs import Logs
 from tests.crash.machines import ARNS, Execution, Machines
 from tests.crash.service import LOST, MEASURED_SECONDS, Service, Task
 from tests.crash.source import Source
 from tests.crash.tables import Tables
+from tests.crash.virtual_time import Hub
 from tests.sample import ACCOUNT, REPOSITORY, SETTINGS
 
 Operation = Callable[..., Any]

@@ -25,8 +25,8 @@ from tests.crash.engine import (
     Over,
 )
 from tests.crash.functions import OUT_OF_ORDER
-from tests.crash.hub import FOREVER, Hub, Process
 from tests.crash.service import Service, TaskSet
+from tests.crash.virtual_time import FOREVER, Hub, Process
 from tests.sample import ACCOUNT
 
 SERVICE = f"arn:aws:ecs:us-east-1:{ACCOUNT}:service/sample-cluster/sample"

@@ -21,8 +21,8 @@ from quorumshift.ports.traffic import Reply, StatusProbeResult
 from tests.adapters.aws.api import model, refusal
 from tests.crash.faults import Schedule
 from tests.crash.functions import Functions
-from tests.crash.hub import Hub, Killed
 from tests.crash.recording import LATENCY, Call, reads, strikes
+from tests.crash.virtual_time import Hub, Killed
 
 Do = Callable[[str, str, Any], Any]
 """What a call does in the world: the API, the operation, its arguments."""

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from tests.crash.hub import FOREVER, Hub, Process
 from tests.crash.service import Service, TaskSet
+from tests.crash.virtual_time import FOREVER, Hub, Process
 
 HOOK_FAILED = "HOOK_EXECUTION_FAILURE"
 HOOK_SECONDS = 3600.0

@@ -15,8 +15,8 @@ from quorumshift.engines.base import Engine
 from quorumshift.function_specs import SPECS, build_engine_specs
 from quorumshift.names import to_kebab_case
 from tasks.wiring import engine
-from tests.crash.hub import Hub, Process
 from tests.crash.recording import Call, Invocation
+from tests.crash.virtual_time import Hub, Process
 
 _SETTLES_SECONDS = 600
 """What a function that waits for the cluster may run at least, in all."""

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.crash.functions import Functions
-from tests.crash.hub import Hub, Process
+from tests.crash.virtual_time import Hub, Process
 from tests.sample import SETTINGS
 from tests.workflows.event_costs import BOTH_ENDS
 from tests.workflows.interpreter import Copied, Ended, Listen, run, through_json, waits_for_token

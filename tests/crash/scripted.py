@@ -22,9 +22,9 @@ from tests.adapters.aws.api import refusal
 from tests.crash.engine import Deployment
 from tests.crash.faults import read
 from tests.crash.functions import Context, handler
-from tests.crash.hub import FOREVER
 from tests.crash.machines import DEPLOY, HANDOVER, Execution, definition
 from tests.crash.service import LOST, Task
+from tests.crash.virtual_time import FOREVER
 from tests.crash.world import FIRST, World
 from tests.sample import DEFINITION, EXECUTION, REPOSITORY
 from tests.workflows.interpreter import place, run, through_json

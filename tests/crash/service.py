@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from tests.crash.cluster import JumpingCluster
-from tests.crash.hub import Hub, Signal
+from tests.crash.virtual_time import Hub, Signal
 
 STARTS_SECONDS = 8.0
 """Until a task runs."""

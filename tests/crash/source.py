@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from tests.adapters.aws.api import refusal
-from tests.crash.hub import Hub
+from tests.crash.virtual_time import Hub
 from tests.sample import DEFINITION, DIGEST, REPOSITORY
 
 Operation = Callable[..., Any]

@@ -9,7 +9,7 @@ from typing import Any
 
 from tests.adapters.aws.api import refusal
 from tests.crash.functions import FunctionError
-from tests.crash.hub import Hub, Signal
+from tests.crash.virtual_time import Hub, Signal
 
 KEPT_SECONDS = 60
 

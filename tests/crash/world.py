@@ -23,11 +23,10 @@ from tests.crash.aws import Aws
 from tests.crash.by_ecs import OwnDeployments
 from tests.crash.calls import Calls, FaultyProbe, FaultyRaft
 from tests.crash.cluster import JumpingCluster, RememberingRaft
-from tests.crash.deeds import Deeds
 from tests.crash.engine import Engine
+from tests.crash.external_faults import Deeds
 from tests.crash.faults import APPROVE, BUILD, USERS, Schedule
 from tests.crash.functions import Clock, Functions
-from tests.crash.hub import Hub
 from tests.crash.invariants import Watcher
 from tests.crash.machines import DEPLOY, Execution, Machines
 from tests.crash.recording import Invocation, Recording
@@ -35,6 +34,7 @@ from tests.crash.service import Service, Task
 from tests.crash.shortcuts import SHORTCUTS
 from tests.crash.source import PROJECT, SOURCE
 from tests.crash.verdict import Wrong, judge
+from tests.crash.virtual_time import Hub
 from tests.crash.waits import Waits
 from tests.sample import DEFINITION, SETTINGS
 from tests.workflows.interpreter import through_json

@@ -16,7 +16,7 @@ from quorumshift.doctor.checks import Check, Group, QueryResult
 from quorumshift.doctor.diagnose import diagnose_group, find_pending_stacks
 from quorumshift.doctor.expected import Expected
 from tests.doctor.accounts import EXPECTED, Account, bare, expecting, fit
-from tests.doctor.spoilt import SPOILT
+from tests.doctor.broken_accounts import SPOILT
 from tests.domain.cases import TESTDATA
 
 Case = tuple[Expected, Account]

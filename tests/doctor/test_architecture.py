@@ -10,8 +10,8 @@ from quorumshift.doctor.checks import WARNING, CheckState, QueryResult
 from quorumshift.doctor.images import read_project
 from tests.adapters.aws.api import Api, build_environment
 from tests.doctor.accounts import DEFINITION, EXPECTED, TASK_SET
+from tests.doctor.broken_accounts import service
 from tests.doctor.pages import case, judged
-from tests.doctor.spoilt import service
 from tests.engines.rolling.accounts import RollingAccount
 
 ARM, X86 = "ARM_CONTAINER", "LINUX_CONTAINER"

@@ -39,8 +39,16 @@ from tests.doctor.accounts import (
     expecting,
     fit,
 )
+from tests.doctor.broken_accounts import (
+    SPOILT,
+    balanced,
+    container,
+    listener,
+    routed,
+    service,
+    task_set,
+)
 from tests.doctor.pages import DENIED, MAPS, SINGLE, case, changed
-from tests.doctor.spoilt import SPOILT, balanced, container, listener, routed, service, task_set
 from tests.domain.cluster_builder import cluster
 
 pytestmark = pytest.mark.extended

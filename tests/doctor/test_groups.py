@@ -43,8 +43,7 @@ from tests.doctor.accounts import (
     fit,
     spread,
 )
-from tests.doctor.pages import DENIED, Case, case, compare, judged
-from tests.doctor.spoilt import (
+from tests.doctor.broken_accounts import (
     balanced,
     container,
     function,
@@ -56,6 +55,7 @@ from tests.doctor.spoilt import (
     service,
     task_set,
 )
+from tests.doctor.pages import DENIED, Case, case, compare, judged
 from tests.domain.cluster_builder import cluster
 from tests.infra.template import stacks
 from tests.synthesized import ETCD, ROLLING, synthesized

@@ -50,8 +50,8 @@ from quorumshift.domain.errors import ObservationFailed, Transient
 from tests.adapters.aws.api import Api, refusal
 from tests.adapters.aws.loopback import session
 from tests.doctor.accounts import BALANCER, EXPECTED, GROUP, OBSERVE, expecting, fit
+from tests.doctor.broken_accounts import container, task_set
 from tests.doctor.pages import judged
-from tests.doctor.spoilt import container, task_set
 from tests.domain.cluster_builder import cluster
 
 pytestmark = pytest.mark.extended

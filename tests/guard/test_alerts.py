@@ -13,7 +13,7 @@ from quorumshift.guard.model.journals import Journal, ReportedHealth
 from quorumshift.guard.model.notifications import HealthChanged, ResolveAlert
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import Watch
-from tests.guard.knowledge import (
+from tests.guard.contexts import (
     HEALTHY,
     HELD,
     MISSING,

@@ -9,7 +9,7 @@ from quorumshift.guard.model.cache import Cache
 from quorumshift.guard.model.payload_compaction import pack_cache, pack_poll, unpack_last_cache
 from quorumshift.guard.model.poll_state import PollState
 from quorumshift.guard.model.record import RecordStatus
-from tests.guard.knowledge import IDENTITY, RUNNING, polling, rows
+from tests.guard.contexts import IDENTITY, RUNNING, polling, rows
 from tests.guard.situations import each, record, version
 
 

@@ -20,7 +20,7 @@ from quorumshift.guard.model.loop_context import LoopContext, PollInputs
 from quorumshift.guard.model.poll_state import Label
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import GuardState
-from tests.guard.knowledge import (
+from tests.guard.contexts import (
     BEGUN,
     DEPLOYING,
     HELD,

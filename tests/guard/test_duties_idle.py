@@ -24,7 +24,7 @@ from quorumshift.guard.model.notifications import UnlockChanged
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import GuardState, Watch
 from tests.guard import observations
-from tests.guard.knowledge import (
+from tests.guard.contexts import (
     ALL_NEW,
     DEPLOYING,
     ENDED,

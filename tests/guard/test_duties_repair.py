@@ -12,7 +12,7 @@ from quorumshift.guard.model.events import WatchEnded
 from quorumshift.guard.model.journals import Journal, SentAlert
 from quorumshift.guard.model.notifications import NodesDown, QuorumLost
 from quorumshift.guard.model.state import Watch
-from tests.guard.knowledge import (
+from tests.guard.contexts import (
     BEGUN,
     HEALTHY,
     IDENTITY,

@@ -18,7 +18,7 @@ from quorumshift.guard.model.notifications import (
     UnlockChanged,
 )
 from quorumshift.guard.model.state import GuardState, Watch
-from tests.guard.knowledge import (
+from tests.guard.contexts import (
     ALL_NEW,
     BEGUN,
     HEALTHY,

@@ -13,7 +13,7 @@ from quorumshift.guard.model.duty_result import DutyResult, LoopControl
 from quorumshift.guard.model.journals import Identity, Journal
 from quorumshift.guard.model.loop_context import OldLocks
 from quorumshift.guard.model.poll_state import Label
-from tests.guard.knowledge import (
+from tests.guard.contexts import (
     DEPLOYING,
     IDENTITY,
     OUTAGE,

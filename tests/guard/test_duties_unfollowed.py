@@ -12,7 +12,7 @@ from quorumshift.guard.model.events import Expiring, FailureDetected, Orphaned
 from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.record import RecordStatus, derive_record_id
 from quorumshift.guard.model.state import GuardState
-from tests.guard.knowledge import (
+from tests.guard.contexts import (
     ARN,
     BEGUN,
     DEPLOYING,

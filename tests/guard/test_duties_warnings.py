@@ -14,7 +14,7 @@ from quorumshift.guard.model.duty_result import DutyResult, LoopControl
 from quorumshift.guard.model.notifications import Waits
 from quorumshift.guard.model.poll_state import Bake, Loading
 from quorumshift.guard.model.state import GuardState
-from tests.guard.knowledge import (
+from tests.guard.contexts import (
     ALL_NEW,
     BEGUN,
     DEPLOYING,

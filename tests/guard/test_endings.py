@@ -10,7 +10,7 @@ from quorumshift.guard.decisions import endings, verdict
 from quorumshift.guard.decisions.endings import FailureOutcome
 from quorumshift.guard.model.events import Expiring, FailureDetected, Orphaned, Stopped, Stuck
 from quorumshift.guard.model.record import RecordStatus, derive_record_id
-from tests.guard.knowledge import ARN, ENDED, HELD, RUNNING, RUNS, execution_data, polling, rows
+from tests.guard.contexts import ARN, ENDED, HELD, RUNNING, RUNS, execution_data, polling, rows
 from tests.guard.situations import record
 
 BEGAN = {"deployment": {"id": "r-1"}}

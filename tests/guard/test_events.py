@@ -1,4 +1,5 @@
-"""What each event does to a deployment that has begun. ``test_life.py`` has the main ways."""
+"""What each event does to a deployment that has begun. ``test_transitions.py`` has the main
+ways."""
 
 from dataclasses import replace
 

@@ -11,7 +11,7 @@ from quorumshift.guard.decisions.results import record_action_result
 from quorumshift.guard.executor import Executor
 from quorumshift.guard.model.actions import Bootstrap, ForgetBootstrap
 from quorumshift.usecases.bootstrap import Bootstrapper
-from tests.guard.knowledge import reconciling
+from tests.guard.contexts import reconciling
 from tests.guard.observations import observation
 
 

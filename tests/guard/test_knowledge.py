@@ -5,7 +5,7 @@ from dataclasses import astuple
 import pytest
 
 from quorumshift.guard.model.loop_context import InputNotLoaded, Invocation, LoopContext, Notes
-from tests.guard.knowledge import IDENTITY, polling, reconciling
+from tests.guard.contexts import IDENTITY, polling, reconciling
 
 
 def test_a_reading_that_is_absent_says_its_name():

@@ -6,10 +6,10 @@ import pytest
 
 from quorumshift.guard.decisions.gaps import find_hold_gaps
 from quorumshift.guard.model.services import describe_running_versions
+from tests.docs.playground import playground
 from tests.guard.sample_advice import HELD, gaps
 from tests.guard.sample_decisions import ONE, STATIC, three
 from tests.guard.situations import services
-from tests.pages.playground import playground
 
 
 def test_a_hold_reminder_has_one_sentence_for_each_reason():

@@ -16,7 +16,7 @@ from quorumshift.guard.model import alerts
 from quorumshift.guard.model import notifications as actions
 from quorumshift.guard.model.state import Watch
 from quorumshift.guard.views.messages import GuardMessages, build_sender, compose_for_action
-from tests.guard.knowledge import HEALTHY, OUTAGE, UNLOCK, execution_data
+from tests.guard.contexts import HEALTHY, OUTAGE, UNLOCK, execution_data
 from tests.sample import SETTINGS
 
 SENDER = build_sender(SETTINGS)

@@ -11,7 +11,7 @@ from quorumshift.guard.model.actions import Overrule
 from quorumshift.guard.model.events import Requested
 from quorumshift.guard.model.record import derive_record_id
 from quorumshift.guard.model.state import GuardState, Watch
-from tests.guard.knowledge import ARN, execution_data, rows
+from tests.guard.contexts import ARN, execution_data, rows
 from tests.guard.situations import record, situation
 
 DUE = {"task": "retiring"}

@@ -4,7 +4,7 @@ from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions import pacing
 from quorumshift.guard.model.poll_state import Bake
-from tests.guard.knowledge import DEPLOYING, changed, done, polling, rows
+from tests.guard.contexts import DEPLOYING, changed, done, polling, rows
 
 
 def resting(rule, **history):

@@ -22,7 +22,7 @@ from quorumshift.guard.model.cache import AppliedChange
 from quorumshift.guard.model.journals import Journal
 from quorumshift.guard.model.poll_state import ComparisonHistory
 from quorumshift.guard.model.state import GuardState
-from tests.guard.knowledge import (
+from tests.guard.contexts import (
     DEPLOYING,
     HELD,
     IDENTITY,

@@ -8,7 +8,7 @@ from quorumshift.guard.decisions import revisions
 from quorumshift.guard.model.actions import Deploy, RegisterUnpinned, RegisterWithImage
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import EarlierVersion, GuardState
-from tests.guard.knowledge import execution_data, polling, rows
+from tests.guard.contexts import execution_data, polling, rows
 from tests.guard.situations import each, record, services, target, version
 
 OLDER, GOOD, NEW, FIX = (version(name).revision for name in ("older", "good", "new", "fix"))

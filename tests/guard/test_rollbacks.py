@@ -10,7 +10,7 @@ from quorumshift.guard.decisions.rollbacks import (
 from quorumshift.guard.model.actions import Abandon, Deploy, RegisterVersion
 from quorumshift.guard.model.events import Outcome
 from quorumshift.guard.model.state import GuardState
-from tests.guard.knowledge import rows
+from tests.guard.contexts import rows
 from tests.guard.situations import record, service, version, with_deployment
 
 BAD = record(failed_deployment_ids=("new1", "good1"), message="it crashed")

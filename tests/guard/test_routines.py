@@ -29,7 +29,7 @@ from quorumshift.guard.model.notifications import (
 from quorumshift.guard.model.state import GuardState, Watch
 from quorumshift.guard.observer import Observer
 from quorumshift.guard.views.messages import compose_for_action
-from tests.guard.knowledge import (
+from tests.guard.contexts import (
     HEALTHY,
     IDENTITY,
     OUTAGE,

@@ -18,7 +18,7 @@ from quorumshift.guard.decisions.rules import (
     row_of,
 )
 from quorumshift.guard.model.record import RecordStatus
-from tests.guard.knowledge import (
+from tests.guard.contexts import (
     BEGUN,
     DEPLOYING,
     HEALTHY,

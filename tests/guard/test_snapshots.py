@@ -17,7 +17,7 @@ from quorumshift.guard.model.events import SnapshotOutdated, SnapshotTried
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import GuardState, Watch
 from quorumshift.guard.starting import save_snapshot
-from tests.guard.knowledge import (
+from tests.guard.contexts import (
     BEGUN,
     HELD,
     ONE_NEW,

@@ -8,8 +8,8 @@ from awsstage.codebuild.builds import CommandFailed
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.run import Rehearsal
 from tests.images.base_images import add_base_images
-from tests.life.service import SETTINGS
-from tests.life.terminal import Terminal
+from tests.service_lifecycle.service import SETTINGS
+from tests.service_lifecycle.terminal import Terminal
 
 REPOSITORY = "example-org/orders"
 SPEED = 8

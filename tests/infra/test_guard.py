@@ -9,9 +9,9 @@ from fnmatch import fnmatch
 import pytest
 
 from quorumshift.config.settings import Settings
+from tests.docs.blocks import ROOT
 from tests.infra.guard_template import FUNCTION, ROLE, functions, guard
 from tests.infra.template import Template, as_list, merged, stacks
-from tests.pages.blocks import ROOT
 from tests.synthesized import (
     CREATED_ROLLING,
     GUARDS_NINE,

@@ -57,7 +57,7 @@ def test_cdk_nag_finds_nothing(tmp_path: Path) -> None:
     described += [*guards, (SMALLEST, CREATED_ROLLING)]
     services = json.dumps([(str(file), overrides) for file, overrides in described])
     done = subprocess.run(
-        [sys.executable, "-m", "tests.infra.nagged", str(tmp_path), services],
+        [sys.executable, "-m", "tests.infra.run_cdk_nag", str(tmp_path), services],
         cwd=ROOT,
         capture_output=True,
         text=True,

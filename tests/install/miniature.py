@@ -1,7 +1,7 @@
 """Miniature blue/green stacks on the simulated AWS, for testing the commands' decisions quickly.
 
 The commands run in this process. These templates replace the CDK's, and ``doctor`` and the Raft
-cluster are scripted. ``tests/life/test_install.py`` uses the real ones.
+cluster are scripted. ``tests/service_lifecycle/test_install.py`` uses the real ones.
 """
 
 import json

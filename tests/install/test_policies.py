@@ -1,4 +1,5 @@
-"""The policies that ``quorumshift policy`` prints. tests/rehearsal/test_company.py uses them."""
+"""The policies that ``quorumshift policy`` prints. tests/rehearsal/test_restricted_account.py uses
+them."""
 
 from __future__ import annotations
 

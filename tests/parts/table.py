@@ -91,7 +91,7 @@ def _rehearsals_of(server: str) -> str:
 
 
 UNIT = (
-    Row("unit", r"^tests/(crash|life)/", BACKGROUND, together),
+    Row("unit", r"^tests/(crash|service_lifecycle)/", BACKGROUND, together),
     Row("unit", r"^tests/(domain|engines|guard|usecases|workflows)/", BACKGROUND, together),
     Row("unit", r"^tests/(servers|launcher)/", 0.4, together),
     Row("unit", r"^tests/(cli|doctor)/", 0.8, together),
@@ -136,19 +136,19 @@ OTHERS = (
     Row("go", r"^tests/servers/examples/", 0.65),
     Row("snaketron", r"^tests/rehearsal/test_snaketron_rehearsal", 2, by_test),
     Row("snaketron", r"^tests/(servers/snaketron/|rehearsal/test_(database|players))", 0.5),
-    Row("rolling", r"^tests/rehearsal/test_company", 1),
+    Row("rolling", r"^tests/rehearsal/test_restricted_account", 1),
     Row("rolling", r"^tests/selftest/test_playground", 0.65, by_test),
-    Row("rolling", r"^tests/(rehearsal/test_rolling_commands|pages/test_tutorial)", 0.65),
-    Row("rolling", r"^tests/pages/test_guard_transcript", 0.65),
+    Row("rolling", r"^tests/(rehearsal/test_rolling_commands|docs/test_tutorial)", 0.65),
+    Row("rolling", r"^tests/docs/test_guard_transcript", 0.65),
     Row("blue-green", r"^tests/terminal/.*blue_green", 0.65),
     Row("rolling", r"^tests/rehearsal/test_observing", 0.65),
     Row("rolling", r"^tests/terminal/", 0.65),
     Row("rolling", r"^tests/releases/test_upgrade.py::test_a_guard", 0.65, by_test),
     Row("rolling", r"^tests/rehearsal/test_(rolling|copies|serial_hotfix)\.py", 0.65, by_test),
-    Row("rolling", r"^tests/life/test_stack_updates.*rolling", 0.65, by_test),
+    Row("rolling", r"^tests/service_lifecycle/test_stack_updates.*rolling", 0.65, by_test),
     Row(
         "blue-green",
-        r"^tests/life/test_(acceptance|cdk|daily|install|stack_updates)",
+        r"^tests/service_lifecycle/test_(acceptance|cdk|daily|install|stack_updates)",
         0.65,
         by_test,
     ),

@@ -13,7 +13,7 @@ from awsstage.core.processes import die_with_parent
 from awsstage.core.quick import import_moto
 from awsstage.ecs.engine import MAINTENANCE
 from quorumshift_rehearsal import ROLLING
-from quorumshift_rehearsal.between.triggers import WEEK_SECONDS
+from quorumshift_rehearsal.between_deployments.triggers import WEEK_SECONDS
 from quorumshift_rehearsal.deploying.execution import running
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.result import Outcome

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from quorumshift.config import load
 from quorumshift_rehearsal.deploying.execution import Execution, machine_arn
-from quorumshift_rehearsal.deploying.ways import QUORUMSHIFT
+from quorumshift_rehearsal.deploying.modes import QUORUMSHIFT
 from quorumshift_rehearsal.faults.damage import _etcds_under
 from quorumshift_rehearsal.faults.victims import Victims
 from quorumshift_rehearsal.options import Options

@@ -12,9 +12,9 @@ from quorumshift.config.settings import evidence_group
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.releases import VERSION
 from quorumshift_rehearsal.rolling.shapes import alarm_of
-from tests.pages.blocks import is_excerpt, shown
-from tests.pages.playground import CLUSTER, GUARD
-from tests.pages.sample_output import INSTALLS, LIST
+from tests.docs.blocks import is_excerpt, shown
+from tests.docs.playground import CLUSTER, GUARD
+from tests.docs.sample_output import INSTALLS, LIST
 from tests.rehearsal.action_runner import Runner
 from tests.rehearsal.stage import Stage, Step
 

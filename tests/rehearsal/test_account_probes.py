@@ -27,7 +27,7 @@ from quorumshift.probe.sandbox.infrastructure import PORT, Builder, Removals
 from quorumshift.probe.sandbox.rolling import RollingSandbox
 from quorumshift.probe.sandbox.service import EcsSandbox
 from quorumshift_rehearsal.samples import ETCD
-from tests.pages.programs import refusal
+from tests.docs.programs import refusal
 from tests.rehearsal.fast_clock import LIMITS, SPEED, Hurried
 from tests.report.matching import fitting
 

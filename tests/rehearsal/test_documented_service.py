@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from quorumshift.cli.main import main
-from tests.pages.blocks import ROOT, blocks, is_excerpt, shown
+from tests.docs.blocks import ROOT, blocks, is_excerpt, shown
 
 pytestmark = pytest.mark.slow
 

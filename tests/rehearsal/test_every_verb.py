@@ -25,7 +25,7 @@ from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecu
 from quorumshift.cli.action.aws_cli import HistoryReader
 from quorumshift.cli.main import build_parser
 from quorumshift_rehearsal.samples import ETCD
-from tests.pages.blocks import blocks, commands
+from tests.docs.blocks import blocks, commands
 from tests.rehearsal.blue_green_steps import (
     SUCCESSORS_ZONE,
     a_deployment_that_is_rejected,
@@ -434,6 +434,6 @@ def test_every_verb_and_every_option_is_used_by_a_step():
     ]
     assert "deploy --image" in offered
     used = (line for step in (*STEPS, *OF_ROLLING) for line in step.uses)
-    # These need stacks of their own, so tests/life and tests/install run them.
+    # These need stacks of their own, so tests/service_lifecycle and tests/install run them.
     of_stacks = ("install --apply-settings", "uninstall --delete-service --no-snapshot")
     assert unused(offered, (*used, *of_stacks, WITH_OPTIONS, BLUE_GREEN, CLEAN, INIT)) == set()

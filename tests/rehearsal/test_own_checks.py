@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from quorumshift_rehearsal.samples import ETCD
-from tests.pages.blocks import blocks
+from tests.docs.blocks import blocks
 from tests.rehearsal.command_runner import rehearse
 from tests.rehearsal.quick import quick
 

@@ -14,7 +14,7 @@ from quorumshift_rehearsal.counting.read_back import value_of
 from quorumshift_rehearsal.players import ANSWER_SECONDS, Players, PlayersResult
 from quorumshift_rehearsal.players.tally import Cause, Tally
 from quorumshift_rehearsal.reporting import ReporterFailed
-from tests.rehearsal.arcade import Arcade
+from tests.rehearsal.fake_game_server import Arcade
 from tests.rehearsal.fleet import until
 
 FOR_EVER = (600.0, 600.0)

@@ -8,11 +8,11 @@ from unittest import mock
 import pytest
 
 from quorumshift.cli.service import Service
-from tests.crash.rolling.judges import OLD
+from tests.crash.rolling.invariants import OLD
 from tests.crash.rolling.scheduler import FIRST_GROUP, OTHER_GROUP
 from tests.crash.rolling.world import FIRST
+from tests.docs.blocks import ROOT
 from tests.engines.rolling.terminal import terminal
-from tests.pages.blocks import ROOT
 
 pytestmark = pytest.mark.slow
 

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.pages.playground import playground
+from tests.docs.playground import playground
 
 pytestmark = pytest.mark.extended
 

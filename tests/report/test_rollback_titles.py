@@ -14,7 +14,7 @@ from quorumshift.domain.serialization import to_json
 from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.versions import Image, Version
 from quorumshift.report.record import build_execution_record, format_full_title, format_record
-from tests.pages.playground import playground
+from tests.docs.playground import playground
 from tests.report.recorded import replayed
 
 OLD, NEW = "sha256:" + "a" * 64, "sha256:" + "b" * 64

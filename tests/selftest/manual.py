@@ -2,7 +2,7 @@
 
 import re
 
-from tests.pages.blocks import blocks, is_excerpt, shown
+from tests.docs.blocks import blocks, is_excerpt, shown
 
 
 def is_shown(line, printed):

@@ -3,7 +3,7 @@
 import subprocess
 import sys
 
-from tests.pages.blocks import ROOT
+from tests.docs.blocks import ROOT
 
 
 def play_apart(scenario, folder, *program):

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from awsstage.testing.isolation import NO_ACCOUNT
-from tests.pages.blocks import in_block
+from tests.docs.blocks import in_block
 
 ROOT = Path(__file__).parents[2]
 UV = Path(sys.executable).with_name("uv")

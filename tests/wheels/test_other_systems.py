@@ -18,7 +18,7 @@ import pytest
 from quorumshift.cli import installation
 from quorumshift.cli.main import main
 from quorumshift.cli.output import configure_output_encoding, print_result
-from tests.pages.blocks import PAGES, ROOT
+from tests.docs.blocks import PAGES, ROOT
 
 pytestmark = pytest.mark.extended
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.pages.blocks import ROOT, in_block
+from tests.docs.blocks import ROOT, in_block
 from tests.rehearsal.command_runner import ended_as_documented
 from tests.rehearsal.quick import calm
 from tests.synthesized import ROLLING

@@ -13,7 +13,7 @@ import pytest
 
 from quorumshift import bundle
 from quorumshift.cli.errors import ExitCode
-from tests.pages.blocks import in_block
+from tests.docs.blocks import in_block
 from tests.wheels.conftest import ROOT, Installed
 
 pytestmark = pytest.mark.slow

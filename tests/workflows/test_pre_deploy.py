@@ -19,7 +19,7 @@ from quorumshift_rehearsal.samples import ETCD, ROOT
 from tests.adapters.aws.api import refusal
 from tests.crash.aws import ALARM
 from tests.crash.scripted import ACCESS_DENIED, IMAGE, SERVER_ERROR, FunctionCrash, run_deployment
-from tests.pages.blocks import blocks
+from tests.docs.blocks import blocks
 from tests.tasks.stubs import payload
 
 MIGRATE = OwnCheck("migrate", function="migrate", seconds=30, when="pre-deploy")

@@ -10,7 +10,7 @@ from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.request import parse_request
 from quorumshift.usecases.serving_image import is_serving_image
 from tasks import register_task_definition
-from tests.life.simulation import SimulatedService
+from tests.service_lifecycle.simulation import SimulatedService
 from tests.tasks.stubs import payload
 from tests.usecases.revision_account import OWN, Account
 

@@ -20,10 +20,10 @@ from quorumshift.domain.deployment.analysis import LOAD_BALANCER_NAMESPACE, pars
 from quorumshift.domain.serialization import to_json
 from quorumshift.files import BadFile, read_text, read_toml
 from quorumshift_rehearsal import ECS, ROLLING
-from quorumshift_rehearsal.between.scenarios import SCENARIOS, Trigger
+from quorumshift_rehearsal.between_deployments.scenarios import SCENARIOS, Trigger
 from quorumshift_rehearsal.counting.protocols import KV
 from quorumshift_rehearsal.database.authority import ca_file
-from quorumshift_rehearsal.deploying.ways import QUORUMSHIFT, SCHEDULED, VERSION_2, Way
+from quorumshift_rehearsal.deploying.modes import QUORUMSHIFT, SCHEDULED, VERSION_2, Way
 from quorumshift_rehearsal.faults.moments import Moment, Phase
 from quorumshift_rehearsal.faults.table import INTERRUPTS, Action, Fault
 from quorumshift_rehearsal.greenfield import greenfield, in_the_clear

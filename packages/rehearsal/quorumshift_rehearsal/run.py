@@ -43,12 +43,12 @@ from quorumshift.config.keys import MANAGED
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.function_specs import PINGED
 from quorumshift_rehearsal import greenfield
-from quorumshift_rehearsal.between.course import Course
+from quorumshift_rehearsal.between_deployments.course import Course
 from quorumshift_rehearsal.counting.protocols import ETCD_JSON, GET, KV
 from quorumshift_rehearsal.database.process import PORT as DATABASE_PORT
 from quorumshift_rehearsal.database.server import Database
 from quorumshift_rehearsal.deploying.execution import Execution, running
-from quorumshift_rehearsal.deploying.ways import QUORUMSHIFT, Deployer
+from quorumshift_rehearsal.deploying.modes import QUORUMSHIFT, Deployer
 from quorumshift_rehearsal.etcdctl import Etcdctl
 from quorumshift_rehearsal.faults.injector import FaultInjector
 from quorumshift_rehearsal.faults.table import Action

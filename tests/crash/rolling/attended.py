@@ -19,7 +19,7 @@ from tests.crash.faults import Fault, Schedule
 from tests.crash.functions import LONGEST_PAUSE
 from tests.crash.rolling.everyday import ASLEEP, CHAIN, PACE, REGROUP, SECRET, ZONE, ordinary_day
 from tests.crash.rolling.incidents import SHIFT, incident, unreachable_node
-from tests.crash.rolling.judges import FAIL_AS_VOTERS, UNLOCKED, RollingWatcher
+from tests.crash.rolling.invariants import FAIL_AS_VOTERS, UNLOCKED, RollingWatcher
 from tests.crash.rolling.operator import GOOD_NEWS, REACTS_SECONDS, Operator
 from tests.crash.rolling.scheduler import FIRST_GROUP, NEVER_JOINS
 from tests.crash.rolling.world import (

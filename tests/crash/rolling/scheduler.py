@@ -14,8 +14,8 @@ from dataclasses import dataclass
 
 from quorumshift.domain.cluster.observation import RaftRole
 from tests.crash.cluster import JumpingCluster
-from tests.crash.hub import Hub
 from tests.crash.service import LOST, Service, Task, TaskSet
+from tests.crash.virtual_time import Hub
 from tests.sample import SETTINGS
 from tests.servers.memory_cluster import MemoryNode
 

@@ -8,7 +8,7 @@ from quorumshift.guard.aws.fleet import NamedAlarms
 from quorumshift.guard.decisions import baking
 from tests.crash.campaign import tally_of_seeds
 from tests.crash.faults import read
-from tests.crash.rolling.judges import INHERITED_ALARM
+from tests.crash.rolling.invariants import INHERITED_ALARM
 from tests.crash.rolling.world import KINDS, ROLLING_ENGINES, RollingWorld
 
 pytestmark = pytest.mark.extended

@@ -19,7 +19,7 @@ from tests.crash import machines
 from tests.crash.campaign import again, run, tally_of_seeds
 from tests.crash.faults import read
 from tests.crash.rolling import roles
-from tests.crash.rolling.judges import UNSEEN
+from tests.crash.rolling.invariants import UNSEEN
 from tests.crash.rolling.runs import ends
 from tests.crash.rolling.scheduler import BAD, JOINING, SHAPES
 from tests.crash.rolling.world import KINDS, ROLLING_ENGINES, RollingWorld

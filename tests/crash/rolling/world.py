@@ -36,7 +36,7 @@ from quorumshift.guard.model.state import EarlierVersion, GuardState
 from quorumshift.guard.model.versions import Image, Version, fingerprint
 from tests.adapters.aws.api import refusal
 from tests.crash.aws import ALARM
-from tests.crash.deeds import Deeds
+from tests.crash.external_faults import Deeds
 from tests.crash.faults import Fault, Schedule
 from tests.crash.functions import TIMEOUT
 from tests.crash.machines import DEPLOY, HANDOVER, Execution
@@ -44,7 +44,7 @@ from tests.crash.recording import Call
 from tests.crash.rolling import everyday, incidents, roles
 from tests.crash.rolling.declared import DECLARATION, IN_TURN, Nodes, Server
 from tests.crash.rolling.ecs import RollingAws
-from tests.crash.rolling.judges import OLD, RollingWatcher, judge
+from tests.crash.rolling.invariants import OLD, RollingWatcher, judge
 from tests.crash.rolling.scheduler import (
     ALARMS,
     BAD,

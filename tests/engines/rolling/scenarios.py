@@ -9,8 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from quorumshift.cli.commands import wait
-from tests.crash.machines import DEPLOY
-from tests.crash.rolling.judges import OLD
+from tests.crash import machines
 from tests.crash.rolling.world import FIRST, TAG_OF_IMAGE
 from tests.engines.rolling.terminal import terminal
 
@@ -93,7 +92,7 @@ def deploys(at, name):
 
 
 def executions(at):
-    return [one for one in at.world.machines.all.values() if one.machine == DEPLOY]
+    return [one for one in at.world.machines.all.values() if one.machine == machines.DEPLOY]
 
 
 def troubles(at, severity="critical"):

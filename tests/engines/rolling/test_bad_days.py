@@ -13,6 +13,7 @@ from tests.adapters.aws.api import refusal
 from tests.crash.faults import Fault
 from tests.crash.rolling.scheduler import JOINING, SHAPES
 from tests.crash.service import LOST
+from tests.docs.blocks import ROOT
 from tests.engines.rolling.scenarios import (
     BOTH,
     DEPLOY,
@@ -28,7 +29,6 @@ from tests.engines.rolling.scenarios import (
     until_it_bakes,
     voters,
 )
-from tests.pages.blocks import ROOT
 from tests.report.recorded import told
 from tests.report.screens import drawn, seen
 

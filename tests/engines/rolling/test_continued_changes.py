@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.cli.commands import wait
 from tests.adapters.aws.api import refusal
-from tests.crash.rolling.judges import OLD
+from tests.crash.rolling.invariants import OLD
 from tests.crash.rolling.world import FIRST
 from tests.engines.rolling.notifications import subjects, until_message
 from tests.engines.rolling.terminal import terminal

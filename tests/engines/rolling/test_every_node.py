@@ -6,7 +6,7 @@ import json
 import pytest
 
 from tests.crash.faults import Fault
-from tests.crash.rolling.judges import OLD
+from tests.crash.rolling.invariants import OLD
 from tests.engines.rolling.terminal import terminal
 from tests.sample import REPOSITORY
 

@@ -9,7 +9,7 @@ from quorumshift.cli.action.request import BadInput, asked
 from quorumshift.cli.commands import wait
 from tests.adapters.aws.api import refusal
 from tests.crash.faults import Fault
-from tests.crash.rolling.judges import OLD
+from tests.crash.rolling.invariants import OLD
 from tests.crash.rolling.runs import day
 from tests.crash.rolling.scheduler import FIRST_GROUP, OTHER_GROUP
 from tests.crash.rolling.world import FIRST

@@ -17,8 +17,8 @@ from quorumshift.guard.model.alerts import KINDS, OTHER
 from quorumshift.guard.model.notifications import Publish
 from quorumshift.names import Names
 from tests.adapters.aws.conftest import client
+from tests.docs.blocks import ROOT, in_block
 from tests.engines.rolling.store_fixtures import store
-from tests.pages.blocks import ROOT, in_block
 from tests.sample import SETTINGS
 
 pytestmark = pytest.mark.extended

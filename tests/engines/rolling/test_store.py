@@ -24,9 +24,7 @@ from tests.engines.rolling.store_fixtures import store
 from tests.guard.situations import version
 from tests.guard.transition_player import play
 
-__all__ = ["store"]
-
-__all__ = ["client"]
+__all__ = ["client", "store"]
 
 
 RUNNING = play().state

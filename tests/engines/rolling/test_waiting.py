@@ -7,7 +7,7 @@ import pytest
 
 from quorumshift.cli.commands import wait
 from tests.crash.faults import Fault
-from tests.crash.rolling.judges import OLD
+from tests.crash.rolling.invariants import OLD
 from tests.crash.rolling.world import FIRST
 from tests.engines.rolling.scenarios import applying
 from tests.engines.rolling.terminal import terminal

@@ -54,7 +54,8 @@ _PERSON = "only `quorumshift recover` calls it, and no recorded rehearsal does"
 _REPLACES = "for a request that stops another deployment first; no recorded rehearsal has one"
 _SNAPSHOT = "finds the leader; no recorded rehearsal saves snapshots"
 _KEEPS = (
-    "in rehearsals the keeper found nothing to do; tests/workflows/test_kept.py shows each action"
+    "in rehearsals the keeper found nothing to do; "
+    "tests/workflows/test_periodic_cleanup.py shows each action"
 )
 
 EVERYWHERE: Mapping[str, str] = dict.fromkeys(TRACING, _LAMBDA)

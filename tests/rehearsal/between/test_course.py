@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 
-from quorumshift_rehearsal.between.course import last_vote_left, longest_stall
+from quorumshift_rehearsal.between_deployments.course import last_vote_left, longest_stall
 from quorumshift_rehearsal.load import Second
 from quorumshift_rehearsal.observer import VotersAt
 

@@ -7,9 +7,9 @@ import re
 import pytest
 
 from quorumshift.config import load
-from quorumshift_rehearsal.between.course import without_deployment
-from quorumshift_rehearsal.between.picture import End, Picture, Task
-from quorumshift_rehearsal.between.scenarios import SCENARIOS, parse_scenario, table
+from quorumshift_rehearsal.between_deployments.course import without_deployment
+from quorumshift_rehearsal.between_deployments.picture import End, Picture, Task
+from quorumshift_rehearsal.between_deployments.scenarios import SCENARIOS, parse_scenario, table
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.samples import ETCD, SNAKETRON, Sample
 

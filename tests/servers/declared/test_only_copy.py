@@ -10,8 +10,8 @@ from quorumshift.cli.main import main
 from quorumshift.config import load
 from quorumshift.servers.declared.control import CallResult, DeclaredNodes
 from tests.cli.accounts import REGION
+from tests.docs.blocks import ROOT
 from tests.install.account import GuardedAccount
-from tests.pages.blocks import ROOT
 from tests.servers.declared.replay import NODE, ReplayedNodes, declaration_of, responses_in
 
 pytestmark = pytest.mark.extended

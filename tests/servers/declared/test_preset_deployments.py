@@ -12,7 +12,7 @@ from quorumshift.config import load
 from quorumshift.servers.declared.control import CallResult
 from tests.crash.faults import read
 from tests.crash.rolling.declared import Nodes
-from tests.crash.rolling.judges import OLD
+from tests.crash.rolling.invariants import OLD
 from tests.crash.rolling.world import KINDS, RollingWorld
 
 pytestmark = pytest.mark.extended

@@ -13,9 +13,9 @@ from quorumshift.servers.declared.config import Declaration
 from quorumshift.servers.declared.upgrades import why_outdated
 from quorumshift_rehearsal.stock import NAMES
 from tests.cli.running import run
+from tests.docs.blocks import ROOT
 from tests.engines.rolling.configuration_files import failed, file
 from tests.infra.guard_template import functions, guard
-from tests.pages.blocks import ROOT
 from tests.rehearsal.without_http.servers import SERVERS
 from tests.servers.declared.sample_services import ALL, one_service, running
 from tests.synthesized import READY_BY_ECS, READY_BY_HTTP

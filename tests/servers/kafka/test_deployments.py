@@ -13,7 +13,7 @@ from quorumshift.servers.kafka.control import KafkaNodes
 from quorumshift.servers.kafka.model import Cluster, Failure, Metadata, Partition, Quorum, Server
 from tests.crash.aws import ALARM
 from tests.crash.rolling.ecs import RollingAws
-from tests.crash.rolling.judges import OLD
+from tests.crash.rolling.invariants import OLD
 from tests.crash.rolling.world import RollingWorld
 from tests.engines.rolling.terminal import terminal
 

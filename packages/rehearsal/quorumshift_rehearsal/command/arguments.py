@@ -12,7 +12,7 @@ from typing import Any
 from quorumshift.cli.service import default_configuration
 from quorumshift.config import load
 from quorumshift_rehearsal import CODEDEPLOY, ENGINES, ROLLING
-from quorumshift_rehearsal.between.scenarios import Scenario, Trigger, parse_scenario
+from quorumshift_rehearsal.between_deployments.scenarios import Scenario, Trigger, parse_scenario
 from quorumshift_rehearsal.faults.table import Fault, parse_fault
 from quorumshift_rehearsal.rolling.shapes import AWSVPC, DEPLOYERS, NETWORK_MODES, SHAPES
 from quorumshift_rehearsal.samples import CONTRACTS, SAMPLES, SNAKETRON, Contract, Sample, sample_of

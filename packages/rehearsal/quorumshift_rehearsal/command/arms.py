@@ -27,7 +27,7 @@ from quorumshift_rehearsal.command.endings import exit_code, explained
 from quorumshift_rehearsal.rolling.shapes import OUTSIDE
 
 if TYPE_CHECKING:
-    from quorumshift_rehearsal.deploying.ways import Way
+    from quorumshift_rehearsal.deploying.modes import Way
     from quorumshift_rehearsal.result import Result
 
 _END_SECONDS = 20.0
@@ -54,8 +54,8 @@ def compare(options: argparse.Namespace) -> int:
 
 def _ways(options: argparse.Namespace) -> dict[str, Way]:
     """The two arms, by name. Raises ``CannotStart``."""
-    from quorumshift_rehearsal.between.course import without_deployment, without_guard
-    from quorumshift_rehearsal.deploying.ways import WAYS
+    from quorumshift_rehearsal.between_deployments.course import without_deployment, without_guard
+    from quorumshift_rehearsal.deploying.modes import WAYS
     from quorumshift_rehearsal.options import Options
     from quorumshift_rehearsal.rolling import deploying
 
@@ -122,7 +122,7 @@ def main() -> int:
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C: our parent ends us
     enable_interrupts()
     install_traceback_escaping()
-    from quorumshift_rehearsal.deploying.ways import WAYS
+    from quorumshift_rehearsal.deploying.modes import WAYS
     from quorumshift_rehearsal.run import Interrupted
 
     parser = argparse.ArgumentParser(prog="quorumshift rehearse --baseline")

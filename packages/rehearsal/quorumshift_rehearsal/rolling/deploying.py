@@ -12,7 +12,7 @@ from awsstage.ecr.images import registry
 from quorumshift.config import Configuration
 from quorumshift.domain.errors import DeploymentHeld
 from quorumshift_rehearsal.deploying.execution import Execution, machine_arn, running
-from quorumshift_rehearsal.deploying.ways import Way
+from quorumshift_rehearsal.deploying.modes import Way
 from quorumshift_rehearsal.faults.table import Action
 from quorumshift_rehearsal.programs.images import NEW_TAG
 from quorumshift_rehearsal.result import Hook, Outcome

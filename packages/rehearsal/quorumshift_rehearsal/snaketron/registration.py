@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 from functools import partial
 
-from quorumshift_rehearsal.snaketron.aside import aside
+from quorumshift_rehearsal.snaketron.blocking_calls import aside
 from quorumshift_rehearsal.snaketron.directory import Directory
 from quorumshift_rehearsal.snaketron.table import Table, Unreachable
 

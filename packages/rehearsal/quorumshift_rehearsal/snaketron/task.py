@@ -14,7 +14,7 @@ from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift_rehearsal.service.core import Core
 from quorumshift_rehearsal.service.front import Front
 from quorumshift_rehearsal.service.health import Health
-from quorumshift_rehearsal.snaketron.aside import aside
+from quorumshift_rehearsal.snaketron.blocking_calls import aside
 from quorumshift_rehearsal.snaketron.changes import TRANSFER, Changes
 from quorumshift_rehearsal.snaketron.directory import Directory
 from quorumshift_rehearsal.snaketron.joining import Joining

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from quorumshift.domain import text as shown
 from quorumshift.domain.serialization import to_json
 from quorumshift.report.wrapping import wrap_with_prefix
-from quorumshift_rehearsal.deploying.ways import BASELINE
+from quorumshift_rehearsal.deploying.modes import BASELINE
 from quorumshift_rehearsal.result import PlayersFound, Result
 from quorumshift_rehearsal.views.outcome import COLUMNS, KINDLY, lost, without_quorum
 

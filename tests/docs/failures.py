@@ -1,0 +1,329 @@
+"""Deployments that fail, each in another way, with the real state machines and functions.
+
+``make golden`` writes what they say into tests/testdata/failures.txt, so that a review shows
+every changed message.
+"""
+
+from __future__ import annotations
+
+import functools
+import io
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Any
+from unittest import mock
+
+from botocore.exceptions import ClientError
+
+from quorumshift.config.checks import OwnCheck
+from quorumshift.domain.errors import ChangeRefused
+from quorumshift.domain.messages.execution import Execution, Position
+from quorumshift.report.record import build_execution_record
+from tests.crash.faults import read
+from tests.crash.rolling.world import KINDS, ROLLING, RollingWorld
+from tests.crash.world import World
+from tests.docs.blocks import ROOT
+from tests.sample import DEFINITION
+
+GOLDEN = ROOT / "tests" / "testdata" / "failures.txt"
+NOTHING, UNDONE = "Nothing was touched", "All voters run that revision"
+RESTORED = "Now running: sample:11 (3 tasks). The voters remain locked"
+HELD = "The deployment is held"
+Prepare = Callable[[World], object]
+
+
+@dataclass(frozen=True)
+class Failure:
+    """What people must read, and what causes it.
+
+    ``name``: of the error.
+    ``seen``: a part of the evidence.
+    ``done``: a part of how things stand.
+    ``faults``: of the crash matrix (``tests/crash/faults.py``).
+    ``prepare``: what else is wrong with the world.
+    ``engine``: who deploys.
+    """
+
+    name: str
+    seen: str
+    done: str
+    faults: str = ""
+    prepare: Prepare = lambda _: None
+    engine: str = "codedeploy"
+
+
+def asked(**request: Any) -> Prepare:
+    return lambda world: world.request.update(request)
+
+
+def described(**settings: Any) -> Prepare:
+    return lambda world: setattr(world, "settings", replace(world.settings, **settings))
+
+
+def answers(call: str, answer: Callable[..., Any]) -> Prepare:
+    api, operation = call.split(":")
+    return lambda world: world.aws.operations.setdefault(api, {}).update({operation: answer})
+
+
+def refuses(call: str, code: str, message: str) -> Prepare:
+    operation = call.partition(":")[2].title().replace("_", "")
+
+    def refuse(**_: Any) -> None:
+        raise ClientError({"Error": {"Code": code, "Message": message}}, operation)
+
+    return answers(call, refuse)
+
+
+def both(*parts: Prepare) -> Prepare:
+    return lambda world: [part(world) for part in parts]
+
+
+def raft_refuses(step: str, why: str) -> Prepare:
+    return lambda world: setattr(world.raft, step, mock.Mock(side_effect=ChangeRefused(why)))
+
+
+def green_exits(world: World) -> None:
+    world.service.boot = lambda address: [  # ty: ignore[invalid-assignment] # instead of a node
+        world.service.end(task, "Essential container in task exited")
+        for task in world.service.tasks
+        if task.address == address
+    ]
+
+
+def the_build_fails(world: World) -> None:
+    builds = world.aws.source.builds.values()
+    world.hub.after(60, lambda: [setattr(one, "status", "FAILED") for one in builds])
+
+
+def a_person_deploys(at: float) -> Prepare:
+    def deploy(world: World) -> None:
+        if update := world.aws.operations["ecs"].get("update_service"):
+            update(
+                taskDefinition=f"{DEFINITION}11",
+                deploymentConfiguration={"lifecycleHooks": [], "alarms": {"enable": True}},
+            )
+        else:
+            world.engine.create("by hand", f"{DEFINITION}11", ignores_alarms=False)
+
+    return lambda world: world.hub.after(at, lambda: deploy(world))
+
+
+_CREATE = "codedeploy:create_deployment"
+_SMOKE = described(checks=(OwnCheck("smoke", function="orders-smoke"),))
+_NO = b'{"ok": false, "reason": "3 of 40 payments failed"}'
+FAILURES = {
+    "a key of the request is misspelt": Failure(
+        "InvalidRequest", "imag", NOTHING, "", asked(imag="v2")
+    ),
+    "the image is not there": Failure(
+        "InvalidRequest",
+        "v9",
+        NOTHING,
+        "",
+        both(asked(image="v9"), refuses("ecr:describe_images", "ImageNotFoundException", "none")),
+    ),
+    "the revision is not there": Failure(
+        "InvalidRequest", "sample:99", NOTHING, "", asked(taskDefinition="sample:99")
+    ),
+    "a freeze": Failure(
+        "DeploymentsFrozen", "until", NOTHING, "", described(freezes="Fri 00:00 - Mon 06:00")
+    ),
+    "another deployment is under way": Failure(
+        "DeploymentActive", "d-000000001", NOTHING, "", a_person_deploys(0)
+    ),
+    "the build fails": Failure(
+        "BuildFailed", "sample-build:0", NOTHING, "build@0", the_build_fails
+    ),
+    "the service is gone": Failure(
+        "MissingResource",
+        "sample-cluster",
+        NOTHING,
+        "",
+        answers("ecs:describe_services", lambda **_: {"services": []}),
+    ),
+    "access is denied": Failure(
+        "ClientError",
+        "ListTasks",
+        NOTHING,
+        "",
+        refuses("ecs:list_tasks", "AccessDeniedException", "not authorized"),
+    ),
+    "a token has expired": Failure(
+        "ClientError",
+        "token is expired",
+        NOTHING,
+        "",
+        refuses("ecs:list_tasks", "ExpiredTokenException", "the token is expired"),
+    ),
+    "AWS throttles": Failure(
+        "Transient",
+        "Rate exceeded",
+        NOTHING,
+        "",
+        refuses("ecs:list_tasks", "ThrottlingException", "Rate exceeded"),
+    ),
+    "CodeDeploy's role is missing": Failure(
+        "DeploymentRefused",
+        "cannot be assumed",
+        NOTHING,
+        "",
+        refuses(_CREATE, "InvalidRoleException", "the role cannot be assumed"),
+    ),
+    "the account has too many deployments": Failure(
+        "Transient",
+        "Service Quotas",
+        NOTHING,
+        "",
+        refuses(_CREATE, "DeploymentLimitExceededException", "too many in this account"),
+    ),
+    "no connection to ECS": Failure("Transient", "ecs.example", NOTHING, "outage:ecs@0.5+3600"),
+    "Lambda is down": Failure(
+        "Lambda.ServiceException", "out of order", NOTHING, "outage:lambda@0.5+30"
+    ),
+    "a voter is lost before the start": Failure("ClusterUnsafe", "10.0.0.1", NOTHING, "task@0.5"),
+    "etcd has no space": Failure("ClusterUnsafe", "NOSPACE", NOTHING, "nospace@0+600"),
+    "no node can be reached": Failure(
+        "ClusterUnsettled", "member list", NOTHING, "outage:raft@0.5+240"
+    ),
+    "an alarm": Failure("AlarmRang", "sample-5xx", UNDONE, "alarm@20+300"),
+    "green's tasks exit": Failure(
+        "TasksDoNotStart", "Essential container", UNDONE, "", green_exits
+    ),
+    "a voter is lost after the start": Failure("CheckFailed", "10.0.0.1", UNDONE, "task@4.5"),
+    "Raft admits nobody": Failure(
+        "CheckFailed", "too many learners", UNDONE, "", raft_refuses("admit", "too many learners")
+    ),
+    "Raft promotes nobody": Failure(
+        "CheckFailed",
+        "not in sync",
+        UNDONE,
+        "",
+        raft_refuses("promote", "not in sync with the leader"),
+    ),
+    "ECS is down for hours": Failure(
+        "CheckNotMade", "ecs.example", UNDONE, "outage:ecs@16.5+10800"
+    ),
+    "the alarms may not be read": Failure(
+        "ClientError",
+        "DescribeAlarms",
+        UNDONE,
+        "",
+        refuses("cloudwatch:describe_alarms", "AccessDenied", "not authorized"),
+    ),
+    "the nodes fall silent": Failure(
+        "ClusterInDanger", "member list", UNDONE, "outage:raft@48.5+240"
+    ),
+    "a hook may not answer": Failure(
+        "RolloutFailed",
+        "its Lambda function's logs",
+        UNDONE,
+        "",
+        refuses(
+            "codedeploy:put_lifecycle_event_hook_execution_status",
+            "AccessDeniedException",
+            "not authorized",
+        ),
+    ),
+    "your own check says no": Failure(
+        "OwnCheckFailed",
+        "3 of 40 payments",
+        UNDONE,
+        "",
+        both(_SMOKE, answers("lambda:invoke", lambda **_: {"Payload": io.BytesIO(_NO)})),
+    ),
+    "nobody approves": Failure("NotApproved", "was not approved", UNDONE, "", asked(approval=True)),
+    "nobody approves the handover": Failure(
+        "NotApproved",
+        "the handover was not approved within 15",
+        UNDONE,
+        "",
+        asked(approval=["before-handover"]),
+    ),
+    "it takes too long": Failure(
+        "DeadlinePassed",
+        "20 minutes",
+        UNDONE,
+        "",
+        both(asked(approval=True), described(deadline_minutes=20)),
+    ),
+    "a person stops it": Failure("StoppedByRequest", "AllowTraffic", UNDONE, "stop:deployment@66"),
+    "a newer deployment replaces it": Failure(
+        "StoppedForAnother", "execution replace", "The deployment was rolled back", "replace@60"
+    ),
+    "somebody deploys past quorumshift": Failure(
+        "ReplacedByAnother", "superseded", "has taken over", "", a_person_deploys(20), "ecs"
+    ),
+    "a person changes the listener": Failure(
+        "TrafficAstray",
+        "does not forward to any target group",
+        "was not rolled back",
+        "misled@100+600",
+    ),
+    "somebody protects an old task for hours": Failure(
+        "CannotRollBack", "protection on 10.0.0.2", "will run to completion", "protect@85+13000#1"
+    ),
+    "the votes cannot go back": Failure(
+        "RollbackFailed",
+        "d-000000001",
+        "rollback deployment d-000000001-UNDO",
+        "stop:deployment@70 outage:raft@70+20000",
+    ),
+    "rolling: an alarm": Failure(
+        "AlarmRang", "sample-5xx", RESTORED, "bad:alarm@0", engine="rolling:static"
+    ),
+    "rolling: the new tasks exit": Failure(
+        "TasksDoNotStart", "3 new tasks", RESTORED, "bad:crashes@0", engine="rolling:double"
+    ),
+    "rolling: a new node never joins": Failure(
+        "NodeNotReplaced", "after 15 minutes", RESTORED, "bad:joins@0", engine="rolling:static"
+    ),
+    "rolling: somebody else's node never joins": Failure(
+        "DeploymentHeld",
+        "after 15 minutes",
+        HELD,
+        "bad:joins@0",
+        engine="rolling:double,outside,hold",
+    ),
+    "rolling: somebody deploys another revision meanwhile": Failure(
+        "ReplacedByAnother",
+        "superseded",
+        "The voters remain locked",
+        "update@20",
+        engine="rolling:double",
+    ),
+}
+
+
+@functools.cache
+def after(what: str) -> World:
+    """The world when everything has ended."""
+    failure = FAILURES[what]
+    kind = RollingWorld if failure.engine.startswith(ROLLING) else World
+    world = kind(read(failure.faults, KINDS), engine=failure.engine)
+    failure.prepare(world)
+    world.run()
+    return world
+
+
+def told(what: str) -> tuple[Execution, Position]:
+    """What Step Functions knows of it in the end."""
+    one = after(what).first
+    end = one.ended
+    assert end is not None
+    execution = Execution(
+        one.arn, one.name, one.status, one.started, one.stopped, {}, end.error, end.cause
+    )
+    return execution, Position(one.state, dict(end.state))
+
+
+def messages() -> str:
+    """A paragraph for each failure."""
+    records = {what: build_execution_record(*told(what), 0) for what in FAILURES}
+    return "\n".join(
+        f"{what}\n{one['error']}: {one['cause']}\nnext: {one['next']}\n"
+        for what, one in records.items()
+    )
+
+
+if __name__ == "__main__":
+    GOLDEN.write_text(messages(), encoding="utf-8")

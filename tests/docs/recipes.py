@@ -1,0 +1,53 @@
+"""Finds the commands in the on-call pages that change something, which we call recipes."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from tests.docs.blocks import ROOT
+
+ON_CALL_PAGES = (
+    "docs/runbook.md",
+    "docs/reference/operations.md",
+    "docs/blue-green/operations.md",
+    "docs/reference/recovery.md",
+    "docs/reference/troubleshooting.md",
+)
+_FENCED = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.S | re.M)
+_INLINE_PROGRAMS = ("quorumshift ", "aws ", "etcdctl ", "etcdutl ", "curl ")
+_READ_ONLY = re.compile(
+    r"(quorumshift (doctor|history|list|plan|report|status|verify|watch)"
+    r"|aws \S+ (describe|get|list)-|etcdctl .* snapshot save|etcdutl snapshot status)[^\n;&|]*"
+)
+
+
+def recipes_in(page: str) -> set[str]:
+    """Return the recipes in a page's text. Any command that isn't known to be read-only counts."""
+    inline = re.findall(r"`([^`]+)`", _FENCED.sub("", page))
+    found = {" ".join(code.split()) for code in inline if code.startswith(_INLINE_PROGRAMS)}
+    for language, text in _FENCED.findall(page):
+        if language == "console":
+            found.update(re.findall(r"^ *\$ (.*)", text, re.M))
+        elif language == "sh":
+            found.update(_scripts(text))
+    return {recipe for recipe in found if not _READ_ONLY.fullmatch(recipe)}
+
+
+def _scripts(block: str) -> Iterator[str]:
+    """Split a block into alternatives. Each starts at a comment line or a quorumshift command."""
+    for part in re.split(r"^ *#.*\n|^(?= *quorumshift )", block, flags=re.M):
+        if script := re.sub(r"  # .*", "", part).strip():
+            yield script
+
+
+RECIPES = frozenset(
+    recipe for page in ON_CALL_PAGES for recipe in recipes_in((ROOT / page).read_text("utf-8"))
+)
+
+
+def matching(pattern: str) -> list[str]:
+    """Return the recipes that match a regular expression in full. There must be at least one."""
+    found = sorted(recipe for recipe in RECIPES if re.fullmatch(pattern, recipe))
+    assert found, f"no recipe in the on-call pages matches {pattern!r}"
+    return found

@@ -1,0 +1,105 @@
+"""Fixtures and steps for the tests that act as an on-call engineer."""
+
+import re
+
+import pytest
+
+from tests.docs.shell import open_shell
+from tests.sample import REPOSITORY
+
+V2, V3 = f"sha256:{'a' * 64}", f"sha256:{'b' * 64}"
+RECONCILE_SECONDS = 700
+"""Long enough for one run of the periodic reconciler."""
+
+
+@pytest.fixture
+def faults():
+    return ""
+
+
+@pytest.fixture
+def shell(layout, faults, tmp_path):
+    with open_shell(layout, tmp_path, faults) as opened:
+        opened.world.aws.source.tags.update(v2=V2, v3=V3)
+        yield opened
+
+
+def tasks(shell):
+    return list(shell.world.service.tasks)
+
+
+def locked(shell):
+    return [task for task in tasks(shell) if task.locked(shell.world.hub.now)]
+
+
+def voters(shell):
+    addresses = {node.address for node in shell.world.cluster.voters() if node.up}
+    return [task for task in tasks(shell) if task.address in addresses]
+
+
+def images(shell):
+    return [shell.world.aws.source.resolve(task.set.revision) for task in voters(shell)]
+
+
+def assert_settles_on(shell, image):
+    shell.until_ended()
+    shell.wait(RECONCILE_SECONDS)
+    assert images(shell) == [image] * 3
+    assert locked(shell) == voters(shell) == tasks(shell)
+
+
+def deploy(shell, *tags):
+    for tag in tags:
+        shell.run(0, f"deploy --image {tag} --no-wait")
+        shell.until_ended()
+
+
+def deploy_until_a_new_node_votes(shell):
+    shell.run(0, "deploy --image v3 --yes --no-wait")
+    shell.until(lambda: V3 in images(shell))
+
+
+def deploy_with_another_tool(shell):
+    register = shell.world.aws.source.ecs["register_task_definition"]
+    registered = register(containerDefinitions=[{"image": f"{REPOSITORY}@{V2}"}])
+    shell.world.update_all(registered["taskDefinition"]["taskDefinitionArn"])
+
+
+def hang(shell, *hung):
+    for task in hung:
+        shell.world.cluster.at(task.address).up = False
+    shell.world.service.touch()
+
+
+def suspend_invariants(shell):
+    """For scenarios that deliberately unlock a voter or lose the quorum."""
+    shell.world.watcher.say = lambda *_: None
+
+
+def stop_without_rollback(shell):
+    """Choose "Stop deployment" in CodeDeploy's console."""
+    engine = shell.world.engine
+    deployment = engine.running()
+    engine._undo = lambda _: None
+    engine.stop(deployment)
+    shell.until(lambda: deployment.over)
+    del engine._undo
+
+
+def pages(shell):
+    """Return the event and the text of each notification that passes the pager's filter."""
+    sent = zip(shell.world.aws.attributes, shell.world.aws.messages, strict=True)
+    return [
+        (attributes["event"], text)
+        for attributes, (_, _, text) in sent
+        if attributes["severity"] == "critical"
+    ]
+
+
+def recommended_command(shell):
+    """Return the first command in the ``next`` row of ``status``, which must be on one line."""
+    shell.printed = ""
+    shell.run(0, "status")
+    row = re.search(r"^next .*(\n .*)*", shell.printed, re.M)[0]
+    command = re.search(r"`(.+?)`", row)
+    return command and command[1]

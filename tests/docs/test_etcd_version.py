@@ -1,0 +1,16 @@
+"""The etcd version that ``init`` pins agrees with the manual's advice."""
+
+import re
+
+from tests.docs.blocks import ROOT
+
+
+def version_after(words, file):
+    found = re.search(rf"{words}(\d+)\.(\d+)\.(\d+)", (ROOT / file).read_text(encoding="utf-8"))
+    return tuple(map(int, found.groups()))
+
+
+def test_init_pins_an_etcd_without_the_bugs_that_the_manual_lists():
+    pinned = version_after("etcd:v", "quorumshift/servers/etcd/starter/Dockerfile")
+    assert pinned >= version_after("you need ", "docs/servers/etcd.md")
+    assert pinned == version_after("Dockerfile pins ", "docs/servers/etcd.md")

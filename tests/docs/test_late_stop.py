@@ -1,0 +1,86 @@
+"""A deployment is stopped in CodeDeploy's console after green has become the primary task set."""
+
+import re
+
+import pytest
+
+from tests.crash.service import LOST
+from tests.docs.scenarios import (
+    RECONCILE_SECONDS,
+    V3,
+    assert_settles_on,
+    faults,
+    images,
+    locked,
+    pages,
+    shell,
+    stop_without_rollback,
+    voters,
+)
+from tests.sample import DIGEST as V1
+
+__all__ = ["faults", "shell"]
+pytestmark = [pytest.mark.extended, pytest.mark.parametrize("layout", ["codedeploy"])]
+
+
+def deploy_until_green_is_primary(shell, options="", *, after_handover=True):
+    """Return the old task set. AWS doesn't document when green becomes primary."""
+    world = shell.world
+    old = world.service.primary
+    shell.run(0, f"deploy --image v3 --yes --no-wait {options}")
+    shell.until(lambda: V3 in images(shell))
+    deployment = world.engine.running()
+    world.service.primary = deployment.green
+    if after_handover:
+        shell.until(lambda: deployment.stages["AfterAllowTraffic"] == "Succeeded")
+    return old
+
+
+def list_reverse_handovers(shell):
+    return [name for name in shell.world.machines.all if "-blue-" in name]
+
+
+@pytest.mark.parametrize("after_handover", [False, True])
+def test_the_votes_stay_on_green_and_the_advice_leads_back(shell, after_handover):
+    old = deploy_until_green_is_primary(shell, after_handover=after_handover)
+    stop_without_rollback(shell)
+    shell.wait(100)
+    assert V3 in images(shell)
+    shell.wait(RECONCILE_SECONDS)
+    assert images(shell) == [V3] * 3
+    assert locked(shell) == voters(shell)
+    assert list_reverse_handovers(shell) == []
+    ((_, text),) = pages(shell)
+    shell.world.service.drain(old)
+    shell.paste(re.search("Next:.*`(quorumshift rollback)`", text)[1])
+    assert_settles_on(shell, V1)
+
+
+def test_losing_a_voter_later_does_not_move_the_votes_back(shell):
+    deploy_until_green_is_primary(shell)
+    stop_without_rollback(shell)
+    shell.wait(RECONCILE_SECONDS)
+    shell.world.service.changed = lambda *_: None  # only the periodic reconciler notices
+    shell.world.service.end(voters(shell)[0], LOST)
+    shell.wait(RECONCILE_SECONDS)
+    assert images(shell) == [V3] * 3
+    assert list_reverse_handovers(shell) == []
+
+
+def test_a_rollback_that_is_listed_late_still_gets_the_votes(shell):
+    deploy_until_green_is_primary(shell)
+    engine = shell.world.engine
+    start_rollback = engine._undo
+    engine._undo = lambda stopped: shell.world.hub.after(8, lambda: start_rollback(stopped))
+    engine.stop(engine.running())
+    assert_settles_on(shell, V1)
+    assert pages(shell) == []
+
+
+def test_an_irreversible_deployment_cannot_be_rolled_back_after_the_stop(shell):
+    deploy_until_green_is_primary(shell, "--irreversible")
+    stop_without_rollback(shell)
+    shell.until_ended()
+    ((_, text),) = pages(shell)
+    assert "quorumshift rollback" not in text
+    assert "marked irreversible" in shell.run(4, "rollback --yes")

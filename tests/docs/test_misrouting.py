@@ -1,0 +1,219 @@
+"""Traffic that goes to the wrong tasks is reported, and the printed command fixes it."""
+
+import os
+import re
+
+import pytest
+
+import tasks.wiring
+from tests.crash.aws import TEST_LISTENER
+from tests.crash.scripted import ACCESS_DENIED
+from tests.crash.shared_listener import SharedListener
+from tests.docs.scenarios import (
+    RECONCILE_SECONDS,
+    V2,
+    V3,
+    assert_settles_on,
+    deploy,
+    faults,
+    hang,
+    images,
+    locked,
+    pages,
+    recommended_command,
+    shell,
+    stop_without_rollback,
+    voters,
+)
+from tests.docs.shell import BLUE_GREEN
+from tests.sample import DIGEST as V1
+
+__all__ = ["faults", "shell"]
+pytestmark = pytest.mark.extended
+both_engines = pytest.mark.parametrize("layout", BLUE_GREEN)
+MOMENTS = {
+    "traffic-shift": lambda shell: shell.world.service.production.get("green") == 50,
+    "first-green-vote": lambda shell: V3 in images(shell),
+    "green-majority": lambda shell: images(shell).count(V3) > images(shell).count(V1),
+    "only-green-votes": lambda shell: V1 not in images(shell),
+}
+
+
+def reset_listener(shell, weights):
+    shell.world.deeds.is_misled = lambda _: True  # the other invariants still apply
+    shell.world.service.lead(weights)
+
+
+def assert_the_voters_serve(shell, image):
+    assert images(shell) == [image] * 3
+    assert shell.world.service.serving() == voters(shell)
+    assert locked(shell) == voters(shell)
+
+
+@both_engines
+@pytest.mark.parametrize(
+    "weights", [{"blue": 100, "green": 0}, {"blue": 1}, {"blue": 50, "green": 50}], ids=str
+)
+def test_a_reset_listener_pages_once_with_the_command_that_fixes_it(shell, weights):
+    deploy(shell, "v2")
+    reset_listener(shell, weights)
+    shell.wait(2 * RECONCILE_SECONDS)
+    ((event, text),) = pages(shell)
+    command = recommended_command(shell)
+    assert event == "misrouted"
+    assert f"`{command}`" in text
+    assert shell.json(0, "status")["nextCommand"] == command
+    assert command in shell.run(0, "deploy --image v3 --dry-run")
+    shell.paste(command)
+    assert shell.world.service.production == {"blue": 0, "green": 100}
+    assert_the_voters_serve(shell, V2)
+    assert recommended_command(shell) is None
+
+
+@pytest.mark.parametrize("layout", ["codedeploy"])
+@pytest.mark.parametrize("moment", MOMENTS)
+def test_a_console_stop_announces_no_rollback_and_pages_with_the_fix(shell, moment):
+    shell.run(0, "deploy --image v3 --no-wait")
+    shell.until(lambda: MOMENTS[moment](shell))
+    stop_without_rollback(shell)
+    shell.wait(450)
+    everything = " ".join(text for _, _, text in shell.world.aws.messages) + shell.run(1, "watch")
+    assert "ended without a rollback" in everything
+    assert not re.search("is being rolled back|[Rr]olling back", everything)
+    shell.paste(re.search("`(aws .*?)`", dict(pages(shell))["unfinished"])[1])
+    assert shell.world.service.test == {"blue": 100, "green": 0}
+    shell.wait(RECONCILE_SECONDS)
+    assert_the_voters_serve(shell, V1)
+
+
+@pytest.mark.parametrize("layout", ["codedeploy"])
+def test_the_command_is_safe_while_the_quorum_depends_on_green(shell):
+    shell.run(0, "deploy --image v3 --no-wait")
+    shell.until(lambda: MOMENTS["green-majority"](shell))
+    stop_without_rollback(shell)
+    shell.paste(recommended_command(shell))
+    assert MOMENTS["green-majority"](shell)
+    shell.wait(RECONCILE_SECONDS)
+    assert_the_voters_serve(shell, V1)
+
+
+@both_engines
+@pytest.mark.parametrize("is_stopped", [False, True])
+def test_a_normal_shift_or_rollback_pages_nobody(shell, is_stopped):
+    world = shell.world
+    shell.run(0, "deploy --image v3 --no-wait")
+    shell.until(lambda: MOMENTS["traffic-shift"](shell))
+    if is_stopped:
+        world.engine.stop(world.engine.running())
+    while world.engine.running():
+        world.functions.send("Keep", {})
+        assert "aws elbv2" not in shell.run(0, "status")
+        shell.wait(5)
+    assert_settles_on(shell, V1 if is_stopped else V3)
+    assert pages(shell) == []
+
+
+@both_engines
+def test_an_unreadable_listener_blocks_nothing(shell):
+    def deny(**_):
+        raise ACCESS_DENIED
+
+    shell.world.aws.operations["elbv2"].update(describe_listeners=deny, describe_rules=deny)
+    assert "traffic was not checked" in shell.run(0, "status")
+    assert "traffic was not checked" in shell.run(0, "deploy --image v2 --dry-run")
+    shell.wait(3 * 3600)
+    assert_the_voters_serve(shell, V1)
+
+
+@pytest.fixture
+def listener(shell, monkeypatch):
+    """Three rules on a shared listener, after one deployment."""
+    shared = SharedListener(shell.world, rules=3)
+    groups = shell.world.settings.rule_groups
+    monkeypatch.setattr("quorumshift.engines.codedeploy.config._list_rule_groups", lambda _: groups)
+    os.environ.update(shell.world.settings.environment())  # the shell restores the environment
+    tasks.wiring.wiring.cache_clear()
+    deploy(shell, "v2")
+    return shared
+
+
+@pytest.mark.parametrize("layout", ["codedeploy"])
+@pytest.mark.parametrize("reset", [[2], [1, 3], [1, 2, 3]], ids=str)
+def test_the_command_fixes_exactly_the_listener_rules_that_were_reset(shell, listener, reset):
+    assert recommended_command(shell) is None
+    listener.stuck = {priority: {"blue": 1} for priority in reset}
+    shell.wait(2 * RECONCILE_SECONDS)
+    command = recommended_command(shell)
+    assert f"`{command}`" in dict(pages(shell))["misrouted"]
+    shell.paste(command)
+    assert listener.stuck == {priority: {"blue": 0, "green": 100} for priority in reset}
+    assert recommended_command(shell) is None
+
+
+@pytest.mark.parametrize("layout", ["codedeploy"])
+def test_a_deleted_rule_gets_no_command_that_takes_over_the_default_action(shell, listener):
+    listener.priorities.clear()
+    shell.wait(2 * RECONCILE_SECONDS)
+    assert "No rule on the production listener" in dict(pages(shell))["misrouted"]
+    assert recommended_command(shell) == "quorumshift doctor"
+
+
+@pytest.mark.parametrize("layout", ["codedeploy"])
+def test_one_command_fixes_both_listeners(shell):
+    deploy(shell, "v2")
+    service = shell.world.service
+    reset_listener(shell, {"blue": 1})
+    service.test = {"blue": 1}
+    shell.wait(RECONCILE_SECONDS)
+    command = recommended_command(shell)
+    assert f"`{command}`" in dict(pages(shell))["misrouted"]
+    shell.paste(command)
+    assert service.production == service.test == {"blue": 0, "green": 100}
+
+
+@pytest.mark.parametrize("layout", ["codedeploy"])
+def test_a_reset_test_rule_gets_a_command_but_pages_nobody(shell, listener):
+    listener.stuck_test_rule = {"blue": 1}
+    shell.wait(2 * RECONCILE_SECONDS)
+    assert pages(shell) == []
+    command = recommended_command(shell)
+    assert command in shell.run(0, "deploy --image v3 --dry-run")
+    shell.paste(command)
+    assert (listener.stuck, listener.stuck_test_rule) == ({}, {"blue": 0, "green": 100})
+    assert recommended_command(shell) is None
+
+
+@pytest.mark.parametrize("layout", ["codedeploy"])
+def test_a_hung_voter_is_more_urgent_than_the_test_listener(shell):
+    shell.world.service.test = {"green": 1}
+    hang(shell, voters(shell)[1])
+    assert recommended_command(shell).startswith("quorumshift replace")
+
+
+@pytest.mark.parametrize("layout", ["codedeploy"])
+def test_an_unreadable_test_listener_does_not_hide_a_production_outage(shell):
+    elbv2 = shell.world.aws.operations["elbv2"]
+    describe = elbv2["describe_listeners"]
+
+    def deny_test_listener(**request):
+        if request.get("ListenerArns") == [TEST_LISTENER]:
+            raise ACCESS_DENIED
+        return describe(**request)
+
+    elbv2["describe_listeners"] = deny_test_listener
+    assert "traffic was not checked" in shell.run(0, "status")
+    reset_listener(shell, {"green": 1})
+    shell.paste(recommended_command(shell))
+    assert_the_voters_serve(shell, V1)
+
+
+@pytest.mark.parametrize("layout", ["codedeploy"])
+def test_a_deployment_that_fails_because_of_a_listener_points_to_the_repair(shell):
+    shell.run(0, "deploy --image v3 --no-wait")
+    shell.until(shell.world.engine.running)
+    deployment = shell.world.engine.running()
+    deployment.process.kill()
+    deployment.status, deployment.code = "Failed", "INVALID_ECS_SERVICE"
+    deployment.message = f"Primary taskset target group must be behind listener {TEST_LISTENER}"
+    shell.until_ended()
+    assert "the command that fixes the listener" in shell.world.aws.messages[-1][2]

@@ -1,0 +1,170 @@
+"""Each ``console`` block is what its commands print. A line ``…`` stands for any lines."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+from pathlib import Path
+
+import pytest
+
+from quorumshift.cli.commands.manual import split_sections
+from quorumshift.cli.main import main
+from quorumshift.config import load
+from quorumshift.domain.messages import guard
+from tests.adapters.aws.api import refusal
+from tests.cli.running import run
+from tests.docs.blocks import ROOT, blocks, is_excerpt, shown
+from tests.docs.playground import CLUSTER, GUARD, like_the_playground, playground
+from tests.docs.sample_output import BLOCKS
+from tests.engines.rolling.accounts import RollingAccount
+from tests.engines.rolling.override_scenarios import hang
+from tests.engines.rolling.saving import saving
+from tests.engines.rolling.terminal import Terminal
+from tests.servers.declared.fake_node import serving
+
+pytestmark = pytest.mark.extended
+
+
+def before_the_guard(lines, folder):
+    """Three services with ECS's default percentages."""
+    account = RollingAccount("node-1", "node-2", "node-3")
+    for name in account.services:
+        account.percentages(name, 100, 200)
+    answers, absent = account._answers(), refusal("ResourceNotFoundException")
+    account._answers = lambda: {**answers, "invoke": absent}
+    printed = (run(account, Path("quorumshift.toml"), *line.split())[1] for line in lines)
+    return [text.replace("doctor --region us-east-1", "doctor") for text in printed]  # run adds it
+
+
+def after_init(lines, folder):
+    return before_the_guard(["init --from-service main/node-1,node-2,node-3", *lines], folder)[1:]
+
+
+def guarded(*, deploying_for=None, faults="", code=0):
+    def play(lines, folder):
+        with playground("static", folder, faults) as at:
+            if deploying_for is not None:
+                at.somebody_deploys()
+                at.wait(deploying_for)
+            (line,) = lines
+            at.run(code, line)
+        return [at.printed.partition("\n")[2]]
+
+    return play
+
+
+def after(*deeds, shape="static", faults=""):
+    """Each deed is done to a guarded cluster; a number is so many seconds that pass."""
+
+    def play(lines, folder):
+        printed = []
+        with playground(shape, folder, faults) as at:
+            for deed in deeds:
+                deed(at) if callable(deed) else at.wait(deed)
+            for line in lines:
+                at.printed = ""
+                at.run(0, line)
+                printed.append(at.printed.partition("\n")[2])
+            at.world.watcher.wrong.clear()  # the page may have asked for a lost quorum
+        return printed
+
+    return play
+
+
+def emptied(lines, folder):
+    with like_the_playground(), saving(folder) as (at, data):
+        data.content = bytes(1500 * 4096 + 32)  # etcd sends whole pages, and their SHA-256
+        at.wait(700)
+        data.entries = 0
+        at.run(4, lines[0])
+    return [at.printed.partition("\n")[2]]
+
+
+def hangs(*numbers):
+    return lambda at: hang(at, *(f"node-{number}" for number in numbers))
+
+
+def declared_node(lines, folder):
+    """The page's own declaration, against a node on this machine."""
+    page = (one for one in blocks() if one.page == "docs/servers/any-server.md")
+    Path("quorumshift.toml").write_text(next(one.text for one in page if one.language == "toml"))
+    with serving() as node, contextlib.redirect_stdout(io.StringIO()) as printed:
+        assert main(lines[0].replace("10.0.0.1:8080", node.address).split()) == 0
+    return [printed.getvalue().replace("127.0.0.1", "10.0.0.1")]
+
+
+RUNBOOK, CRASHES = "docs/runbook.md", "bad:voter@0+120"
+DEPLOYS, ENDS = Terminal.somebody_deploys, Terminal.until_ended
+BAKING = guarded(deploying_for=120)
+SITUATIONS = {
+    ("README.md", "Guard a running cluster", "init"): before_the_guard,
+    ("README.md", "Guard a running cluster", "status"): BAKING,
+    ("docs/servers/any-server.md", "Guard your server", "raft"): declared_node,
+    ("docs/install.md", "1. Describe the cluster", "init"): before_the_guard,
+    ("docs/install.md", "3. Check the account", "doctor"): after_init,
+    ("docs/install.md", "Observe, then guard", "status"): after(
+        60, lambda at: at.world.update_all(at.world.register("v2")), 300, shape="static,observes"
+    ),
+    ("docs/install.md", "4. Install the guard", "status"): guarded(),
+    ("docs/deploy.md", "Preview and follow", "plan"): guarded(),
+    ("docs/reference/guard.md", "When AWS is going to stop a node", "status"): after(
+        60, shape="static,asks", faults="retire@0+604800"
+    ),
+    ("docs/reference/monitoring.md", "What the guard has done", "history"): guarded(
+        deploying_for=60
+    ),
+    (RUNBOOK, "A deployment is waiting", "status"): BAKING,
+    (RUNBOOK, "A version was rolled back", "report"): after(DEPLOYS, ENDS, faults=CRASHES),
+    (RUNBOOK, "A version was rolled back", "status"): after(
+        DEPLOYS, ENDS, shape="static,hold", faults="bad:crashes@0"
+    ),
+    (RUNBOOK, "A node is down", "status"): after(hangs(3), 60),
+    (RUNBOOK, "The quorum is lost", "status"): after(hangs(2, 3), 60),
+    (RUNBOOK, "A hotfix must go out now", "resume"): after(DEPLOYS, 120),
+    (RUNBOOK, "A hotfix must go out now", "status"): after(hangs(1, 2, 3), DEPLOYS, 120),
+    ("docs/reference/recovery.md", "Restore a snapshot", "recover"): emptied,
+    (RUNBOOK, "The guard is broken", "status"): after(hangs(1, 2, 3), 60),
+    ("docs/deploy.md", "A bad version", "watch"): guarded(deploying_for=1, faults=CRASHES, code=3),
+}
+BLUE_GREEN = BLOCKS.pop(("docs/blue-green/getting-started.md", "4. Deploy", "deploy"))
+"""Compared in tests/rehearsal/test_documented_service.py."""
+GUARD_EXAMPLE = BLOCKS.pop(("docs/guard-example.md", "A deployment", "watch"))
+"""Compared in test_guard_transcript.py."""
+SELFTESTS = [BLOCKS.pop(place) for place in list(BLOCKS) if place[2] == "selftest"]
+"""So do these: tests/selftest."""
+
+
+@pytest.mark.parametrize("place", BLOCKS, ids=": ".join)
+def test_the_commands_print_what_the_page_shows(place, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    lines, excerpts = zip(*shown(BLOCKS[place]), strict=True)
+    for excerpt, printed in zip(excerpts, SITUATIONS[place](lines, tmp_path), strict=True):
+        assert is_excerpt(excerpt, printed), printed
+
+
+def test_the_examples_have_the_names_that_init_writes_in_the_tutorial(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    after_init([], tmp_path)
+    written = load(tmp_path / "quorumshift.toml")
+    assert (written.service.name, written.names.cluster) == (GUARD, CLUSTER)
+
+
+def test_the_runbook_shows_a_real_message_and_has_each_section_that_one_names(tmp_path):
+    (shown_,) = (one for one in blocks() if (one.page, one.language) == (RUNBOOK, "text"))
+    with playground("static", tmp_path, CRASHES) as at:
+        at.somebody_deploys()
+        at.until_ended()
+        assert at.world.aws.messages[-1][2].startswith(f"{shown_.text}\n\n")
+    named = (guard.WAITS, guard.ROLLED_BACK, guard.NODE_DOWN, guard.QUORUM_LOST)
+    found = split_sections((ROOT / RUNBOOK).read_text())
+    restores = ("data-was-lost", guard.NO_SNAPSHOT)
+    assert [*found] == ["runbook", *named, *restores, guard.HOTFIX, guard.BROKEN]
+
+
+@pytest.mark.parametrize(
+    ("excerpt", "fits"),
+    [("a\nb\nc", True), ("…\nb\n…", True), ("a\nc", False), ("…\nb", False), ("c\n…\na", False)],
+)
+def test_an_excerpt_marks_what_it_leaves_out(excerpt, fits):
+    assert is_excerpt(excerpt, "a\nb\nc\n") is fits

@@ -1,0 +1,526 @@
+"""Each recipe in the on-call pages has the effect that the page describes.
+
+To cover a new recipe, pass a pattern for it to ``recipe`` on a test that runs it.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from quorumshift.cli.main import main
+from tests.crash.aws import ALARM
+from tests.crash.functions import Clock
+from tests.crash.machines import ARNS, HANDOVER
+from tests.crash.rolling.ecs import SERVICES
+from tests.crash.service import LOST
+from tests.docs.blocks import ROOT
+from tests.docs.recipes import RECIPES, matching, recipes_in
+from tests.docs.scenarios import (
+    RECONCILE_SECONDS,
+    V2,
+    V3,
+    assert_settles_on,
+    deploy,
+    deploy_until_a_new_node_votes,
+    deploy_with_another_tool,
+    faults,
+    hang,
+    images,
+    locked,
+    recommended_command,
+    shell,
+    stop_without_rollback,
+    suspend_invariants,
+    tasks,
+    voters,
+)
+from tests.docs.shell import (
+    BLUE_GREEN,
+    GUARDED,
+    PER_NODE,
+    PER_NODE_MANAGED,
+    SHARED,
+    TASKS,
+)
+from tests.sample import DEFINITION, REPOSITORY, SETTINGS
+from tests.sample import DIGEST as V1
+from tests.usecases.recovery import MemoryRestart
+
+__all__ = ["faults", "shell"]
+EVERY_LAYOUT = (*GUARDED, *BLUE_GREEN)
+ROLLED_BACK = 3
+
+NOT_RUN_HERE = {
+    "quorumshift install": "needs CloudFormation; tests/rehearsal/test_rolling_commands.py runs it",
+    "quorumshift probe protected": "creates a service; tests/rehearsal/test_every_verb.py runs it",
+    "aws ec2 create-default-subnet --availability-zone us-east-1c": "doesn't involve a cluster",
+    "aws ecs register-task-definition": "the page only names the command",
+    "aws login": "the page only names the command",
+}
+COVERED: set[str] = set()
+
+
+def recipe(pattern, layouts):
+    """Run a test with each matching recipe as its ``script``, in each layout."""
+    scripts = matching(pattern)
+    COVERED.update(scripts)
+
+    def decorate(test):
+        test = pytest.mark.parametrize("script", scripts, ids=lambda script: script[:50])(test)
+        return pytest.mark.extended(pytest.mark.parametrize("layout", layouts)(test))
+
+    return decorate
+
+
+def test_every_recipe_has_a_test():
+    assert NOT_RUN_HERE.keys() == RECIPES - COVERED
+
+
+@pytest.mark.parametrize(
+    ("page", "found"),
+    [
+        ("Run `quorumshift status`, then `quorumshift pause`.", {"quorumshift pause"}),
+        ("```console\n$ quorumshift pause\nRun `quorumshift stop`\n```", {"quorumshift pause"}),
+        ("```sh\nquorumshift plan  # look\nquorumshift pause  # act\n```", {"quorumshift pause"}),
+        ("1. Run:\n   ```sh\n   rm data\n   ```", {"rm data"}),
+        ("```sh\nquorumshift plan\nrm data\n```", {"quorumshift plan\nrm data"}),
+        ("`quorumshift plan && rm data`", {"quorumshift plan && rm data"}),
+    ],
+)
+def test_a_new_recipe_is_found(page, found):
+    assert recipes_in(page) == found
+
+
+# Unlock with the AWS CLI
+
+MANUAL_UNLOCK = r"aws ecs tag-resource .*\n.*\naws ecs update-task-protection .*"
+
+
+def variables_for(task):
+    return {
+        "CLUSTER": SETTINGS.cluster,
+        "SERVICE_ARN": f"{SERVICES}/{task.set.group}",
+        "TASK_ARN": TASKS + task.arn,
+    }
+
+
+@recipe(MANUAL_UNLOCK, GUARDED)
+def test_the_aws_cli_unlocks_only_one_task_for_an_hour(shell, script):
+    suspend_invariants(shell)
+    first, *others = tasks(shell)
+    shell.paste(script, **variables_for(first))
+    assert locked(shell) == others
+    shell.wait(3500)
+    assert locked(shell) == others
+    shell.wait(100 + RECONCILE_SECONDS)
+    assert locked(shell) == [first, *others]
+
+
+@recipe(MANUAL_UNLOCK, GUARDED)
+def test_the_aws_cli_unlocks_each_node_of_a_deployment_in_turn(shell, script):
+    suspend_invariants(shell)
+    old = tasks(shell)
+    for done, task in enumerate(old, 1):
+        shell.paste(script, **variables_for(task))
+        if done == 1:
+            deploy_with_another_tool(shell)
+        shell.wait(RECONCILE_SECONDS)
+        assert sorted(images(shell)) == [V1] * (3 - done) + [V2] * done
+        assert locked(shell) == voters(shell)
+
+
+@recipe(MANUAL_UNLOCK, [PER_NODE])
+def test_the_aws_cli_deploys_static_members_while_lambda_is_down(shell, script):
+    suspend_invariants(shell)
+    shell.world.calls.outage("lambda", 7200)
+    deploy_with_another_tool(shell)
+    for done, task in enumerate(tasks(shell), 1):
+        shell.paste(script, **variables_for(task))
+        shell.wait(300)
+        assert sorted(images(shell)) == [V1] * (3 - done) + [V2] * done
+
+
+@recipe(MANUAL_UNLOCK, [SHARED, PER_NODE_MANAGED])
+def test_a_managed_member_is_not_replaced_while_lambda_is_down(shell, script):
+    """The runbook warns about this."""
+    suspend_invariants(shell)
+    shell.world.calls.outage("lambda", 7200)
+    deploy_with_another_tool(shell)
+    shell.paste(script, **variables_for(tasks(shell)[0]))
+    shell.wait(1800)
+    assert images(shell) == [V1] * 2
+
+
+@recipe(r"aws ecs tag-resource .*until:0 .*", GUARDED)
+def test_the_aws_cli_ends_the_unlock_in_each_service(shell, script):
+    suspend_invariants(shell)
+    (unlock,) = matching(MANUAL_UNLOCK)
+    first, second, _ = tasks(shell)
+    for task in (first, second):
+        shell.paste(unlock, **variables_for(task))
+        shell.wait(RECONCILE_SECONDS)
+        assert task not in locked(shell)
+    for task in (first, second):
+        shell.paste(script, **variables_for(task))
+        shell.wait(RECONCILE_SECONDS)
+        assert task in locked(shell)
+    assert locked(shell) == tasks(shell)
+
+
+# Override the guard
+
+
+@recipe("quorumshift unlock --all", GUARDED)
+def test_unlock_all_releases_every_lock(shell, script):
+    suspend_invariants(shell)
+    shell.paste(script)
+    shell.wait(RECONCILE_SECONDS)
+    assert locked(shell) == []
+
+
+@recipe("quorumshift unlock node-.*", [PER_NODE])
+def test_unlock_lets_a_hotfix_replace_hung_nodes(shell, script):
+    suspend_invariants(shell)
+    hang(shell, *tasks(shell))
+    deploy_with_another_tool(shell)
+    shell.wait(300)
+    assert images(shell) == []
+    shell.paste(script)
+    shell.wait(300)
+    assert images(shell) == [V2] * 3
+
+
+@recipe("quorumshift (unlock|replace) node-.*", [SHARED])
+def test_a_shared_service_rejects_the_example_node_names(shell, script):
+    before = tasks(shell)
+    shell.paste(script, 2)
+    assert locked(shell) == before
+
+
+@recipe("quorumshift resume", GUARDED)
+def test_resume_restores_the_locks(shell, script):
+    suspend_invariants(shell)
+    shell.run(0, "unlock --all --yes")
+    shell.paste(script)
+    shell.wait(120)
+    assert len(locked(shell)) == 3
+
+
+@recipe("quorumshift resume", GUARDED)
+def test_resume_continues_a_paused_deployment(shell, script):
+    deploy_until_a_new_node_votes(shell)
+    shell.run(0, "pause")
+    shell.paste(script)
+    assert_settles_on(shell, V3)
+
+
+@recipe("quorumshift resume --skip baking.*", GUARDED)
+def test_skipping_the_bake_replaces_the_next_node_early(shell, script):
+    deploy_until_a_new_node_votes(shell)
+    shell.paste(script)
+    shell.wait(shell.world.settings.node_bake_seconds - 60)
+    assert images(shell).count(V3) >= 2
+    assert_settles_on(shell, V3)
+    shell.world.watcher.wrong.pop("unbaked", None)  # the operator asked for this
+
+
+@pytest.mark.parametrize("faults", ["save@0+86400"])
+@recipe("quorumshift resume --skip snapshot", GUARDED)
+def test_skipping_a_failed_snapshot_continues_the_deployment(shell, script):
+    deploy_with_another_tool(shell)
+    shell.wait(600)
+    assert images(shell) == [V1] * 3
+    shell.paste(script)
+    assert_settles_on(shell, V2)
+
+
+@recipe("quorumshift resume --skip freeze", GUARDED)
+def test_skipping_a_freeze_continues_the_deployment(shell, script, monkeypatch):
+    monkeypatch.setattr("quorumshift.guard.observer.why_frozen", lambda *_: "frozen until Monday")
+    deploy_with_another_tool(shell)
+    shell.wait(120)
+    assert images(shell) == [V1] * 3
+    shell.paste(script)
+    assert_settles_on(shell, V2)
+
+
+@recipe("quorumshift resume --accept-cluster", GUARDED)
+def test_the_guard_accepts_a_rebuilt_cluster(shell, script):
+    observe = shell.world._observe
+
+    def report_cluster_id(cluster):
+        def with_id(addresses):
+            view = observe(addresses)
+            reports = {at: replace(report, cluster=cluster) for at, report in view.reports.items()}
+            return replace(view, reports=reports)
+
+        shell.world._observe = with_id
+        shell.wait(RECONCILE_SECONDS)
+
+    report_cluster_id("original")
+    report_cluster_id("rebuilt")
+    assert "is not the one that the guard was protecting" in shell.run(4, "verify")
+    shell.paste(script)
+    shell.wait(5)
+    assert "Healthy" in shell.run(0, "verify")
+
+
+# Deploy
+
+
+@recipe('quorumshift deploy --image v2 --description ".*"', EVERY_LAYOUT)
+def test_deploy_replaces_the_image(shell, script):
+    shell.paste(script)
+    assert_settles_on(shell, V2)
+
+
+@recipe(r"aws stepfunctions start-execution .* \$DEPLOY .*", EVERY_LAYOUT)
+def test_the_aws_cli_starts_a_deployment(shell, script):
+    shell.paste(script, DEPLOY=SETTINGS.deploy)
+    assert_settles_on(shell, V2)
+
+
+@recipe("quorumshift deploy", EVERY_LAYOUT)
+def test_a_firing_alarm_blocks_a_deployment(shell, script):
+    before = tasks(shell)
+    shell.world.aws.alarms.add(ALARM)
+    shell.paste(script, 4)
+    assert ALARM in shell.printed
+    shell.wait(300)
+    assert tasks(shell) == before
+
+
+@recipe("quorumshift deploy .* --ignore-firing-alarms", EVERY_LAYOUT)
+def test_a_fix_deploys_while_an_alarm_is_firing(shell, script):
+    shell.world.aws.alarms.add(ALARM)
+    shell.paste(script)
+    assert_settles_on(shell, V3)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("layout", BLUE_GREEN)
+def test_the_console_input_deploys_a_fix_while_an_alarm_is_firing(shell):
+    page = (ROOT / "docs/blue-green/operations.md").read_text(encoding="utf-8")
+    (request,) = re.findall(r"\| Step Functions console \| `(.*)` \|", page)
+    shell.world.aws.alarms.add(ALARM)
+    shell.world.begin("from-the-console", json.loads(request))
+    assert_settles_on(shell, V3)
+
+
+@recipe(r"quorumshift deploy --source \S+", EVERY_LAYOUT)
+def test_deploy_builds_and_deploys_a_commit(shell, script):
+    codebuild = shell.world.aws.operations["codebuild"]
+    project = {"source": {"location": "https://github.com/owner/name.git"}}
+    codebuild["batch_get_projects"] = lambda **_: {"projects": [project]}
+    shell.paste(script)
+    (build,) = codebuild["batch_get_builds"](shell.world.aws.source.builds)["builds"]
+    assert build["resolvedSourceVersion"] == script.rpartition("@")[2]
+    assert_settles_on(shell, build["exportedEnvironmentVariables"][0]["value"])
+
+
+@recipe("quorumshift deploy .* --allow-degraded", BLUE_GREEN)
+def test_a_hotfix_deploys_while_a_voter_is_down(shell, script):
+    hang(shell, tasks(shell)[2])
+    shell.wait(RECONCILE_SECONDS)
+    assert "--allow-degraded" in shell.run(4, "deploy --image v3")
+    shell.paste(script)
+    assert_settles_on(shell, V3)
+
+
+@recipe("quorumshift deploy", [PER_NODE, SHARED])
+def test_only_a_direct_update_deploys_while_a_guarded_voter_is_down(shell, script):
+    suspend_invariants(shell)
+    hang(shell, tasks(shell)[2])
+    shell.wait(100)
+    shell.paste(script, 4)
+    deploy_with_another_tool(shell)
+    shell.wait(60)
+    assert_settles_on(shell, V2)
+
+
+@recipe("quorumshift deploy .* --replace", EVERY_LAYOUT)
+def test_deploy_replaces_a_running_deployment(shell, script):
+    deploy_until_a_new_node_votes(shell)
+    shell.paste(script)
+    assert_settles_on(shell, V2)
+
+
+@recipe("quorumshift deploy .* --wait-until approval", EVERY_LAYOUT)
+def test_deploy_returns_when_it_needs_approval(shell, script):
+    shell.paste(script)
+    shell.wait(1800)
+    assert images(shell) == [V1] * 3
+    assert "quorumshift approve" in shell.run(0, "status")
+
+
+@recipe("quorumshift approve.*", EVERY_LAYOUT)
+def test_approve_continues_the_deployment(shell, script):
+    shell.run(0, "deploy --image v2 --approval --wait-until approval")
+    shell.paste(script)
+    assert_settles_on(shell, V2)
+
+
+@recipe("quorumshift reject.*", EVERY_LAYOUT)
+def test_reject_rolls_the_deployment_back(shell, script):
+    shell.run(0, "deploy --image v2 --approval --wait-until approval")
+    shell.paste(script)
+    assert "(Rejected)" in shell.run(ROLLED_BACK, "watch")
+    assert_settles_on(shell, V1)
+
+
+# Roll back
+
+
+@recipe("quorumshift stop.*", EVERY_LAYOUT)
+def test_stop_moves_the_votes_back(shell, script):
+    deploy_until_a_new_node_votes(shell)
+    shell.paste(script, ROLLED_BACK)
+    assert_settles_on(shell, V1)
+
+
+@recipe("aws deploy stop-deployment .*", ["codedeploy"])
+def test_the_aws_cli_stops_a_codedeploy_deployment(shell, script):
+    deploy_until_a_new_node_votes(shell)
+    shell.paste(script, DEPLOYMENT_ID=shell.world.engine.running().id)
+    assert_settles_on(shell, V1)
+
+
+@recipe("aws ecs stop-service-deployment .*", ["ecs"])
+def test_the_aws_cli_stops_an_ecs_deployment(shell, script):
+    deploy_until_a_new_node_votes(shell)
+    listed = shell.world.aws.operations["ecs"]["list_service_deployments"]()
+    shell.paste(script, DEPLOYMENT_ARN=listed["serviceDeployments"][0]["serviceDeploymentArn"])
+    assert_settles_on(shell, V1)
+
+
+@recipe("quorumshift rollback", EVERY_LAYOUT)
+def test_rollback_restores_the_previous_image(shell, script):
+    deploy(shell, "v2", "v3")
+    shell.paste(script)
+    assert_settles_on(shell, V2)
+
+
+@recipe("quorumshift rollback --now", BLUE_GREEN)
+def test_rollback_now_shifts_all_traffic_at_once(shell, script, layout):
+    deploy(shell, "v2", "v3")
+    shell.paste(script)
+    execution, _ = shell.last_execution()
+    at_once = {"codedeploy": "CodeDeployDefault.ECSAllAtOnce", "ecs": "blue-green"}
+    assert json.loads(execution["input"])["deploymentConfig"] == at_once[layout]
+    assert_settles_on(shell, V2)
+
+
+@recipe(r"quorumshift rollback --to \S+", EVERY_LAYOUT)
+def test_rollback_restores_a_specific_revision(shell, script):
+    shell.world.aws.source.revisions[f"{DEFINITION}1"] = f"{REPOSITORY}@{V2}"
+    shell.paste(script)
+    assert_settles_on(shell, V2)
+
+
+# Repair
+
+
+@recipe(r"quorumshift replace [\d.]+", EVERY_LAYOUT)
+def test_replace_replaces_only_the_node_at_that_address(shell, script):
+    before = tasks(shell)
+    shell.paste(script)
+    assert_settles_on(shell, V1)
+    assert [task.address for task in before if task not in tasks(shell)] == [script.split()[-1]]
+
+
+@recipe("quorumshift replace node-3 --yes", [PER_NODE])
+def test_replace_restarts_only_the_hung_node(shell, script):
+    before = tasks(shell)
+    hang(shell, before[2])
+    shell.wait(60)
+    shell.paste(script)
+    assert_settles_on(shell, V1)
+    assert [task for task in before if task not in tasks(shell)] == [before[2]]
+
+
+@recipe("quorumshift recover", [SHARED, PER_NODE_MANAGED, *BLUE_GREEN])
+def test_recover_rebuilds_the_cluster_from_the_survivor(shell, script, monkeypatch):
+    suspend_invariants(shell)
+    world = shell.world
+    port = MemoryRestart(SimpleNamespace(cluster=world.cluster, clock=Clock(world.functions)))
+    monkeypatch.setattr("quorumshift.adapters.control_port.RecoveryPort", lambda _: port)
+    survivor, *lost = tasks(shell)
+    for task in lost:
+        world.service.end(task, LOST)
+    shell.wait(300)
+    assert not world.cluster.has_quorum()
+    assert recommended_command(shell) == script
+    shell.paste(script)
+    assert_settles_on(shell, V1)
+    assert survivor in voters(shell)
+
+
+@recipe("aws ecs delete-task-set .*", ["codedeploy"])
+def test_deleting_the_leftover_task_set_completes_a_missing_rollback(shell, script):
+    deploy_until_a_new_node_votes(shell)
+    leftover = shell.world.engine.running().green
+    stop_without_rollback(shell)
+    shell.until_ended()
+    shell.paste(recommended_command(shell))
+    shell.paste(script, CLUSTER=SETTINGS.cluster, SERVICE=SETTINGS.service, TASK_SET=leftover.id)
+    assert_settles_on(shell, V1)
+    deploy(shell, "v2")
+    assert_settles_on(shell, V2)
+
+
+@recipe(r"aws stepfunctions start-execution .* \$HANDOVER .*", BLUE_GREEN)
+@pytest.mark.parametrize("has_given_up", [False, True])
+def test_restoring_the_old_version_ends_a_stuck_rollback(shell, script, has_given_up, monkeypatch):
+    monkeypatch.setattr("quorumshift.domain.handover.iteration.LONGEST_SECONDS", 200)
+    world, service = shell.world, shell.world.service
+    old = service.primary
+    deploy_until_a_new_node_votes(shell)
+    shell.until(lambda: V1 not in images(shell))
+    deployment = world.engine.running()
+    world.engine.stop(deployment)
+    pending = []
+    with monkeypatch.context() as patch:
+        patch.setattr(service, "_runs", pending.append)  # no replacement starts
+        for task in old.tasks[:2]:
+            service.end(task, LOST)
+        shell.wait(1200 if has_given_up else 150)
+    alert = next(text for _, subject, text in world.aws.messages if "is blocked" in subject)
+    assert "operations#a-rollback-is-stuck" in alert
+    for task in pending:
+        service._runs(task)
+    if has_given_up:
+        shell.wait(RECONCILE_SECONDS)
+        assert V3 in images(shell)
+        shell.paste(script, HANDOVER=ARNS[HANDOVER], DEPLOYMENT=deployment.id)
+    assert_settles_on(shell, V1)
+
+
+@recipe("aws ecs stop-task .*", BLUE_GREEN)
+def test_stopping_two_hung_voters_of_five_repairs_the_cluster(shell, script, capsys):
+    shell.world.service.scale(5)
+    shell.wait(RECONCILE_SECONDS)
+    hung = tasks(shell)[1:3]
+    hang(shell, *hung)
+    shell.wait(RECONCILE_SECONDS)
+    assert main(recommended_command(shell).split()[1:]) == 0
+    assert script in capsys.readouterr().out
+    for task in hung:
+        shell.paste(script, CLUSTER=SETTINGS.cluster, TASK_ID=task.arn)
+    shell.wait(RECONCILE_SECONDS)
+    assert images(shell) == [V1] * 5
+    assert locked(shell) == tasks(shell)
+
+
+@recipe(r"aws ecs update-service .*\n *--network-configuration .*", ["ecs"])
+def test_a_network_change_hands_the_votes_to_new_tasks(shell, script):
+    before = tasks(shell)
+    network = {"SUBNETS": "subnet-1,subnet-2", "SECURITY_GROUPS": "sg-1"}
+    shell.paste(script, CLUSTER=SETTINGS.cluster, SERVICE=SETTINGS.service, **network)
+    shell.until(lambda: not shell.world.engine.running())
+    assert_settles_on(shell, V1)
+    assert set(before).isdisjoint(tasks(shell))

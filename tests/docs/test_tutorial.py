@@ -1,0 +1,85 @@
+"""Plays docs/try-it.md in the playground, with a real etcd and without user namespaces."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from awsstage.testing.service import until
+from tests.docs.blocks import in_block
+from tests.rehearsal.plain_container import without_user_namespaces
+
+PAGE = "docs/try-it.md"
+COMMAND = (sys.executable, "-m", "quorumshift.cli.main")
+
+
+def run_and_confirm(command, **options):
+    """Run the command in a terminal, and answer its question with y."""
+    ours, theirs = os.openpty()
+    with open(ours, "r+b", buffering=0) as terminal, ThreadPoolExecutor() as reader:
+        screen = reader.submit(read_until_closed, terminal)
+        with open(theirs, "r+b", buffering=0) as tty:
+            terminal.write(b"y\n")
+            done = subprocess.run(
+                command, stdin=tty, stdout=subprocess.PIPE, stderr=tty, text=True, **options
+            )
+        done.stderr = screen.result()
+    return done
+
+
+def read_until_closed(terminal):
+    output = b""
+    with contextlib.suppress(OSError):  # Linux reports the end as EIO
+        while chunk := terminal.read(4096):
+            output += chunk
+    return output.decode()
+
+
+@pytest.mark.slow
+def test_a_good_version_is_deployed_and_a_bad_one_is_rolled_back(tmp_path):
+    (start,) = in_block(PAGE, "1. Start the playground")
+    playground = without_user_namespaces([*COMMAND, *start[1:]])
+    log, environment = tmp_path / "playground.log", dict(os.environ)
+
+    def run(words, code=0):
+        done = run_and_confirm([*COMMAND, *words[1:]], cwd=tmp_path, env=environment)
+        assert done.returncode == code, done.stdout + done.stderr
+        return done.stdout
+
+    def step(heading, code=0):
+        return "".join(run(words, code) for words in in_block(PAGE, heading))
+
+    with (
+        log.open("w") as out,
+        subprocess.Popen(playground, cwd=tmp_path, stdout=out, stderr=out) as process,
+        ThreadPoolExecutor() as third_terminal,
+    ):
+        try:
+            until(lambda: "Ctrl-C" in log.read_text() or process.poll() is not None, 300)
+            assert process.poll() is None, log.read_text()
+            environment |= re.findall(r"(AWS_\w+)=(\S+)", log.read_text())
+            assert "Guarded: 3 of 3 voters are locked" in step("2. Install the guard")
+
+            good = third_terminal.submit(step, "3. Deploy a good version")
+            until(lambda: good.done() or "baking" in run(["quorumshift", "status"]), 300)
+            step("Watch or skip the bake")
+            assert "Deployed" in good.result()
+
+            bad = step("4. Deploy a bad version", 3)
+            title = r"Rolled back to etcd\S+: etcd:bad failed on node-\d\s\(TasksDoNotStart\)"
+            assert re.search(title, bad), bad
+            printed = step("5. Find out why")
+        finally:
+            process.terminate()
+    assert process.returncode == 0, log.read_text()
+    assert len(re.findall(r"node-\d:2 +(?:voter|leader) +locked", printed)) == 3, printed
+    actions = re.findall(r"(?m)^[\d-]+ [\d:]+ +(release|roll back|skip baking) ", printed)[::-1]
+    assert actions[:6] == ["release", "skip baking", *["release"] * 3, "roll back"], printed
+    assert "flag provided but not defined" in (tmp_path / "rollback.html").read_text()
+    assert "| The cluster is available." in log.read_text()
