@@ -227,7 +227,8 @@ def _finish_observe_only(
 
     That run records the current version, so that the guard recognizes the next deployment.
     """
-    invoke_function(installer.service.client("lambda"), installer.service.names, KEEP, "{}")
+    if not installer.options.dry_run:
+        invoke_function(installer.service.client("lambda"), installer.service.names, KEEP, "{}")
     _, nodes, _ = look_at_cluster(installer.service, None)
     return installer.print_result(ending, changes, f"Installed. {NOT_GUARDED}", nodes)
 
@@ -239,9 +240,10 @@ def _finish_guarded(
     and return the exit code. During a deployment, an unlocked voter isn't a failure."""
     service = installer.service
     exit_code, settings_note = offer_pending_settings(service)
+    is_dry_run = installer.options.dry_run  # must not wait, because waiting runs the reconciler
     cluster = wait_for_cluster(
         service,
-        lambda status: status.all_locked or status.is_deploying,
+        lambda status: is_dry_run or status.all_locked or status.is_deploying,
         _LOCK_TIMEOUT_SECONDS,
         "the guard to lock the voters",
     )
