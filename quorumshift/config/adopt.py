@@ -332,9 +332,12 @@ def _check_subnets(configuration: Configuration, source: ConfigSource) -> None:
     for name, purpose in subnet_keys:
         min_subnets = 2 if configuration.counts_votes else 1  # 1 for a declared server or Kafka
         if len(getattr(adopt, name)) < min_subnets:
+            required = (
+                "one subnet" if min_subnets == 1 else "two subnets in different Availability Zones"
+            )
             source.refuse(
                 f"adopt.{name}",
-                f"must list at least two subnets in different Availability Zones for {purpose}. "
+                f"must list at least {required} for {purpose}. "
                 "Use three zones so that the quorum survives a zone outage",
             )
     if creates_public_balancer and not adopt.outgoing_addresses:

@@ -486,12 +486,12 @@ def _check_fargate_capacity(configuration: Configuration, source: ConfigSource) 
     memory_sizes = _FARGATE_MEMORY[service.cpu]
     if service.memory not in memory_sizes:
         step = memory_sizes[1] - memory_sizes[0]
-        # The memory sizes for 256 CPU units aren't evenly spaced.
-        step_note = "" if service.cpu == 256 else f" in steps of {step:,}"
+        allowed = f"{memory_sizes[0]:,} to {memory_sizes[-1]:,} MiB in steps of {step:,}"
+        if service.cpu == 256:  # these sizes aren't evenly spaced
+            allowed = "512, 1,024 or 2,048 MiB"
         source.refuse(
             "service.memory",
-            f"must be {memory_sizes[0]:,} to {memory_sizes[-1]:,} MiB{step_note} "
-            f"with service.cpu = {service.cpu}, not {service.memory}",
+            f"must be {allowed} with service.cpu = {service.cpu}, not {service.memory}",
         )
     if not any(service.capacity_providers.values()):
         source.refuse(

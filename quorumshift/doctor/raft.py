@@ -451,9 +451,11 @@ def _check_rebalancing(checks: Checklist, expected: Expected, service: ServiceFa
 def _get_min_tasks(expected: Expected) -> tuple[int, str]:
     """Return the minimum number of tasks that the service must keep, and an explanation for the
     report. A server without a voting quorum needs two."""
-    min_tasks = expected.raft.minimum_voters if expected.configuration.counts_votes else 2
     if expected.per_node:
         return 1, "each node's service needs 1 task"
+    if not expected.configuration.counts_votes:
+        return 2, "the cluster needs at least 2 tasks"
+    min_tasks = expected.raft.minimum_voters
     return min_tasks, f"raft.minimum_voters is {min_tasks}"
 
 

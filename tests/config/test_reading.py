@@ -139,7 +139,7 @@ def test_a_mistake_is_named_with_its_line(
         ("[raft]\nminimum_voters = 5\n", 4, ["raft.minimum_voters", "desired_count (3)"]),
         ("cpu = 300\n", 3, ["service.cpu", "256, 512, 1024"]),
         ("cpu = 512\n", 1, ["service.memory", "1,024 to 4,096 MiB in steps of 1,024"]),
-        ("memory = 700\n", 3, ["service.memory", "512 to 2,048"]),
+        ("memory = 700\n", 3, ["service.memory", "512, 1,024 or 2,048"]),
         ("capacity_providers = { FARGATE = 0 }\n", 3, ["service.capacity_providers", "weight"]),
         ("capacity_providers = { EC2 = 1 }\n", 3, ["FARGATE|FARGATE_SPOT"]),
         ("on_demand_base = 3\n", 3, ["service.on_demand_base", "requires FARGATE_SPOT"]),
