@@ -25,6 +25,7 @@ def list_services_missing_tasks(observation: Observation) -> list[str]:
 
 
 def _may_be_restarting(service: ServiceState, now: float) -> bool:
+    """Whether a task that ECS has told to stop is still stopping, or has only just exited."""
     exit_times = (task.exited or now for task in service.tasks if not task.wanted)
     return any(now - exited_at < _RESTART_SECONDS for exited_at in exit_times)
 

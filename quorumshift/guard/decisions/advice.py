@@ -1,5 +1,9 @@
 """Words the operator's next step, for both notifications and ``status``.
 
+A *late failure* happens during the *watch*, the 30 minutes after a deployment. In an outage,
+``gone`` nodes have no task, ``mute`` ones are unhealthy or unreachable, and ``waiting`` ones are
+mute nodes whose locks block a deployment. ``why_needed`` is the server's reason not to stop a node.
+
 A suggested command must work in the current state and do no harm. So no command is suggested if
 only a person can decide, for example if a node may be serving clients while the guard can't reach
 it.
@@ -108,7 +112,7 @@ def next_step(observation: Observation, settings: GuardSettings) -> str:
     if (
         record
         and record.lacks_snapshot
-        and not record.snapshot_is_old
+        and not record.snapshot_is_old  # a stale snapshot is simply saved again
         and record.status is RecordStatus.RUNNING
         and observation.outdated
     ):
@@ -173,9 +177,8 @@ def _advise_on_missing_tasks(observation: Observation) -> str:
 
 def _append_late_failure(advice: str, watch: Watch) -> str:
     """Append the failure that followed the deployment, because the nodes may no longer show it."""
-    failure = watch.failure.replace("`", "'").rstrip(
-        ". "
-    )  # ECS's text must not look like a command
+    # ECS's text must not look like a command.
+    failure = watch.failure.replace("`", "'").rstrip(". ")
     return f"{advice}. Shortly after deployment {watch.deployment}, {failure}"
 
 
@@ -198,6 +201,7 @@ def _advise_if_never_safe_to_stop(observation: Observation, settings: GuardSetti
         return ""  # the missing node explains the refusal
     if observation.at - record.began < settings.node_seconds:
         return ""
+    # The advice suspects a new node, so there must be one.
     if not any(service.current for service in deploying_services):
         return ""
     return (

@@ -1,4 +1,8 @@
-"""Decides from an observation whether the cluster is down, and whether it may recover soon."""
+"""Decides from an observation whether the cluster is down, and whether it may recover soon.
+
+An outage is ``leaderless`` if the loss of quorum is confirmed. A node's ``report`` is ``None`` if
+it didn't respond.
+"""
 
 from __future__ import annotations
 
@@ -75,6 +79,7 @@ def may_outage_end_soon(observation: Observation) -> bool:
         and list_starting_services(observation)
     ):
         return False
+    # An operator's unlock lets more tasks start, so count from its end.
     since = max(record.began, unlock.until if unlock else 0)
     return observation.at - since < _MAX_STARTUP_SECONDS
 

@@ -1,5 +1,8 @@
 """Decides which new nodes must prove themselves, and follows the bake of the first one.
 
+A *gate* is a rule that holds all nodes back. A *suspect* task is one that hasn't proved good. A
+service's *edit* is how its settings differ from the good version's.
+
 That a version has once run says nothing about a task that starts now: a secret may have changed, or
 the data. So every deployment and every rollback bakes before it gives up a second healthy node.
 
@@ -158,6 +161,7 @@ def find_gate_after_failure(
     """
 
     def has_baked(task: ListedTask) -> bool:
+        # This execution may have first seen the task long after it began to vote.
         voted = min(
             history.voted.get(task.arn, observation.at), task.created + _MAX_STARTUP_SECONDS
         )
@@ -277,6 +281,7 @@ def track_bake(
         history, bake = _restart_bake_after_setback(observation, history, bake, node)
     else:
         bake = Bake(str(node.task), observation.at)
+    # The term stays None until the node has led. Until then, the gate may request a transfer.
     term = analysis.health.term if node is analysis.health.leader else bake.term
     done = node in healthy and observation.at - bake.since >= seconds
     history = replace(history, bake=replace(bake, term=term, done=done))
@@ -293,7 +298,7 @@ def track_bake(
         and observation.at - bake.since < _TRANSFER_SECONDS
     )
     why = f"{node.address} is baking and must stay healthy for {seconds} s."
-    return history, Gate(Rule.BAKING, why, node.address if should_transfer else "")
+    return history, Gate(Rule.BAKING, why, leader=node.address if should_transfer else "")
 
 
 def _restart_bake_after_setback(

@@ -1,5 +1,10 @@
 """Chooses the next move, taking the execution's history into account.
 
+A *move* is a step or a reason to wait, and is ``shared`` if it's safe alongside any other actor. A
+*gate* is a rule that holds all nodes except its ``exempt`` tasks. An *unproven* task is an outdated
+one whose version was never good, or has failed since. A service ``may_retire`` its old nodes unless
+its new version is bad.
+
 ``nodes`` proposes a move from a single observation. Each later stage may replace it with a wait for
 confirmation, a comparison of the members' data, or a declared server's ``drain`` or ``done``
 request.
@@ -131,10 +136,12 @@ class MoveChooser:
             service_tasks,
             gate,
             managed=self.limits.managed,
+            # The members whose data differs from the majority's.
             odd=compared.odd if compared else (),
             proving=[str(node.task) for node in proving],
             skips=self.skips,
             rolls_back=rolls_back,
+            # The operator has taken a node down, and the others may already have been down.
             overruled=was_unlocked and may_be_down,
         )
         move = self._wait_if_unconfirmed(move)
@@ -198,7 +205,8 @@ class MoveChooser:
         return move.rule in self.skips and not move.compare
 
     def _with_requests(self, move: Move, service_tasks: Sequence[ServiceTasks]) -> Move:
-        """Return the move, or the declared request that must come first."""
+        """Return the move, or the declared request that must come first. Requests are only sent
+        during an execution or a scale-in, and not after a fault or before a shared step."""
         poll = self.poll
         scales_in = drains.is_for_scale_in(move, poll.steps)
         if (poll.deployment.id or scales_in) and not (poll.history.fault or move.shared):
@@ -220,6 +228,7 @@ class MoveChooser:
         if not node or node.report or node.role is RaftRole.VOTER:
             return None
         is_waiting = move.step is None or move.step.kind is StepKind.ADMIT
+        # ``inherited`` lists the tasks that were already running at the first poll.
         if not (is_waiting and node.task in (self.poll.history.inherited or ())):
             return None
         return Step(

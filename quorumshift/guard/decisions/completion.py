@@ -1,4 +1,9 @@
-"""Decides when a deployment or a rollback is complete, and ends its polls."""
+"""Decides when a deployment or a rollback is complete, and ends its polls.
+
+A move is ``at_rest`` if no membership change is under way, and ``whole`` if all voters are healthy
+too. ``history.inherited`` lists the tasks that ran at the first poll. A service ``may_retire`` its
+old nodes unless its new version is bad. A *serial* tool updates one service at a time.
+"""
 
 from __future__ import annotations
 
@@ -123,6 +128,7 @@ def finish(
         return replace(
             decision, poll=replace(poll, waits_for=move.reason, rule=move.rule), move=move
         )
+    # A plain restart has failed. No rollback can fix that, so hold until a fix is deployed.
     if record.has_nothing_to_undo:
         hold = verdict.build_fault(verdict.HELD, verdict.NOTHING_TO_UNDO)
         return Decision(replace(poll, assessment=hold), decision.state, Move(""))
@@ -188,6 +194,7 @@ def _wait_for_final_checks(
     refusals = [
         f"{node.address} {node.why_needed}." for node in observation.nodes if node.why_needed
     ]
+    # If several nodes were replaced without an unlock, the cluster could spare a node before.
     could_spare = len(history.checked) > 1 and not observation.state.unlock
     if could_spare and len(refusals) >= quorum(observation.analysis.observation.desired):
         return Move(refusals[0], rule=Rule.QUORUM_NEEDS_IT)

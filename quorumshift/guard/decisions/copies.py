@@ -1,5 +1,9 @@
 """Holds a step back until the members' copies of the data allow it.
 
+An ``odd`` member's data differs from the others'. A ``shared`` move is a lock change or a dead
+voter's removal that any actor may make. An *unproven* task is an outdated one whose version was
+never good, or has failed since.
+
 A comparison is too costly for each observation. So the decision asks for one only before a step
 that gives a copy up, makes a new one or moves leadership, and before the deployment ends. The
 result is remembered for half a minute.

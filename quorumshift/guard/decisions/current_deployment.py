@@ -19,6 +19,7 @@ def find_held_record(observation: Observation) -> DeploymentRecord | None:
         and record.is_still_held(services)
         and observation.state.find_deployments_to_follow(services)
     )
+    # ``held_record`` only covers a deployment that is held before it has reached every node.
     return record if unproven else observation.held_record
 
 

@@ -1,5 +1,9 @@
 """Makes one decision: an observation and the last poll go in, and the next actions come out.
 
+A *gate* is a rule that holds all nodes, and a *fault* is a reason to stop the deployment. In a
+*swap*, a successor gets its vote before the old member leaves. A move is ``at_rest`` if no
+membership change is under way, and ``whole`` if all voters are healthy too.
+
 Each step is a function in its own module. It takes the poll so far, and returns its result.
 """
 
@@ -89,8 +93,8 @@ def _decide_without_execution(
         find_unfinished_deployments(observation.services) or poll.history.outdated_count
     )
     unfinished = record if record and has_mixed_versions and not record.is_finished else None
-    gate = next(closed_gates(GateContext(observation, poll, unfinished), ()), None)
-    move = MoveChooser(observation, poll, settings, ()).choose(unfinished, gate)
+    gate = next(closed_gates(GateContext(observation, poll, unfinished), skips=()), None)
+    move = MoveChooser(observation, poll, settings, skips=()).choose(unfinished, gate)
     return Decision(
         _add_wait_reason(observation, poll, settings, move, gate), observation.state, move
     )
@@ -124,6 +128,7 @@ def _add_check_or_approval(decision: Decision, context: GateContext, gate: Gate 
     if gate.rule is Rule.CHECKS:
         return replace(decision, node_to_check=context.unchecked[0])
     if context.poll.outage and context.poll.history.outage_is_unrelated:
+        # A fix passes most gates during an outage, so look for one that still blocks it.
         gate = gate_against_rescue(context) or gate
     if gate.rule is Rule.APPROVAL:
         return replace(decision, approval_to_request=approval_to_ask(context))

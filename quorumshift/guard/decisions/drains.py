@@ -1,5 +1,8 @@
 """Surrounds each restart with the declared requests ``drain`` and ``done``.
 
+``report.undrained`` is a node's own reason why it still needs draining. An *unproven* task is an
+outdated one whose version was never good, or has failed since.
+
 ``done`` is sent whenever all nodes are back, because what ``drain`` switches off may be what the
 next node waits for. No poll knows what an earlier deployment has left, so each deployment and
 rollback that drains also begins with ``done``. The reconciler sends it after every other ending.
@@ -59,6 +62,7 @@ def with_requests(
     )
     if node and (node not in ready or skips_drain):
         return move
+    # This node has already been drained, so release it.
     if node and last_step and owes_done and last_step.address == node.address and not undrained:
         return move
     is_same_node = node and last_step and last_step.address == node.address

@@ -1,5 +1,9 @@
 """Decides which nodes are due for replacement, in what order, and which rule holds each.
 
+An *unproven* task is an outdated one whose version was never good, or has failed since. A service
+``may_retire`` its old nodes unless its new version is bad. A node's ``report`` is ``None`` if it
+didn't respond.
+
 The guard replaces unhealthy nodes first, then any node whose data differs from the others', and
 then nodes left over from an unfinished deployment. When a new voter has joined, the guard removes
 the old voter in the same Availability Zone. Otherwise, the current leader is replaced last.
@@ -120,6 +124,7 @@ class ReplacementPlanner:
                 node.address: self._get_due_reason(node, ReplacementReason.OUTDATED)
                 for node in outdated
             }
+        # Nothing is outdated, so only a scale-in or ``replace`` (``leaving``) makes a voter due.
         unwanted = (node for node in self.live if node.address not in self._chosen_voters)
         return {
             node.address: ReplacementReason.ASKED_FOR
@@ -168,8 +173,8 @@ class ReplacementPlanner:
             node.report is not None,  # the quorum may need a node that only lags
             not swap_has_begun,
             self.is_locked(node),  # ECS may be stopping an unlocked node
-            node.raft_id not in self.alarmed,
-            node.raft_id not in self.odd,
+            node.raft_id not in self.alarmed,  # the server reports their data as corrupt
+            node.raft_id not in self.odd,  # their data differs from the majority's
             not (self.gate and node.task in self.gate.exempt),
             node.task not in service.unproven,
             not service.has_failures,  # a node that keeps crashing looks healthy in between
@@ -205,7 +210,8 @@ class ReplacementPlanner:
         return next((node for node in self.queue[:1] if not self._find_blocking_rule(node)), None)
 
     def _find_blocking_rule(self, node: Node) -> Rule | None:
-        """Return the first rule that holds a due node."""
+        """Return the first rule that holds a due node. The caller has already chosen the gate, so
+        it's checked once, at the position of the table's first gate."""
         first_gate = next(iter(GATES))
         for rule, row in RULES.items():
             if rule is first_gate and (gate := self._find_gate_rule(node)):
@@ -223,7 +229,8 @@ class ReplacementPlanner:
         return Rule.BAD_VERSION if self._has_bad_successor(node) else None
 
     def has_twins(self) -> bool:
-        """Whether a static node runs twice."""
+        """Whether a static node runs twice. In a service with several nodes, an extra task only
+        counts during a deployment."""
         overfull_services = (
             service for service in self.services if len(service.tasks) > service.desired
         )
@@ -241,7 +248,8 @@ class ReplacementPlanner:
 
     def _is_gated(self, node: Node) -> bool:
         """Whether the gate holds this node. A swap that has begun is finished, unless the gate
-        undoes it."""
+        undoes it. A gate that only evaluates the version lets a broken node go if it has a
+        stand-in."""
         if self.gate and RULES[self.gate.rule].judges_version and self._has_stand_in(node):
             return False
         if self.gate and node.task in self.gate.exempt:
@@ -308,6 +316,7 @@ class ReplacementPlanner:
         """Return the due nodes in order, each with the rule that holds it."""
 
         def rule(node: Node) -> Rule | None:
+            # Even if no rule holds the next node, its swap needs a task that can take over.
             waits = node is self.victim and not (self.surplus or self.must_stop_as_voter(node))
             unready = waits and not self.list_spares(self.service_of(node))
             return Rule.SUCCESSOR_NOT_READY if unready else self._find_blocking_rule(node)
@@ -323,6 +332,7 @@ class ReplacementPlanner:
                 node.address not in self.due and node not in self.healthy for node in self.live
             )
             return down or self.short or len(self.observation.voters) != len(self.live)
+        # A static node's place is filled by its old task, or by a healthy successor.
         counted = [node for node in self.tasks if node in self.healthy or not self.is_current(node)]
         counted = [
             node

@@ -23,6 +23,7 @@ class OwnSetting(Exception):
 def merge_edit(old: Definition, new: Definition, own: Definition) -> dict[str, Any]:
     """Apply the edit from ``old`` to ``new`` to another node's definition, ``own``. Raises
     ``OwnSetting`` if the edit is node-specific."""
+    # Matches the family as a whole word: "node-1" in "/ecs/node-1_log", but not in "node-10".
     family = re.compile(rf"(?<![^\W_]){re.escape(new['family'])}(?![^\W_])")
 
     def is_about_first_node(value: Any) -> bool:

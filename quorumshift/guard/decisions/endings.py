@@ -1,4 +1,9 @@
-"""Decides whether a deployment is rolled back, held or preempted once polling has ended."""
+"""Decides whether a deployment is rolled back, held or preempted once polling has ended.
+
+``data.data`` is the execution's raw JSON. It stores a poll's assessment as ``meaning``, and the
+number of outdated tasks as ``memory.left``. A ``blameless`` failure isn't evidence against the
+version.
+"""
 
 from __future__ import annotations
 
@@ -69,6 +74,7 @@ def find_rollback_failure(poll: PollState) -> tuple[Stuck, DeploymentHeld | Roll
     deployment_id = poll.deployment.id
     if assessment.decision is not DeploymentDecision.DANGER:
         return None
+    # A plain restart has failed, so report that failure instead of a failed rollback.
     if poll.cache and poll.cache.record.has_nothing_to_undo:
         why = (
             f"{poll.cache.record.message.rstrip('. ')}. The deployment was stopped: "
@@ -107,6 +113,7 @@ def find_outcome_without_record(
     ``None`` means that it was meant to track an ECS deployment that no other execution tracks, so
     it must still record and end that deployment.
     """
+    # The execution had a record, so a later deployment has taken over.
     if data.deployment.id:
         return FailureOutcome.LOCKED
     return (
@@ -160,6 +167,7 @@ def describe_hold_options(
         # No task is left for `stop` or `resume` to replace.
         advice = "deploy a fix with your usual tool"
     may_be_fix = record is not None and record.ended_by is EndedBy.NOTHING
+    # ``ifHeld`` assumes that the version is bad, whereas ``advice`` may suggest letting it through.
     advice = poll.get("advice" if managed or may_be_fix else "ifHeld") or advice
     if good_version_fails:
         return advice if advice.startswith(LOOK_OUTSIDE) else f"{LOOK_OUTSIDE}. Then {advice}"

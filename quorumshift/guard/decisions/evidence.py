@@ -81,13 +81,14 @@ def evaluate_version(
     """Record how the nodes behave, and look for a fault unless one is already known. ``gap`` is
     the number of seconds since the previous observation."""
     if gap >= ECS_LAG_SECONDS:
+        # The guard couldn't act during the gap, so that time doesn't count against a node.
         poll = poll.with_more_time(gap)
     history = node_history.remember_loading(poll.history, observation)
     history = baking.remember_hangs(history, observation, record, settings)
     history = _with_downtime(history, observation, record, settings)
     awaits_version = _awaits_version(observation, poll, record, settings)
     history = waits.remember_wait(history, poll.at, awaits=awaits_version)
-    if history.inherited is None:
+    if history.inherited is None:  # the first poll records the tasks that already run
         tasks = (task for service in observation.tasks for task in service.tasks)
         history = replace(history, inherited=tuple(sorted(tasks)))
     if observation.unlock:  # what the operator does to the nodes says nothing about the version

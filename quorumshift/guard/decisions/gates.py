@@ -1,5 +1,8 @@
 """Finds the *gate*: the rule that holds back all nodes. ``rules`` defines the gates and their
-order."""
+order.
+
+A gate is *closed* while it holds. ``history.checked`` lists the new voters that have been checked.
+"""
 
 from __future__ import annotations
 
@@ -103,6 +106,7 @@ class GateContext:
     def unapproved(self) -> list[ApprovalPoint]:
         """The approvals that are due and missing: one before the first node, and one after it."""
         required = self.record.metadata.approve if self.record else ()
+        # The names come from blue/green. Here, TRAFFIC precedes the first node.
         due = (TRAFFIC, HANDOVER) if self.poll.history.checked else (TRAFFIC,)
         return [point for point in due if point.name in required and not self._is_approved(point)]
 
@@ -125,6 +129,7 @@ def find_gate(
         history, bake = baking.advance(observation, poll, record, settings)
         poll = replace(poll, history=history)
         if bake:
+            # List the gates again, now including the bake. ``leader`` is the node to make leader.
             first, *later = closed_gates(
                 GateContext(observation, poll, record, bake.why), record.skips
             )
@@ -138,6 +143,7 @@ def find_gate(
         # This gate lets broken nodes through, so a later one that holds them takes its place.
         stricter = (other for other in gates if not RULES[other.rule].spares_broken)
         gate = next(stricter, replace(gate, exempt=exempt))
+    # Waiting for a person or a freeze doesn't count towards the node timeout.
     if RULES[gate.rule].until_deadline:
         poll = replace(poll, history=replace(poll.history, progress_at=poll.at))
     return poll, gate

@@ -78,6 +78,7 @@ def find_unguarded_voters(
         return ()
     without_task = [node for node in cluster.voters if not (node.task or node.stopping)]
     if not managed:
+        # A static voter without a task is just down, unless voters outnumber the services.
         return tuple(node.address for node in without_task if len(cluster.voters) > len(services))
     task_addresses = {
         task.address for service in services for task in service.tasks if task.started
@@ -85,6 +86,7 @@ def find_unguarded_voters(
 
     def was_ours(node: Node) -> bool:
         """Whether our services may have run the voter. A stopped EC2 task can lack an address."""
+        # An address may have a suffix, as in "10.0.0.1 (member 7)".
         return node.raft_id in expected.members or bool(
             {node.address.split()[0], ""} & task_addresses
         )
@@ -133,9 +135,8 @@ def why_different_cluster(analysis: ClusterAnalysis, expected: Identity) -> str:
         why = f"the cluster ID is {report.cluster} instead of {expected.cluster}"
     elif not has_id and members.isdisjoint(expected.members):
         why = "the two clusters have no members in common"
-    elif (
-        (0, 0) < _log_position(analysis, report, report.last_index) < expected.log
-    ):  # 0: not reported
+    # A position of (0, 0) means that the server doesn't report one.
+    elif (0, 0) < _log_position(analysis, report, report.last_index) < expected.log:
         why = "its log is shorter than before, so it is either a second cluster or has been wiped"
     else:
         return ""

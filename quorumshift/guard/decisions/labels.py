@@ -34,6 +34,7 @@ def build_labels(observation: Observation, before: Mapping[str, Label]) -> dict[
     service_by_task = {
         task: task_label.name
         for task, task_label in labels_by_task.items()
+        # Only the tasks that are named after their service.
         if task_label.name != task_label.task
     }
     names = build_node_names({node.address: node.task for node in nodes}, service_by_task)
@@ -201,7 +202,8 @@ def use_node_names(poll: PollState, observation: Observation) -> PollState:
 
 
 def _find_blocking_event(observation: Observation) -> str:
-    """Return a service's newest ECS event if it explains a missing task, or an empty string."""
+    """Return a service's newest ECS event if it explains a missing task, or an empty string. Events
+    about task protection are ignored, because the guard's own locks cause them."""
     for service, tasks in zip(observation.services, observation.tasks, strict=True):
         is_missing_task = not tasks.current and (tasks.surges or len(tasks.tasks) < tasks.desired)
         if is_missing_task and service.events:

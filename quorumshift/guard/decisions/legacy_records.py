@@ -66,7 +66,9 @@ def _versions_before(record: DeploymentRecord) -> Versions:
     versions = {name: Version(revision) for name, revision in record.before.items()}
     if (digest := record.metadata.previous_digest) and versions:
         first = next(iter(versions))
-        versions[first] = replace(versions[first], images=(Image("", "", digest),))
+        versions[first] = replace(
+            versions[first], images=(Image(container="", name="", digest=digest),)
+        )
     return record.versions or versions
 
 
@@ -106,7 +108,7 @@ def import_legacy_writes(state: GuardState, lines: Iterable[DeploymentRecord]) -
         return replace(
             state,
             record=record,
-            good={},
+            good={},  # inferred from the services again later
             earlier=(EarlierVersion(_versions_before(record)), *state.earlier),
         )
     return replace(state, record=record)
@@ -131,4 +133,5 @@ def is_legacy_stop(line: DeploymentRecord, current: DeploymentRecord) -> bool:
 
 
 def _is_behind(line: DeploymentRecord, current: DeploymentRecord) -> bool:
+    """Whether the log line shows the deployment as running, although its record has moved on."""
     return line.status is RecordStatus.RUNNING and current.status is not RecordStatus.RUNNING

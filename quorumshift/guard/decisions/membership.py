@@ -1,5 +1,10 @@
 """Plans the membership changes of a cluster with managed membership.
 
+On the planner, ``live`` lists the voters that have a task, and ``surplus`` and ``short`` mean that
+there are too many or too few. ``unlocked`` tasks were released by the operator, and ``proving``
+tasks must still bake. An *unproven* task is an outdated one whose version was never good, or has
+failed since.
+
 ``victim`` is the node to replace now, a *spare* is a new task that could become a voter, and a
 *gate* is a rule that holds all nodes. A *swap* gives a spare a vote and then removes the victim.
 
@@ -59,6 +64,7 @@ def plan_automatic_change(planner: ReplacementPlanner, victim: Node | None) -> M
         unlocked = (node for node in planner.live if not planner.is_locked(node))
         if draining := next(filter(None, map(plan_drain, unlocked)), None):
             return as_move(draining)
+    # The joining node will vote without a lock, so the locked voters must remain a quorum.
     locked_count = sum(map(planner.is_locked, planner.healthy))
     locks_cover_larger_quorum = locked_count >= quorum(len(planner.observation.voters) + 1)
     if not (locks_cover_larger_quorum or planner.unlocked or _is_growing(planner)):
@@ -250,6 +256,7 @@ def _choose_surplus_voter(planner: ReplacementPlanner) -> Node | None:
     is still catching up."""
     if not (planner.gate and RULES[planner.gate.rule].undoes_swap) and planner.awaits_successor():
         return None
+    # Prefer a voter that is unhealthy, then in an overfull service, unlocked, due, or a follower.
     return min(
         planner.live,
         key=lambda node: (

@@ -1,5 +1,9 @@
 """Records how the nodes behave from poll to poll, for ``verdict`` to evaluate.
 
+``history.voted`` has every task that was seen as a healthy voter, and ``history.checked`` the new
+voters that have been checked. ``is_plannable`` means that the member list is trusted and the
+leader, if needed, is known.
+
 Each ``remember_`` function returns an updated ``PollHistory``. An *unproven* task comes from a
 deployment that didn't finish. A node's ``report`` is ``None`` if it didn't respond.
 """
@@ -233,6 +237,7 @@ def remember_outage(
         _has_no_member(new_nodes(observation, record, history), history) and not history.checked
     )
     began_before = history.outage_is_unrelated or (history.down_since is None and untouched)
+    # Only the keys matter. Without forward targets, ``before`` supplies every service's name.
     reached = record.forward_targets or record.before
     of_old_nodes = is_caused_by_old_nodes(
         observation.analysis.observation, observation.tasks, reached
@@ -257,6 +262,7 @@ def remember_version(
     periods = _filter_unhealthy_periods(history, observation, new)
     for task in {*missed} & {*history.missed}:  # a single miss may just be a lost reply
         period = periods.get(task, UnhealthyPeriod())
+        # Another node's election adds to the time, but isn't counted as this node's failure.
         count = period.observations if task in bystanders else period.observations + 1
         periods[task] = UnhealthyPeriod(
             period.seconds + min(gap, _MAX_SECONDS_PER_OBSERVATION), count, observation.at
@@ -304,7 +310,8 @@ def _find_preexisting_alarms(
     history: PollHistory, analysis: ClusterAnalysis, record: DeploymentRecord, new: Sequence[Node]
 ) -> tuple[str, ...] | None:
     """Return the cluster alarms that the new version didn't cause, or ``None`` if they aren't known
-    yet."""
+    yet. If a new node had already joined at the first poll, its version is blamed for every alarm,
+    unless the operator resumed the deployment despite them."""
     has_no_member = _has_no_member(new, history)
     if analysis.is_plannable and history.earlier_alarms is None:
         return list_cluster_alarms(analysis) if has_no_member or record.resumed else ()

@@ -16,7 +16,8 @@ from quorumshift.guard.decisions.due_nodes import ReplacementPlanner
 
 def plan_voter_locks(planner: ReplacementPlanner, excluded: Node | None = None) -> Step | None:
     """Return the step that locks one service's responding voters, up to ECS's limit. Healthy nodes
-    come first, and outdated nodes before new ones."""
+    come first, and outdated nodes before new ones. ``excluded`` is the voter that is about to
+    stop."""
     answering = (node for node in planner.live if node.report and node.task not in planner.unlocked)
     unlocked = [node for node in answering if node is not excluded and not planner.is_locked(node)]
     unlocked = [node for node in unlocked if node is not _find_node_taken_down(planner, excluded)]
@@ -40,8 +41,10 @@ def _find_node_taken_down(planner: ReplacementPlanner, excluded: Node | None) ->
     rollback doesn't count either: nothing would replace it, and the other nodes' unreadiness would
     be attributed to it forever.
     """
+    # The operator took the node down, and the others may already have been down.
     if planner.overruled:
         return None
+    # During a deployment, the current tasks are marked as green.
     has_new_version = not planner.rolls_back and any(
         node.colour is Colour.GREEN for node in planner.tasks
     )

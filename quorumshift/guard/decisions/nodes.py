@@ -1,5 +1,7 @@
 """Chooses the next move in replacing the nodes.
 
+A *gate* is a rule that holds all nodes. A *shared* move is safe alongside any other actor.
+
 ECS stops an outdated task as soon as it has no lock. So the order of the releases is the order of
 the update, and a rollback is only an update towards another primary deployment.
 
@@ -85,6 +87,7 @@ def _choose_move(planner: ReplacementPlanner) -> Move:
     """Return the first move that applies, in the order of the module's list."""
     if release := as_shared_move(plan_operator_release(planner)):
         return release
+    # While the cluster's state is unknown or unsupported, only add locks.
     if not planner.known:
         why = " ".join((*planner.observation.unsupported, *planner.facts.problems))
         wait = Move(why or planner.facts.health.why_leaderless, pending=bool(planner.tasks))

@@ -1,5 +1,8 @@
 """Measures and reports how a deployment affects the cluster in observe-only mode, without locks.
 
+A tally's ``moved_at`` is when the deployment last progressed, and ``busy_at`` when it was last seen
+in progress (0 if never). A ``wanted`` task is one that ECS hasn't told to stop.
+
 A *sample* summarises one observation, and a *tally* accumulates a deployment's samples. A node is
 *out* if it's down or unreachable. ECS's timestamps cover the time before the first observation, and
 all other time is reported as not observed.
@@ -51,6 +54,7 @@ def build_sample(observation: Observation, settings: GuardSettings) -> Sample:
     has_quorum = _has_quorum(observation, settings, cluster.desired - len(down))
     healthy = len(observation.analysis.health.healthy)
     wanted = max(len(cluster.voters), cluster.desired_voters)
+    # A declared server's quorum is unknown, so two nodes out count as an outage.
     is_outage = healthy < max(1, cluster.desired - 1) if cluster.declared else not has_quorum
     if settings.is_scaled_to_zero(observation.services, observation.missing_services):
         condition = Condition.WELL
@@ -59,7 +63,14 @@ def build_sample(observation: Observation, settings: GuardSettings) -> Sample:
     elif healthy < wanted or observation.missing_services or describe_server_alarms(cluster):
         condition = Condition.SICK
     else:
-        return Sample(cluster.at, cluster.desired, (), (), has_quorum, Condition.WELL)
+        return Sample(
+            cluster.at,
+            cluster.desired,
+            down=(),
+            unreachable=(),
+            quorum=has_quorum,
+            condition=Condition.WELL,
+        )
     return Sample(cluster.at, cluster.desired, (*down,), (*unreachable,), has_quorum, condition)
 
 
@@ -109,12 +120,12 @@ def update_tally(
     if updated or outdated != state.outdated:
         began = min([sample.at, *(service.primary.at for service in updated)])
         tally = tally or Tally(
-            (),
-            began,
-            sample.at,
-            sample,
-            sample,
-            sample.at,
+            services=(),
+            began=began,
+            first_seen=sample.at,
+            last=sample,
+            worst=sample,
+            moved_at=sample.at,
             identity=identity_of(observation.analysis),
         )
         moving = (
@@ -184,7 +195,8 @@ def _backfill_from_timestamps(
 
 
 def _count_exited(service: ServiceState, at: float) -> int:
-    """Return how many of a service's nodes had exited then, and cannot have had a successor."""
+    """Count the service's nodes that were certainly down at time ``at``: a task had exited, and no
+    successor had begun to pull its images. A timestamp of 0 means that ECS reports none."""
     tasks = [task for task in service.tasks if task.started or task.pulled]
     begun = sum((task.pulled or task.created) <= at for task in tasks)
     exited = sum(0 < task.exited <= at for task in tasks)

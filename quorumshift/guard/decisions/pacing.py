@@ -48,6 +48,7 @@ def next_pause(context: LoopContext) -> float:
     if poll.steps:
         changed_at = max(changed_at, poll.steps[-1].at)
     if context.now - changed_at >= IDLE:
+        # Nothing has changed lately. Past the node timeout, poll as slowly as during a bake.
         return BAKING if is_late(poll.history, context.now, context.settings) else QUIET
     return pause_after(poll.steps[-1], context.now) if poll.steps else BUSY
 
@@ -57,6 +58,7 @@ def pause_after(step: DoneStep, now: float) -> float:
     show within moments, and a new voter stays unlocked until the guard observes it."""
     if step.kind in (StepKind.LOCK, StepKind.RELEASE):
         return BUSY
+    # Back off as the step gets older.
     return min(BUSY, max(RETRY, (now - step.at) / 4))
 
 

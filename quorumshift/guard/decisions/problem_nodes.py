@@ -1,4 +1,10 @@
-"""Finds the nodes that need an operator: those that hang, are unreachable or block a fix."""
+"""Finds the nodes that need an operator: those that hang, are unreachable or block a fix.
+
+A node's ``report`` is ``None`` if it didn't respond. A ``wanted`` task is one that ECS hasn't told
+to stop. A service ``may_retire`` its old nodes unless its new version is bad. ``keeps_data`` means
+that the data outlives the task. An outage's ``waiting`` nodes are the failing ones whose locks
+block a deployment.
+"""
 
 from __future__ import annotations
 
@@ -193,7 +199,7 @@ def outlasts_rollback(current_outage: Outage, observation: Observation) -> bool:
     }
     waiting = (
         service
-        for service in split_into_nodes(observation.tasks, ())
+        for service in split_into_nodes(observation.tasks, serving_tasks=())
         if service.name in current_outage.waiting
     )
     rescued = all(service.tasks & broken for service in waiting)

@@ -67,6 +67,7 @@ def _previous_revision(service: ServiceState, state: GuardState) -> str:
 
 
 def _revision_to_restore(service: ServiceState, record: DeploymentRecord | None) -> str:
+    """Return the revision that an unfinished deployment would roll back to, or an empty string."""
     return (
         record.get_good_version(service.name).revision if record and not record.is_finished else ""
     )

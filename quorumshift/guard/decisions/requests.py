@@ -52,14 +52,15 @@ class TranslatedRequest:
         data = {**validated, "request": {**validated["request"], **self.overrides}, **self.more}
         if RESTART in self.overrides:
             data.pop("snapshot", None)
-        return {**data, "nodeByNode": True}
+        return {**data, "nodeByNode": True}  # marks the execution as a rolling deployment
 
 
 def translate(
     execution_input: Any, services: Sequence[str], restartable: Sequence[str], *, automatic: bool
 ) -> TranslatedRequest:
     """Translate an execution's input. ``restartable``: those ``services`` that the operator may
-    restart alone. Raises ``InvalidRequest``."""
+    restart alone. Raises ``InvalidRequest``. The reconciler's maintenance restarts, which have a
+    ``due`` key, may name any service."""
     if isinstance(execution_input, dict) and RESTART in execution_input:
         return _translate_restart(
             dict(execution_input), services if execution_input.get(DUE) else restartable
@@ -83,7 +84,7 @@ def _translate_follow(execution_input: dict[str, Any], *, automatic: bool) -> Tr
     if automatic:  # two reconcilers may each have started one
         overrides["whenBusy"] = SKIP
     return TranslatedRequest(
-        {"overrideFreeze": FOLLOW, **execution_input}, overrides, {FOLLOW: True}
+        {"overrideFreeze": FOLLOW, **execution_input}, overrides, more={FOLLOW: True}
     )
 
 
@@ -109,7 +110,9 @@ def _translate_restart(
             "only be combined with description and initiator"
         )
     return TranslatedRequest(
-        {"overrideFreeze": RESTART, "approval": False, **execution_input}, overrides, {DUE: due}
+        {"overrideFreeze": RESTART, "approval": False, **execution_input},
+        overrides,
+        more={DUE: due},
     )
 
 
@@ -119,7 +122,8 @@ def is_automatic(data: DeployState) -> bool:
 
 
 def is_rollback_request(request: Request) -> bool:
-    """Whether the operator requests a version that has run before."""
+    """Whether the operator requests a version that has run before. ``as_served`` asks for the image
+    digests that a revision ran with."""
     return request.as_served or request.task_definition == PREVIOUS
 
 
@@ -138,6 +142,7 @@ def awaits_fix(state: GuardState, services: Services) -> bool:
 def build_requested_event(data: DeployState, firing: Mapping[str, float]) -> Requested:
     """Build the event that begins an execution's deployment. ``firing`` maps each firing alarm to
     the time when it started."""
+    # ``data.snapshot`` is set if a snapshot is required, and ``data.saved`` once it was attempted.
     lacks_snapshot = "no snapshot was saved" if data.snapshot else ""
     return Requested(
         execution=data.execution.id,
@@ -187,9 +192,11 @@ def build_start_details(record: DeploymentRecord, context: TransitionContext) ->
     return {
         "services": list(record.own_targets),
         "restores": record.rolls_back,
+        # Tells ``wait`` that, unlike up to 0.5.0, one tool run can't supersede itself after a hold.
         "adoptsLeftovers": True,
         "pausedBy": record.paused_by,
         "heldIfBad": is_rollback_forbidden or not record.has_rollback_target(context.services),
+        # Whether a node's data becomes unreadable to the old version once the new one starts.
         "converts": any(
             converts_data_on_start(record, service, context) for service in context.services
         ),

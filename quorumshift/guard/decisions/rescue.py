@@ -1,5 +1,7 @@
 """Chooses the static node to release during an outage, so that a fix or a rollback can reach it.
 
+A *gate* is a rule that holds all nodes. A *serial* tool updates one service at a time.
+
 The normal rules release nothing without a quorum. A *rescue* releases one node at a time instead,
 and only nodes whose data is on a persistent volume.
 
@@ -52,7 +54,7 @@ def is_due(poll: PollState) -> bool:
 
 def gate_against_rescue(context: GateContext) -> Gate | None:
     """Return the first gate that applies even in an outage, such as a pause or an approval."""
-    gates = closed_gates(context, ())
+    gates = closed_gates(context, skips=())
     return next((gate for gate in gates if not RULES[gate.rule].lets_fix_in), None)
 
 
@@ -69,6 +71,7 @@ def next_release(
         step = release_broken_node(observation, services)
         if step or record.restarted_service or record.all_on_good_version(observation.services):
             return step  # otherwise, a serial revert may be waiting at a healthy node
+    # A version that may have caused the outage gets no more nodes.
     if not poll.history.outage_is_unrelated:
         return None
     since = poll.history.down_since or poll.at

@@ -46,8 +46,10 @@ def record_action_result(context: LoopContext, action: Action, result: Result) -
             return _record_failed_step(context, action, result.error)
         case TakeStep():
             return _record_step(context, action, result.at)
+        # Only scheduled renewals name a service, and only their failures are reported.
         case RenewLocks(node=service) if result.error and service:
             notes = replace(notes, failed=(*notes.failed, str(result.error)))
+        # A DynamoDB write has failed.
         case Append() | AddEvidence() if result.error:
             cache = poll.cache and pacing.postpone_table_reads(poll.cache, result.at)
             return replace(context, poll=replace(poll, cache=cache))

@@ -1,5 +1,9 @@
 """Decides which revision each service gets when a deployment begins.
 
+A *setup* is the fingerprint of an ECS service's own settings. A held deployment is *withdrawn*
+(cancelled until ``resume``) if its locks are expiring. A *leftover* is an earlier execution's ECS
+deployment. To *unpin* is to restore the image tags that a rollback replaced with digests.
+
 ``replace`` and maintenance restarts keep the image digests that are currently running. For images
 outside ECR, they always deploy a copy of the task definition that pins those digests.
 """
@@ -33,18 +37,21 @@ def wanted_revisions(data: DeployState, services: Services) -> Mapping[str, str 
     """
     first, *others = services
     revision = data.revision
+    # Another tool has already deployed.
     if data.data.get(FOLLOW):
         return {}
     if data.request.restart:
         return {data.request.restart: revision.new}
     if revision.other_revisions:
         registered = {first.name: revision.new, **revision.other_revisions}
+        # In a rollback, ``setups`` lists only the services that must change.
         return {name: registered[name] for name in revision.setups or registered}
     wanted: dict[str, str | Register] = {first.name: revision.new}
     for service in others:
         current_revision = service.primary.revision
         wanted[service.name] = RegisterWithImage(
             current_revision,
+            # If the first service keeps its revision, the others keep their own images.
             image_of=current_revision if revision.new == revision.old else revision.new,
         )
     return wanted
@@ -141,6 +148,7 @@ def find_rollback_versions(
     first = services[0]
     if request.has_image or request.task_definition in (None, CURRENT):
         return {}
+    # An edit for every node, or a redeployment, may name an old revision without being a rollback.
     if (request.every_node or revision == first.primary.revision) and not is_rollback_request(
         request
     ):

@@ -40,13 +40,13 @@ def send_back(
     )
     abandon = Abandon(node=service.name, why=record.message)
     if record.is_on_good_version(service) and not is_unsafe:
-        return (
-            abandon if service.outdated_deployments and is_bad else None
-        )  # the same version has failed
+        # A failed redeployment of the good version must still be cancelled.
+        return abandon if service.outdated_deployments and is_bad else None
     deploy = Deploy(
         RegisterVersion(good),
         {**percentages, **state.build_setup_parameters(service, good.setup)},
-        if_full=abandon,  # if that does not lead back, the polls try again
+        # Used at ECS's deployment limit. If it restores another version, a later poll retries.
+        if_full=abandon,
         node=service.name,
         why=f"Rollback: {record.message}",
     )
@@ -62,7 +62,8 @@ def send_back(
 def list_rollback_attempts(
     action: Abandon | Deploy, *, restores_revision: bool
 ) -> list[tuple[Abandon | Deploy, tuple[str, ...]]]:
-    """Return a rollback's action and its fallbacks, each with the settings that it omits."""
+    """Return a rollback's action and its fallbacks, each with the settings that it omits. ECS may
+    refuse to restore some service settings, so the fallbacks deploy without them."""
     deploy = action.otherwise if isinstance(action, Abandon) else action
     if deploy is None:
         return [(action, ())]

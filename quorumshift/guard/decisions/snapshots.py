@@ -31,6 +31,8 @@ def keeps_earlier_snapshot(
     applies if a node has already run that deployment's change, so only the earlier snapshot
     predates it."""
     record = state.record
+    # The earlier snapshot must exist, and only these requests can continue its change: following
+    # another tool, a restart, a rollback, or any request after a hold or a post-deployment failure.
     if (
         not record
         or record.lacks_snapshot
@@ -38,11 +40,14 @@ def keeps_earlier_snapshot(
     ):
         return False
     if not record.is_finished:
+        # An unfinished deployment has reached a node if any task differs from the good version.
         return any(
             state.good[service.name].differs(task.version)
             for service in services
             for task in service.tasks
         )
+    # A finished deployment counts only if this one takes the same change to more services. Only
+    # another tool splits a change like that, by updating one service at a time.
     return (
         record.started_externally
         and find_earlier_part(state, services, state.find_deployments_to_follow(services), now)
@@ -54,9 +59,11 @@ def snapshot_action(data: DeployState, seconds: float) -> SaveSnapshot:
     """Return the action that saves the execution's snapshot. A second one overwrites the first."""
     is_unhealthy = data.verification and data.verification.decision != Decision.PROCEED
     return SaveSnapshot(
+        # The folder is the start date, YYYY-MM-DD.
         f"{data.execution.start_time[:10]}/{data.execution.name}.db",
         seconds,
         why="No node has been replaced yet.",
+        # A deployment that has begun, or may be a fix, waits instead of being rejected.
         may_fail=bool(data.deployment.id or data.data.get(FOLLOW) or is_unhealthy),
     )
 
@@ -73,6 +80,7 @@ def is_due(poll: PollState, last: SavedSnapshot | None) -> bool:
 def is_outdated(snapshot: SavedSnapshot, poll: PollState) -> bool:
     """Whether the deployment has waited since this snapshot, and needs another. If a node has
     been replaced meanwhile, another would overwrite the only copy from before the new version."""
+    # When such a wait begins, the snapshot's time is stored as ``outdated_snapshot``.
     return snapshot.at == poll.history.outdated_snapshot and not has_begun(poll)
 
 

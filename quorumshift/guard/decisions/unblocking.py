@@ -60,6 +60,7 @@ def advise_unblocking(
             for name in list_blocking_nodes(observation)
         )
         return READ_LOGS + next(unlocks, "")
+    # A pending data comparison (``compare``) needs no help from the operator.
     if not (move.due and describe_server_alarms(observation.analysis.observation)) or move.compare:
         return ""
     rule = gate.rule if gate else move.rule or move.due[0].rule

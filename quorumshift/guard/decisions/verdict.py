@@ -84,6 +84,7 @@ def is_old_version_down(
     """
     if not history.outage_is_unrelated or history.down_since is None:
         return False
+    # If an unfinished deployment has left another version's tasks, those may be the cause.
     has_other_version = record.has_leftovers_of_other_version(observation.services)
     is_reachable = bool(observation.responding)
     is_confirmed = is_reachable and observation.at - history.down_since >= LASTING_SECONDS
@@ -98,9 +99,8 @@ def find_fault(
     if observation.unlock:
         return _check_deadline(poll, observation, record, settings)
     if record.status is not RecordStatus.RUNNING:
-        version_fault = find_version_fault(
-            poll
-        )  # the version has been judged, but the rollback's tasks may fail
+        # The version is already being rolled back, but the rollback's own tasks may fail.
+        version_fault = find_version_fault(poll)
     else:
         # An irreversible version that has every node can only be finished, once it has baked.
         is_final = record.is_past_rollback(observation.services) and not poll.history.baking_task
@@ -144,6 +144,7 @@ def _find_version_faults(
             f"this version was already rolled back {record.repeats} times, so the guard will not "
             "deploy it to any node",
         )
+    # A version that has failed before must first be retried in a service where it failed.
     failed_in_other_services = record.failed_in and record.own_targets.keys().isdisjoint(
         record.failed_in
     )
@@ -167,6 +168,7 @@ def _find_version_faults(
             yield build_fault("RolloutFailed", cause, "If the image is the cause, fix it.")
     if stays_unsupported:
         yield build_fault("ClusterUnsupported", " ".join(analysis.observation.unsupported))
+    # The remaining faults don't apply if this deployment is itself restoring the good version.
     if not record.has_rollback_target(observation.services):
         return
     yield from _find_new_node_faults(poll, observation, record)
@@ -246,12 +248,14 @@ def _find_replica_faults(
     holds the deployment if it leaves no outdated node safe to replace."""
     new = new_nodes(observation, record, history)
     for node in new:
+        # Don't blame the version if the cluster had an alarm before it joined.
         if node.report and node.report.no_space_reason and not history.earlier_alarms:
             cause = f"the new node {node.address} {node.report.no_space_reason}"
             yield build_fault("CopyNotWhole", cause, "Give the new version more storage.")
     comparison = get_valid_comparison(history.copies, observation.analysis)
     if not (history.copies and comparison and comparison.odd) or Rule.COPIES_DIFFER in record.skips:
         return
+    # ``odd`` members' data differs. Don't blame the version for one that already differed before.
     new_addresses = [node.address for node in new if node.raft_id not in history.copies.odd_before]
     if why := comparison.explain_version_fault(new_addresses):
         yield build_fault("CopyNotWhole", why.removesuffix("."))
@@ -406,6 +410,7 @@ def why_held_version_fails(
         is_overdue = (
             task and not settings.managed and observation.at - task.created >= settings.node_seconds
         )
+        # A locked node has responded before. An unlocked one may still be starting.
         if (
             task
             and not node.report

@@ -76,7 +76,8 @@ def lacks_capacity(poll: PollState, observation: Observation) -> bool:
 
 
 def lags_with_old_node(node: Node, observation: Observation, new: Sequence[Node]) -> bool:
-    """Whether both this node and an old node are lagging, while some voters are healthy."""
+    """Whether both this node and an old node are lagging, while some voters are healthy. Such lag
+    isn't evidence against the new version."""
     healthy = observation.analysis.health.healthy
     cluster = observation.analysis.observation
     lagging = [
@@ -142,4 +143,5 @@ def _may_join(node: Node, poll: PollState, observation: Observation) -> bool:
     replaceable = (
         due.address for due in poll.due[:1] if due.rule in (None, Rule.SUCCESSOR_NOT_READY)
     )
+    # The voter that's next to be replaced makes room for one more.
     return len(voters) < min(service.desired, cluster.desired_voters) + len(voters & {*replaceable})

@@ -20,7 +20,8 @@ PAUSE_SECONDS = 40
 def start_watch(
     record: DeploymentRecord, services: Services, now: float, *, no_way_back: bool
 ) -> Watch:
-    """Return the watch over the tasks that have started for a deployment."""
+    """Return the watch over the tasks that have started for a deployment. ``no_way_back`` means
+    that a rollback wouldn't help, because the previous version is the same or had failed too."""
     since = record.new_tasks_since
     tasks = (task for service in services for task in service.primary_tasks)
     return Watch(
@@ -69,6 +70,7 @@ def update_watch(watch: Watch, analysis: ClusterAnalysis, services: Services) ->
     if not any(node.report for node in cluster.nodes):  # the fault may be that of our network
         return watch
     unhealthy = {task.arn: name for name, task in voters if task.wanted and task.arn not in healthy}
+    # ``watch.unwell`` lists the voters that were already unhealthy at ``unwell_at``.
     still_unhealthy = [
         node for node in cluster.nodes if node.task in unhealthy and node.task in watch.unwell
     ]

@@ -1,5 +1,9 @@
 """Creates the record for a new execution, or refuses its request.
 
+A *change* is what the team wants to deploy, and can span several records. An ``as_served`` request
+redeploys image digests that ran before. ``withdrawn`` lists the services in which a held deployment
+was cancelled because its locks were expiring.
+
 A record's *targets* are the ECS deployments that it follows. A ``follow`` request tracks what the
 team's own tool has deployed. The *watch* monitors the nodes after a deployment has finished.
 """
@@ -67,6 +71,7 @@ def on_requested(state: GuardState, event: Requested, context: TransitionContext
     if not record.started_externally:
         return Outcome(replace(state, record=record_target_versions(record, context), pins={}))
 
+    # A withdrawn service shows the good version, which must not be mistaken for a rollback.
     if not record.withdrawn:
         record = _mark_if_rollback_or_superseded(state, record, unfinished, event, services)
     if not event.automatic:  # the operator wants this version, however often it has failed
@@ -93,6 +98,7 @@ def _why_refused(
         return f"deployment {previous.id} is in progress. {advice}"
     if deploying and not takes_over:
         return f"ECS is already deploying {and_list(sorted(deploying))}. {advice}"
+    # Refuse a rollback once an irreversible upgrade has opened a node's data.
     if held and held.converted and (request.as_served or request.task_definition == PREVIOUS):
         return f"{why_rollback_impossible(held, context)}. Next: {held.explain_hold_options()}"
     return ""
@@ -259,7 +265,8 @@ def _list_alarms_to_ignore(
 
 def _may_have_caused_alarms(previous: DeploymentRecord) -> bool:
     """Whether an unfinished deployment has failed, or began under an alarm itself. If it was merely
-    superseded, a firing alarm may be its successor's fault."""
+    superseded, a firing alarm may be its successor's fault. A hold for a freeze (``frozen``) never
+    counts."""
     return not previous.frozen and bool(
         previous.ended_by or previous.failed_deployment_ids or previous.ignored_alarms_and_tasks
     )

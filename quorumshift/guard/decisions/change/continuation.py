@@ -53,6 +53,7 @@ def find_record_to_continue(
     changed = state.find_deployments_to_follow(services)
     if previous is None or not previous.is_finished:
         return previous if changed else None
+    # Only another tool splits an update over several executions.
     if previous.started_externally and event.request.follow:
         return find_earlier_part(state, services, changed, context.now)
     if previous.due and event.due:  # the guard also restarts one service at a time for maintenance
@@ -137,6 +138,7 @@ def continue_change(
         if not (has_same_values and _bake_still_counts(previous, new, state)):
             record = replace(record, baked=(), skips=())
         if has_same_values and state.has_failed_late and not previous.only_restarts:
+            # These values failed during the watch, so they must first pass in those services.
             record = replace(record, failed_in=tuple(previous.targets))
         failed_tasks = _list_failed_tasks(select_services(services, previous.targets))
         ignored = {*previous.ignored_alarms_and_tasks, *failed_tasks}
@@ -154,6 +156,7 @@ def continue_change(
         record = replace(record, paused="")  # the operator has acted, or this may be the fix
     if not is_resume:
         record = replace(record, skips=new.skips)  # they were only granted to that deployment
+    # ``withdrawn`` has the versions that a hold cancelled, for ``resume`` to redeploy.
     if not (new.started_externally and previous.is_still_held(services)):
         record = replace(record, withdrawn={})  # a newer deployment takes their place
     if not previous.all_on_good_version(services):
@@ -165,9 +168,8 @@ def continue_change(
         {*previous.failed_deployment_ids} - {*list_primary_ids(settled)} if automatic else set()
     )
     if previous.restarts_in_outage and versions_differ(change.after, change.before):
-        failed_ids |= {
-            *deployment_ids(previous.targets.values())
-        }  # failing restarts aren't part of the fix
+        # Failing restarts aren't part of the fix.
+        failed_ids |= {*deployment_ids(previous.targets.values())}
     to_reassess = [
         service
         for service in settled

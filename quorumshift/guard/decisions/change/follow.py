@@ -1,5 +1,8 @@
 """Updates a running execution's record from what ECS shows.
 
+``record.inherited`` has the IDs of the targets from an earlier execution of the same change.
+``event.shown`` has the targets that ECS has already listed as primary.
+
 A *target* is an ECS deployment that the record follows, and a *leftover* is a target that an
 earlier execution left behind. A *serial* tool updates one service at a time. To *unpin* a service
 is to redeploy the team's image tags after a rollback has replaced them with digests.
@@ -177,6 +180,7 @@ def _supersedes_rollback(record: DeploymentRecord, service: ServiceState) -> boo
     is_rollback = primary == rollback and (primary.revision == record.before.get(name) or is_bad)
     if is_rollback or record.is_on_good_version(service):
         return False
+    # Either a third revision, or a deployment after the rollback that isn't the bad version.
     if primary.revision != target.revision and record.get_good_version(name).differs(
         service.version
     ):
@@ -202,6 +206,7 @@ def record_target_versions(
         if is_irreversible(record, service, context):
             record = replace(record, metadata=replace(record.metadata, irreversible=True))
         if converts_data_on_start(record, service, context) and service.started_tasks:
+            # Remember the first service whose data the old version can no longer read.
             record = replace(record, converted=record.converted or name)
     return record
 

@@ -25,6 +25,7 @@ def accept_as_good(state: GuardState, services: Services) -> GuardState:
     if not versions_differ(running, state.good):
         return replace(state, good=running)
     earlier = [entry for entry in state.earlier if versions_differ(running, entry.versions)]
+    # ``earlier`` has lost an entry if the services have returned to that version.
     was_abandoned = state.has_failed_late and len(earlier) < len(state.earlier)
     if not (was_abandoned or _only_catches_up(state, running)):
         earlier.insert(0, EarlierVersion(state.good))
@@ -69,5 +70,6 @@ def _get_best_known_version(state: GuardState, service: ServiceState) -> Version
     version = service.version
     good = state.good.get(service.name, version)
     if good.is_same(version) and not version.is_complete:
+        # ``setup`` identifies the ECS service's own settings, which don't depend on a task.
         return replace(good, setup=version.setup, setup_hashes=version.setup_hashes)
     return version

@@ -68,4 +68,5 @@ def why_rollback_impossible(record: DeploymentRecord, context: TransitionContext
         )
     if record.is_past_rollback(context.services):
         return "the change is irreversible and the last old node has left the cluster"
+    # Empty unless an image of the good version can no longer be pulled.
     return context.image_gone

@@ -28,6 +28,7 @@ def update_rejected_version(
     automatic rollback uses up an attempt. A successful deployment clears the rejection if it
     covered a service where the version had failed.
     """
+    # Ignore a record that only rolls back or restarts, or that has already been counted.
     if (
         not record.forward_targets
         or record.restarted_service
@@ -55,7 +56,12 @@ def update_rejected_version(
         Change.from_record(record, select_services(services, failed_in)).values or change.values
     )
     return RejectedVersion(
-        change.after, record.id, tries, failed_in, record.edits, tuple(sorted(values))
+        versions=change.after,
+        last=record.id,
+        tries=tries,
+        failed_in=failed_in,
+        edits=record.edits,
+        edit_hashes=tuple(sorted(values)),
     )
 
 

@@ -1,5 +1,8 @@
 """Rolls a deployment back, holds it, or withdraws it.
 
+``blameless`` marks a failure that isn't evidence against the version, and ``overdue`` a hold whose
+version hasn't failed. ``converted`` names a service whose data an irreversible upgrade has opened.
+
 If an execution fails or is aborted, the guard rolls back. After an abort, it holds the deployment
 instead if a rollback would stop a new voter that isn't locked yet.
 
@@ -77,6 +80,7 @@ def on_failure_detected(
     is_allowed = may_roll_back or (event.urgent and context.roll_back_others is None)
     if is_allowed and (is_rolling_back or _rollback_helps(state, record, event, context)):
         return roll_back_or_hold(state, record, context)
+    # If a restart or a rollback has failed, the failing version is the good one.
     if record.has_nothing_to_undo or not record.has_rollback_target(services):
         state = _mark_good_version_failing(state, record, context)
     return build_record_outcome(state, mark_held(record, context, event.why))

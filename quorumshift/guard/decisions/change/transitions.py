@@ -114,6 +114,7 @@ def _on_deployment_event(
         case SnapshotOutdated() if record.status is RecordStatus.RUNNING:
             why = "the previous snapshot became outdated while the deployment was waiting"
             record = replace(record, lacks_snapshot=why, snapshot_is_old=True)
+        # Some services still deploy another version, so extend the rollback to them.
         case Straggling() if record.status is RecordStatus.ROLLING_BACK:
             if not state.get_active_unlock(context.now):
                 return roll_back_or_hold(state, record, context)
@@ -127,6 +128,7 @@ def _on_updated(state: GuardState, record: DeploymentRecord, event: Updated) -> 
 
     A rollback may pin images by digest, so ``pins`` keeps each service's newest rollback.
     """
+    # The service settings that the rollback had to leave as they were.
     omitted = {name: settings for name, settings in event.omitted.items() if settings}
     record = replace(record, not_restored={**record.not_restored, **omitted})
     if not event.back:
@@ -180,10 +182,12 @@ def _on_orphaned(
         is_complete = all_targets_are_primary and event.succeeded
     if is_complete and not deploying:
         return Outcome(_on_completed(state, record, context))
+    # Another deployment is waiting, and may take over from a held one.
     if event.preempted and deploying:
         return build_record_outcome(state, mark_held(record, context, ORPHANED_REASON))
     if event.succeeded or not (all_targets_are_primary and deploying):
         return build_record_outcome(state, mark_superseded(record, "a later execution"))
+    # Hold, because a rollback would stop a new voter that has no lock yet.
     if event.needs_new_tasks and not context.has_twins:
         return on_stuck(state, record, Stuck(record.id, ORPHANED_REASON, overdue=True), context)
     return on_failure_detected(
@@ -219,7 +223,9 @@ def _choose_next_watch(
     state: GuardState, record: DeploymentRecord, context: TransitionContext
 ) -> Watch | None:
     """Return the watch over the tasks that a finished execution started. If the version didn't
-    change, an active watch is extended. A rollback doesn't clear an earlier failure."""
+    change, an active watch is extended. A rollback doesn't clear an earlier failure.
+    ``no_way_back`` means that a rollback wouldn't help, because the previous version is the same or
+    had failed too."""
     last_watch = state.watch
     if versions_differ(versions_of(context.services), state.good):
         return watch.start_watch(

@@ -27,6 +27,7 @@ def end_series(context: LoopContext) -> DutyResult | None:
     if not (context.settings.saves_daily and context.backup.series):
         return None
     backup = context.backup
+    # Compared with a newer snapshot, the observed log would wrongly seem to have shrunk.
     may_postdate_observation = backup.at >= context.invocation.began
     if may_postdate_observation or not has_series_ended(
         backup, context.observation.analysis, context.identity or Identity()

@@ -43,6 +43,7 @@ def store_snapshot_result(context: LoopContext) -> DutyResult | None:
     snapshot = context.invocation.snapshot
     if not (cache and snapshot) or snapshots.is_outdated(snapshot, context.poll):
         return None
+    # No snapshot is needed any more, or this error is already stored.
     if cache.record.lacks_snapshot in ("", snapshot.error):
         return None
     return DutyResult(context, change=SnapshotTried(cache.record.id, snapshot.error))
@@ -67,6 +68,7 @@ def apply_legacy_stop(context: LoopContext) -> DutyResult | None:
     cache = context.poll.cache
     if not cache or context.poll.at != context.invocation.initial_poll.at:
         return None
+    # ``older_stop`` is read on demand, so only check it after an unfinished deployment.
     if (
         cache.record.leftover_deployment_ids
         and cache.record.status is RecordStatus.RUNNING
@@ -115,6 +117,7 @@ def _begins_replacement(decision: Decision, context: LoopContext) -> bool:
         return False
     if step.kind is StepKind.RELEASE:
         return any(due.address == step.address for due in decision.move.due)
+    # A gate can't delay an automatic promotion, so there it blocks the removal instead.
     return step.kind is (
         StepKind.REMOVE if context.settings.promotes_automatically else StepKind.ADMIT
     )
@@ -222,6 +225,7 @@ def poll_again_or_return(context: LoopContext) -> DutyResult:
     invocation = context.invocation
     if poll.assessment != WAIT or context.now >= invocation.began + invocation.seconds:
         return DutyResult(context, then=LoopControl.RETURN)
+    # A separate state saves the snapshot. Only return early for it when the wait has just begun.
     if (
         snapshots.is_due(poll, invocation.snapshot)
         and poll.rule is not invocation.initial_poll.rule

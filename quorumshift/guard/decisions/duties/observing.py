@@ -56,7 +56,7 @@ def _get_previous_state(context: LoopContext) -> ObserveOnlyState:
     A stored good version means that the guard has protected the cluster since it last observed, so
     that version's deployments are the baseline. With nothing stored, the current deployments are.
     """
-    state = context.sightings or ObserveOnlyState(Condition.WELL, Condition.WELL)
+    state = context.sightings or ObserveOnlyState(condition=Condition.WELL, reported=Condition.WELL)
     good_ids = tuple(version.deployment for version in context.stored.good.values())
     if good_ids and all(good_ids):
         return replace(state, deployments=good_ids, outdated=0, tally=None)
@@ -178,6 +178,7 @@ def _plan_condition_messages(context: LoopContext) -> list[Action]:
     advice = observe_only_summary.advice_for(sample)
     if sample.condition is Condition.OUTAGE:
         return [NodesDown(f"{text} Next: {advice}.", leaderless=sample.quorum is False)]
+    # Don't page anyone while another node may fail and the server has no alarm.
     can_wait = (context.observation.tolerance or 0) > 0 and not describe_server_alarms(
         analysis.observation
     )
@@ -216,6 +217,7 @@ def resolve_remaining_alerts(context: LoopContext) -> DutyResult | None:
             resolved.append(alerts.NODES_DUE)
     if not is_snapshot_missing(context):
         resolved.append(alerts.NO_SNAPSHOT)
+    # A running execution reports the recovery itself.
     if condition is Condition.WELL and not context.running_repair.running:
         resolved += [alerts.OUTAGE, alerts.UNHEALTHY, alerts.FAILED_LATE]
     return DutyResult(context, _plan_resolutions(context, resolved))

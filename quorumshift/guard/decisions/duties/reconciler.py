@@ -1,5 +1,8 @@
 """The duties of the reconciler, which runs on each event and on the schedule.
 
+``notes.no_cluster_reason`` is set if the bootstrap found no cluster. ``notes.done`` lists what the
+run reports as its result. The stored *identity* is the cluster's ID, members and log position.
+
 Several reconcilers may run at once, so they only take steps that are safe alongside any other
 actor. For other work they start an execution, which only one caller can do: a deployment, the
 *repair loop* (which makes the membership match the tasks), or the *watch* (which monitors the
@@ -84,7 +87,8 @@ def share_observation(context: LoopContext) -> DutyResult | None:
 
     Each service sends its own events, and in a large cluster one observation per event would exceed
     ECS's quotas. The reconciler that claims the turn waits briefly for the burst to end, and the
-    others return.
+    others return. A run that checks for maintenance never yields, because the one with the turn may
+    not check.
     """
     if (
         context.invocation.checks_maintenance
@@ -211,6 +215,7 @@ def undo_drain(context: LoopContext) -> DutyResult | None:
     ):
         return None
     step = build_done_step(context.observation.analysis, "The deployment has ended.")
+    # ``done_after`` is the last ending for which the request was sent.
     ending = f"{record.id} {record.status}"
     if not step or context.done_after == ending:
         return None
@@ -292,6 +297,7 @@ def replace_due_nodes(context: LoopContext) -> DutyResult | None:
     if not plan.nodes:
         return None
     actions: list[Action] = []
+    # ``plan.rule`` is the rule that blocks the replacement, if any.
     if plan.rule is None:
         request_metadata = plan.build_request_fields(names_of(build_labels(observation, {})))
         request = {**request_metadata, **_build_restart_request(plan, context)}

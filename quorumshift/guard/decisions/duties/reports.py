@@ -94,6 +94,7 @@ def plan_outage_alerts(context: LoopContext) -> list[Action]:
     sent_alerts = context.reported_outages
     if not (outage := find_static_outage(observation, context.settings)):
         return [Rewrite(Journal.OUTAGES, ())] if sent_alerts else []
+    # ``mute`` nodes are unhealthy or unreachable, and ``gone`` nodes have no task.
     cause = " ".join(sorted((*outage.mute, *outage.gone)))
     if not reminders.list_due_causes(sent_alerts, [cause], context.now):
         return []
@@ -129,6 +130,7 @@ def is_scaling_up_from_zero(context: LoopContext) -> bool:
     """Whether the nodes may still be starting after the cluster was scaled to zero. The allowance
     includes one reconciler interval, because the cluster may have last been seen empty that long
     before it was scaled up."""
+    # Scaling to zero clears the stored members, and only a healthy cluster stores them again.
     if not context.settings.may_scale_to_zero or (context.identity and context.identity.members):
         return False
     seconds_since_empty = context.observation.at - (context.emptied_at or 0.0)
@@ -263,14 +265,15 @@ def report_health(context: LoopContext) -> DutyResult | None:
     if crashing_services:
         text = f"Tasks keep failing in {and_list(crashing_services)}. {text}"
     reported = ReportedHealth(
-        healthy,
-        count_to_report,
-        observation.at,
-        previous.times + 1 if count_to_report == previous.reported_count else 1,
+        healthy=healthy,
+        reported_count=count_to_report,
+        reported_at=observation.at,
+        times=previous.times + 1 if count_to_report == previous.reported_count else 1,
     )
-    can_wait = (observation.tolerance or 0) > len(
-        healthy
-    ) - steady_count and not describe_server_alarms(cluster)
+    # The difference counts the crashing nodes that happen to be up.
+    can_wait = (observation.tolerance or 0) > (
+        len(healthy) - steady_count
+    ) and not describe_server_alarms(cluster)
     message = HealthChanged(
         text, advise_operator(observation, context.settings), is_well, can_wait=can_wait
     )

@@ -97,6 +97,7 @@ def end_hold(context: LoopContext) -> DutyResult | None:
             notes = replace(context.notes, hold_ends_because=why)
             return DutyResult(context.with_notes(notes), change=FailureDetected(record.id, why))
     event = _find_event_ending_hold(record, context)
+    # Only an explicit ``roll_back_others = false`` forbids this. If unset, it's None.
     if event is None or context.settings.roll_back_others is False:
         return None
     if record.rolls_back:  # a held rollback only needs a new execution
@@ -230,6 +231,7 @@ def start_following(context: LoopContext) -> DutyResult | None:
         return None
     record = context.state.record
     was_open = context.observation.state.has_open_deployment
+    # The orphan has just been held, so it needs no execution.
     if was_open and record and record.status is RecordStatus.HELD:
         return None
     # Ending an orphan or a hold may have started a rollback since the observation.

@@ -166,6 +166,7 @@ def warn_of_outage(context: LoopContext) -> DutyResult | None:
     if observation.at - max((poll.history.down_since, *release_times)) < OUTAGE_SECONDS:
         return None
     outage = find_static_outage(observation, context.settings)
+    # With no old task left, there's nothing to unlock, so give the new tasks time to start.
     awaits_new_tasks = not poll.history.outdated_count and (
         not outage or may_outage_end_soon(observation)
     )
@@ -189,7 +190,8 @@ def warn_of_outage(context: LoopContext) -> DutyResult | None:
 
 
 def warn_of_blocked_fix(context: LoopContext) -> DutyResult | None:
-    """Report a rule that delays the deployment while the cluster rejects writes."""
+    """Report a rule that delays the deployment while the cluster rejects writes. ``poll.unblock``
+    is the advice on ending that wait, and also serves as the message's key."""
     poll = context.poll
     if not (
         poll.unblock
@@ -209,6 +211,7 @@ def warn_of_delay(context: LoopContext) -> DutyResult | None:
     if has_moved_on or not is_late(history, poll.at, context.settings):
         return None
     minutes = context.settings.node_seconds // 60
+    # ``awaited_since`` is set while the deployment waits for a node of its new version.
     is_slow = poll.at - (history.awaited_since or poll.at) >= context.settings.node_seconds
     if history.loading and is_loading(history, poll.at) and is_slow:
         text = (
