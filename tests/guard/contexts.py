@@ -1,6 +1,11 @@
-"""What a duty is given, in a few words. It is second 1000, and the execution began at 900.
+"""Builds the ``LoopContext`` that a duty (one function of the guard's control loop) receives.
 
-A reading that a test does not give stays unread, so a duty that asks for it fails the test.
+The execution began at second 900. A lazy input that a test doesn't supply stays unloaded, so a duty
+that reads it fails the test.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
 """
 
 from dataclasses import replace
@@ -46,14 +51,14 @@ ENDED = LastExecution(ARN, "mine", "FAILED")
 
 
 def rows(names, table):
-    """Run a test for each row of a table, whose keys are the ids."""
+    """Parametrize a test from a dictionary that maps each case's ID to its arguments."""
     return pytest.mark.parametrize(names, list(table.values()), ids=list(table))
 
 
 def observed(text=OLD, record=None, **keys):
-    """An observation whose state knows the good version."""
-    found = observation(text, record, **keys)
-    return replace(found, state=found.state.with_good_versions(found.services))
+    """Return an observation whose stored state includes the good version."""
+    base = observation(text, record, **keys)
+    return replace(base, state=base.state.with_good_versions(base.services))
 
 
 def with_state(observation, **fields):
@@ -74,22 +79,25 @@ def done(kind, at):
     return DoneStep(at, kind, "n1", "It is due.", "s1")
 
 
-def changed(known, **changes):
-    """The knowledge with other fields and readings. A dictionary changes fields of that part, which
-    may also be the poll's ``memory`` or ``cache``, or the decision's ``move``."""
+def changed(context, **changes):
+    """Return the context with other fields or lazy inputs.
+
+    A dictionary overrides fields within that part: ``poll={"at": 5}``. The poll's ``history`` and
+    ``cache`` and the decision's ``move`` can be addressed directly.
+    """
     owners = {"history": "poll", "cache": "poll", "move": "decision"}
     for name, value in changes.items():
-        if isinstance(reading := getattr(LoopContext, name, None), LazyInput):
-            known = known.with_input(reading, value)
+        if isinstance(lazy_input := getattr(LoopContext, name, None), LazyInput):
+            context = context.with_input(lazy_input, value)
             continue
-        owner = getattr(known, owners[name]) if name in owners else known
+        owner = getattr(context, owners[name]) if name in owners else context
         part = replace(getattr(owner, name), **value) if isinstance(value, dict) else value
         owner = replace(owner, **{name: part})
-        known = replace(known, **{owners[name]: owner}) if name in owners else owner
-    return known
+        context = replace(context, **{owners[name]: owner}) if name in owners else owner
+    return context
 
 
-def _knowledge(observation, poll):
+def _build_context(observation, poll):
     return LoopContext(
         GuardSettings(managed=False, node_seconds=900, bake_seconds=0, roll_back_others=None),
         Policy(stabilisation_seconds=10, settle_deadline_seconds=300, lock_minutes=60),
@@ -102,20 +110,20 @@ def _knowledge(observation, poll):
 
 
 def polling(observation=DEPLOYING, **changes):
-    """What an execution knows of three static nodes."""
+    """Return the context of an execution that is deploying three nodes with static membership."""
     poll = PollState.create_initial("r-1", 900.0, 3600, Phase.REPLACING)
     poll = replace(poll, at=1000.0, assessment=WAIT, cache=Cache(observation.record, Identity()))
-    return changed(_knowledge(observation, poll), **changes)
+    return changed(_build_context(observation, poll), **changes)
 
 
 def reconciling(observation=HEALTHY, **changes):
-    """What a reconciler knows of them."""
-    known = _knowledge(observation, PollState.without_execution(1000.0))
-    return changed(known, **{"stored": observation.state, "state": observation.state} | changes)
+    """Return the context of a reconciler, which runs outside any execution."""
+    context = _build_context(observation, PollState.without_execution(1000.0))
+    return changed(context, **{"stored": observation.state, "state": observation.state} | changes)
 
 
 def execution_data(name="mine", request=None, **keys):
-    """The data of an execution that began at second 100."""
+    """Return the Step Functions data of an execution that began at second 100."""
     execution = {"id": ARN, "name": name, "startTime": "1970-01-01T00:01:40Z"}
     request = {"deploymentConfig": "rolling", **(request or {})}
     return DeployState.read({"execution": execution, "request": request, **keys})

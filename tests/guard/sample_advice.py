@@ -1,4 +1,4 @@
-"""TODO"""
+"""Provides records and a helper for testing advice and protection gaps."""
 
 from dataclasses import replace
 
@@ -15,5 +15,7 @@ FIVE = record("new1 " * 5, "good0 " * 5)
 
 
 def gaps(find, text, known=None, seen=None, **keys):
-    found = replace(observation(text, known, **{"desired": 1} | keys), **seen or {})
-    return {gap.code: gap for gap in find(found)}
+    """Run ``find`` on the sketch ``text``. ``known`` is the deployment's record, and ``seen``
+    overrides fields of the observation."""
+    observed = replace(observation(text, known, **{"desired": 1} | keys), **seen or {})
+    return {gap.code: gap for gap in find(observed)}

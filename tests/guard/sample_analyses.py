@@ -1,4 +1,4 @@
-"""TODO"""
+"""Provides the analysis of a three-node cluster, for tests that need no ECS services."""
 
 from dataclasses import replace
 
@@ -12,12 +12,17 @@ LATER = 10**6
 
 
 def facts(down=(), membership=MemberListSource.CONFIRMED, **changes):
-    """Three locked voters, of which b1 leads, so b2 is next. ``changes``: address → its fields."""
+    """Analyse the locked voters b1 to b3. b1 leads, so b2 is replaced first.
 
-    def changed(node):
+    ``changes`` maps an address to that node's fields, where ``says`` overrides its reported status.
+    """
+
+    def apply_overrides(node):
         fields = {"locked_until": LATER, **changes.get(node.address, {})}
-        says = fields.pop("says", {})
-        return replace(node, report=node.report and replace(node.report, **says), **fields)
+        status_fields = fields.pop("says", {})
+        return replace(node, report=node.report and replace(node.report, **status_fields), **fields)
 
-    seen = cluster(down=down, membership=membership)
-    return analyse_cluster(replace(seen, nodes=tuple(map(changed, seen.nodes))), ETCD, Policy())
+    observation = cluster(down=down, membership=membership)
+    return analyse_cluster(
+        replace(observation, nodes=tuple(map(apply_overrides, observation.nodes))), ETCD, Policy()
+    )

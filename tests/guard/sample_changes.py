@@ -1,4 +1,9 @@
-"""TODO"""
+"""Provides the state of a change that a tool applies to two services, one after the other.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import Watch
@@ -10,8 +15,9 @@ NEXT, AGAIN = "new1 | good0 > new2", "good1 | good0 > good2"
 
 
 def after_first(to="new1", good=GOOD, watch=WATCH, **fields):
-    usual = {"status": RecordStatus.SUCCEEDED, "started_externally": True, "baked": ("proof",)}
+    """Return the state after s0 has baked and completed the deployment ``to``. s1 is unchanged."""
+    defaults = {"status": RecordStatus.SUCCEEDED, "started_externally": True, "baked": ("proof",)}
     last = record(
-        to, good, target_versions=to, edits=("image",) if to == "new1" else (), **usual | fields
+        to, good, target_versions=to, edits=("image",) if to == "new1" else (), **defaults | fields
     )
     return state(f"{to} {good.split()[1]}", good, record=last, watch=watch)

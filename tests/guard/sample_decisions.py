@@ -1,4 +1,9 @@
-"""TODO"""
+"""Runs the guard's ``decide`` function on sketches of a three-node deployment.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 
@@ -21,6 +26,7 @@ STATIC = GuardSettings(managed=False, node_seconds=900, bake_seconds=0, roll_bac
 MANAGED, BAKES = replace(STATIC, managed=True), replace(STATIC, bake_seconds=300)
 BAD = verdict.build_fault("VoterCrashed", "it crashed")
 RESTORING = {"started_externally": True, "ignores_alarms_and_freeze": True}
+"""The fields that mark a record as an external rollback to the good version."""
 
 
 def three(targets="new1 new1 new1", **fields):
@@ -39,25 +45,32 @@ def turned(**fields):
 
 
 def decided(text, known=None, settings=STATIC, *, history=None, poll=None, seen=None, **keys):
-    """The last poll saw the same a second ago, and has checked the new nodes. ``memory``, ``poll``,
-    ``seen``: other fields of those."""
+    """Return the decision for the sketch ``text`` and the record ``known``, at second 1000.
+
+    The cluster has been stable since second 900. The previous poll ran a second ago, and has
+    checked the new nodes. ``history``, ``poll`` and ``seen`` override fields of the poll history,
+    the previous poll and the observation.
+    """
     known = known or (three() if "|" in text else record())
-    found = observation(text, known, **{"desired": 1 if "|" in text else 3} | keys)
-    found = replace(found, **seen or {})
+    observed = observation(text, known, **{"desired": 1 if "|" in text else 3} | keys)
+    observed = replace(observed, **seen or {})
     phase = Phase.ROLLING_BACK if known.status is RecordStatus.ROLLING_BACK else Phase.REPLACING
-    last = replace(PollState.create_initial("r-1", 900.0, 3600, phase), at=999.0)
-    new = (task for one in found.tasks for task in one.current if "good0" not in task)
+    last_poll = replace(PollState.create_initial("r-1", 900.0, 3600, phase), at=999.0)
+    new_tasks = (
+        task for service in observed.tasks for task in service.current if "good0" not in task
+    )
     steady = replace(
-        node_history.remember_cluster(last, found),
+        node_history.remember_cluster(last_poll, observed),
         steady_since=900.0,
         progress_at=900.0,
         targets={} if phase is Phase.ROLLING_BACK else known.targets,
-        checked=tuple(new),
+        checked=tuple(new_tasks),
     )
-    last = replace(last, history=replace(steady, **history or {}), **poll or {})
-    return decide(found, last, settings)
+    last_poll = replace(last_poll, history=replace(steady, **history or {}), **poll or {})
+    return decide(observed, last_poll, settings)
 
 
 def step(decision):
-    found = decision.move.step
-    return f"{found.kind} {found.address}" if found else decision.poll.rule
+    """Return the decided step, such as ``release n1``, or else the rule that blocks it."""
+    next_step = decision.move.step
+    return f"{next_step.kind} {next_step.address}" if next_step else decision.poll.rule

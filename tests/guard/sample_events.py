@@ -1,4 +1,9 @@
-"""TODO"""
+"""Provides sample events and records, and applies an event to a record.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 
@@ -15,15 +20,17 @@ RUNNING, SUCCEEDED, ROLLING_BACK, ROLLED_BACK, HELD, SUPERSEDED = RecordStatus
 OBSERVED, CRASHED = Observed("r-1"), FailureDetected("r-1", "it crashed.")
 MIXED = "good0 new1 > new1"
 RESTORING = {"started_externally": True, "ignores_alarms_and_freeze": True}
+"""The fields that mark a record as an external rollback to the good version."""
 
 
-def outcome(last, event, text, pins="", **keys):
-    known = replace(state(pins=pins), record=last, good=last.versions)
-    return apply_event(known, event, situation(text, **keys))
+def outcome(initial_record, event, text, pins="", **keys):
+    """Return the outcome of an event that happens while the services match the sketch ``text``."""
+    stored = replace(state(pins=pins), record=initial_record, good=initial_record.versions)
+    return apply_event(stored, event, situation(text, **keys))
 
 
-def after(last, event, text, **keys):
-    return outcome(last, event, text, **keys).state.record
+def after(initial_record, event, text, **keys):
+    return outcome(initial_record, event, text, **keys).state.record
 
 
 def two(targets="new1 new1", **fields):

@@ -1,4 +1,9 @@
-"""TODO"""
+"""Runs ``next_move``, which chooses the next lock or membership step, on a sketch.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 
@@ -15,30 +20,46 @@ DECLARED = {"managed": False, "cluster": {"membership": MemberListSource.DECLARE
 
 
 def moved(text, gate=None, *, managed=True, odd=(), proving=(), service=None, **keys):
-    """``service``: fields of each service, or by its name. Tasks are named by their addresses."""
+    """Return the next move for the sketch ``text``.
+
+    ``service`` overrides ``ServiceTasks`` fields for all services, or maps a service's name to its
+    overrides. ``odd`` lists the members whose data differs, and ``proving`` the tasks that haven't
+    passed a bake. Tasks are written as their addresses.
+    """
     desired = 1 if "|" in text else 3
-    seen = observation(text, **{"desired": desired} | keys)
-    tasks = {task.address: task.arn for one in seen.services for task in one.tasks}
+    observed = observation(text, **{"desired": desired} | keys)
+    tasks = {
+        task.address: task.arn
+        for service_state in observed.services
+        for task in service_state.tasks
+    }
 
-    def changed(one):
-        given = (service or {}).get(one.name, service or {})
-        fields = {key: value for key, value in given.items() if not key[-1].isdigit()}
+    def apply_overrides(original):
+        overrides = (service or {}).get(original.name, service or {})
+        fields = {key: value for key, value in overrides.items() if not key[-1].isdigit()}
         for key in fields.keys() & {"unproven", "unlocked"}:
-            fields[key] = frozenset(tasks[at] for at in fields[key].split())
+            fields[key] = frozenset(tasks[address] for address in fields[key].split())
         if "due" in fields:
-            fields["due"] = {tasks[at]: why for at, why in fields["due"].items()}
-        return replace(one, **fields)
+            fields["due"] = {tasks[address]: why for address, why in fields["due"].items()}
+        return replace(original, **fields)
 
-    each, proving = list(map(changed, seen.tasks)), [tasks[one] for one in proving]
-    return next_move(seen.analysis, each, gate, managed=managed, odd=odd, proving=proving)
+    service_tasks, proving = (
+        list(map(apply_overrides, observed.tasks)),
+        [tasks[address] for address in proving],
+    )
+    return next_move(
+        observed.analysis, service_tasks, gate, managed=managed, odd=odd, proving=proving
+    )
 
 
 def rule(*arguments, **keys):
+    """Return the rule that blocks the next node's replacement, if any."""
     return moved(*arguments, **keys).due[0].rule
 
 
 def flags(*arguments, **keys):
+    """Return the names of the move's true flags, separated by spaces."""
     move = moved(*arguments, **keys)
     return " ".join(
-        n for n in ("shared", "at_rest", "whole", "pending", "compare") if getattr(move, n)
+        name for name in ("shared", "at_rest", "whole", "pending", "compare") if getattr(move, name)
     )

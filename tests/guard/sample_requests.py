@@ -1,4 +1,9 @@
-"""TODO"""
+"""Builds the ``Requested`` events that start a deployment, and applies them.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from quorumshift.domain.request.request import Request
 from quorumshift.guard.decisions.change.transitions import apply_event
@@ -12,27 +17,35 @@ MIXED = "good0 new1 > new1"
 
 
 def requested(revision="new", *, event=None, **keys):
+    """Return a request that quorumshift deploy ``revision``. ``keys`` are fields of the
+    ``Request``, and ``event`` has fields of the event."""
     return Requested(ARN, Request("rolling", **keys), version(revision).revision, **event or {})
 
 
 def followed(revision="new", *, automatic=True, event=None, **keys):
+    """Return a request to track an external deployment, while the ``5xx`` alarm is firing.
+
+    The reconciler sends ``automatic`` requests. The others come from an operator who resumes.
+    """
     event = {"automatic": automatic, "firing_alarms": ("5xx",), **(event or {})}
     return requested(revision, event=event, follow=True, **keys)
 
 
 def begun(event, text="good0", known=None, **keys):
-    found = apply_event(known or state(), event, situation(text, **keys))
-    assert (found.refusal, found.rolls_back) == ("", False)
-    return found.state.record
+    """Apply a request to the state ``known``, check that it's accepted, and return the new
+    record."""
+    outcome = apply_event(known or state(), event, situation(text, **keys))
+    assert (outcome.refusal, outcome.rolls_back) == ("", False)
+    return outcome.state.record
 
 
 def held(text="new1", **fields):
-    """A deployment that was found bad."""
+    """Return a state whose deployment is held because its version failed."""
     primaries = tuple(text.split())
-    usual = {
+    defaults = {
         "status": RecordStatus.HELD,
         "primaries_when_held": primaries,
         "failed_deployment_ids": primaries,
         "target_versions": text,
     }
-    return state(record=record(text, **usual | fields))
+    return state(record=record(text, **defaults | fields))

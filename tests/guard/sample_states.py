@@ -1,21 +1,28 @@
-"""TODO"""
+"""Builds and inspects the guard's stored state."""
 
 from quorumshift.guard.model.state import EarlierVersion, GuardState, Watch
 from tests.guard.situations import each, target, version
 
 FAILED = Watch("r-1", 2000.0, failure="a task stopped")
+"""Records that a voter failed shortly after deployment r-1 had ended."""
 
 
 def state(good="good0", *earlier, pins="", **fields):
-    """``earlier``: newest first."""
-    before = (EarlierVersion(each(version, one)) for one in earlier)
+    """Return a state with a good version and ``earlier`` good versions, newest first. Each has one
+    deployment ID per service; see ``situations``."""
+    before = (EarlierVersion(each(version, deployments)) for deployments in earlier)
     return GuardState(
         good=each(version, good), earlier=tuple(before), pins=each(target, pins), **fields
     )
 
 
 def leaves(value, path=""):
+    """Map the path of each scalar in a JSON value, such as ``/record/id``, to that scalar."""
     if not isinstance(value, dict | list):
         return {path: value}
     parts = value.items() if isinstance(value, dict) else enumerate(value)
-    return {at: leaf for key, part in parts for at, leaf in leaves(part, f"{path}/{key}").items()}
+    return {
+        leaf_path: leaf
+        for key, part in parts
+        for leaf_path, leaf in leaves(part, f"{path}/{key}").items()
+    }

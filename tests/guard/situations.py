@@ -1,8 +1,20 @@
-"""Services and their tasks in a few letters.
+"""Builds ECS services, versions and deployment records from short strings, called *sketches*.
 
-A deployment is a version's name and a number that orders it: ``good0``, ``new1``. A task is its
-deployment, and may have a condition: ``new1:failed``. It was created with its deployment, at 100
-times that number, unless it names a second: ``new1:failed@900``.
+``good0 new1:failed > new1 | good0`` describes two services. Service s0 has a running task of the
+ECS deployment ``good0`` and a crashed task of ``new1``, which is its primary deployment. Service s1
+has one task of ``good0``.
+
+- An ECS deployment's ID is a version name from ``_VERSIONS`` and a digit. The deployment was
+  created at 100 times that digit, in epoch seconds. So ``good2`` redeploys the good version at
+  second 200.
+- A task is written as its deployment's ID. It can have a condition from ``_CONDITIONS`` and its own
+  creation time: ``new1:failed@900``. Its ARN is ``service/deployment/position``, such as
+  ``s0/new1/1``, so its task ID is its position in the service.
+- ``>`` precedes the primary deployment, which defaults to that of the first task.
+- ``|`` separates the services, which are named s0, s1 and so on.
+
+``per_service`` and ``build_record`` take one deployment ID for each service instead, where ``-``
+omits a service: ``- new1`` only has an entry for s1.
 """
 
 from dataclasses import replace
@@ -21,16 +33,19 @@ _VERSIONS = {
     # name: revision, tag, digest, settings
     "older": (0, 0, "older", "settings"),
     "good": (1, 1, "good", "settings"),
-    "moved": (1, 1, "moved", "settings"),  # the tag names another image
+    "moved": (1, 1, "moved", "settings"),  # the good tag now points to another image
     "new": (2, 2, "new", "settings"),
     "newer": (2, 2, "newer", "settings"),
     "fix": (3, 3, "fix", "settings"),
     "copy": (4, 1, "good", "settings"),
-    "pin": (5, 1, "good", "settings"),  # our copy, which names the digest
-    "repin": (6, 1, "good", "tuned"),  # the team's copy of ours
+    "pin": (5, 1, "good", "settings"),  # the guard's copy, pinned to the digest
+    "repin": (6, 1, "good", "tuned"),  # the team's edited copy of "pin"
     "newpin": (7, 2, "new", "settings"),
     "tuned": (8, 1, "good", "tuned"),
 }
+"""``good`` ran before the deployment, ``new`` is being deployed, and ``fix`` is a later hotfix.
+``newer`` is another image under the tag of ``new``. ``copy`` is an identical revision of ``good``,
+and ``tuned`` only differs from ``good`` in its settings."""
 _CONDITIONS = {
     "": {},
     "sick": {"healthy": False},
@@ -42,6 +57,7 @@ _CONDITIONS = {
 
 
 def version(deployment, *, pulled=True):
+    """Return a deployment's version. A tag's digest is only known once a task has ``pulled`` it."""
     name = deployment.rstrip("0123456789")
     revision, tag, digest, settings = _VERSIONS[name]
     pinned = name.endswith("pin")
@@ -59,70 +75,74 @@ def version(deployment, *, pulled=True):
 
 
 def of_task(deployment, *, pulled=True):
-    """Its version as a task shows it, which is without the service's setup."""
+    """Return a deployment's version as a task reports it, without the service settings."""
     return replace(version(deployment, pulled=pulled), setup="", setup_hashes="")
 
 
 def target(deployment):
+    """Return the reference by which a record tracks an ECS deployment."""
     return EcsDeploymentRef(deployment, version(deployment).revision, 100.0 * int(deployment[-1]))
 
 
-def _task(name, place, text):
-    text, _, second = text.partition("@")
-    deployment, _, condition = text.partition(":")
-    arn, created = f"{name}/{deployment}/{place}", float(second or target(deployment).at)
-    found = ListedTask(arn, version(deployment), arn, wanted=True, started=True, healthy=True)
-    found = replace(found, created=created, **_CONDITIONS[condition])
+def _task(service_name, position, sketch):
+    sketch, _, second = sketch.partition("@")
+    deployment, _, condition = sketch.partition(":")
+    arn, created = f"{service_name}/{deployment}/{position}", float(second or target(deployment).at)
+    task = ListedTask(arn, version(deployment), arn, wanted=True, started=True, healthy=True)
+    task = replace(task, created=created, **_CONDITIONS[condition])
     failure = TaskFailure(arn, "it exited", 1) if condition in ("failed", "unpulled") else None
-    return replace(found, version=of_task(deployment, pulled=found.started), failure=failure)
+    return replace(task, version=of_task(deployment, pulled=task.started), failure=failure)
 
 
 def service(text, name="s0", *, desired=None, given_up=()):
-    """``text``: each task, then ``>`` and the primary deployment. ``given_up``: by ECS."""
+    """Parse the sketch of one service. ``given_up`` lists the deployments that ECS marked as
+    failed."""
     listed, _, primary = (part.split() for part in text.partition(">"))
-    tasks = tuple(_task(name, place, one) for place, one in enumerate(listed))
+    tasks = tuple(_task(name, place, word) for place, word in enumerate(listed))
     primary = primary[0] if primary else tasks[0].version.deployment
-    wanted = [(one.version.deployment, one.started) for one in tasks if one.wanted]
+    wanted = [(task.version.deployment, task.started) for task in tasks if task.wanted]
     deployments = [
         {
-            "id": one,
-            "status": "PRIMARY" if one == primary else "ACTIVE",
-            "taskDefinition": version(one).revision,
-            "runningCount": wanted.count((one, True)),
-            "pendingCount": wanted.count((one, False)),
-            "createdAt": datetime.fromtimestamp(target(one).at, UTC),
+            "id": deployment,
+            "status": "PRIMARY" if deployment == primary else "ACTIVE",
+            "taskDefinition": version(deployment).revision,
+            "runningCount": wanted.count((deployment, True)),
+            "pendingCount": wanted.count((deployment, False)),
+            "createdAt": datetime.fromtimestamp(target(deployment).at, UTC),
             **(
                 {"rolloutState": "FAILED", "rolloutStateReason": "it broke"}
-                if one in given_up
+                if deployment in given_up
                 else {}
             ),
         }
-        for one in dict.fromkeys([*(task.version.deployment for task in tasks), primary])
+        for deployment in dict.fromkeys([*(task.version.deployment for task in tasks), primary])
     ]
     desired = len(wanted) if desired is None else desired
     described = {"serviceName": name, "desiredCount": desired, "deployments": deployments}
     return ServiceState(described, tasks, replace(of_task(primary, pulled=False), deployment=""))
 
 
-def with_deployment(found, deployment, **keys):
-    """The service with further keys in ECS's description of one deployment."""
-    listed = found.described["deployments"]
-    listed = [one | keys if one["id"] == deployment else one for one in listed]
-    return replace(found, described={**found.described, "deployments": listed})
+def with_deployment(original, deployment, **keys):
+    """Return the service with extra keys in ECS's description of one deployment."""
+    listed = original.described["deployments"]
+    listed = [entry | keys if entry["id"] == deployment else entry for entry in listed]
+    return replace(original, described={**original.described, "deployments": listed})
 
 
 def services(text, **more):
-    """``text``: the services, with ``|`` between them."""
-    return tuple(service(one, f"s{n}", **more) for n, one in enumerate(text.split("|")))
+    """Parse a sketch of one or more services."""
+    return tuple(service(sketch, f"s{n}", **more) for n, sketch in enumerate(text.split("|")))
 
 
 def situation(text, now=1000.0, *, desired=None, given_up=(), **keys):
     return TransitionContext(services(text, desired=desired, given_up=given_up), now, **keys)
 
 
-def each(kind, text):
-    """Service → its version or target. ``-`` leaves a service out."""
-    return {f"s{n}": kind(one) for n, one in enumerate(text.split()) if one != "-"}
+def each(parse, text):
+    """Map s0, s1 and so on to the ``version`` or ``target`` of each word. ``-`` omits a service."""
+    return {
+        f"s{n}": parse(deployment) for n, deployment in enumerate(text.split()) if deployment != "-"
+    }
 
 
 def record(
@@ -134,14 +154,18 @@ def record(
     final=False,
     **fields,
 ):
-    """A running deployment. ``final``: it is marked as irreversible."""
+    """Return the record of deployment r-1, which is running unless ``fields`` has a status.
+
+    ``targets`` are the ECS deployments that it tracks, ``good`` are those that it would roll back
+    to, and ``final`` marks it as irreversible.
+    """
     versions = each(version, good)
     return DeploymentRecord(
         **{
             "id": "r-1",
             "metadata": DeploymentMetadata("1", 2, irreversible=final),
             "began": 1000.0,
-            "before": {name: one.revision for name, one in versions.items()},
+            "before": {name: good_version.revision for name, good_version in versions.items()},
             "targets": each(target, targets),
             "versions": versions,
             "target_versions": each(version, target_versions),
@@ -152,7 +176,8 @@ def record(
 
 
 def follow(execution, revision="new", *, automatic=True):
-    """The event of an execution that follows ECS."""
+    """Return the first event of an execution that tracks a deployment started outside
+    quorumshift."""
     arn = f"arn:aws:states:us-east-1:1:execution:deploy:{execution}"
     return Requested(
         arn, Request("rolling", follow=True), version(revision).revision, automatic=automatic

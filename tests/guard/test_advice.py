@@ -1,4 +1,13 @@
-"""The next step, which messages and ``status`` share; the gaps; and when they are repeated."""
+"""Tests the advice in notifications and ``status``, protection gaps, and reminders.
+
+A *gap* is a reason why the guard can't fully protect the cluster.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
+order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
+that; see ``observations``. ``known`` is the deployment's record.
+"""
 
 import functools
 from dataclasses import replace
@@ -49,8 +58,8 @@ LATE = Watch("r-1", 2000, failure="it hangs")
 
 
 def advice(text, known=None, settings=STATIC, state=None, **keys):
-    seen = observation(text, known, **{"desired": 1} | keys)
-    return next_step(replace(seen, state=replace(seen.state, **state or {})), settings)
+    observed = observation(text, known, **{"desired": 1} | keys)
+    return next_step(replace(observed, state=replace(observed.state, **state or {})), settings)
 
 
 @pytest.mark.parametrize(
@@ -79,7 +88,7 @@ def advice(text, known=None, settings=STATIC, state=None, **keys):
         (OLD, None, {"n1": STARTS}, ""),
         (OLD, None, {"n1": DOWN, **LOCAL}, ""),
         (ONE, three(), {"n1": DOWN}, ""),  # the guard replaces it
-        (ONE, three(), {"n2": DOWN}, ""),  # the guard judges it
+        (ONE, three(), {"n2": DOWN}, ""),  # the guard evaluates the new node
         (OLD, None, TWO, "`quorumshift doctor`"),
         (
             OLD,
@@ -132,7 +141,8 @@ def advice(text, known=None, settings=STATIC, state=None, **keys):
         (OLD, None, {"state": {"watch": Watch("r-1", 2000)}}, ""),
     ],
 )
-def test_the_next_step_for_static_nodes(text, known, keys, said):
+def test_advice_for_static_nodes_matches_the_failure(text, known, keys, said):
+    """``said`` is part of the expected advice, or empty if there should be none."""
     found = advice(text, known, **keys)
     has_command = "`quorumshift " in found
     assert said in found, found
@@ -190,7 +200,9 @@ def test_a_failed_snapshot_is_advised_on_only_while_a_node_waits_for_it(text, ch
     assert found == (WITHOUT_SNAPSHOT if waits else "")
 
 
-def test_no_data_that_end_with_their_tasks_are_given_up_on_our_advice():
+def test_advice_for_managed_members_never_discards_the_remaining_data():
+    """A managed member's data is lost when its task stops."""
+
     def managed(settings=MANAGED, **keys):
         return advice("good0 good0 good0", None, settings, desired=3, **keys)
 
@@ -203,7 +215,7 @@ def test_no_data_that_end_with_their_tasks_are_given_up_on_our_advice():
     assert managed(n0=DOWN, **TWO, cluster={"unsupported": ("It is odd.",)}) == managed() == ""
 
 
-def test_a_lost_quorum_gets_the_guards_advice():
+def test_lost_quorum_gap_uses_the_guards_advice_as_its_fix():
     lost, other = (
         ProtectionGap(QUORUM_LOST, "", "recover"),
         ProtectionGap("no-slots", "", "remove it"),
@@ -219,17 +231,19 @@ def test_a_lost_quorum_gets_the_guards_advice():
     assert "check the node logs" in [*find_guard_gaps(gone, STATIC)][-1].fix
 
 
-def test_nodes_that_only_we_do_not_reach_have_not_cost_the_quorum():
+def test_unreachable_nodes_are_not_reported_as_lost_quorum_while_a_leader_responds():
     assert why_no_quorum(observation(OLD, desired=1, **TWO, **LOCAL), STATIC) == ""
 
 
 @pytest.mark.parametrize("desired", [0, 1])
-def test_a_cluster_without_tasks_is_told_of_the_key(desired):
+def test_gap_suggests_may_scale_to_zero_only_if_desired_count_is_zero(desired):
     (gap,) = find_guard_gaps(observation("good0 good0 good0", desired=desired), MANAGED)
     assert ("may_scale_to_zero" in gap.fix) == (not desired)
 
 
-def test_a_voter_that_never_was_a_task_of_ours_is_named_and_stays():
+def test_voter_outside_the_guarded_services_is_reported_and_blocks_changes():
+    """The cluster has an extra voter with the address ``far``, member ID 9 and no task."""
+
     def outside(text=OLD, known=(), *, managed=True, address="far", on_ec2=False, **fields):
         membership = fields.pop("membership", MemberListSource.CONFIRMED)
         seen = observation(text, desired=1, cluster={"membership": membership})
@@ -265,7 +279,7 @@ def test_a_voter_that_never_was_a_task_of_ours_is_named_and_stays():
     assert block_changes_if_unguarded(cluster, []) == cluster
 
 
-def test_a_lasting_trouble_is_repeated_at_growing_intervals():
+def test_unresolved_alert_is_repeated_at_growing_intervals():
     told, hours = (), []
     for now in range(0, 72 * 3600, 600):
         due = reminders.list_due_causes(
@@ -278,7 +292,7 @@ def test_a_lasting_trouble_is_repeated_at_growing_intervals():
     assert reminders.interval(0) == 3600
 
 
-def test_the_codes_of_gaps_are_stored_so_they_never_change():
+def test_stored_gap_codes_do_not_change():
     fields, odd = (
         {"missing_services": ("s3",), "outsiders": ("far",)},
         {"unsupported": ("It is odd.",)},
@@ -287,7 +301,8 @@ def test_the_codes_of_gaps_are_stored_so_they_never_change():
     assert {"service-missing", "unsupported", "unguarded-voters"} <= found.keys()
 
 
-def test_a_hold_is_a_gap_and_so_are_its_locks_anew_in_each_hour():
+def test_hold_is_a_gap_and_its_expiring_locks_are_a_new_gap_each_hour():
+    """The 2 in the gap's code is the hour of second 7200."""
     of_hold = functools.partial(find_hold_gaps, settings=STATIC)
     assert not gaps(of_hold, ONE, three())
     assert [*gaps(of_hold, ONE, three(**HELD))] == ["held-r-1"]
@@ -295,13 +310,13 @@ def test_a_hold_is_a_gap_and_so_are_its_locks_anew_in_each_hour():
     assert [*gaps(of_hold, ONE, three(**HELD), **short)] == ["held-r-1", "locks-run-out-2"]
 
 
-def test_only_too_few_tasks_are_excused_by_the_key():
+def test_only_the_too_few_tasks_gap_suggests_may_scale_to_zero():
     seen = observation("good0 good0 good0", desired=0, cluster={"unreadable": ("a tag",)})
     told = {gap.code: "may_scale_to_zero" in gap.fix for gap in find_guard_gaps(seen, MANAGED)}
     assert told == {"too-few-tasks": True, "unreadable-tag": False}
 
 
-def test_an_outage_is_only_that_of_static_nodes_whose_services_are_there():
+def test_static_outage_is_not_detected_with_managed_members_or_a_missing_service():
     seen = observation(OLD, desired=1, **TWO)
     assert find_static_outage(seen, STATIC)
     assert (
@@ -311,7 +326,7 @@ def test_an_outage_is_only_that_of_static_nodes_whose_services_are_there():
     )
 
 
-def test_a_managed_cluster_is_down_without_a_quorum_and_not_without_tasks():
+def test_managed_cluster_is_down_if_quorum_is_lost_but_not_if_scaled_to_zero():
     assert is_down(observation("good0 good0 good0", n1=DEAD, n2=DEAD, **LOCAL), MANAGED)
     assert not is_down(observation("> good0"), MANAGED)
 
@@ -325,15 +340,17 @@ def test_a_hold_is_over_once_its_version_is_the_good_one():
     )
 
 
-def test_nothing_hangs_in_a_cluster_that_we_do_not_understand():
+def test_unresponsive_node_gets_no_advice_in_an_unsupported_cluster():
     assert advice(OLD, n1=DOWN, cluster={"unsupported": ("It is odd.",)}) == ""
 
 
-def test_of_five_voters_two_may_be_replaced():
+def test_replace_is_advised_when_two_of_five_voters_are_down():
     assert "`quorumshift replace s1`" in advice(" | ".join(["good0"] * 5), **TWO)
 
 
-def test_a_node_is_named_by_its_service_only_if_that_is_its_own():
+def test_replace_advice_uses_the_task_id_unless_the_node_has_its_own_service():
+    """A task's ID is its position in its service."""
+
     def name(text, **keys):
         return advice(text, **{"desired": None} | keys).rpartition("replace ")[2]
 

@@ -1,4 +1,15 @@
-"""How urgent each message is, and when a trouble is over."""
+"""Tests which alerts page the operator, and when an alert is resolved.
+
+A *duty* is one function of the guard's control loop. It takes a ``LoopContext`` (``known``) and
+returns the work to do, or ``None``. By default, it's second 1000, and nodes n0 to n2 run in
+services s0 to s2; see ``contexts``.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
+order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
+that; see ``observations``.
+"""
 
 from dataclasses import replace
 from types import SimpleNamespace
@@ -45,16 +56,16 @@ def test_every_event_has_a_kind():
     assert [alerts.get_alert_kind(event).event for event in events] == events
 
 
-def test_whatever_pages_has_an_all_clear():
+def test_every_critical_alert_has_a_resolved_notification():
     assert all(kind.all_clear for kind in KINDS if kind.severity is Severity.CRITICAL)
 
 
-def test_a_trouble_keeps_its_beginning_and_that_it_has_paged():
+def test_repeated_alert_keeps_its_start_time_and_paged_flag():
     known = (OpenAlert("held", 1, False), OpenAlert("unhealthy", 2, True))
     assert add_open_alert(known, OpenAlert("unhealthy", 3, False)) == known[::-1]
 
 
-def _due(*nodes):
+def _maintenance_due_for(*nodes):
     return {"maintenance": (SimpleNamespace(nodes=nodes), None)}
 
 
@@ -91,11 +102,11 @@ def _due(*nodes):
         "a node is unlocked": ("not-guarded", with_state(HEALTHY, unlock=UNLOCK), {}, False),
         "the hold lasts": ("held", observed(ONE_NEW, HELD), {}, False),
         "the hold has ended": ("held", HEALTHY, {}, True),
-        "a node is due": ("nodes-due", HEALTHY, _due("n1"), False),
-        "none is due": ("nodes-due", HEALTHY, _due(), True),
+        "a node is due": ("nodes-due", HEALTHY, _maintenance_due_for("n1"), False),
+        "none is due": ("nodes-due", HEALTHY, _maintenance_due_for(), True),
     },
 )
-def test_a_trouble_is_over_only_when_that_is_seen(event, observation, changes, is_over):
+def test_alert_is_resolved_only_when_the_recovery_is_observed(event, observation, changes, is_over):
     known = reconciling(observation, troubles=(OpenAlert(event, 500, True),), **changes)
     actions = all_clear.resolve_alerts(known).actions
     assert [action.kind.event for action in actions if isinstance(action, ResolveAlert)] == [
@@ -103,7 +114,7 @@ def test_a_trouble_is_over_only_when_that_is_seen(event, observation, changes, i
     ] * is_over
 
 
-def test_the_repair_loop_ends_the_outage_that_it_has_seen():
+def test_repair_loop_resolves_an_outage_that_it_observed_once_the_cluster_recovers():
     assert all_clear.report_end_of_outage(reconciling()) is None
     known = reconciling(history={"down_since": 400})
     assert all_clear.report_end_of_outage(changed(known, observation=OUTAGE)) is None
@@ -121,7 +132,9 @@ def test_the_repair_loop_ends_the_outage_that_it_has_seen():
         "the server's alarm": (observed(FIVE, n1=says(alarms=("NOSPACE",))), False),
     },
 )
-def test_a_sick_node_can_wait_while_another_may_fail(observation, can_wait):
+def test_unhealthy_node_is_not_urgent_if_the_cluster_tolerates_another_failure(
+    observation, can_wait
+):
     last = ReportedHealth(tuple(sorted(node.task for node in observation.analysis.health.healthy)))
     plan = reports.report_health(reconciling(observation, reported_health=last))
     assert plan.actions[0].can_wait is can_wait

@@ -1,4 +1,14 @@
-"""Which new nodes must prove their version, and how a bake goes."""
+"""Tests which new nodes must bake, and when a bake starts, restarts and ends.
+
+The bake time is 300 seconds. ``Bake(task, start, term)`` is a bake in progress, a *setback*
+restarts it, and a *gate* blocks further replacements.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
+order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
+that; see ``observations``. ``known`` is the deployment's record.
+"""
 
 from dataclasses import replace
 
@@ -21,13 +31,15 @@ PROVES = version("new1").images_fingerprint
 WHY = "n2 is baking and must stay healthy for 300 s."
 
 
-def proving(seen, known, history):
-    return baking.unproven(seen, known, history, new_nodes(seen, known, history))
+def proving(observed, deployment, history):
+    return baking.unproven(observed, deployment, history, new_nodes(observed, deployment, history))
 
 
-def unproven(text, known, **history):
-    found = proving(observation(text, known), known, PollHistory(0.0, known.targets, **history))
-    return [one.address for one in found]
+def unproven(text, deployment, **history):
+    nodes = proving(
+        observation(text, deployment), deployment, PollHistory(0.0, deployment.targets, **history)
+    )
+    return [node.address for node in nodes]
 
 
 @pytest.mark.parametrize(
@@ -53,12 +65,13 @@ def unproven(text, known, **history):
     ],
 )
 def test_each_image_bakes_once(text, known, history, nodes):
+    """``nodes`` are those that still need a bake."""
     targets = " ".join(one.split()[-1] for one in text.split("|"))
     known = record(**{"targets": targets, "good": "good0 good0 good0"} | known)
     assert unproven(text, known, **history) == nodes
 
 
-def test_a_task_that_has_pulled_another_image_than_its_successor_bakes_as_that():
+def test_task_that_pulled_a_different_digest_needs_its_own_bake():
     seen, known = observation("good1 good1 good1"), record("good1")
     (service,) = seen.services
     first, *others = service.tasks
@@ -69,13 +82,19 @@ def test_a_task_that_has_pulled_another_image_than_its_successor_bakes_as_that()
 
 
 def baked(bake=None, text=MIXED, troubles=None, old_missed_at=None, **keys):
-    known = record("new1 newer1", "good0 good0")
-    seen, history = observation(text, known, **keys), PollHistory(0.0, known.targets, bake=bake)
+    """Return the history and the gate after one poll. ``troubles`` are the unhealthy periods."""
+    deployment = record("new1 newer1", "good0 good0")
+    observed, history = (
+        observation(text, deployment, **keys),
+        PollHistory(0.0, deployment.targets, bake=bake),
+    )
     history = replace(history, unhealthy_periods=troubles or {}, old_missed_at=old_missed_at)
-    return baking.track_bake(seen, known, history, proving(seen, known, history), 300)
+    return baking.track_bake(
+        observed, deployment, history, proving(observed, deployment, history), 300
+    )
 
 
-def test_it_begins_with_the_first_healthy_new_node_which_must_lead():
+def test_bake_starts_with_the_first_healthy_new_node_and_requests_its_leadership():
     history, gate = baked()
     assert (history.bake, gate) == (Bake(NEW, 1000.0), Gate(Rule.BAKING, WHY, "n2"))
     assert history.bake.setbacks == 0
@@ -84,7 +103,7 @@ def test_it_begins_with_the_first_healthy_new_node_which_must_lead():
     assert baked(Bake(NEW, 900.0), "new1 good0 new1 > new1")[0].bake == Bake(NEW, 900.0)
 
 
-def test_it_is_asked_to_lead_for_half_a_minute_if_its_makers_allow_that():
+def test_canary_is_offered_leadership_for_30_seconds_if_the_server_allows():
     assert [baked(Bake(NEW, since))[1].leader for since in (971.0, 970.0)] == ["n2", ""]
     assert baked(can=replace(ETCD, newer_may_lead=False))[1] == Gate(Rule.BAKING, WHY)
     assert baked(can=replace(ETCD, leadership_transfer=False))[1] == Gate(Rule.BAKING, WHY)
@@ -92,7 +111,7 @@ def test_it_is_asked_to_lead_for_half_a_minute_if_its_makers_allow_that():
     assert (history.bake.term, gate.leader) == (7, "")
 
 
-def test_it_ends_after_its_time_if_the_node_is_healthy_then():
+def test_bake_ends_after_the_bake_time_if_the_canary_is_healthy():
     assert (
         baked(Bake(NEW, 701.0))[1] == baked(Bake(NEW, 700.0), n2=DOWN)[1] == Gate(Rule.BAKING, WHY)
     )
@@ -120,9 +139,11 @@ def test_a_node_with_other_images_bakes_next():
         (7, 2, {"n2": DOWN}, False),
     ],
 )
-def test_it_begins_again_after_a_lost_leadership_or_an_unhealthy_time(
+def test_bake_restarts_after_the_canary_loses_leadership_or_was_unhealthy(
     term, observations, keys, again
 ):
+    """``term`` is the term in which the canary led, and the current term is 7. ``observations``
+    counts the polls in which it was unhealthy."""
     troubles = {NEW: UnhealthyPeriod(1.0, observations)}
     history, _ = baked(Bake(NEW, 900.0, term, setbacks=1), troubles=troubles, **keys)
     expected = (1000.0, 2, {}) if again else (900.0, 1, troubles)
@@ -150,7 +171,10 @@ def test_a_short_silence_is_no_setback_while_old_voters_miss_replies_too(term, s
         ("good0:failed new1@600", None, {}, False),
     ],
 )
-def test_the_successor_of_a_failed_task_stays_healthy_for_a_bake(tasks, voted, keys, holds):
+def test_replacement_of_a_failed_task_blocks_the_deployment_until_it_has_baked(
+    tasks, voted, keys, holds
+):
+    """``voted`` is when the replacement was first seen as a healthy voter."""
     seen = observation(f"good0 good0 {tasks} > new1", **keys)
     history = PollHistory(0.0, voted={"s0/new1/3": voted} if voted else {})
     assert bool(baking.find_gate_after_failure(seen, record(), history, 300)) is holds
@@ -176,13 +200,16 @@ LEFT = "good0 new1@194 new1@195 new1:failed@200 fix3 > fix3"
         ("new1 > fix3", (), {"n0": DOWN}, ()),  # the fault may be that of our network
     ],
 )
-def test_a_suspect_that_hangs_is_noted_until_it_answers(text, known, keys, hung):
+def test_unresponsive_task_of_a_failed_version_is_recorded_as_hung_until_it_responds(
+    text, known, keys, hung
+):
+    """Here, ``known`` lists the tasks that were already recorded as hung."""
     history, seen = PollHistory(0.0, hung=known), observation(text, **keys)
     assert baking.remember_hangs(history, seen, record("fix3"), STATIC).hung == hung
 
 
 @pytest.mark.parametrize(("settings", "hung"), [(MANAGED, ()), (STATIC, ("s0/new1/1",))])
-def test_a_removed_member_is_silent_without_hanging(settings, hung):
+def test_unresponsive_non_member_counts_as_hung_only_with_static_membership(settings, hung):
     seen = observation(LEFT, n1=DOWN | {"role": RaftRole.NON_MEMBER})
     assert baking.remember_hangs(PollHistory(0.0), seen, record("fix3"), settings).hung == hung
 
@@ -200,6 +227,8 @@ def test_a_removed_member_is_silent_without_hanging(settings, hung):
     ],
 )
 def test_a_task_is_likely_to_fail_unless_it_has_outlived_the_fault(last, hung, condemned, places):
+    """``last`` is the fourth task, and each digit of ``places`` is the position of a task that's
+    likely to fail. ``condemned`` means that there's other evidence against the version."""
     seen = observation(LEFT.replace("new1:failed", last))
     found = baking.find_tasks_of_failed_versions(
         seen, record("fix3"), PollHistory(0.0, hung=hung), condemned=condemned
@@ -227,7 +256,9 @@ def test_a_task_is_likely_to_fail_unless_it_has_outlived_the_fault(last, hung, c
         ),
     ],
 )
-def test_a_node_that_takes_no_part_is_broken(keys, has_voted, since, is_broken):
+def test_unresponsive_or_leaderless_node_is_broken_after_a_minute_or_if_it_never_voted(
+    keys, has_voted, since, is_broken
+):
     history = PollHistory(0.0, steady_since=since, voted={NEW: 1.0} if has_voted else {})
     assert baking.find_broken_tasks(observation(MIXED, **keys), history) == (
         {NEW} if is_broken else set()

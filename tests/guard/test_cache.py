@@ -1,4 +1,9 @@
-"""What an execution keeps between its polls."""
+"""Tests what an execution caches between polls, and how that is merged with the DynamoDB table.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 
@@ -44,7 +49,7 @@ def test_a_listing_that_took_from_the_cache_does_not_renew_it(text, now, changed
     assert (found.changed_at, found.listed_at) == (changed_at, listed_at)
 
 
-def test_without_the_table_it_goes_by_its_own_record():
+def test_cached_record_is_used_if_the_table_is_unreadable_or_has_no_record():
     assert (
         EMPTY.merge_into(None)
         == EMPTY.merge_into(GuardState(serial=3))
@@ -62,7 +67,9 @@ def test_without_the_table_it_goes_by_its_own_record():
         (RecordStatus.ROLLED_BACK, record(status=RecordStatus.ROLLING_BACK), True, True),
     ],
 )
-def test_what_the_table_lacks_is_added_unless_somebody_has_ended_it(ours, stored, unsaved, wins):
+def test_unsaved_record_overrides_the_stored_record_unless_that_deployment_has_ended(
+    ours, stored, unsaved, wins
+):
     cache = Cache(record(status=ours, message="ours"), Identity())
     cache = replace(cache, unsaved=True) if unsaved else cache
     assert cache.merge_into(GuardState(stored, serial=3)) == GuardState(
@@ -82,7 +89,7 @@ def test_the_newest_cache_of_an_execution_is_that_of_its_last_state():
     assert unpack_last_cache({}) is None
 
 
-def test_a_first_poll_has_waited_for_nothing():
+def test_initial_poll_state_starts_all_timers_at_its_creation_time():
     first = PollState.create_initial("r-1", 5.0, 60, Phase.BAKING)
     assert (first.at, first.waited, first.deadline, first.phase) == (5.0, 0, 60, Phase.BAKING)
     assert (first.history.began, first.history.steady_since, first.history.progress_at) == (5, 5, 5)
@@ -107,7 +114,7 @@ def test_a_first_poll_has_waited_for_nothing():
         (record(status=RecordStatus.ROLLING_BACK, ended_by=EndedBy.ALARM), True, "AlarmRang"),
     ],
 )
-def test_why_it_has_ended(known, asked, error):
+def test_ended_deployment_reports_the_error_that_matches_its_cause(known, asked, error):
     checks = (StopRequest("kim", "").record,) * asked
     poll = replace(
         PollState.without_execution(5.0), deployment=known.to_deployment(), checks=checks
@@ -118,7 +125,7 @@ def test_why_it_has_ended(known, asked, error):
     assert "target group" not in found.advice
 
 
-def test_what_the_operator_has_asked_for_is_kept_beside_what_the_table_lacks():
+def test_merging_an_unsaved_record_keeps_the_operators_pause_and_skips():
     asked = {"paused": "Kim", "skips": (Rule.BAKING,)}
     cache = Cache(record(message="ours"), Identity(), unsaved=True)
     assert cache.merge_into(GuardState(record(**asked))).record == record(message="ours", **asked)

@@ -1,4 +1,7 @@
-"""An execution carries the large parts of its record once."""
+"""Tests how the cache is compacted in an execution's Step Functions data.
+
+``deployment``, ``observation``, ``stop`` and ``rollback`` are the results of successive states.
+"""
 
 import json
 from dataclasses import replace
@@ -13,10 +16,13 @@ from tests.guard.contexts import IDENTITY, RUNNING, polling, rows
 from tests.guard.situations import each, record, version
 
 
-def cache_of(count):
-    withdrawn = each(version, "new1 " * count)
+def cache_of(service_count):
+    withdrawn = each(version, "new1 " * service_count)
     large = record(
-        "new1 " * count, "good0 " * count, target_versions="new1 " * count, withdrawn=withdrawn
+        "new1 " * service_count,
+        "good0 " * service_count,
+        target_versions="new1 " * service_count,
+        withdrawn=withdrawn,
     )
     return Cache(large, IDENTITY)
 
@@ -53,7 +59,7 @@ def test_the_empty_image_list_that_release_0_5_stored_is_ignored():
     assert unpack_last_cache({"deployment": packed}) == cache_of(10)
 
 
-def test_an_older_command_finds_a_whole_record_or_a_finished_one():
+def test_cache_key_that_older_clis_read_has_a_complete_or_finished_record():
     first = cache_of(2)
     data = {"deployment": pack_cache(first, {}, "deployment")}
     finished = replace(first, record=replace(first.record, status=RecordStatus.SUCCEEDED))
@@ -67,7 +73,7 @@ def test_the_whole_cache_of_an_older_release_is_read():
     assert unpack_last_cache({}) is None
 
 
-def test_only_the_last_poll_drops_what_a_next_one_would_need():
+def test_only_the_final_poll_drops_its_history_and_cached_tasks():
     history = {
         "targets": RUNNING.targets,
         "voters": ("a",),

@@ -1,4 +1,12 @@
-"""A tool updates one service after the other: s0 is done at second 1000, and s1 follows."""
+"""Tests changes that a tool applies to one service at a time.
+
+s0 finished at second 1000, and the tool now updates s1. If that *continues* the change, both
+services share one bake and one rollback. A *watch* monitors the nodes after a deployment.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. ``known`` is the guard's stored state.
+"""
 
 from dataclasses import replace
 
@@ -52,7 +60,9 @@ def test_the_same_edit_of_another_service_continues_a_change(known, text, contin
     ("was_due", "is_due", "continues"),
     [(True, True, True), (True, False, False), (False, True, False)],
 )
-def test_of_our_own_deployments_only_maintenance_is_continued(was_due, is_due, continues):
+def test_guards_own_restart_is_continued_only_if_both_restarts_are_for_maintenance(
+    was_due, is_due, continues
+):
     due = {"task": ReplacementReason.RETIRING}
     known = after_first("good1", started_externally=False, due=due if was_due else {})
     event = requested("good", restart="s1", event={"due": due if is_due else {}})
@@ -60,7 +70,7 @@ def test_of_our_own_deployments_only_maintenance_is_continued(was_due, is_due, c
     assert not begun(followed("good"), AGAIN, known).inherited
 
 
-def test_a_change_has_one_way_back():
+def test_continued_change_keeps_the_original_rollback_version_of_every_service():
     known = after_first(converted="s0", ignored_alarms_and_tasks=("4xx",), skips=(Rule.BAKING,))
     joined = apply_event(known, followed(), situation(NEXT)).state
     found = joined.record
@@ -92,12 +102,14 @@ def test_reopening_keeps_the_versions_of_other_changes():
     ],
     ids=["an edit", "it has failed", "a restart at once", "a later restart", "a failed restart"],
 )
-def test_a_change_has_one_bake(known, text, now, shared, failed_in):
+def test_next_service_shares_the_bake_unless_it_failed_or_the_restart_comes_late(
+    known, text, now, shared, failed_in
+):
     found = begun(followed(text.split()[-1]), text, known, now=now)
     assert (bool(found.baked), found.failed_in) == (shared, failed_in)
 
 
-def test_a_part_that_edits_more_bakes_again():
+def test_service_with_additional_edits_bakes_again():
     first, second = services(NEXT)
     more = (first, with_deployment(second, "new2", platformVersion="1.4.0"))
     found = apply_event(
@@ -110,7 +122,7 @@ def test_a_part_that_edits_more_bakes_again():
     ("first", "to", "goes_on"),
     [("new", "fix3", True), ("good", "good3", True), ("new", "good3", False)],
 )
-def test_a_finished_service_that_is_updated_again_bakes_again_or_goes_back(first, to, goes_on):
+def test_updating_a_finished_service_again_restarts_the_bake_or_rolls_back(first, to, goes_on):
     second = f"good0 > {first}2"
     known = apply_event(
         after_first(f"{first}1"), followed(first), situation(f"{first}1 | {second}")
@@ -133,7 +145,7 @@ def test_a_finished_service_that_is_updated_again_bakes_again_or_goes_back(first
         ("new1 | good0", {"ignores_alarms_and_freeze": True}, []),
     ],
 )
-def test_the_services_that_a_tool_has_not_reached_are_named(text, fields, names):
+def test_services_that_the_tool_has_not_updated_yet_are_listed(text, fields, names):
     assert (
         comparison.list_unreached_services(
             after_first(text.split()[0], **fields).record, services(text)

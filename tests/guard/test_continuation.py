@@ -1,4 +1,9 @@
-"""What a change keeps, and what it resets, when the next execution continues it."""
+"""Tests which record fields are kept or reset when a new execution continues a change.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. ``known`` is the guard's stored state.
+"""
 
 from dataclasses import replace
 
@@ -64,7 +69,7 @@ OF_THE_CHANGE = {
 }
 
 
-def test_only_what_describes_the_change_carries_over():
+def test_continued_record_keeps_the_changes_fields_and_resets_the_executions_fields():
     last = record(good="older0", **OF_THE_LAST_EXECUTION, **OF_THE_CHANGE)
     continued = continue_change(
         last, record(started_externally=True), state(), services(MIXED), automatic=True
@@ -82,17 +87,17 @@ def test_only_what_describes_the_change_carries_over():
         pytest.param(followed("fix"), "good0 new1 > fix2", "", id="another version"),
     ],
 )
-def test_a_pause_ends_with_the_operator_or_another_version(event, text, paused):
+def test_pause_ends_when_the_operator_resumes_or_another_version_is_deployed(event, text, paused):
     assert begun(event, text, held(failed_deployment_ids=(), paused="kim")).paused == paused
 
 
-def test_the_next_service_keeps_the_pause_but_not_the_blame_for_earlier_failures():
+def test_next_service_inherits_the_pause_and_ignores_earlier_task_failures():
     continued = begun(followed(), "new1 new1:failed | good0 > new2", after_first(paused="kim"))
     assert (continued.paused, continued.ignored_alarms_and_tasks) == ("kim", ("s0/new1/1",))
 
 
 @pytest.mark.parametrize("watch", [WATCH, FAILED])
-def test_another_value_inherits_neither_a_skipped_bake_nor_a_failure(watch):
+def test_different_edit_inherits_neither_a_skipped_bake_nor_a_failure(watch):
     first, second = services(NEXT)
     edited = (first, with_deployment(second, "new2", platformVersion="1.4.0"))
     known = after_first(watch=watch, skips=(Rule.BAKING,))
@@ -105,7 +110,7 @@ def test_another_value_inherits_neither_a_skipped_bake_nor_a_failure(watch):
 @pytest.mark.parametrize(
     ("why", "baked"), [(ReplacementReason.DRAINING, ("proof",)), (ReplacementReason.RETIRING, ())]
 )
-def test_each_service_of_a_retirement_bakes(why, baked):
+def test_task_retirement_bakes_each_service_but_instance_draining_shares_a_bake(why, baked):
     known = after_first("good1", started_externally=False, due={"task": why})
     event = requested("good", restart="s1", skip_bake=True, event={"due": {"task": why}})
     continued = begun(event, "good1 | good0", known)
@@ -128,7 +133,7 @@ def test_a_recorded_rollback_is_recognised_without_any_failed_task(back, rolls_b
     )
 
 
-def test_a_resumed_rollback_remains_one():
+def test_resumed_rollback_is_still_a_rollback():
     known = held(
         "good2",
         failed_deployment_ids=(),
@@ -170,7 +175,8 @@ def test_a_deployment_that_ecs_completed_unseen_is_still_followed(bad, targets):
         (RecordStatus.SUCCEEDED, Watch("r-1", 2501.0), None),
     ],
 )
-def test_the_tasks_of_a_rollback_are_in_doubt_for_one_bake(status, watch, since):
+def test_tasks_of_a_rollback_are_unproven_for_one_bake_time(status, watch, since):
+    """A watch lasts 1800 seconds, so one that ends at second 2501 began 299 seconds ago."""
     known = state(record=record(status=status), watch=watch)
     assert begun(requested(), known=known, bake_seconds=300).unproven_since == since
 
@@ -202,7 +208,7 @@ def test_a_more_recent_failure_replaces_the_one_that_carries_over():
     ("status", "repeats"),
     [(RecordStatus.HELD, 0), (RecordStatus.ROLLING_BACK, 0), (RecordStatus.SUPERSEDED, 2)],
 )
-def test_what_a_hold_or_a_rollback_left_behind_is_no_new_attempt(status, repeats):
+def test_leftover_of_a_hold_or_rollback_does_not_count_as_a_repeated_attempt(status, repeats):
     known = state(rejected=RejectedVersion(each(version, "new1"), "r-0", tries=2))
     marked = rejections.mark_repeat(known, record(), record(status=status), services(MIXED))
     assert marked.repeats == repeats

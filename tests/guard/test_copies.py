@@ -1,4 +1,13 @@
-"""Which steps wait for a comparison of the copies, and what a difference does to them."""
+"""Tests which steps wait for a comparison of the members' data (their *copies*).
+
+A member is *odd* if its data differs from the majority's. n3 is a new task that hasn't joined.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
+order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
+that; see ``observations``.
+"""
 
 from dataclasses import replace
 
@@ -27,7 +36,7 @@ def facts(**keys):
     return observation(TEXT, **{"n3": OUTSIDE} | keys).analysis
 
 
-def test_the_members_that_were_ever_odd_are_remembered():
+def test_members_whose_data_differed_in_earlier_comparisons_are_remembered():
     last = None
     for result in (odd("n0"), odd("n1"), odd("n2")):
         last = ComparisonHistory.from_result(last, result, facts(), 1.0)
@@ -47,7 +56,7 @@ def test_the_members_that_were_ever_odd_are_remembered():
         (AGREE, 0, {"n2": {"task": "another"}}, False),
     ],
 )
-def test_a_comparison_counts_for_a_while_and_for_its_voters(result, age, keys, counts):
+def test_comparison_is_valid_until_it_expires_or_the_voters_change(result, age, keys, counts):
     last = ComparisonHistory.from_result(None, result, facts(), 1000.0 - age)
     assert get_valid_comparison(last, facts(**keys)) == (result if counts else None)
 
@@ -57,8 +66,12 @@ def test_a_voter_without_a_task_is_known_by_its_address():
 
 
 def after(step, result=None, *, due="n1", rule=None, shared=False, undo=False, unproven="", **keys):
-    """The step, or the rule that holds it. ``unproven``: the tasks of a bad version."""
-    seen = observation(TEXT, **{"n3": OUTSIDE} | keys)
+    """Return what happens to a proposed step, given the comparison ``result``: the step to take,
+    the rule that blocks it, or ``compare``.
+
+    ``due`` is the next node to replace, and ``unproven`` lists the tasks of a bad version.
+    """
+    observed = observation(TEXT, **{"n3": OUTSIDE} | keys)
     kind, _, address = step.partition(" ")
     nodes = (
         (
@@ -68,12 +81,14 @@ def after(step, result=None, *, due="n1", rule=None, shared=False, undo=False, u
         if due
         else ()
     )
-    given = Step(StepKind(kind), address, None, None, "Why.") if step else None
-    each = [replace(one, unproven=frozenset(unproven.split())) for one in seen.tasks] * 2
-    each[0] = seen.tasks[0]
-    last = result and ComparisonHistory.from_result(None, result, seen.analysis, 1000.0)
+    proposed = Step(StepKind(kind), address, None, None, "Why.") if step else None
+    service_tasks = [
+        replace(service, unproven=frozenset(unproven.split())) for service in observed.tasks
+    ] * 2
+    service_tasks[0] = observed.tasks[0]
+    last = result and ComparisonHistory.from_result(None, result, observed.analysis, 1000.0)
     move = require_consistent_copies(
-        Move("", given, shared, due=nodes), seen.analysis, each, last, undo=undo
+        Move("", proposed, shared, due=nodes), observed.analysis, service_tasks, last, undo=undo
     )
     assert move.due == nodes
     if move.step:
@@ -103,7 +118,7 @@ def test_a_step_that_gives_up_a_copy_or_spreads_one_waits_for_a_comparison(step)
         ("remove n1", {"cluster": {"membership": MemberListSource.UNKNOWN}}),
     ],
 )
-def test_no_other_does(step, keys):
+def test_exempt_steps_do_not_wait_for_a_data_comparison(step, keys):
     assert after(step, **keys) == (step or None)
 
 

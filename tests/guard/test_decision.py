@@ -1,4 +1,16 @@
-"""The one decision: which gate holds, what is stored, and when an execution ends."""
+"""Tests ``decide``: which rule blocks a deployment, what is stored, and when an execution ends.
+
+By default, three static nodes have a service each, and have been stable since second 900. n2 is the
+first new node. ``history``, ``poll`` and ``seen`` override the poll history, the previous poll and
+the observation. A *gate* is a rule that blocks the whole deployment, and a *swap* adds a new member
+and removes an old one.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
+order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
+that; see ``observations``. ``known`` is the deployment's record.
+"""
 
 from dataclasses import replace
 
@@ -50,7 +62,7 @@ FIRST = "s2/new1/0"
 COMPARES = replace(STATIC, can_compare_data=True)
 
 
-def test_a_poll_has_what_the_views_show():
+def test_poll_records_the_health_leader_and_remaining_nodes_for_display():
     found = decided(
         ONE, poll={"aws_error": "AWS was down", "assessment": BAD}, n0=DOWN, leader="n1"
     )
@@ -82,7 +94,7 @@ def test_a_poll_has_what_the_views_show():
         ),
     ],
 )
-def test_each_node_is_a_stage(text, known, history, stages):
+def test_progress_lists_one_stage_per_node(text, known, history, stages):
     found = decided(text, known, history=history).poll.deployment.stages
     assert " ".join(f"{one.name}:{one.status}" for one in found) == stages
 
@@ -124,7 +136,7 @@ def test_each_new_voter_is_checked_once_it_is_healthy():
     )
 
 
-def test_the_first_one_bakes_which_counts_against_no_nodes_time():
+def test_first_new_node_bakes_without_using_up_the_node_timeout():
     found = decided(ONE, settings=BAKES, leader="n2")
     assert (step(found), found.poll.phase) == (Rule.BAKING, Phase.BAKING)
     assert (found.poll.history.bake.task, found.poll.history.progress_at) == (FIRST, 1000.0)
@@ -173,13 +185,13 @@ APPROVED = (asking(TRAFFIC), build_approval_decision(TRAFFIC, approved=True, who
         (ALL, APPROVED, (), False, None),
     ],
 )
-def test_it_asks_before_the_first_node_and_after_it(text, checks, notified, holds, asks):
+def test_approval_is_requested_before_and_after_the_first_node(text, checks, notified, holds, asks):
     found = decided(text, BOTH, seen={"checks": checks}, history={"notified": notified})
     waits = (found.poll.rule, found.poll.phase) == (Rule.APPROVAL, Phase.WAITING_FOR_APPROVAL)
     assert (waits, found.approval_to_request) == (holds, asks)
 
 
-def test_a_rejection_is_no_approval():
+def test_rejected_approval_does_not_let_the_deployment_continue():
     rejected = (asking(TRAFFIC), build_approval_decision(TRAFFIC, approved=False, who="kim"))
     found = decided(BEGUN, BOTH, seen={"checks": rejected})
     assert (found.poll.assessment.error, found.move.step) == ("Rejected", None)
@@ -203,7 +215,7 @@ FAILED = {"failures": (TaskFailure("t", "it exited"),)}
 
 
 @pytest.mark.parametrize("known", [turned(), three("good2 good2 good2", **RESTORING)])
-def test_a_rollback_bakes_before_it_gives_up_a_sound_node(known):
+def test_rollback_bakes_before_releasing_a_healthy_node_of_the_good_version(known):
     def next_step(second, known=known):
         return step(decided(f"good0 > good2 | {second} > good2 | good2", known, BAKES, leader="n2"))
 
@@ -211,7 +223,7 @@ def test_a_rollback_bakes_before_it_gives_up_a_sound_node(known):
     assert next_step("good0", replace(known, skips=(Rule.BAKING,))) == "release n0"
 
 
-def test_a_snapshot_is_awaited_for_sound_nodes_only():
+def test_missing_snapshot_only_blocks_the_release_of_healthy_nodes():
     known, broken = three(lacks_snapshot="no bucket"), {"n2": DOWN}
     assert step(decided(BEGUN, known)) is Rule.SNAPSHOT
     assert step(decided(BEGUN, known, **broken)) == "release n2"
@@ -219,7 +231,7 @@ def test_a_snapshot_is_awaited_for_sound_nodes_only():
     assert decided(ALL, known).poll.phase is Phase.DEPLOYED
 
 
-def test_a_failure_without_a_successor_holds_no_node():
+def test_failed_task_without_a_replacement_does_not_block_the_next_release():
     assert step(decided(BEGUN, settings=BAKES, poll=FAILED)) == "release n1"
 
 
@@ -251,7 +263,7 @@ def test_no_second_voter_is_released_while_ecs_hides_the_first_release(steps, ke
     assert len(found.poll.due) == 3
 
 
-def test_only_an_execution_whose_version_is_not_bad_sends_requests():
+def test_done_request_is_only_sent_by_an_execution_whose_version_has_not_failed():
     settings = replace(STATIC, requests=frozenset({StepKind.DONE}))
     released = {"steps": (DoneStep(1.0, StepKind.RELEASE, "n2", ""),)}
     assert step(decided(ONE, settings=settings, poll=released)) == "done n0"
@@ -266,13 +278,14 @@ def test_only_an_execution_whose_version_is_not_bad_sends_requests():
 
 
 def compared(text, agreement=Agreement.AGREE, *odd):
+    """Return history fields with a fresh data comparison, in which the ``odd`` nodes differ."""
     result = Comparison(agreement, "keys", odd=odd, majority=True, spare=odd)
     return {
         "copies": ComparisonHistory.from_result(None, result, observation(text).analysis, 1000.0)
     }
 
 
-def test_the_copies_are_compared_first_and_an_odd_one_goes_first():
+def test_data_is_compared_before_a_release_and_the_differing_node_is_released_first():
     found = decided(BEGUN, settings=COMPARES)
     assert (found.move.compare, found.poll.rule) == (True, Rule.COPIES_UNKNOWN)
     history = compared(BEGUN, Agreement.DIFFER, "n2")
@@ -293,12 +306,12 @@ def test_a_bad_version_loses_its_new_voter_without_a_comparison():
     ).move.compare
 
 
-def test_a_gate_that_finishes_the_swap_is_not_named_meanwhile():
+def test_gate_is_not_reported_while_a_swap_is_being_finished():
     found = decided(SWAP, settings=MANAGED, history={"steady_since": 999.0}, n3=UNLOCKED)
     assert (step(found), found.poll.rule) == ("remove n1", None)
 
 
-def test_a_bad_version_gets_no_vote_also_where_one_is_missing():
+def test_bad_version_is_not_admitted_even_if_a_voter_is_missing():
     text, history = "good0 good0 new1 > new1", {"fault": BAD, "fault_at": 999.0}
     assert step(decided(text, settings=MANAGED, n2=OUTSIDE)) == "admit n2"
     assert decided(text, settings=MANAGED, history=history, n2=OUTSIDE).move.step is None
@@ -332,7 +345,7 @@ def test_the_verdict_waits_a_minute_at_most_for_the_swap_to_be_undone(since, key
 # What counts against the version
 
 
-def test_the_first_fault_stays():
+def test_firing_alarm_is_recorded_as_a_fault_unless_it_is_ignored():
     found = decided(ONE, seen={"alarms": (Alarm("5xx", firing=True),)})
     assert (found.poll.history.fault.error, found.poll.history.fault_at) == ("AlarmRang", 1000.0)
     assert (
@@ -343,7 +356,7 @@ def test_the_first_fault_stays():
     )
 
 
-def test_it_adds_up_the_time_in_which_a_new_voter_is_unhealthy():
+def test_unhealthy_time_of_a_new_voter_accumulates_except_in_a_rollback():
     history = {"voted": {FIRST: 1.0}, "missed": (FIRST,)}
     assert decided(ONE, history=history, n2=DOWN).poll.history.unhealthy_periods[FIRST].seconds == 1
     later = decided(ONE, history=history, poll={"at": 1001.0}, n2=DOWN)
@@ -351,7 +364,7 @@ def test_it_adds_up_the_time_in_which_a_new_voter_is_unhealthy():
     assert decided(ONE, turned(), history=history, n2=DOWN).poll.history.unhealthy_periods == {}
 
 
-def test_it_keeps_the_failed_tasks_of_its_own_deployments():
+def test_poll_keeps_the_last_100_task_failures_of_the_tracked_deployments():
     text, known = (
         "good0 good0 good0 good0:failed new1:failed new1:failed > new1",
         record(ignored_alarms_and_tasks=("s0/new1/5",)),
@@ -376,7 +389,7 @@ def test_a_rollback_counts_only_tasks_of_the_good_version_that_fail_from_now_on(
     assert straggler.poll.failures == ()
 
 
-def test_what_goes_one_way_is_stored_at_once():
+def test_irreversible_upgrade_is_recorded_as_soon_as_a_new_node_starts():
     settings = replace(
         STATIC, irreversible_upgrades=IrreversibleUpgrades(("etcd",), MINOR, at_first_start=True)
     )
@@ -386,14 +399,14 @@ def test_what_goes_one_way_is_stored_at_once():
 # The end
 
 
-def ending(found):
-    return found.state.record.status, found.poll.phase, found.poll.assessment.decision
+def ending(decision):
+    return decision.state.record.status, decision.poll.phase, decision.poll.assessment.decision
 
 
 GOES_ON = (RecordStatus.RUNNING, Phase.REPLACING, DeploymentDecision.WAIT)
 
 
-def test_it_ends_when_every_node_is_new_and_whole():
+def test_deployment_ends_when_every_node_is_replaced_healthy_and_checked():
     found = decided(ALL)
     assert ending(found) == (RecordStatus.SUCCEEDED, Phase.DEPLOYED, DeploymentDecision.SUCCEEDED)
     assert found.state.good == each(version, "new1 new1 new1")
@@ -443,7 +456,9 @@ def test_a_deployment_does_not_end_until_the_copies_of_the_data_agree(history, r
         (turned(ended_by=EndedBy.REQUEST), {}, Phase.ROLLING_BACK, "StoppedByRequest"),
     ],
 )
-def test_somebody_else_may_have_ended_it(known, seen, phase, error):
+def test_execution_stops_if_its_deployment_was_superseded_or_stopped_externally(
+    known, seen, phase, error
+):
     last = decided(ONE).poll
     poll = {"phase": Phase.REPLACING, "due": last.due, "rule": Rule.BAKING}
     found = decided(ONE, known, seen=seen, poll=poll)
@@ -468,7 +483,7 @@ def test_a_rollback_that_ecs_does_not_make_is_held_after_a_minute(text):
     assert (meaning(941.0), meaning(940.0).cause) == (WAIT, "ECS has not rolled back s2")
 
 
-def test_a_bad_deployment_that_has_no_task_yet_holds_the_next_one_too():
+def test_fix_times_out_if_a_service_is_still_on_a_failed_ecs_deployment():
     def meaning(since):
         text, known = (
             "new1 | new1 | good0 > fix2",
@@ -502,7 +517,7 @@ TWINS = "good0 > new9 | good0 | good0 new9 > new9"
         (TWINS, turned(), MANAGED, {"rolled_back_at": 995.0}, False),
     ],
 )
-def test_a_service_that_gets_the_bad_version_late_is_sent_back_too(
+def test_service_that_gets_the_bad_version_late_is_also_rolled_back(
     text, known, settings, history, sends
 ):
     found = decided(text, known, settings, history=history)
@@ -513,7 +528,7 @@ def test_a_service_that_gets_the_bad_version_late_is_sent_back_too(
     )
 
 
-def test_our_pinned_revision_gets_its_tags_back_before_any_node_is_replaced():
+def test_pinned_revision_is_unpinned_before_any_node_is_replaced():
     known = three("pin2 new1", started_externally=True)
     state = replace(GuardState.from_record(known), pins=each(target, "pin1"))
     found = decided("pin1 > pin2 | good0 > new1 | good0", known, seen={"state": state})
@@ -522,7 +537,7 @@ def test_our_pinned_revision_gets_its_tags_back_before_any_node_is_replaced():
     assert found.poll.waits_for == "Redeploying s0 with the image that the tag now points to."
 
 
-def test_an_execution_takes_the_tasks_from_its_cache_only_while_it_waits():
+def test_only_waits_is_false_if_the_decision_has_any_action_or_state_change():
     found, seen = decided(ONE, n2=DOWN), observation(ONE)
     seen = replace(seen, state=found.state)
     assert found.only_waits(seen)
@@ -540,10 +555,11 @@ def test_an_execution_takes_the_tasks_from_its_cache_only_while_it_waits():
     assert not any(one.only_waits(seen) for one in others)
 
 
-# The operator's word
+# Unlocking, pausing and skipping rules
 
 
 def unlocked(text, known=None, *services, **more):
+    """Decide while the operator has unlocked ``services``, or by default an unrelated service."""
     known, unlock = known or three(), Unlock(900.0, 2000.0, dict.fromkeys(services or ["s9"], ()))
     tasks = unlock.annotate_tasks(observation(text, desired=1).tasks)
     seen = {
@@ -554,7 +570,7 @@ def unlocked(text, known=None, *services, **more):
     return decided(text, known, seen=seen, **more)
 
 
-def test_while_nodes_are_unlocked_it_releases_only_those():
+def test_only_unlocked_nodes_are_released_during_an_unlock():
     assert step(unlocked(BEGUN)) is step(unlocked(BACK, turned())) is Rule.UNLOCKED
     released = {"steps": (DoneStep(999.0, StepKind.RELEASE, "n0", ""),)}
     settings = replace(STATIC, requests=frozenset({StepKind.DRAIN}))
@@ -579,7 +595,7 @@ def test_the_new_version_is_not_judged_while_nodes_are_unlocked():
     assert not unlocked(STRAGGLES, turned()).starts_rollback
 
 
-def test_an_outage_counts_against_no_nodes_time():
+def test_outage_of_30_seconds_restarts_the_node_timeout_when_it_ends():
     def history(since, settings=STATIC, **keys):
         found = decided(
             BEGUN, settings=settings, history={"down_since": since}, **keys
@@ -596,7 +612,7 @@ def test_time_in_which_no_function_ran_does_not_count_toward_a_nodes_timeout():
     assert found == [900.0, 960.0]
 
 
-def test_a_pause_holds_the_next_node_and_not_the_end():
+def test_pause_blocks_the_next_node_but_not_completion():
     assert step(decided(ONE, three(paused="kim"))) is Rule.PAUSED
     assert decided(ALL, three(paused="kim")).poll.phase is Phase.DEPLOYED
 
@@ -630,7 +646,7 @@ def test_skipping_a_rule_does_not_skip_the_rules_after_it():
     assert step(decided(ONE, known, BAKES, history={"steady_since": 999.0})) is Rule.PAUSED
 
 
-def test_only_the_deployment_skips_it():
+def test_skipped_rule_applies_again_after_the_deployment_ends():
     done = record(status=RecordStatus.SUCCEEDED, skips=(Rule.STABILISING,))
     assert alone("new1 new1 new1", done, since=999.0) is Rule.STABILISING
 
@@ -652,16 +668,17 @@ def test_a_rollback_may_skip_its_bake_too():
 
 
 def alone(text, known=None, since=900.0, missing=(), **keys):
-    seen = replace(observation(text, known, **{"desired": 3} | keys), missing_services=missing)
+    """Return a reconciler's step or blocking rule, for a cluster that's been stable ``since``."""
+    observed = replace(observation(text, known, **{"desired": 3} | keys), missing_services=missing)
     last = PollState.without_execution(900.0)
-    history = replace(node_history.remember_cluster(last, seen), steady_since=since)
-    found = decide(seen, replace(last, history=history), MANAGED)
-    assert (found.state, found.poll.phase, found.poll.deployment) == (
-        seen.state,
+    history = replace(node_history.remember_cluster(last, observed), steady_since=since)
+    decision = decide(observed, replace(last, history=history), MANAGED)
+    assert (decision.state, decision.poll.phase, decision.poll.deployment) == (
+        observed.state,
         Phase.ENDED,
         last.deployment,
     )
-    return step(found)
+    return step(decision)
 
 
 HELD = record(
@@ -679,7 +696,7 @@ def test_without_an_execution_no_node_is_replaced():
     assert alone("good0 good0 good0 good0", n3=UNLOCKED) == "remove n3"
 
 
-def test_a_bad_version_repairs_the_cluster_only_once_it_is_the_last_one():
+def test_held_version_fills_a_missing_vote_only_if_no_old_node_is_left():
     assert alone("good0 good0 new1 > new1", HELD, n2=OUTSIDE) is Rule.HELD
     assert alone("new1 new1 new1", HELD, n2=OUTSIDE) == "admit n2"
     ended = replace(HELD, status=RecordStatus.ROLLED_BACK)
@@ -687,7 +704,7 @@ def test_a_bad_version_repairs_the_cluster_only_once_it_is_the_last_one():
 
 
 @pytest.mark.parametrize(("listed", "tasks"), [(SWAP, "new1 new1 new1"), ("new1 new1 new1", SWAP)])
-def test_ecs_may_show_a_deployment_by_its_counts_or_by_its_tasks(listed, tasks):
+def test_untracked_deployment_is_detected_from_either_service_counts_or_tasks(listed, tasks):
     seen = replace(observation(tasks, desired=3, n3=OUTSIDE), services=observation(listed).services)
     assert decide(seen, PollState.without_execution(900.0), MANAGED).poll.rule is Rule.NOT_FOLLOWED
 
@@ -709,7 +726,7 @@ def test_ecs_may_show_a_deployment_by_its_counts_or_by_its_tasks(listed, tasks):
         ({"n0": UNLOCKED}, False),
     ],
 )
-def test_a_rollback_ends_a_task_from_before_that_does_not_join(changed, ends):
+def test_rollback_stops_a_preexisting_task_that_does_not_join_within_two_minutes(changed, ends):
     keys = {"at": 880.0, "kind": StepKind.ADMIT, "address": "n3", "n3": OUTSIDE} | changed
     last = DoneStep(keys.pop("at"), keys.pop("kind"), keys.pop("address"), "")
     known = keys.pop(
@@ -751,13 +768,13 @@ def test_a_voter_is_not_given_up_for_one_missed_reply():
 
 
 @pytest.mark.parametrize(("seconds", "released"), [(29.5, False), (30, True)])
-def test_its_silence_must_last(seconds, released):
+def test_unresponsive_voter_is_released_only_after_30_seconds(seconds, released):
     history = {"silent_since": {"s1/good0/0": 1000 - seconds}}
     assert (step(decided(ONE, history=history, n1=DOWN)) == "release n1") is released
     assert decided(ONE, history=history).poll.history.silent_since == {}
 
 
-def test_a_deployment_goes_on_if_a_stacks_update_takes_one_of_its_services_from_the_guard():
+def test_deployment_continues_if_a_stack_update_removes_a_service_from_the_guard():
     four = record("new1 " * 4, "good0 " * 4)
     assert step(decided(ONE, four)) == "release n1"
     assert decided(ALL, four).poll.phase is Phase.DEPLOYED
@@ -767,7 +784,7 @@ NEEDED = says(needed="has the only copy")
 TWO_NEW = "good0 | new1 | new1"
 
 
-def test_the_end_waits_while_a_quorum_of_the_nodes_cannot_be_spared():
+def test_completion_waits_while_a_majority_of_nodes_are_unsafe_to_stop():
     poll = decided(TWO_NEW, three("- new1 new1"), n1=NEEDED, n2=NEEDED).poll
     assert (poll.assessment, poll.rule) == (WAIT, Rule.QUORUM_NEEDS_IT)
     assert poll.waits_for == "n1 has the only copy."
@@ -791,6 +808,6 @@ def test_the_end_waits_while_a_quorum_of_the_nodes_cannot_be_spared():
         ),
     ],
 )
-def test_the_end_does_not_wait_for_a_spare_node(text, known, keys):
+def test_nodes_that_are_unsafe_to_stop_do_not_delay_completion_in_exempt_cases(text, known, keys):
     poll = decided(text, known, **{"n1": NEEDED, "n2": NEEDED} | keys).poll
     assert poll.assessment.decision is DeploymentDecision.SUCCEEDED

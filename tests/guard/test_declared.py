@@ -1,4 +1,14 @@
-"""The decisions for declared nodes, whose answers may be about the whole cluster."""
+"""Tests the decisions for declared servers, whose readiness checks may cover the whole cluster.
+
+While one node is down, all the others may therefore report that they're not ready. The ``spare``
+check reports whether a node is safe to stop.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
+order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
+that; see ``observations``. ``known`` is the deployment's record.
+"""
 
 from dataclasses import replace
 
@@ -40,7 +50,7 @@ SOME_BAD, ALL_BAD = "good0 | new1 > good2 | new1 > good2", " | ".join(["new1 > g
 
 
 def turn(text, gate=None, **keys):
-    """The step, or else the rule that holds the first due node, or else what is awaited."""
+    """Return the step, or else the rule that blocks the next node, or else the reason to wait."""
     move = moved(text, gate, **DECLARED | keys)
     if move.step:
         return f"{move.step.kind} {move.step.address}"
@@ -68,7 +78,7 @@ def test_only_a_new_task_beyond_the_desired_count_is_a_successor():
     assert rule(SWAP, n1=DOWN, n2=STARTS, n3=STARTS, **DECLARED) is Rule.QUORUM_NEEDS_IT
 
 
-def test_the_wait_for_it_names_the_service():
+def test_wait_for_a_successor_reports_the_service_name():
     assert moved(OLD, **DECLARED).reason == "Waiting for a new task in s0 to become ready."
 
 
@@ -84,7 +94,9 @@ def test_the_wait_for_it_names_the_service():
         (OLD, BAKING, {"n1": NO}, Rule.BAKING),
     ],
 )
-def test_a_broken_node_makes_room_for_its_stand_in_also_before_a_rollback(text, gate, keys, then):
+def test_unready_node_is_released_for_a_ready_successor_despite_a_bake_or_bad_version(
+    text, gate, keys, then
+):
     assert turn(text, gate, **keys) == then
 
 
@@ -98,11 +110,11 @@ def test_a_broken_node_makes_room_for_its_stand_in_also_before_a_rollback(text, 
         ("good0 good0 | good0", 1, Rule.TWINS),
     ],
 )
-def test_a_task_too_many_is_a_scale_in_or_a_twin(text, desired, then):
+def test_extra_task_is_treated_as_a_scale_in_or_a_twin(text, desired, then):
     assert turn(text, desired=desired) == then
 
 
-def test_a_scale_in_is_drained_although_nobody_deploys():
+def test_scale_in_drains_the_node_without_a_deployment():
     nobody = {"deployment": Deployment("", DeploymentStatus.RUNNING)}
     settings = replace(STATIC, requests=frozenset({StepKind.DRAIN}))
     found = decided(STEADY, settings=settings, poll=nobody, desired=2, **CLUSTER)
@@ -126,7 +138,7 @@ def test_a_scale_in_is_drained_although_nobody_deploys():
         (ALL_BAD, {"n0": NO, "n1": DOWN, "n2": STARTS, **BAD}, Rule.QUORUM_NEEDS_IT),
     ],
 )
-def test_while_several_say_no_only_one_that_is_known_to_be_broken_goes(text, keys, then):
+def test_only_a_known_broken_node_is_released_while_several_are_unready(text, keys, then):
     assert turn(text, **keys) == then
 
 
@@ -155,7 +167,9 @@ def test_the_node_that_was_taken_down_gets_its_lock_only_when_it_is_ready(text, 
         (MemberListSource.CONFIRMED, ("A stream lags.",), False),
     ],
 )
-def test_done_may_be_due_once_a_task_has_stopped(membership, incomplete, pending):
+def test_move_is_pending_while_a_declared_cluster_has_a_stopping_task(
+    membership, incomplete, pending
+):
     cluster = {"membership": membership, "incomplete": incomplete}
     assert ("pending" in flags(STEADY, managed=False, cluster=cluster)) is pending
 
@@ -171,14 +185,16 @@ def test_done_may_be_due_once_a_task_has_stopped(membership, incomplete, pending
         ({**ECHO, "n1": {}}, False),
     ],
 )
-def test_a_no_is_an_echo_if_all_but_the_one_that_is_away_say_it(keys, echoes):
+def test_unreadiness_may_be_cluster_wide_if_one_node_is_away_and_all_others_are_unready(
+    keys, echoes
+):
     assert (
         may_be_cluster_wide_unreadiness(observation(STEADY, **CLUSTER | keys).analysis.observation)
         is echoes
     )
 
 
-def test_an_echo_unsettles_nothing():
+def test_cluster_wide_unreadiness_does_not_restart_stabilization():
     assert sample_histories.of_cluster(sample_histories.poll(), **ECHO, **CLUSTER) == {
         "none_ready_since": 1000.0
     }
@@ -196,7 +212,7 @@ def test_an_echo_unsettles_nothing():
         ({"n2": NO, "n1": NO}, False),
     ],
 )
-def test_a_new_nodes_no_counts_not_while_another_is_away(keys, counts):
+def test_new_nodes_unreadiness_is_ignored_while_another_node_is_starting_or_unready(keys, counts):
     assert ("missed" in sample_histories.of_version(**CLUSTER | keys)) is counts
 
 
@@ -209,19 +225,19 @@ def test_a_new_nodes_failures_are_forgotten_while_another_node_is_away_unless_it
 
 
 @pytest.mark.parametrize(("keys", "applied"), [({}, {"s2/new1/0": 100}), (CLUSTER, {})])
-def test_only_a_raft_has_a_log_that_loads(keys, applied):
+def test_log_loading_progress_is_not_tracked_for_declared_servers(keys, applied):
     seen = observation(ONE, n2=NO, term=0, **keys)
     assert node_history.remember_loading(sample_histories.STEADY, seen).applied == applied
 
 
-def test_only_the_one_service_of_all_nodes_has_no_twins():
+def test_overlapping_tasks_are_twins_unless_one_service_runs_all_nodes():
     assert [*map(can_tasks_overlap, (["a"], ["a", "b"], []))] == [True, False, False]
     for text, desired, twins in ((SWAP, 3, False), ("good0 new1 > new1 | good0", 1, True)):
         seen = observation(text, desired=desired)
         assert may_have_twins(seen.services) is bool(why_twins(seen.tasks)) is twins
 
 
-def test_a_service_of_several_counts_as_so_many_nodes():
+def test_shared_service_is_split_into_one_entry_per_desired_node():
     def nodes(text, desired, up=()):
         found = split_into_nodes(observation(text, desired=desired).tasks, up)
         return [(one.name, one.desired, len(one.tasks), len(one.outdated)) for one in found]
@@ -256,9 +272,9 @@ def test_a_service_of_several_counts_as_so_many_nodes():
         ),
     ],
 )
-def test_no_advised_unlock_takes_two_nodes_that_answer_or_the_data_of_a_majority(
-    keys, volumes, said
-):
+def test_unlock_advice_never_risks_two_responding_nodes_or_a_majoritys_data(keys, volumes, said):
+    """``volumes`` lists the services whose data outlives a task. ``said`` is part of the advice."""
+
     def stored(service):
         keeps = service.name in volumes
         return replace(service, planned=replace(service.planned, keeps_data=keeps))
@@ -267,7 +283,7 @@ def test_no_advised_unlock_takes_two_nodes_that_answer_or_the_data_of_a_majority
     assert said in next_step(replace(seen, services=tuple(map(stored, seen.services))), STATIC)
 
 
-def test_one_node_is_replaced_only_while_all_others_are_ready():
+def test_replace_is_advised_only_if_a_single_node_is_at_fault():
     def advice(text, **keys):
         return next_step(observation(text, **CLUSTER | keys), STATIC)
 
@@ -287,7 +303,9 @@ def test_one_node_is_replaced_only_while_all_others_are_ready():
         ("good0 good0 new1 > good0", {"n1": DOWN, "cluster": {}}, None),
     ],
 )
-def test_a_broken_task_that_a_rollback_has_taken_back_must_be_replaced(text, keys, node):
+def test_replace_is_advised_for_a_broken_old_task_that_a_rollback_made_current_again(
+    text, keys, node
+):
     said = advise_if_held(observation(text, desired=3, **CLUSTER | keys), STATIC)
     assert said.endswith(f"`quorumshift replace {node}`") if node else not said
 
@@ -310,7 +328,9 @@ FIRST_DUE = (
         (turned(), FIRST_DUE, {"n0": NEEDED}, False),
     ],
 )
-def test_it_knows_when_only_the_servers_no_keeps_a_node(known, due, keys, waits):
+def test_awaits_spare_is_true_only_if_the_spare_check_alone_blocks_the_next_node(
+    known, due, keys, waits
+):
     poll = replace(decided(ONE, known).poll, due=due)
     assert awaits_spare(poll, observation(ONE, known, **CLUSTER | keys)) is waits
 
@@ -324,7 +344,7 @@ def test_it_knows_when_only_the_servers_no_keeps_a_node(known, due, keys, waits)
         (turned(), {}, False),
     ],
 )
-def test_a_no_of_spare_takes_no_nodes_time_and_is_held_at_the_deadline(known, keys, waits):
+def test_failing_spare_check_waits_for_the_deadline_instead_of_the_node_timeout(known, keys, waits):
     def error(deadline):
         poll = {"due": FIRST_DUE, "deadline": deadline}
         history = {"progress_at": 0.0, "awaited_since": 1.0}
@@ -368,9 +388,7 @@ def test_a_task_that_ends_between_two_reads_breaks_no_advice():
 @pytest.mark.parametrize(
     ("tasks", "replaces"), [({"s0": ("1",)}, True), ({"s0": ("2",)}, False), ({}, False)]
 )
-def test_a_silent_node_that_was_unlocked_and_has_stayed_is_not_taken_for_a_starting_one(
-    tasks, replaces
-):
+def test_replace_is_advised_for_an_unresponsive_node_that_outlived_its_unlock(tasks, replaces):
     """An unlock stores the start of a task's id."""
     keys = {f"n{n}": NO for n in range(12)} | {"n12": DOWN | UNLOCKED}
     seen = observation("good0 " * 13, **keys, **CLUSTER)
@@ -379,14 +397,14 @@ def test_a_silent_node_that_was_unlocked_and_has_stayed_is_not_taken_for_a_start
 
 
 @pytest.mark.parametrize(("fields", "locks"), [({}, False), (sample_decisions.RESTORING, True)])
-def test_the_last_node_of_a_way_back_is_locked_although_it_is_not_ready(fields, locks):
+def test_last_node_of_a_rollback_is_locked_even_if_not_ready(fields, locks):
     keys = {**ECHO, "n2": STARTS | {"colour": Colour.GREEN}, **CLUSTER}
     known = replace(three(**fields), versions=each(version, "new0 new0 new0"))
     found = decided(sample_decisions.ALL, known, **keys)
     assert (sample_decisions.step(found) == "lock n2") is locks
 
 
-def test_the_rules_choice_goes_before_a_rescue():
+def test_normal_release_takes_priority_over_an_outage_rescue():
     text, history = "good0 | new1 > good2 | new1:sick > good2", {"down_since": 900.0}
     found = decided(text, turned(), history=history, n1=DOWN, n2=DOWN, **CLUSTER)
     assert sample_decisions.step(found) == "release n1"

@@ -1,4 +1,12 @@
-"""The requests ``drain`` and ``done`` around each restart."""
+"""Tests the ``drain`` request that precedes a node's restart, and the ``done`` request that undoes
+it.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
+order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
+that; see ``observations``.
+"""
 
 from dataclasses import replace
 
@@ -23,16 +31,26 @@ RELEASE = Step(StepKind.RELEASE, "n1", None, None, "")
 
 
 def sent(move, before, requests="drain done", unproven=(), **keys):
-    """``move``, and each of ``before``: a step's kind and address."""
-    seen = observation(THREE, **keys)
+    """Return the step to take when ``move`` is proposed after the steps in ``before``.
+
+    A step is written as ``release n1``. The moves ``waits`` and ``whole`` have no step, and
+    ``whole`` means that all voters are healthy. ``requests`` lists the configured requests.
+    """
+    observed = observation(THREE, **keys)
     kind, _, address = move.partition(" ")
     step = Step(StepKind(kind), address, None, None, "") if address else None
-    steps = [DoneStep(0.0, StepKind(one.split()[0]), one.split()[1], "") for one in before]
-    each = [replace(one, unproven=one.tasks & {*unproven}) for one in seen.tasks]
-    given = Move("", step, whole=move == "whole", due=DUE)
-    found = with_requests(given, seen.analysis, each, steps, set(map(StepKind, requests.split())))
-    assert found.due == DUE
-    return f"{found.step.kind} {found.step.address}" if found.step else move
+    steps = [
+        DoneStep(0.0, StepKind(earlier.split()[0]), earlier.split()[1], "") for earlier in before
+    ]
+    service_tasks = [
+        replace(service, unproven=service.tasks & {*unproven}) for service in observed.tasks
+    ]
+    proposed = Move("", step, whole=move == "whole", due=DUE)
+    result = with_requests(
+        proposed, observed.analysis, service_tasks, steps, set(map(StepKind, requests.split()))
+    )
+    assert result.due == DUE
+    return f"{result.step.kind} {result.step.address}" if result.step else move
 
 
 @pytest.mark.parametrize(
@@ -54,13 +72,13 @@ def test_each_release_follows_a_drain_and_done_follows_when_all_are_back(move, b
     assert sent(move, before) == step
 
 
-def test_only_what_is_declared_is_sent():
+def test_only_configured_requests_are_sent():
     assert sent("release n1", [], "drain") == "drain n1"
     assert sent("release n1", [], "done") == "release n1"
     assert sent("whole", ["release n1"], "done") == "done n0"
 
 
-def test_a_node_that_is_not_ready_or_has_a_bad_version_gets_none():
+def test_node_that_is_down_or_runs_a_bad_version_is_released_without_a_drain():
     assert sent("release n1", [], n1=DOWN) == "release n1"
     assert sent("release n1", [], unproven=["s1/good0/0"]) == "release n1"
 
@@ -78,7 +96,7 @@ def test_done_goes_to_a_node_that_answers():
         (["release n1"], {}, "drain n1"),
     ],
 )
-def test_a_node_that_says_that_it_needs_a_drain_gets_one(before, keys, step):
+def test_node_that_reports_being_undrained_is_always_drained(before, keys, step):
     assert sent("release n1", before, n1=UNDRAINED, **keys) == step
 
 
@@ -110,7 +128,7 @@ def test_the_next_node_is_not_released_before_its_drain_has_ended(step, due, key
     assert (found == waiting) is waits
 
 
-def test_a_scale_in_has_requests_until_its_drain_is_undone():
+def test_requests_are_for_a_scale_in_if_a_node_is_surplus_or_was_drained():
     surplus = Move("", due=(*DUE, DueNode("n2", ReplacementReason.SURPLUS, None)))
     steps = [DoneStep(0.0, kind, "n1", "") for kind in (StepKind.DRAIN, StepKind.RELEASE)]
     assert is_for_scale_in(surplus, [])

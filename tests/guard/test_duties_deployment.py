@@ -1,4 +1,13 @@
-"""What an execution does in a round. ``test_snapshots`` has the duties about the snapshot."""
+"""Tests an execution's duties in each round of polling. ``test_snapshots`` covers the snapshot.
+
+A *duty* is one function of the guard's control loop. It takes a ``LoopContext`` (``known``) and
+returns the work to do, or ``None``. By default, it's second 1000, and nodes n0 to n2 run in
+services s0 to s2; see ``contexts``.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 
@@ -40,7 +49,7 @@ UNPROVEN = replace(RUNNING, leftover_deployment_ids=("new0",))
 OLDER_STOP = polling(cache={"record": UNPROVEN}, older_stop=True)
 
 
-def test_the_stop_of_an_older_command_is_obeyed():
+def test_stop_from_an_older_cli_is_applied():
     assert deployment.apply_legacy_stop(OLDER_STOP) == DutyResult(OLDER_STOP, change=Stopped("r-1"))
 
 
@@ -54,20 +63,24 @@ def test_the_stop_of_an_older_command_is_obeyed():
         "rolling back": {"cache": {"record": replace(UNPROVEN, status=RecordStatus.ROLLING_BACK)}},
     },
 )
-def test_no_older_stop_is_obeyed(changes):
+def test_stop_from_an_older_cli_is_ignored_when_it_does_not_apply(changes):
     assert deployment.apply_legacy_stop(changed(OLDER_STOP, **changes)) is None
 
 
 def having_read(observation=DEPLOYING, *, table=True, thorough=True, unsaved=False, **changes):
-    """The poll has read this, and the cluster has long been the same."""
-    known = polling(observation, **changes)
-    before = decide(observation, known.poll, known.settings)
+    """Return the context of a poll that has observed a stable cluster.
+
+    ``table``: DynamoDB was read. ``thorough``: the tasks were listed instead of taken from the
+    cache. ``unsaved``: the cached record has changes that DynamoDB lacks.
+    """
+    context = polling(observation, **changes)
+    before = decide(observation, context.poll, context.settings)
     state = before.state
     cache = Cache(state.record, IDENTITY, unsaved=unsaved)
     observation = replace(observation, state=state)
     polled = PollInputs(observation, state if table else None, state, cache, thorough)
     history = replace(before.poll.history, steady_since=900.0)
-    return changed(known, polled=polled, history=history).without_inputs(LoopContext.observation)
+    return changed(context, polled=polled, history=history).without_inputs(LoopContext.observation)
 
 
 PAUSED = observed(BEGUN, replace(RUNNING, paused="Kim"))
@@ -152,7 +165,7 @@ def test_a_poll_reads_again_before_it_acts(observation, keys, asks_table):
         ),
     },
 )
-def test_a_poll_goes_on_with_what_it_has_read(observation, keys, kind):
+def test_poll_does_not_read_again_if_its_inputs_suffice(observation, keys, kind):
     plan = deployment.decide_and_save(having_read(observation, **keys))
     taken = plan.context.decision.move.step
     assert (plan.then, taken and taken.kind) == (LoopControl.NEXT_DUTY, kind)
@@ -177,7 +190,9 @@ def test_a_decision_is_dropped_if_another_actor_has_saved_first():
         "no change without the table": (False, False, True, {}),
     },
 )
-def test_the_cache_notes_what_the_table_lacks(table, changes_state, unsaved, cache):
+def test_cache_is_marked_unsaved_if_a_change_did_not_reach_dynamodb(
+    table, changes_state, unsaved, cache
+):
     known = having_read(table=table, applied=AppliedChange(GuardState(HELD), unsaved=unsaved))
     polled = known.polled
     known = changed(known, decision={"state": GuardState(HELD) if changes_state else polled.state})
@@ -242,14 +257,14 @@ def test_a_new_node_is_checked():
     assert deployment.check_new_node(joined()) == DutyResult(after, [check])
 
 
-def test_a_declared_node_that_is_named_by_its_task_is_only_called_ready():
+def test_check_result_of_a_declared_node_reports_ready_instead_of_voter():
     plan = deployment.check_new_node(
         joined(name="abc", cluster={"membership": MemberListSource.DECLARED})
     )
     assert plan.context.notes.unstored_check == HookResult("abc", True, "abc is ready.")
 
 
-def test_a_node_is_only_noted_if_checks_are_skipped_or_absent():
+def test_node_is_marked_checked_without_an_action_if_checks_are_skipped_or_absent():
     skipped = joined(replace(RUNNING, skips=(Rule.CHECKS,)))
     for known in (skipped, changed(joined(), settings={"has_checks": False})):
         plan = deployment.check_new_node(known)
@@ -264,7 +279,7 @@ def test_a_node_is_only_noted_if_checks_are_skipped_or_absent():
         "between two steps": {"next_round_seconds": 0},
     },
 )
-def test_no_node_is_checked(changes):
+def test_checks_do_not_run_without_a_new_node_or_record_or_between_steps(changes):
     assert deployment.check_new_node(changed(joined(), **changes)) is None
 
 
@@ -305,7 +320,8 @@ RELEASED = {"steps": (done(StepKind.RELEASE, 999),)}
         "a static node is released": (changed(NEWS, poll=RELEASED), 1),
     },
 )
-def test_the_invocation_returns(known, early):
+def test_lambda_returns_when_finished_out_of_time_or_there_is_progress_to_report(known, early):
+    """``early`` counts the invocations that returned early to report progress."""
     expected = DutyResult(changed(known, poll={"early": early}), then=LoopControl.RETURN)
     assert deployment.poll_again_or_return(known) == expected
 
@@ -322,12 +338,12 @@ def test_the_invocation_returns(known, early):
         "too many have returned early": changed(NEWS, poll={"early": 60}),
     },
 )
-def test_the_invocation_polls_again(known):
+def test_lambda_polls_again_if_there_is_no_reason_to_return(known):
     expected = DutyResult(known, sleep=known.next_round_seconds, then=LoopControl.NEXT_ROUND)
     assert deployment.poll_again_or_return(known) == expected
 
 
-def test_the_time_of_a_failed_round_counts_against_no_node():
+def test_failed_round_does_not_count_toward_the_node_timeout():
     known = polling(now=1030, notes={"unstored_check": CHECK}, poll={"assessment": None})
     poll = {"at": 1030, "waited": 130, "aws_error": "denied"}
     expected = polling(
@@ -336,7 +352,7 @@ def test_the_time_of_a_failed_round_counts_against_no_node():
     assert deployment.recover_from_error(known, PermissionError("denied")) == expected
 
 
-def test_only_an_outage_may_fail_two_rounds_in_a_row():
+def test_only_a_transient_error_is_tolerated_in_two_consecutive_rounds():
     known = polling(poll={"aws_error": "denied"})
     assert deployment.recover_from_error(known, PermissionError("denied")) is None
     assert deployment.recover_from_error(known, Transient("down")).poll.aws_error == "down"

@@ -1,4 +1,15 @@
-"""What a reconciler keeps up and starts."""
+"""Tests the reconciler's housekeeping duties, and which executions it starts.
+
+A *watch* monitors the nodes after a deployment. A node is *due* if AWS plans to stop it.
+
+A *duty* is one function of the guard's control loop. It takes a ``LoopContext`` (``known``) and
+returns the work to do, or ``None``. By default, it's second 1000, and nodes n0 to n2 run in
+services s0 to s2; see ``contexts``.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 
@@ -51,7 +62,7 @@ from tests.guard.situations import record
 SCHEDULED = {"is_scheduled": True}
 
 
-def test_dead_voters_are_removed_without_the_table_where_nodes_vote_by_themselves():
+def test_dead_voters_are_removed_without_dynamodb_if_the_server_promotes_automatically():
     known = reconciling(settings={"promotes_automatically": True})
     assert reconciler.remove_dead_voters(known) == DutyResult(
         known, steps_without_table=(StepKind.REMOVE,)
@@ -74,7 +85,7 @@ def test_steps_are_left_to_an_execution_but_an_unlock_is_reported(invocation, re
     assert reconciler.defer_to_execution(known) == DutyResult(after, [message], then=then)
 
 
-def test_without_an_execution_the_reconciler_goes_on_and_will_look_for_one_again():
+def test_reconciler_continues_if_no_execution_is_running_and_does_not_cache_the_lookup():
     assert reconciler.defer_to_execution(reconciling()) == DutyResult(reconciling())
     orphan = reconciling(DEPLOYING)
     assert reconciler.defer_to_execution(changed(orphan, running_deploy=ENDED)) == DutyResult(
@@ -85,7 +96,7 @@ def test_without_an_execution_the_reconciler_goes_on_and_will_look_for_one_again
 MANY = reconciling(settings={"service_count": 10})
 
 
-def test_the_reconciler_with_the_turn_waits_once_and_the_others_end():
+def test_reconciler_that_claims_an_event_burst_waits_once_and_the_others_return():
     claim = ClaimTurn(at=1003, after=1000.2, may_fail=True)
     assert reconciler.share_observation(MANY) == DutyResult(
         MANY, [claim], then=LoopControl.SAME_DUTY
@@ -99,7 +110,7 @@ def test_the_reconciler_with_the_turn_waits_once_and_the_others_end():
     )
 
 
-def test_a_small_cluster_and_maintenance_wait_for_no_turn():
+def test_small_clusters_and_maintenance_checks_do_not_claim_event_bursts():
     assert reconciler.share_observation(reconciling(settings={"service_count": 5})) is None
     assert (
         reconciler.share_observation(changed(MANY, invocation={"checks_maintenance": True})) is None
@@ -145,7 +156,7 @@ def test_a_cluster_that_is_scaled_to_zero_is_forgotten(text, bootstraps, more):
     )
 
 
-def test_another_cluster_is_observed_again_if_an_older_command_has_accepted_it():
+def test_cluster_identity_is_reset_if_an_older_cli_accepted_the_new_cluster():
     known = reconciling(identity=Identity(members=("other",)), older_acceptance=True)
     forget = Append(Journal.IDENTITY, Identity())
     assert reconciler.apply_legacy_acceptance(known) == DutyResult(
@@ -198,7 +209,7 @@ DRAINED = reconciling(
 )
 
 
-def test_a_drain_is_undone_before_that_is_noted():
+def test_done_request_is_sent_before_it_is_recorded():
     request, note = reconciler.undo_drain(DRAINED).actions
     assert (request.step.kind, note) == (StepKind.DONE, Append(Journal.DONE, "r-1 held"))
 
@@ -214,7 +225,7 @@ def test_a_drain_is_undone_before_that_is_noted():
         "sent before": {"done_after": "r-1 held"},
     },
 )
-def test_no_drain_is_undone(changes):
+def test_done_request_is_not_sent_if_unnecessary_or_impossible(changes):
     assert reconciler.undo_drain(changed(DRAINED, **changes)) is None
 
 
@@ -241,7 +252,7 @@ WATCHED = changed(QUIET, observation=with_state(HEALTHY, watch=WATCH))
         ),
     },
 )
-def test_the_repair_loop_is_started(known):
+def test_repair_loop_is_started_for_pending_work_or_an_outage(known):
     start = StartExecution(Machine.REPAIR, known.last_repair.name, "repair", why="A vote.")
     assert reconciler.start_repair_or_watch(known) == DutyResult(known, [start])
 
@@ -277,7 +288,7 @@ def test_the_watch_is_started_after_a_deployment():
         "the next deployment runs": changed(QUIET, observation=with_state(DEPLOYING, watch=WATCH)),
     },
 )
-def test_neither_repair_nor_watch_is_started(known):
+def test_repair_loop_and_watch_are_not_started_if_unneeded_or_already_running(known):
     assert reconciler.start_repair_or_watch(known) is None
 
 
@@ -322,7 +333,7 @@ def test_a_due_node_is_reported_unless_it_only_waits_for_its_turn(rule, count):
         "unlocked": {"observation": with_state(HEALTHY, unlock=UNLOCK)},
     },
 )
-def test_no_node_is_restarted(changes):
+def test_maintenance_restarts_no_node_if_none_is_due_or_a_precondition_fails(changes):
     assert reconciler.replace_due_nodes(changed(MAINTAINS, **changes)) is None
 
 

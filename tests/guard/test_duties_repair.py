@@ -1,4 +1,12 @@
-"""When the repair loop and the watch go on, and when they end."""
+"""Tests when the repair loop and the watch continue or end.
+
+The *repair loop* is an execution that fixes locks and membership outside deployments. The *watch*
+monitors the nodes after a deployment.
+
+A *duty* is one function of the guard's control loop. It takes a ``LoopContext`` (``known``) and
+returns the work to do, or ``None``. By default, it's second 1000, and nodes n0 to n2 run in
+services s0 to s2; see ``contexts``.
+"""
 
 from dataclasses import replace
 
@@ -37,7 +45,7 @@ def test_a_successor_is_started_before_the_history_is_full():
     assert repair.start_successor(changed(known, invocation={"polls": 1499})) is None
 
 
-def test_the_loop_goes_on_while_it_has_work():
+def test_repair_loop_continues_while_a_voter_needs_a_lock():
     plan = repair.decide_or_end(reconciling(observed(n1=UNLOCKED)))
     assert (plan.then, plan.context.decision.move.step.kind) == (
         LoopControl.NEXT_DUTY,
@@ -71,7 +79,7 @@ WAS_DOWN = {"history": {"down_since": 900}, "reported_outages": (SentAlert("s1",
         ),
     },
 )
-def test_the_loop_ends(known, actions):
+def test_repair_loop_ends_when_it_has_no_work_left(known, actions):
     plan = repair.decide_or_end(known)
     assert (plan.actions, plan.then, plan.context.notes.next_poll_seconds) == (
         actions,
@@ -116,7 +124,7 @@ HELD_VOTES = {
 }
 
 
-def test_the_invocation_goes_on_while_a_step_may_follow_the_last_one():
+def test_lambda_polls_again_while_another_step_may_follow():
     known = changed(PENDING, history={"began": 0}, poll={"steps": (done(StepKind.LOCK, 999),)})
     assert repair.repair_again_or_return(known) == DutyResult(
         known, sleep=1, then=LoopControl.NEXT_ROUND
@@ -133,7 +141,7 @@ def test_the_invocation_goes_on_while_a_step_may_follow_the_last_one():
         "a held version may crash": ({"history": {"began": 400}} | HELD_VOTES, 10),
     },
 )
-def test_the_state_machine_waits_and_carries_no_observation(changes, seconds):
+def test_lambda_returns_a_poll_interval_and_drops_the_observation(changes, seconds):
     known = changed(PENDING, **changes)
     after = changed(
         known, poll={"cluster": None, "verdict": None}, notes={"next_poll_seconds": seconds}
@@ -141,7 +149,7 @@ def test_the_state_machine_waits_and_carries_no_observation(changes, seconds):
     assert repair.repair_again_or_return(known) == DutyResult(after, then=LoopControl.RETURN)
 
 
-def test_only_a_failed_observation_is_left_to_the_next_poll():
+def test_only_a_transient_error_before_the_decision_is_retried_at_the_next_poll():
     undecided = PENDING.next_round()
     assert repair.recover_from_error(undecided, Transient("down")) == undecided
     assert repair.repair_again_or_return(undecided).context.notes.next_poll_seconds == 10
@@ -157,7 +165,7 @@ def test_the_watch_ends_after_half_an_hour_of_observations():
     assert repair.end_watch(reconciling(invocation={"polls": 44})) is None
 
 
-def test_the_watch_observes_again_while_it_is_on():
+def test_active_watch_polls_again_after_40_seconds():
     known = reconciling(with_state(HEALTHY, watch=Watch("r-1", 2000)))
     assert repair.watch_again(known).context.notes.next_poll_seconds == 40
     assert repair.watch_again(reconciling()) is None

@@ -1,4 +1,17 @@
-"""The messages about the cluster."""
+"""Tests the reconciler's notifications about the cluster's health.
+
+A *gap* is a reason why the guard can't fully protect the cluster. A *late failure* happens during
+the watch that follows a deployment. ``ReportedHealth`` holds the healthy tasks, followed by the
+last reported count, its time, and how often it was reported.
+
+A *duty* is one function of the guard's control loop. It takes a ``LoopContext`` (``known``) and
+returns the work to do, or ``None``. By default, it's second 1000, and nodes n0 to n2 run in
+services s0 to s2; see ``contexts``.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 
@@ -67,7 +80,7 @@ def test_a_late_failure_is_reported_until_it_is_stored(observation, advice):
 
 
 @rows("watch", {"no watch": None, "no failure": Watch("r-1", 2000)})
-def test_no_late_failure_is_reported(watch):
+def test_late_failure_is_not_reported_without_a_failed_watch(watch):
     assert reports.report_late_failure(reconciling(with_state(HEALTHY, watch=watch))) is None
 
 
@@ -86,14 +99,14 @@ def test_an_outage_stays_the_same_when_one_of_its_tasks_stops():
     assert reports.plan_outage_alerts(known) == []
 
 
-def test_an_outage_of_a_held_version_says_how_the_hold_ends():
+def test_outage_alert_during_a_hold_explains_how_to_end_the_hold():
     known = reconciling(observed(ALL_NEW, HELD, **NO_QUORUM), reported_outages=())
     assert reports.plan_outage_alerts(known)[0].text.endswith(
         f"Next: {HELD.explain_hold_options()}."
     )
 
 
-def test_only_managed_members_without_a_quorum_get_the_daily_message():
+def test_lost_quorum_alert_is_only_sent_for_managed_members_without_a_quorum():
     (message,) = reports.plan_lost_quorum_alert(reconciling(OUTAGE, settings=MANAGED))
     assert message.once.startswith("lost-quorum-")
     assert reports.plan_lost_quorum_alert(reconciling(OUTAGE)) == []
@@ -116,7 +129,7 @@ def test_nothing_is_reported_while_an_emptied_cluster_comes_back(identity, empti
     )
 
 
-def test_a_service_that_has_never_run_is_no_gap():
+def test_missing_service_raises_unless_the_cluster_has_run_before():
     known = reconciling(replace(MISSING, services=()), identity=None)
     with pytest.raises(MissingResource):
         reports.confirm_problems(known)
@@ -130,7 +143,9 @@ def test_a_service_that_has_never_run_is_no_gap():
         "an outage": (observed(n1=DOWN, n2=DOWN), 300, 30),
     },
 )
-def test_a_trouble_is_observed_again_after_a_pause(observation, configured, seconds):
+def test_problem_is_confirmed_by_a_second_observation_after_a_pause(
+    observation, configured, seconds
+):
     known = reconciling(observation, policy={"stabilisation_seconds": configured})
     after = replace(changed(known, notes={"first_observation": observation}), inputs={})
     assert reports.confirm_problems(known) == DutyResult(after, sleep=seconds)
@@ -142,10 +157,11 @@ def test_a_healthy_cluster_is_observed_once():
 
 
 def gaps(first, second, **changes):
-    known = reconciling(
+    """Run ``report_gaps`` on two consecutive observations, with no earlier alerts."""
+    context = reconciling(
         second, notes={"first_observation": first}, reported_gaps=(), reported_outages=()
     )
-    return reports.report_gaps(changed(known, **changes))
+    return reports.report_gaps(changed(context, **changes))
 
 
 @rows(
@@ -182,7 +198,7 @@ def gaps(first, second, **changes):
         ),
     },
 )
-def test_what_both_observations_show_gets_one_message(first, second, changes, codes, actions):
+def test_problem_in_both_observations_gets_one_notification(first, second, changes, codes, actions):
     plan = gaps(first, second, **changes)
     assert [gap.code for gap in plan.context.notes.gaps] == codes
     assert [*map(type, plan.actions)] == actions
@@ -227,7 +243,7 @@ TWO = ("s0/good0/0", "s2/good0/0")
         ),
     },
 )
-def test_the_health_is_reported(observation, last, stored):
+def test_health_is_reported_for_a_lasting_problem_or_a_recovery(observation, last, stored):
     message, note = reports.report_health(reconciling(observation, reported_health=last)).actions
     assert message.text.startswith(observation.health)
     assert message.is_well == (stored.reported_count is None)
@@ -247,7 +263,7 @@ def test_the_health_is_reported(observation, last, stored):
         ),
     },
 )
-def test_the_health_is_at_most_noted(observation, last, stored):
+def test_brief_or_already_reported_health_change_sends_no_notification(observation, last, stored):
     plan = reports.report_health(reconciling(observation, reported_health=last))
     assert plan.actions == [Append(Journal.HEALTH, reported) for reported in stored]
 
@@ -261,5 +277,5 @@ def test_the_health_is_at_most_noted(observation, last, stored):
         "an outage": reconciling(observed(n1=DOWN, n2=DOWN)),
     },
 )
-def test_the_health_is_left_to_another_message(known):
+def test_health_is_not_reported_for_an_outage_or_an_unsupported_cluster(known):
     assert reports.report_health(known) is None

@@ -1,4 +1,11 @@
-"""Steps, locks and the cluster's identity."""
+"""Tests the duties that take steps, renew locks and store the cluster's identity.
+
+A *shared* step is safe even if another execution or reconciler acts at the same time.
+
+A *duty* is one function of the guard's control loop. It takes a ``LoopContext`` (``known``) and
+returns the work to do, or ``None``. By default, it's second 1000, and nodes n0 to n2 run in
+services s0 to s2; see ``contexts``.
+"""
 
 import math
 from dataclasses import replace
@@ -31,7 +38,7 @@ OLD_LOCK = "The lock is due for renewal."
 
 
 @rows("kind, expires", {"lock": (StepKind.LOCK, math.inf), "release": (StepKind.RELEASE, 1005)})
-def test_only_a_lock_is_taken_on_an_old_observation(kind, expires):
+def test_release_expires_with_its_observation_but_a_lock_step_does_not(kind, expires):
     known = polling(move={"step": step(kind)})
     action = TakeStep(step(kind), CLUSTER, expires, node="s1", why="It is due.", may_fail=True)
     assert steps.take_step(known) == DutyResult(known, [action])
@@ -75,7 +82,7 @@ def test_the_members_are_stored_before_the_last_known_one_goes(observation, iden
         "a lock": {"move": {"step": step(StepKind.LOCK)}},
     },
 )
-def test_other_steps_need_no_table(changes):
+def test_members_are_not_stored_before_a_step_that_keeps_the_cluster_identifiable(changes):
     (action,) = steps.take_step(changed(LAST_MEMBER, **changes)).actions
     assert isinstance(action, TakeStep)
 
@@ -103,7 +110,7 @@ def test_a_shared_step_is_tried_once_and_followed_by_a_new_observation():
         ),
     },
 )
-def test_a_reconciler_takes_no_step(known):
+def test_reconciler_takes_no_step_unless_it_is_needed_allowed_and_shared(known):
     plan = steps.take_shared_steps(known)
     assert plan == DutyResult(plan.context)
 
@@ -162,5 +169,5 @@ def test_new_members_are_stored():
         "in an outage": {"observation": OUTAGE},
     },
 )
-def test_the_members_are_not_stored(changes):
+def test_members_are_not_stored_if_unchanged_between_steps_or_during_a_failure(changes):
     assert steps.store_members(polling(**changes)) is None

@@ -1,4 +1,16 @@
-"""Deployments that no execution follows: held, orphaned and new ones."""
+"""Tests how the reconciler handles deployments that no execution tracks.
+
+An *orphan* is an open deployment whose execution has ended. A *follower* is an execution that
+tracks a deployment that ECS has already started.
+
+A *duty* is one function of the guard's control loop. It takes a ``LoopContext`` (``known``) and
+returns the work to do, or ``None``. By default, it's second 1000, and nodes n0 to n2 run in
+services s0 to s2; see ``contexts``.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 
@@ -63,14 +75,14 @@ def test_only_a_hold_that_begins_to_fail_is_observed_again_after_a_pause():
 
 
 def untouched():
-    """No node has the held version, and ECS could go back to the old tasks."""
-    known = holding(OVERDUE, BEGUN, n0={"locked_until": 2000})
-    shown = tuple(
-        with_deployment(one, "good0", rolloutState="COMPLETED")
-        for one in known.observation.services
+    """Return a hold in which no node was replaced, so ECS can roll back to the old tasks."""
+    context = holding(OVERDUE, BEGUN, n0={"locked_until": 2000})
+    completed = tuple(
+        with_deployment(service, "good0", rolloutState="COMPLETED")
+        for service in context.observation.services
     )
-    known = changed(known, observation=replace(known.observation, services=shown))
-    return known.without_inputs(LoopContext.image_gone)
+    context = changed(context, observation=replace(context.observation, services=completed))
+    return context.without_inputs(LoopContext.image_gone)
 
 
 @rows(
@@ -82,7 +94,7 @@ def untouched():
         "maintenance": (URGENT, FailureDetected("r-1", RETIRES, urgent=True, blameless=True)),
     },
 )
-def test_a_hold_is_ended(known, event):
+def test_hold_is_ended_by_a_failure_expiring_locks_or_urgent_maintenance(known, event):
     after = changed(known, notes={"hold_ends_because": event.why})
     assert unfollowed.end_hold(known) == DutyResult(after, change=event)
 
@@ -103,11 +115,11 @@ def test_a_hold_is_ended(known, event):
         "the good image is gone": changed(URGENT, image_gone="it is gone"),
     },
 )
-def test_a_hold_stays(known):
+def test_hold_is_kept_without_a_confirmed_cause_or_a_possible_rollback(known):
     assert unfollowed.end_hold(known) is None
 
 
-def test_a_mixed_hold_is_judged_although_each_service_runs_a_good_version():
+def test_mixed_version_hold_is_ended_even_if_each_service_runs_a_good_version():
     mixed = observed(
         "good0 | good0 | new1", replace(HELD, primaries_when_held=("good0", "good0", "new1"))
     )
@@ -142,7 +154,7 @@ ENDING = changed(
         "held as bad": (ENDING.applied, IS_HELD),
     },
 )
-def test_what_has_become_of_a_hold_is_reported(applied, words):
+def test_outcome_of_ending_a_hold_is_reported(applied, words):
     notes = unfollowed.report_end_of_hold(changed(ENDING, applied=applied)).context.notes
     assert words in notes.news[0]
     assert notes.hold_rolls_back is applied.rolls_back
@@ -161,14 +173,13 @@ def test_what_has_become_of_a_hold_is_reported(applied, words):
         },
     },
 )
-def test_nothing_is_reported_of_a_hold(changes):
+def test_end_of_hold_is_not_reported_unless_the_reconciler_changed_the_hold(changes):
     assert unfollowed.report_end_of_hold(changed(ENDING, **changes)) is None
 
 
 def alone(observation, **changes):
-    """No execution runs."""
-    known = reconciling(observation, last_deploy=ENDED, running_deploy=LastExecution())
-    return changed(known, **{"owner": ENDED, "newest_state": observation.state} | changes)
+    context = reconciling(observation, last_deploy=ENDED, running_deploy=LastExecution())
+    return changed(context, **{"owner": ENDED, "newest_state": observation.state} | changes)
 
 
 @rows(
@@ -200,7 +211,7 @@ FROZEN = observed(ONE_NEW, replace(HELD, frozen=True))
         "its own is not listed yet": alone(DEPLOYING, owner=LastExecution()),
     },
 )
-def test_no_orphan_is_ended_or_reported(known):
+def test_deployment_is_not_an_orphan_if_closed_or_an_execution_may_be_running(known):
     assert unfollowed.end_orphan(
         changed(known, applied=AppliedChange(GuardState(HELD)))
     ) == DutyResult(known)
@@ -269,7 +280,7 @@ def after_record(targets, deployment):
         "its record is gone": alone(DEPLOYING, services=TURNED, state=GuardState()),
     },
 )
-def test_a_follower_is_started(known):
+def test_follower_is_started_for_an_untracked_ecs_deployment(known):
     request = {"follow": True, "description": "started outside quorumshift"}
     start = StartExecution(
         Machine.DEPLOY, known.last_deploy.name, "follow", request, why="ECS is deploying s0."
@@ -293,5 +304,5 @@ def test_a_follower_is_started(known):
         ),
     },
 )
-def test_no_follower_is_started(known):
+def test_follower_is_not_started_if_the_deployment_is_absent_held_or_just_attempted(known):
     assert unfollowed.start_following(known) is None

@@ -1,4 +1,9 @@
-"""The messages about a deployment that waits."""
+"""Tests the notifications about a deployment that is waiting.
+
+A *duty* is one function of the guard's control loop. It takes a ``LoopContext`` (``known``) and
+returns the work to do, or ``None``. By default, it's second 1000, and nodes n0 to n2 run in
+services s0 to s2; see ``contexts``.
+"""
 
 from dataclasses import replace
 
@@ -33,7 +38,7 @@ from tests.guard.situations import record
 
 
 def sent(plan):
-    """The title and the text of each message."""
+    """Return the title and text of each notification, as one string."""
     return " ".join(f"{sent.headline.title}: {sent.text}" for sent in plan.actions) if plan else ""
 
 
@@ -94,14 +99,14 @@ def test_a_missing_snapshot_is_reported(invocation):
         ),
     },
 )
-def test_no_gate_is_reported(known):
+def test_freeze_or_snapshot_warning_is_not_sent_unless_the_deployment_is_blocked(known):
     assert warnings.warn_of_gate(known) is None
 
 
 BY_TOOL = polling(
     observed(BEGUN, record("new1 new2", started_externally=True)), history={"outdated_count": 2}
 )
-"""Its first service was updated at second 100."""
+"""An external deployment whose first service was updated at second 100."""
 ONE_DONE = {"checked": ("a",)}
 
 
@@ -122,6 +127,7 @@ ONE_DONE = {"checked": ("a",)}
     },
 )
 def test_a_timeout_of_the_tool_is_announced_once_it_is_likely(seconds, history, tools):
+    """Terraform times out after 1200 seconds. ``checked`` lists the nodes replaced so far."""
     known = changed(
         BY_TOOL, poll={"at": 100 + seconds}, history=history, settings={"bake_seconds": 300}
     )
@@ -129,7 +135,7 @@ def test_a_timeout_of_the_tool_is_announced_once_it_is_likely(seconds, history, 
     assert (plan.context.poll.history.notified if plan else ()) == tools
 
 
-def test_the_announcement_says_how_much_is_left_and_the_next_tool_follows():
+def test_timeout_warning_reports_the_remaining_time_and_nodes():
     plan = warnings.warn_of_tool_timeout(BY_TOOL)
     assert "Terraform, it may time out in 5 minutes, and 2 nodes are still waiting" in sent(plan)
     assert plan.actions[0].headline.event == "delayed"
@@ -151,7 +157,7 @@ def test_the_announcement_says_how_much_is_left_and_the_next_tool_follows():
         "between two steps": {"next_round_seconds": 0},
     },
 )
-def test_no_timeout_is_announced(changes):
+def test_timeout_warning_is_only_sent_while_an_external_deployment_is_waiting(changes):
     assert warnings.warn_of_tool_timeout(changed(BY_TOOL, **changes)) is None
 
 
@@ -203,7 +209,7 @@ def test_an_outage_is_reported_when_two_observations_show_it(changes, start, end
         "the last tasks start": {"history": {"outdated_count": 0}, "observation": STARTING},
     },
 )
-def test_no_outage_is_reported(changes):
+def test_outage_warning_is_not_sent_if_the_outage_is_brief_or_needs_no_action(changes):
     assert warnings.warn_of_outage(changed(BLOCKED, **changes)) is None
 
 
@@ -263,5 +269,5 @@ def test_a_node_that_loads_for_long_is_reported():
         "a snapshot": {"poll": {"rule": Rule.SNAPSHOT}},
     },
 )
-def test_no_delay_is_reported(changes):
+def test_delay_warning_is_not_sent_before_the_node_timeout_or_for_other_known_causes(changes):
     assert warnings.warn_of_delay(changed(LATE, **changes)) is None

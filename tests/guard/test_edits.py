@@ -1,4 +1,4 @@
-"""An edit of one node's task definition reaches the others, and leaves them their own settings."""
+"""Tests how ``--every-node`` copies an edit of node-1's task definition to the other nodes."""
 
 from datetime import UTC, datetime
 
@@ -28,11 +28,12 @@ def definition(node, *, memory="512", variables=(), sidecars=(), logs=(), **cont
     return {"family": node, "memory": memory, "containerDefinitions": [own | container, *sidecars]}
 
 
-def others(edit, *each):
-    """``each``: how the nodes are today, from the first on."""
-    today = dict(zip(NODES, each, strict=False))
+def others(edit, *current_settings):
+    """Return the ``OtherNodes`` for an edit. ``current_settings`` has each node's overrides before
+    the edit, starting with node-1."""
+    by_node = dict(zip(NODES, current_settings, strict=False))
     definitions = EcsTaskDefinitions(None, "", "", str, aliases=[f"etcd-{node}" for node in NODES])
-    definitions.contents = lambda node: definition(node, **today.get(node, {}))
+    definitions.contents = lambda node: definition(node, **by_node.get(node, {}))
     primary = {"id": "1", "status": "PRIMARY", "createdAt": datetime.now(UTC)}
     services = [
         ServiceState({"serviceName": node, "deployments": [primary | {"taskDefinition": node}]})
@@ -65,20 +66,20 @@ def test_a_setting_is_added_changed_and_removed_on_every_node(place):
 
 
 @pytest.mark.parametrize("place", EDITS)
-def test_an_edit_of_the_first_node_alone_names_the_nodes_that_lack_it(place):
+def test_edit_of_only_the_first_node_warns_about_the_nodes_that_lack_it(place):
     (warning,) = others(EDITS[place], {}, EDITS[place]).list_warnings(every_node=False)
     assert "not to node-3: " in warning
     assert place in warning
 
 
-def test_an_image_and_what_ecs_fills_in_are_no_edit():
+def test_image_changes_and_ecs_defaults_do_not_count_as_edits():
     filled = {"cpu": 0, "essential": True, "mountPoints": []}
     nodes = others({"image": "etcd:2"}, filled, filled | {"image": "etcd:0"})
     assert nodes.list_warnings(every_node=False) == []
     assert second(nodes) == definition("node-2", **filled, image="etcd:2")
 
 
-def test_the_pin_of_a_rollback_is_no_setting_of_its_node():
+def test_digest_pinned_by_a_rollback_is_not_a_node_specific_setting():
     pinned = SIDECAR | {
         "image": f"busybox@{DIGEST}",
         "dockerLabels": {PIN_LABEL: f"busybox:1@{DIGEST}"},
@@ -100,7 +101,7 @@ def test_the_pin_of_a_rollback_is_no_setting_of_its_node():
         ({"sidecars": [SIDECAR | {"cpu": 8}]}, ({"sidecars": [SIDECAR]},), "ready is"),
     ],
 )
-def test_a_nodes_own_setting_is_never_overwritten_or_quoted(edit, today, place):
+def test_edit_of_a_node_specific_setting_is_refused_without_printing_its_value(edit, today, place):
     nodes = others(edit, *today)
     with pytest.raises(DeploymentRefused, match=place) as refusal:
         nodes.plan_registrations()
@@ -109,7 +110,7 @@ def test_a_nodes_own_setting_is_never_overwritten_or_quoted(edit, today, place):
     assert "hunter2" not in f"{refusal.value}{warning}"
 
 
-def test_a_setting_that_the_first_node_had_before_stays_its_own_with_a_warning():
+def test_existing_difference_of_the_first_node_is_not_copied_and_causes_a_warning():
     nodes = others(EDITS["memory"], EDITS["memory"])
     assert second(nodes) == definition("node-2")
     assert "still differ from node-1 in memory, because" in nodes.list_warnings(every_node=True)[0]

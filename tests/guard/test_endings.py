@@ -1,4 +1,8 @@
-"""How a deployment ends once its polls have."""
+"""Tests how a deployment ends after its last poll, or after its execution fails.
+
+``Stuck`` holds a deployment, and ``FailureDetected`` asks for a rollback. ``blameless`` means that
+the version isn't known to be bad.
+"""
 
 from dataclasses import replace
 
@@ -53,7 +57,7 @@ def test_a_failure_of_the_guard_rolls_back_without_blame(keys, last, why):
     assert event == FailureDetected("r-1", why, blameless=True)
 
 
-def test_a_rollback_goes_on_while_its_poll_finds_no_danger():
+def test_rollback_continues_while_its_poll_has_no_fault():
     assert endings.find_rollback_failure(polling().poll) is None
     assert endings.find_rollback_failure(polling(poll={"assessment": None}).poll) is None
 
@@ -92,13 +96,13 @@ IN_VAIN = f"it crashed. The deployment was stopped: {verdict.NOTHING_TO_UNDO}"
         ),
     },
 )
-def test_a_rollback_that_cannot_go_on_is_held_and_fails_its_execution(poll, why, kind, end):
+def test_rollback_that_cannot_continue_is_held_and_fails_its_execution(poll, why, kind, end):
     event, error = endings.find_rollback_failure(poll)
     assert (event, type(error)) == (Stuck("r-1", why), kind)
     assert str(error).endswith(end)
 
 
-def test_only_the_errors_of_a_hold_say_that_it_has_been_held():
+def test_has_been_held_is_true_only_for_hold_and_rollback_errors():
     for name in ("DeploymentHeld", "RollbackFailed"):
         assert endings.has_been_held(execution_data(**failure(name)))
     assert not endings.has_been_held(execution_data(**failure()))
@@ -115,7 +119,8 @@ def test_only_the_errors_of_a_hold_say_that_it_has_been_held():
         "the first follower": ({"follow": True}, None, None),
     },
 )
-def test_a_failed_execution_without_a_record_ends_only_what_nobody_follows(keys, newest, left):
+def test_failed_execution_without_a_record_only_ends_an_untracked_deployment(keys, newest, left):
+    """``left`` is the outcome. ``None`` means that the execution must still end the deployment."""
     assert endings.find_outcome_without_record(execution_data(**keys), newest) is left
 
 
@@ -138,7 +143,7 @@ def test_a_failed_execution_blames_the_version_only_if_a_poll_has():
         "succeeded": (record(status=RecordStatus.SUCCEEDED), FailureOutcome.ENDED),
     },
 )
-def test_the_newest_record_says_how_a_deployment_was_left(newest, left):
+def test_failure_outcome_is_derived_from_the_newest_record(newest, left):
     assert endings.get_recorded_outcome(newest, "r-1") is left
 
 
@@ -180,7 +185,7 @@ CRASHES = {"rollback": {"poll": {"failures": ["task"], "advice": "wait"}}}
         ),
     },
 )
-def test_the_way_out_of_a_hold_fits_its_cause(keys, held, managed, ways):
+def test_advice_for_ending_a_hold_matches_its_cause(keys, held, managed, ways):
     assert endings.describe_hold_options(execution_data(**keys), held, managed=managed) == ways
 
 
@@ -199,5 +204,5 @@ def test_the_way_out_of_a_hold_fits_its_cause(keys, held, managed, ways):
         "rolling back": (record(status=RecordStatus.ROLLING_BACK), RUNS, 2000, None),
     },
 )
-def test_a_deployment_in_the_way_is_stopped_or_ended_as_an_orphan(other, owner, now, event):
+def test_preempted_deployment_is_stopped_or_ended_as_orphaned(other, owner, now, event):
     assert endings.event_to_preempt(other, owner, now) == event

@@ -1,5 +1,13 @@
-"""What each event does to a deployment that has begun. ``test_transitions.py`` has the main
-ways."""
+"""Tests how each event changes a deployment's record. ``test_transitions`` has the main sequences.
+
+``last`` is the record before the event, which by default deploys ``new1`` over ``good0``. Its
+*targets* are the ECS deployments that it tracks. A volume is *converted* once an irreversible
+upgrade has opened it. A *watch* monitors the nodes after a deployment.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 
@@ -60,10 +68,10 @@ def on_hold(text="new1", **fields):
     return record(text, status=HELD, primaries_when_held=tuple(text.split()), **fields)
 
 
-# What its tasks show
+# Recording targets and versions
 
 
-def test_our_updates_are_noted():
+def test_updated_event_records_targets_and_rollback_deployments():
     found = after(two("new1"), Updated("r-1", each(target, "- new2")), "good0 | good0")
     assert (found.targets, found.rollback_deployments) == (each(target, "new1 new2"), {})
     back = Updated("r-1", each(target, "- pin3"), back=True)
@@ -76,7 +84,7 @@ def test_our_updates_are_noted():
 
 
 @pytest.mark.parametrize(("known", "sent"), [("", "pin3"), ("pin2", "pin3"), ("pin3", "pin2")])
-def test_our_last_deployment_of_a_pinned_revision_is_noted_at_once(known, sent):
+def test_newest_rollback_to_a_pinned_revision_is_recorded_as_the_pin(known, sent):
     back = Updated("r-1", each(target, sent), back=True)
     assert outcome(turned(), back, "pin4", pins=known).state.pins == each(target, "pin3")
 
@@ -98,7 +106,7 @@ def test_our_last_deployment_of_a_pinned_revision_is_noted_at_once(known, sent):
         (record(status=SUCCEEDED), MIXED, None),
     ],
 )
-def test_it_remembers_what_its_targets_have_pulled(last, text, tried):
+def test_record_stores_the_version_that_its_target_has_pulled(last, text, tried):
     assert after(last, WatchEnded(), text).target_versions.get("s0") == tried
 
 
@@ -135,7 +143,7 @@ def test_a_record_remembers_whether_its_upgrade_is_irreversible(last, text, keys
     assert (found.metadata.irreversible, found.converted) == (final, converted)
 
 
-def test_a_disk_that_ends_with_its_task_is_not_converted():
+def test_ephemeral_volume_is_not_marked_as_converted():
     at = situation("good0 > new1", **AT_START)
     (service,) = at.services
     service = replace(service, tasks=(), planned=replace(service.planned, keeps_data=False))
@@ -148,7 +156,7 @@ def test_a_disk_that_ends_with_its_task_is_not_converted():
 # What ECS and others do meanwhile
 
 
-def test_a_service_that_is_updated_late_is_taken_in_unless_it_is_bad():
+def test_service_updated_late_becomes_a_target_unless_its_deployment_failed():
     text = "good0 > new1 | good0 > new2"
     assert after(two("new1"), OBSERVED, text).targets == each(target, "new1 new2")
     assert after(two("new1", started_externally=True), OBSERVED, text).status is RUNNING
@@ -177,7 +185,7 @@ def test_a_service_that_is_updated_late_is_taken_in_unless_it_is_bad():
         (on_hold(), "good0 > fix2", ""),
     ],
 )
-def test_another_deployment_supersedes_it(last, text, by):
+def test_unrelated_ecs_deployment_supersedes_the_record(last, text, by):
     found = after(last, OBSERVED, text)
     assert (found.status, found.message) == (
         (SUPERSEDED, f"ecs-svc-{by}") if by else (last.status, "")
@@ -215,14 +223,14 @@ def test_another_deployment_supersedes_it(last, text, by):
         ),
     ],
 )
-def test_it_notices_that_ecs_or_the_owner_has_rolled_back(last, event, text, keys, why):
+def test_rollback_by_ecs_or_a_user_is_detected(last, event, text, keys, why):
     found = after(last, event, text, **keys)
     expected = (ROLLING_BACK, EndedBy.ENGINE, f"service s0 was rolled back: {why}")
     running = (RUNNING, EndedBy.NOTHING, "")
     assert (found.status, found.ended_by, found.message) == (expected if why else running)
 
 
-def test_a_fix_after_ecs_gave_up_is_no_rollback_nor_is_a_deployment_of_the_same_second():
+def test_fix_supersedes_even_if_ecs_failed_the_target_or_created_both_in_one_second():
     assert after(record(), OBSERVED, "new1 > fix2", given_up=["new1"]).status is SUPERSEDED
     assert after(record(), OBSERVED, "new1 > fix1").status is SUPERSEDED
 
@@ -262,7 +270,7 @@ def test_deploying_the_tag_of_the_pinned_revision_supersedes_a_rollback():
     assert after(turned(), OBSERVED, "pin2 > pin3", pins="pin2").message == "ecs-svc-pin3"
 
 
-def test_it_notes_which_services_are_back():
+def test_rollback_records_the_services_that_returned_to_the_good_version():
     last = two(status=ROLLING_BACK, rollback_deployments="- good2", failed_deployment_ids=("new1",))
     found = after(last, OBSERVED, f"new1 > good0 | {MIXED}")
     assert found.rollback_deployments == each(target, "good0 good2")
@@ -299,13 +307,15 @@ def test_a_bad_version_is_rolled_back_if_that_is_allowed_and_helps(
 @pytest.mark.parametrize(
     ("static", "desired", "status"), [(True, 1, ROLLING_BACK), (False, 1, HELD), (True, 2, HELD)]
 )
-def test_twins_always_go_back(static, desired, status):
+def test_deployment_that_starts_twins_is_rolled_back_even_if_it_is_a_rollback(
+    static, desired, status
+):
     keys = {"static": static, "desired": desired, "roll_back_others": True}
     text = "new1 good2 > good2 | good0"
     assert after(two("good2", **RESTORING), CRASHED, text, **keys).status is status
 
 
-def test_the_record_says_who_has_ended_it_and_why():
+def test_record_stores_who_ended_the_deployment_and_why():
     def cause(found):
         return found.ended_by, found.message
 
@@ -317,7 +327,7 @@ def test_the_record_says_who_has_ended_it_and_why():
     assert after(turned(ended_by=EndedBy.REQUEST), CRASHED, MIXED).ended_by is EndedBy.REQUEST
 
 
-def test_the_owners_own_way_back_is_believed_and_not_replaced():
+def test_users_own_rollback_is_adopted_instead_of_redeployed():
     last = two(
         status=ROLLING_BACK,
         started_externally=True,
@@ -333,7 +343,7 @@ def test_the_owners_own_way_back_is_believed_and_not_replaced():
     assert after(last, CRASHED, MIXED, image_gone="it is gone").status is HELD
 
 
-def test_a_rollback_marks_what_must_get_no_other_node():
+def test_stop_marks_the_deployments_of_other_versions_as_failed():
     last = two(
         "new1 good2",
         target_versions="new1",
@@ -352,7 +362,7 @@ def test_a_rollback_marks_what_must_get_no_other_node():
     assert not found.state.record.image_gone
 
 
-def test_a_version_that_is_only_deployed_again_is_bad_too():
+def test_redeployed_good_version_is_marked_failed_only_if_nothing_else_changed():
     assert after(record("good1"), CRASHED, "good0 good1 > good1").failed_deployment_ids == (
         "good1",
     )
@@ -371,13 +381,13 @@ def test_a_version_that_is_only_deployed_again_is_bad_too():
         ("new1:unpulled new1:pending > new1", ""),
     ],
 )
-def test_a_node_that_is_about_to_convert_its_volume_does_not_go_back(text, converted):
+def test_deployment_is_held_if_a_node_is_about_to_convert_its_volume(text, converted):
     found = after(two("new1"), CRASHED, f"{text} | good0", **AT_START)
     assert (found.converted, found.status) == (converted, HELD if converted else ROLLING_BACK)
     assert not found.image_gone
 
 
-def test_a_hold_says_why_there_is_no_way_back():
+def test_hold_message_explains_why_a_rollback_is_impossible():
     found = after(record(), CRASHED, MIXED, image_gone="the image is gone")
     assert (
         found.message == "it crashed. The deployment was not rolled back because the image is gone"
@@ -420,7 +430,7 @@ def test_bad_deployments_are_sorted_so_that_equal_holds_are_stored_identically()
 
 
 @pytest.mark.parametrize("event", [Completed("r-1"), Stuck("r-1", "why"), Orphaned("r-1")])
-def test_what_has_ended_stays_so(event):
+def test_held_record_ignores_completed_stuck_and_orphaned_events(event):
     last = on_hold(target_versions="new1", edits=("image",))
     assert after(last, event, MIXED) == last
 
@@ -444,11 +454,13 @@ def test_what_has_ended_stays_so(event):
         (two(status=ROLLING_BACK), {}, "good0 | new1", SUPERSEDED),
     ],
 )
-def test_a_deployment_whose_execution_has_ended(last, keys, text, status):
+def test_orphaned_deployment_is_closed_according_to_the_state_of_its_services(
+    last, keys, text, status
+):
     assert after(last, Orphaned("r-1", **keys), text).status is status
 
 
-def test_the_rollback_that_ecs_began_for_it_is_left_to_a_later_execution():
+def test_orphaned_deployment_that_ecs_is_rolling_back_is_superseded():
     assert after(record(), Orphaned("r-1"), "new1 > good0").status is SUPERSEDED
 
 
@@ -461,7 +473,7 @@ def test_a_hold_without_evidence_advises_to_resume(event):
     assert found.explain_hold_options().startswith("run `quorumshift resume`")
 
 
-def test_a_deadline_does_not_hold_what_somebody_has_just_stopped():
+def test_deadline_does_not_hold_a_deployment_that_just_began_rolling_back():
     assert after(turned(), Stuck("r-1", "why", overdue=True), MIXED).status is ROLLING_BACK
 
 
@@ -495,7 +507,7 @@ def test_an_alarm_does_not_bring_a_failing_version_back(watch, of_cluster, statu
         (record("good1"), Stuck("r-1", "why"), "good1", False),
     ],
 )
-def test_it_is_noted_when_tasks_of_the_good_version_fail(last, event, text, fails):
+def test_failure_of_the_good_version_marks_a_rollback_as_futile(last, event, text, fails):
     watch = outcome(last, event, text).state.watch
     assert bool(watch and watch.failure and watch.rollback_is_futile) is fails
 
@@ -514,7 +526,7 @@ def test_a_snapshot_is_awaited_until_it_is_saved_or_skipped(before, event, lacks
     assert (found.lacks_snapshot, found.skips) == (lacks, ())
 
 
-# The operator's word
+# Unlocking, pausing and skipping rules
 
 UNLOCK = Unlock(900.0, 2000.0, {"s0": ()}, "kim")
 
@@ -533,7 +545,7 @@ def test_while_nodes_are_unlocked_only_the_operator_rolls_back():
     assert sent(record(), Stopped("r-1")).rolls_back
 
 
-def test_only_what_goes_forward_is_paused_and_only_what_is_unfinished_skips_a_rule():
+def test_rollback_cannot_be_paused_and_finished_deployment_cannot_skip_a_rule():
     pause, skip = Paused("r-1", "kim"), Skipping("r-1", Rule.BAKING)
     assert [after(one, pause, MIXED).paused for one in (record(), turned())] == ["kim", ""]
     assert after(record(skips=(Rule.BAKING,)), skip, MIXED).skips == (Rule.BAKING,)
@@ -573,12 +585,12 @@ ENDINGS = {
 
 
 @pytest.mark.parametrize(("last", "before", "text", "watch"), ENDINGS.values(), ids=ENDINGS)
-def test_the_watch_follows_every_ending(last, before, text, watch):
+def test_completion_starts_extends_or_keeps_the_watch(last, before, text, watch):
     known = state(record=last, watch=before)
     assert apply_event(known, Completed("r-1"), situation(text)).state.watch == watch
 
 
-def test_a_pinned_version_that_has_become_good_is_ours():
+def test_completed_deployment_of_a_pinned_revision_is_recorded_as_the_pin():
     found = outcome(record("pin1", started_externally=True), Completed("r-1"), "pin1")
     assert found.state.pins == each(target, "pin1")
 
@@ -613,7 +625,7 @@ def test_at_rest_a_held_version_that_runs_steadily_everywhere_becomes_good(
     assert apply_event(state(record=last), event, situation(text)).state.good == each(version, good)
 
 
-def test_at_rest_the_watch_goes_on():
+def test_watch_detects_a_failed_task_while_no_deployment_runs():
     known = state(watch=Watch("r-1", 2000.0, voters=("s0/good0/1",)))
     found = apply_event(known, AtRest(facts()), situation("good0 good0:failed"))
     assert found.state.watch.failure == "a task in s0 stopped: it exited"

@@ -1,4 +1,7 @@
-"""The executor's claim of a burst of events, and its log of a bootstrap."""
+"""Tests how the executor claims a burst of events, and how it logs a bootstrap.
+
+Several reconcilers can start at once. Only the one that gets the *turn* observes the cluster.
+"""
 
 import json
 from types import SimpleNamespace
@@ -16,7 +19,7 @@ from tests.guard.observations import observation
 
 
 class OneItem:
-    """A table that is its only item."""
+    """A fake DynamoDB table with conditional writes, which also acts as its only item."""
 
     text = ""
     serial = 0
@@ -68,6 +71,8 @@ def test_a_reconciler_observes_if_the_retry_of_its_claim_meets_the_first_try():
 
 
 class Overtaken(OneItem):
+    """A table in which another reconciler's claim always arrives first."""
+
     def put(self, key, text, *, over):
         other = OneItem()
         assert gets_turn(other)
@@ -75,7 +80,7 @@ class Overtaken(OneItem):
         return False
 
 
-def test_a_reconciler_yields_to_a_faster_one_that_has_promised_the_same_time():
+def test_reconciler_loses_the_turn_to_a_faster_claim_with_the_same_timestamp():
     assert not gets_turn(Overtaken())
 
 

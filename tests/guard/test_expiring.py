@@ -1,4 +1,11 @@
-"""ECS does not renew the locks of a deployment that waits or is held."""
+"""Tests what happens when ECS stops renewing the locks of a waiting or held deployment.
+
+To *withdraw* a deployment is to cancel it in the services that still run only old tasks.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 
@@ -17,10 +24,17 @@ HOLD = {"status": HELD, "primaries_when_held": ("new1", "new1")}
 
 
 def expired(last, text=HALF, *, completed="good0", unlock=None, **keys):
-    at = situation(text, **keys)
-    shown = [with_deployment(one, completed, rolloutState="COMPLETED") for one in at.services]
-    known = replace(GuardState.from_record(last), unlock=unlock)
-    return apply_event(known, Expiring("r-1", "the locks run out"), replace(at, services=shown))
+    """Apply ``Expiring`` to the record ``last``. ECS can roll back to the ``completed``
+    deployment."""
+    context = situation(text, **keys)
+    described = [
+        with_deployment(service, completed, rolloutState="COMPLETED")
+        for service in context.services
+    ]
+    stored = replace(GuardState.from_record(last), unlock=unlock)
+    return apply_event(
+        stored, Expiring("r-1", "the locks run out"), replace(context, services=described)
+    )
 
 
 CASES = {
@@ -62,7 +76,9 @@ CASES = {
 
 
 @pytest.mark.parametrize(("last", "text", "keys", "status", "names"), CASES.values(), ids=CASES)
-def test_it_is_withdrawn_from_untouched_services_or_rolled_back(last, text, keys, status, names):
+def test_expiring_deployment_is_withdrawn_from_untouched_services_or_rolled_back(
+    last, text, keys, status, names
+):
     found = expired(last, text, **keys)
     assert found.state.record.status == status
     assert found.rolls_back == (status is ROLLING_BACK)

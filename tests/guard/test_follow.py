@@ -1,4 +1,12 @@
-"""How a record follows serial tools, outages and partial rollbacks."""
+"""Tests how a record tracks outages, partial rollbacks and serial tools.
+
+A *serial* tool updates one service at a time. A *leftover* is an ECS deployment from an earlier,
+unfinished record.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 

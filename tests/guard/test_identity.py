@@ -1,4 +1,11 @@
-"""How the guarded cluster is told from another one."""
+"""Tests how the guard distinguishes its cluster from a different one.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
+order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
+that; see ``observations``.
+"""
 
 from dataclasses import replace
 
@@ -34,13 +41,16 @@ def test_a_healthy_cluster_has_an_id_its_voters_and_the_length_of_its_log():
         DECLARED,
     ],
 )
-def test_no_other_is_remembered(keys):
+def test_unhealthy_unsupported_or_declared_cluster_has_no_identity(keys):
     assert identity_of(observation(THREE, **keys).analysis) is None
 
 
 def why_not(known=KNOWN, text=THREE, *, static=False, **keys):
-    seen = observation(text, **keys)
-    return " ".join(check_identity(seen.analysis, known, seen.tasks if static else ()).unsupported)
+    """Return why the observed cluster is unsupported, given the stored identity ``known``."""
+    observed = observation(text, **keys)
+    return " ".join(
+        check_identity(observed.analysis, known, observed.tasks if static else ()).unsupported
+    )
 
 
 STRANGERS = replace(KNOWN, members=("id-x",))

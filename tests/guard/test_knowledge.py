@@ -1,4 +1,4 @@
-"""What an invocation knows at first, and what it keeps."""
+"""Tests the initial contents of a ``LoopContext``, and what it keeps between rounds of the loop."""
 
 from dataclasses import astuple
 
@@ -8,7 +8,7 @@ from quorumshift.guard.model.loop_context import InputNotLoaded, Invocation, Loo
 from tests.guard.contexts import IDENTITY, polling, reconciling
 
 
-def test_a_reading_that_is_absent_says_its_name():
+def test_unloaded_input_raises_an_error_with_its_name():
     with pytest.raises(InputNotLoaded, match="identity") as raised:
         _ = reconciling().identity
     assert raised.value.name == "identity"
@@ -27,7 +27,7 @@ def test_a_round_keeps_only_the_poll_the_notes_and_the_identity():
     )
 
 
-def test_an_invocation_begins_as_an_event_that_has_noted_nothing():
+def test_invocation_notes_and_inputs_are_empty_by_default():
     assert not any(astuple(Invocation(0.0, None)))
     assert not any(astuple(Notes(allowed_steps=())))
     known = reconciling()

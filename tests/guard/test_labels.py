@@ -1,4 +1,14 @@
-"""What the views call each node, and what they say of it."""
+"""Tests the node names in progress output and messages.
+
+A node is named after its service or its task ID, which here is the task's position in its service.
+A *stage* is one node's entry in the progress display.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
+order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
+that; see ``observations``.
+"""
 
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -17,19 +27,19 @@ CRASHED = "good0 > new1 | new1:failed > new1 | good0 > new1"
 UNPLACED = "(service s1) was unable to place a task."
 
 
-def names(seen, before=None):
-    return {key: one.name for key, one in build_labels(seen, before or {}).items()}
+def names(observed, before=None):
+    return {key: label.name for key, label in build_labels(observed, before or {}).items()}
 
 
-def with_member(seen, address):
-    """With a further voter, which has no task."""
-    cluster = seen.analysis.observation
+def with_member(observed, address):
+    """Return the observation with an extra voter that has no task."""
+    cluster = observed.analysis.observation
     member = replace(cluster.nodes[0], **DEAD, address=address, raft_id="9")
     cluster = replace(cluster, nodes=(*cluster.nodes, member))
-    return replace(seen, analysis=replace(seen.analysis, observation=cluster))
+    return replace(observed, analysis=replace(observed.analysis, observation=cluster))
 
 
-def test_what_an_earlier_release_has_stored_has_no_names_and_no_advice():
+def test_node_name_and_advice_default_to_empty_for_older_stored_polls():
     poll = PollState.without_execution(0.0)
     assert (DoneStep(0.0, StepKind.LOCK, "n0", "").node, poll.advice, poll.if_held) == ("", "", "")
 
@@ -40,7 +50,7 @@ def test_a_label_has_the_nodes_task_and_version():
     assert (found["n0"].name, found["n0"].revision, found["n0"].new) == ("s0", "app:1", False)
 
 
-def test_only_a_node_with_its_own_service_has_that_name():
+def test_node_is_named_after_its_service_only_if_it_has_its_own():
     assert names(observation("good0 | good0")) == {"n0": "s0", "n1": "s1"}
     assert names(observation("good0")) == {"n0": "0"}
     assert names(observation("good0 good0")) == {"n0": "0", "n1": "1"}
@@ -61,8 +71,8 @@ def test_a_member_without_a_task_belongs_to_the_service_that_has_none():
 
 
 def stages(text, known=None, settings=STATIC, **keys):
-    found = decided(text, known, settings, **keys).poll.deployment.stages
-    return " ".join(f"{one.name}:{one.status}" for one in found)
+    node_stages = decided(text, known, settings, **keys).poll.deployment.stages
+    return " ".join(f"{stage.name}:{stage.status}" for stage in node_stages)
 
 
 def test_the_stage_that_has_failed_is_that_of_the_blamed_node():
@@ -101,11 +111,11 @@ def test_a_node_without_a_task_has_a_name_only_if_it_has_its_own_service(text, d
 
 
 def told(text=CRASHED, seen=None, **fields):
-    """A poll with these fields, in names."""
+    """Return a poll with these fields, after replacing addresses with node names."""
     seen = seen or observation(text, three(), desired=1 if "|" in text else 3)
     poll = decided(text).poll
-    failed = [task for one in seen.services for task in one.tasks if task.failure]
-    fields = {"failures": tuple(TaskFailure(one.arn, "it exited", 1) for one in failed)} | fields
+    failed = [task for service in seen.services for task in service.tasks if task.failure]
+    fields = {"failures": tuple(TaskFailure(task.arn, "it exited", 1) for task in failed)} | fields
     history = replace(poll.history, fault=fields.pop("fault", None))
     return use_node_names(
         replace(poll, labels=build_labels(seen, {}), history=history, **fields), seen
@@ -113,7 +123,7 @@ def told(text=CRASHED, seen=None, **fields):
 
 
 @pytest.mark.parametrize("field", ["waits_for", "health", "advice", "if_held"])
-def test_each_sentence_names_its_nodes(field):
+def test_poll_messages_use_node_names_instead_of_addresses(field):
     assert getattr(told(**{field: "n0 lags"}), field) == "s0 lags"
     assert getattr(told(**{field: "n1 is stopping"}), field) == "s1 is stopping"
 
@@ -132,7 +142,9 @@ def test_each_sentence_names_its_nodes(field):
         (BEGUN, "TasksDoNotStart", "it exited", "it exited"),
     ],
 )
-def test_a_cause_names_the_node_unless_it_is_in_the_teams_words(text, error, cause, said):
+def test_failure_cause_uses_node_names_unless_it_comes_from_an_alarm_or_check(
+    text, error, cause, said
+):
     found = told(text, fault=build_fault(error, cause), assessment=build_fault(error, cause))
     assert found.assessment == found.history.fault == build_fault(error, said)
 
@@ -158,7 +170,7 @@ def test_a_node_is_blamed_only_for_a_bad_version_and_if_it_has_its_own_service()
         ("> new1", False, [], 100, False),
     ],
 )
-def test_a_wait_has_ecss_newest_event_if_that_explains_it(text, surges, events, at, says):
+def test_wait_reason_includes_the_newest_ecs_event_if_relevant(text, surges, events, at, says):
     seen = observation(text, desired=1)
     (service,), (tasks,) = seen.services, seen.tasks
     listed = [{"message": one, "createdAt": datetime.fromtimestamp(at, UTC)} for one in events]

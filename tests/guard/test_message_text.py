@@ -1,4 +1,5 @@
-"""Notifications that are assembled from several parts read as whole sentences, without repeats."""
+"""Tests that notifications assembled from several parts read as whole sentences, without
+repeats."""
 
 import re
 
@@ -25,10 +26,10 @@ def test_revisions_that_share_an_image_show_its_digest_once():
 @pytest.mark.extended
 @pytest.mark.parametrize("shape", ["static", "static,outside,tagged"])
 def test_a_rollback_notification_starts_with_both_images(shape, tmp_path):
-    with playground(shape, tmp_path, "bad:voter@0+60") as at:
-        at.somebody_deploys()
-        at.until_ended()
-        message = at.message("rolled back")
+    with playground(shape, tmp_path, "bad:voter@0+60") as cli:
+        cli.somebody_deploys()
+        cli.until_ended()
+        message = cli.message("rolled back")
     lead = re.match(r"Rolled back to (\S+): (\S+) failed on node-\d \(VoterCrashed\)\. ", message)
     assert lead, message
     assert [message.count(image) for image in lead.groups()] == [1, 1], message

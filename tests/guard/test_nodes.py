@@ -1,5 +1,18 @@
-"""The next step for the nodes, case by case. The model check has every moment of a deployment;
-this has the choices that are all safe, and the words. n0 leads unless a case names another."""
+"""Tests the next step that ``next_move`` chooses, and the reason that it reports.
+
+The model check covers safety at every moment of a deployment. These tests cover the choice between
+safe steps, and the wording.
+
+Membership is managed by default. A node is *due* if it needs replacing, a *gate* is a rule that
+blocks the whole deployment, and a *swap* adds a new member and removes an old one. ``can`` is the
+server's capabilities, and ``may_retire=False`` marks a service's new version as bad.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
+order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
+that; see ``observations``.
+"""
 
 import math
 from dataclasses import replace
@@ -51,21 +64,21 @@ STOPPING = {"task": None, "stopping": True, "locked_until": None}
 
 
 def step(*arguments, **keys):
-    """The step, or else what is awaited."""
+    """Return the step, such as ``release n1``, or else the reason to wait."""
     move = moved(*arguments, **keys)
     return f"{move.step.kind} {move.step.address}" if move.step else move.reason
 
 
 def order(*arguments, **keys):
-    return " ".join(one.address for one in moved(*arguments, **keys).due)
+    return " ".join(node.address for node in moved(*arguments, **keys).due)
 
 
 def health(text, **keys):
-    seen = observation(text, **keys)
-    return describe_cluster_health(seen.analysis, seen.tasks)
+    observed = observation(text, **keys)
+    return describe_cluster_health(observed.analysis, observed.tasks)
 
 
-def test_the_health_in_words():
+def test_health_text_counts_healthy_voters_and_lists_failed_nodes():
     assert health(STEADY) == "3 of 3 voters healthy (2 required)."
     assert health(STEADY, desired=5) == "3 of 5 voters healthy (2 required)."
     assert health(STEADY, n1=LAGS, n2=LAGS).startswith("1 of 3 voters healthy (2 required).")
@@ -150,7 +163,7 @@ def test_the_health_text_lists_unresponsive_nodes_in_order():
         ("good0 good0 | good0 | good0 > new1", {}, {"n3": ReplacementReason.OUTDATED}),
     ],
 )
-def test_why_a_node_is_due(text, keys, due):
+def test_each_due_node_has_the_matching_replacement_reason(text, keys, due):
     assert {one.address: one.due for one in moved(text, **keys).due} == due
 
 
@@ -177,7 +190,7 @@ FIVE = "good0 good0 good0 good0 good0 > new1"
         ({"n1": {"zone": "a"}}, "n2 n3 n4 n0 n1"),
     ],
 )
-def test_the_order_of_the_turns(keys, turns):
+def test_replacement_order_puts_impaired_nodes_first_and_the_leader_late(keys, turns):
     assert order(FIVE, desired=5, **keys) == turns
 
 
@@ -193,7 +206,7 @@ def test_a_new_voter_takes_the_place_of_the_old_one_in_its_zone_or_on_its_instan
     assert order(SWAP, n2={"instance": "i-1"}, n3=LEARNS | {"instance": "i-1"}) == "n2 n1 n0"
 
 
-def test_a_service_whose_swap_has_begun_goes_on_and_a_bad_one_goes_last():
+def test_service_in_mid_swap_is_replaced_first_and_service_with_a_bad_version_last():
     text = "good0 > new1 | good0 > new1 | good0 new1 > new1"
     assert order(text) == order(text, n3=LEARNS) == "n2 n1 n0"
     assert (
@@ -255,7 +268,7 @@ def test_a_service_whose_swap_has_begun_goes_on_and_a_bad_one_goes_last():
         (EACH, None, ODD, Rule.CLUSTER_UNKNOWN),
     ],
 )
-def test_which_rule_holds_the_first_node(text, gate, keys, holds):
+def test_next_node_is_blocked_by_the_expected_rule(text, gate, keys, holds):
     assert rule(text, gate, **keys) is holds
 
 
@@ -272,7 +285,7 @@ def test_which_rule_holds_the_first_node(text, gate, keys, holds):
         ({"n1": DOWN, "n2": DOWN, "service": {"unproven": "n1"}}, Rule.QUORUM_NEEDS_IT),
     ],
 )
-def test_a_declared_node_goes_only_while_the_others_are_ready(keys, holds):
+def test_declared_node_is_released_only_while_the_others_are_ready(keys, holds):
     assert rule(EACH, **DECLARED, **keys) is holds
 
 
@@ -301,7 +314,7 @@ def test_every_voter_that_answers_is_locked_as_far_as_ecs_has_slots(text, keys, 
     assert step(text, **keys) == next_step
 
 
-def test_no_more_than_that():
+def test_no_lock_is_attempted_beyond_the_desired_count():
     found = moved(f"{STEADY} good0 good0", n3=UNLOCKED, n4=UNLOCKED, desired=2, **STATIC)
     assert found.step is None
 
@@ -350,7 +363,7 @@ def test_a_node_stops_as_a_voter_only_if_no_successor_can_run_beside_it(text, ke
     assert step(text, **keys) == next_step
 
 
-def test_a_step_says_why():
+def test_step_includes_its_reason():
     assert moved(EACH).reason == "The node can be replaced safely."
     assert moved(EACH, n1=DOWN).reason == "The node is unhealthy."
     assert (
@@ -367,7 +380,7 @@ def test_the_node_that_bakes_gets_the_leadership_while_all_are_healthy():
     assert moved(text, gate, leader="n2").step is moved(text, gate, n1=DOWN).step is None
 
 
-def test_no_gate_holds_back_what_saves_the_quorum():
+def test_hold_does_not_block_removing_a_stopping_voter_to_save_the_quorum():
     text = "good0 good0:stopping good0:stopping"
     assert step(text, HELD, n0=UNLOCKED, n1=STOPPING, n2=STOPPING) == "remove n1"
     assert moved(text, HELD, n1=STOPPING, n2=STOPPING, **STATIC).step is None
@@ -427,12 +440,13 @@ def test_no_gate_holds_back_what_saves_the_quorum():
         (STEADY, None, {"n2": OUTSIDE, "n1": LAGS}, None),
     ],
 )
-def test_a_raft_that_promotes_by_itself(text, gate, keys, next_step):
+def test_next_step_for_a_server_that_promotes_members_automatically(text, gate, keys, next_step):
     move = moved(text, gate, **{"can": AUTOMATIC} | keys)
     assert (move.step and f"{move.step.kind} {move.step.address}") == next_step
 
 
-def test_its_dead_member_is_removed_by_whoever_sees_it_unless_it_leads_or_is_static():
+def test_auto_promoting_servers_dead_member_is_removed_unless_leader_or_static():
+    """``shared`` means that any execution or reconciler may take the step."""
     text = f"{STEADY} good0:failed"
     assert flags(text, can=AUTOMATIC, n3=DEAD) == "shared pending"
     assert flags(text, n3=DEAD) == "pending"
@@ -501,7 +515,7 @@ def test_a_swap_is_finished_or_undone(text, gate, keys, next_step):
         ({"n1": {"instance": "i-1"}, "n3": OUTSIDE | {"instance": "i-1"}}, "n3"),
     ],
 )
-def test_the_successor_is_in_the_old_voters_zone_and_beside_no_other(keys, chosen):
+def test_successor_is_preferred_in_the_old_voters_zone_and_on_a_separate_instance(keys, chosen):
     kind, address = step(SPARES, **{"n3": OUTSIDE, "n4": OUTSIDE} | keys).split()
     assert kind in ("admit", "promote")
     assert address == chosen
@@ -517,7 +531,7 @@ def test_the_successor_is_in_the_old_voters_zone_and_beside_no_other(keys, chose
         ({"n3": OUTSIDE | {"zone": "b"}}, "n3"),
     ],
 )
-def test_a_missing_vote_goes_where_it_is_safest(keys, chosen):
+def test_missing_voter_is_chosen_by_learner_status_capacity_type_and_placement(keys, chosen):
     text = "good0 good0 new1 new1 > new1"
     kind, address = step(text, **{"n2": OUTSIDE, "n3": OUTSIDE} | keys).split()
     assert kind in ("admit", "lock")
@@ -530,7 +544,7 @@ def test_while_tasks_are_outdated_any_new_one_may_be_the_successor():
     assert step(text, **others, n6=OUTSIDE | {"spot": True}) == "admit n6"
 
 
-def test_the_order_in_which_they_were_listed_does_not_matter():
+def test_choice_of_successor_does_not_depend_on_listing_order():
     seen = observation(SPARES, desired=3, n3=OUTSIDE, n4=OUTSIDE)
     turned = replace(seen.analysis.observation, nodes=seen.analysis.observation.nodes[::-1])
     move = next_move(replace(seen.analysis, observation=turned), seen.tasks, None, managed=True)
@@ -543,7 +557,7 @@ def test_only_a_voter_that_is_down_and_due_makes_room_for_a_learner_without_a_sl
     assert step(SPARES, n1=UNLOCKED, n3=LEARNS, n4=taken) != "remove n1"
 
 
-def test_the_planner_gets_the_locks_as_given_so_it_changes_only_members(monkeypatch):
+def test_handover_planner_sees_kept_nodes_as_locked_so_it_only_changes_membership(monkeypatch):
     asked = []
     monkeypatch.setattr(
         membership, "plan_handover", lambda *given: asked.append(given) or plan_handover(*given)
@@ -633,7 +647,12 @@ def test_an_outdated_voter_that_hangs_makes_room_for_a_new_one(gate, keys, remov
         ("good0 good0 | good0 | > new1", HELD, STATIC, "at_rest"),
     ],
 )
-def test_whether_it_is_at_rest_and_whether_a_step_may_follow(text, gate, keys, expected):
+def test_move_flags_report_whether_the_cluster_is_settled_and_a_step_may_follow(
+    text, gate, keys, expected
+):
+    """``at_rest``: no membership change is under way. ``whole``: all voters are also healthy.
+    ``pending``: a step may follow without an ECS event. ``shared``: any reconciler may take the
+    step."""
     assert flags(text, gate, **keys) == expected
 
 
@@ -674,22 +693,22 @@ def test_whether_it_is_at_rest_and_whether_a_step_may_follow(text, gate, keys, e
         (OLD, {"service": {"may_retire": False}}, "Old tasks are still running: n0, n1, n2."),
     ],
 )
-def test_it_says_what_it_waits_for(text, keys, awaited):
+def test_move_without_a_step_reports_the_reason_for_waiting(text, keys, awaited):
     found = step(text, **keys)
     assert found.startswith(awaited)
     assert bool(found) == bool(awaited)
 
 
-def test_it_is_only_the_first_node_that_it_speaks_of():
+def test_wait_reason_only_considers_the_next_node_to_replace():
     assert step(OLD, HELD, n0=says(damaged=("id-n1",))).startswith("Old tasks")
 
 
-def test_all_services_may_be_gone():
+def test_no_step_is_chosen_if_all_services_are_missing():
     move = next_move(observation("good0:failed").analysis, [], None, managed=True)
     assert (move.step, move.due) == (None, ())
 
 
-def test_a_new_node_gets_its_vote_without_the_locks_that_the_operator_has_forbidden():
+def test_new_node_becomes_a_voter_without_locks_during_an_unlock():
     free = {"n0": UNLOCKED, "n1": UNLOCKED, "service": {"unlocked": "n0 n1 n2"}}
     assert step(STEADY, n2=LEARNS, **free) == "promote n2"
     assert step(STEADY, n2=OUTSIDE, can=AUTOMATIC, **free) == "admit n2"

@@ -1,4 +1,5 @@
-"""Each notification has the event that subscribers filter on, and links to the right runbook."""
+"""Tests that each notification has the event that subscribers filter on, and the right runbook
+link."""
 
 from types import SimpleNamespace
 

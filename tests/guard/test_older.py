@@ -1,4 +1,8 @@
-"""The records of releases up to 0.3.0, which name revisions and no versions."""
+"""Tests importing the records that releases up to 0.3.0 wrote to the log.
+
+Those records have revisions but no versions. ``good0`` and ``new1`` are ECS deployments of the old
+and the new version; see ``situations``.
+"""
 
 from dataclasses import replace
 
@@ -20,7 +24,7 @@ def line(name="r-1", status=RUNNING, targets="new1", **fields):
     return replace(record(targets, id=name, status=status, **fields), versions={})
 
 
-def test_each_record_counts_as_it_was_written_last():
+def test_records_are_listed_newest_first_using_the_last_write_of_each():
     a, b, c = line("a", began=2.0), line("b", began=2.0), line("c", began=1.0)
     done = replace(a, status=SUCCEEDED)
     assert list(legacy_records.newest_first([[b, c, done, a], [a], [line("d")]])) == [
@@ -31,7 +35,7 @@ def test_each_record_counts_as_it_was_written_last():
     ]
 
 
-def test_each_names_the_one_before_it():
+def test_each_record_is_linked_to_its_predecessor():
     assert [one.after for one in legacy_records.link_records([line("b"), line("a")])] == ["a", ""]
     assert legacy_records.link_records([]) == []
 
@@ -50,7 +54,7 @@ def test_the_state_has_the_newest_record_and_what_the_successful_ones_replaced()
     assert legacy_records.build_state([replace(moved, before={})]).record.versions == {}
 
 
-def test_an_older_command_reads_a_record_without_the_later_keys():
+def test_logged_record_omits_the_fields_that_older_clis_do_not_know():
     ours = record(target_versions="new1", rollback_deployments="good2", after="r-0")
     assert legacy_records.as_logged(ours) == line()
 
@@ -99,7 +103,7 @@ def test_nothing_is_taken_from_the_log_twice_nor_after_the_migration():
         (RUNNING, line("r-0", message="x"), False),
     ],
 )
-def test_what_an_old_function_writes_of_our_record_counts_unless_it_is_behind(ours, written, taken):
+def test_legacy_write_to_the_current_record_is_imported_unless_stale(ours, written, taken):
     known = replace(OURS, status=ours)
     found = legacy_records.import_legacy_writes(replace(MIGRATED, record=known), [written]).record
     changed = replace(known, status=written.status, message="x", began=written.began)
@@ -107,7 +111,7 @@ def test_what_an_old_function_writes_of_our_record_counts_unless_it_is_behind(ou
 
 
 @pytest.mark.parametrize(("ours", "after"), [(OURS, "r-1"), (None, "")])
-def test_a_later_deployment_of_an_old_function_is_taken_over(ours, after):
+def test_later_deployment_by_an_older_lambda_is_imported(ours, after):
     later = line("r-2", began=1001.0)
     found = legacy_records.import_legacy_writes(replace(MIGRATED, record=ours), [later])
     assert (found.record, found.good) == (
@@ -116,7 +120,7 @@ def test_a_later_deployment_of_an_old_function_is_taken_over(ours, after):
     )
 
 
-def test_after_its_success_the_services_must_tell_the_good_version():
+def test_imported_success_of_a_new_revision_clears_the_good_version():
     found = legacy_records.import_legacy_writes(MIGRATED, [line(status=SUCCEEDED)])
     assert found.record == replace(OURS, status=SUCCEEDED)
     assert (found.good, found.earlier) == (
@@ -156,5 +160,5 @@ CAUSED = record("good1", id="b", started_externally=True, leftover_deployment_id
         ),
     ],
 )
-def test_which_deployment_an_old_commands_stop_is_about(logged, ours, stops):
+def test_legacy_stop_matches_its_own_deployment_or_the_rollback_it_caused(logged, ours, stops):
     assert legacy_records.is_legacy_stop(logged, ours) is stops

@@ -1,4 +1,15 @@
-"""An outage: what it is, whom it releases without a quorum, and whom it blames."""
+"""Tests how an outage is detected, which nodes are released during it, and whether the new version
+is blamed.
+
+A *rescue* releases a broken node without a quorum, so that a fix can replace it. ``Outage`` lists
+the services that are unresponsive (``mute``), have no task, and block a deployment (``waiting``).
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
+order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
+that; see ``observations``. ``known`` is the deployment's record.
+"""
 
 from dataclasses import replace
 
@@ -36,8 +47,8 @@ FAILED = {"fault": BAD, "fault_at": 1000.0}
 
 
 def found(text=WAITS, **keys):
-    seen = observation(text, **keys)
-    return detect_outage(seen.analysis.observation, seen.tasks)
+    observed = observation(text, **keys)
+    return detect_outage(observed.analysis.observation, observed.tasks)
 
 
 def test_an_outage_is_when_no_majority_answers():
@@ -86,14 +97,14 @@ def test_two_declared_nodes_that_are_not_ready_are_an_outage():
     assert not found("good0 | > good0 | > good0", **DECLARED).leaderless
 
 
-def test_what_is_unlocked_or_bad_keeps_no_deployment_waiting():
+def test_unlocked_node_or_bad_version_is_not_listed_as_waiting():
     seen = observation(WAITS, **TWO)
     bad = [replace(one, may_retire=False) for one in seen.tasks]
     for each in (Unlock(0, 1, {"s1": ()}).annotate_tasks(seen.tasks), bad):
         assert detect_outage(seen.analysis.observation, each).waiting == ()
 
 
-def test_it_says_what_is_down_with_ecss_own_reason():
+def test_outage_text_lists_the_down_nodes_and_the_ecs_event():
     events = [{"message": "(service s1) was unable to place a task."}, {"message": "It is steady."}]
     plain = services("good0 | good0")
     listed = [replace(one, described={**one.described, "events": events}) for one in plain]
@@ -119,7 +130,7 @@ def released(text=BEGUN, known=None, *, history=LASTS, **keys):
         ("good0 > new1 | good0 > new1 | good0:sick > new1", {"n0": DOWN, **TWO}, "n2"),
         (ONE, {"n0": DOWN, "n1": DOWN, "n2": ALONE}, "n0"),
         (BEGUN, {**SAID, "n1": {**DOWN, "foreign_until": LATER}}, "n2"),
-        # Only we say so.
+        # Neither a node nor ECS confirms the outage.
         (BEGUN, TWO, None),
         (BEGUN, {"n0": DOWN, **TWO}, None),
         # The last one is still being replaced.
@@ -194,7 +205,7 @@ def test_a_rollback_releases_the_broken_nodes_of_the_bad_version():
 
 
 @pytest.mark.parametrize("which", ["old", "new"])
-def test_no_node_is_released_whose_data_would_end_with_it(which):
+def test_broken_node_is_not_released_without_a_persistent_volume(which):
     seen = observation(BEGUN, desired=1, **SAID)
 
     def without_volume(service):
@@ -209,7 +220,7 @@ def test_no_node_is_released_whose_data_would_end_with_it(which):
     assert not release_broken_node(seen, seen.tasks)
 
 
-def test_an_outage_of_the_old_nodes_counts_not_against_the_new_one():
+def test_outage_of_old_nodes_is_not_blamed_on_the_new_node():
     new = "s2/new1/0"
     history = {
         "voted": {new: 900.0},
@@ -238,7 +249,9 @@ def test_an_outage_of_the_old_nodes_counts_not_against_the_new_one():
         ("new1 | new1 | new1", TWO, False),
     ],
 )
-def test_what_only_our_locks_keep_out_waits_and_is_held_at_its_deadline(text, keys, waits):
+def test_deployment_blocked_only_by_locks_waits_for_the_deadline_not_the_node_timeout(
+    text, keys, waits
+):
     def error(deadline):
         history = {**LASTS, "progress_at": 0.0, "awaited_since": 1.0}
         fault = decided(
@@ -250,7 +263,7 @@ def test_what_only_our_locks_keep_out_waits_and_is_held_at_its_deadline(text, ke
     assert [error(3600), error(60)] == expected
 
 
-def test_a_deployment_ends_beside_a_node_that_hangs_and_is_none_of_its_own():
+def test_deployment_completes_despite_a_hung_node_in_a_service_it_does_not_update():
     text, known = "new1 | good0 | good0", three("new1 - -")
     before = {"inherited": ("s0/new1/0", "s1/good0/0", "s2/good0/0")}
 
@@ -287,7 +300,7 @@ def test_a_rollback_that_has_nothing_to_replace_ends_also_without_a_quorum():
         (DOWN, 49, False),
     ],
 )
-def test_a_node_that_still_loads_is_not_stopped_to_load_again(node, applied, waits):
+def test_node_timeout_does_not_apply_while_a_node_is_loading_data(node, applied, waits):
     def fault(deadline=3600, **more):
         history = {
             "progress_at": 0.0,
@@ -303,7 +316,7 @@ def test_a_node_that_still_loads_is_not_stopped_to_load_again(node, applied, wai
     assert (fault(loading=Loading("n2", 880.0)) == WAIT) is waits
 
 
-def test_of_two_voters_none_may_be_down():
+def test_one_of_two_voters_down_is_an_outage():
     assert found("good0 | good0", n1=DOWN).mute == ("s1",)
 
 
@@ -343,7 +356,7 @@ def test_a_rollback_rescues_no_managed_member_and_none_once_it_has_failed():
         (SWAP, MANAGED, {**SAID, "n3": OUTSIDE, "cluster": LOCAL | {"unsupported": ("Odd.",)}}, ""),
     ],
 )
-def test_a_wait_for_the_quorum_names_the_nodes_that_cost_it(text, settings, keys, lost):
+def test_wait_reason_lists_the_nodes_that_caused_the_quorum_loss(text, settings, keys, lost):
     waits_for = decided(text, None, settings, **{"cluster": LOCAL} | keys).poll.waits_for
     assert waits_for.partition("Quorum lost: ")[2] == lost
 
@@ -363,7 +376,7 @@ def test_a_poll_has_the_advice_for_now_and_for_a_hold():
         (BEGUN, {"down_since": 990.0}, False),
     ],
 )
-def test_an_outage_is_not_the_versions_only_if_it_began_before_its_first_member(
+def test_outage_is_unrelated_only_if_it_began_before_the_first_new_member_joined(
     text, history, blameless
 ):
     assert decided(text, history=history, **STALLED).poll.history.outage_is_unrelated is blameless
@@ -378,7 +391,7 @@ def test_an_outage_is_not_the_versions_only_if_it_began_before_its_first_member(
     ],
     ids=["one new node answers", "none answers", "a rollback"],
 )
-def test_what_no_lock_keeps_out_is_late_unless_the_guard_may_only_be_blind(
+def test_node_timeout_applies_in_an_outage_unless_all_new_nodes_are_unreachable(
     text, known, first, error
 ):
     history = {**LASTS, "progress_at": 0.0, "awaited_since": 1.0}
@@ -411,12 +424,12 @@ def test_a_deployment_ends_despite_an_already_broken_node_only_if_nothing_else_i
     assert (phase is Phase.DEPLOYED) is ends
 
 
-def test_a_rollback_that_has_failed_does_not_end_well_for_want_of_a_quorum():
+def test_failed_rollback_does_not_complete_during_an_outage():
     history = {"inherited": tuple(f"s{n}/good0/0" for n in range(3)), "down_since": 900.0, **FAILED}
     assert decided(OLD, turned(), history=history, n0=DOWN, **TWO).poll.phase is Phase.ROLLING_BACK
 
 
-def test_the_tasks_from_before_are_in_order_so_that_nothing_is_stored_anew():
+def test_inherited_tasks_are_sorted_to_avoid_needless_writes():
     inherited = decided("good0 " * 12 + "> new1", desired=12).poll.history.inherited
     assert inherited == tuple(sorted(f"s0/good0/{n}" for n in range(12)))
 

@@ -1,4 +1,11 @@
-"""The requests that only a guard takes, and what kind of deployment a request is."""
+"""Tests the guard-only ``follow`` and ``restart`` requests, and how a request is classified.
+
+A *follower* is an execution that tracks a deployment that ECS has already started.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 
@@ -17,8 +24,9 @@ from tests.guard.situations import record, situation
 DUE = {"task": "retiring"}
 
 
-def translated(given, *, automatic=False):
-    return requests.translate(given, ("s0", "s1"), ("s0",), automatic=automatic)
+def translated(request, *, automatic=False):
+    """Translate a request for the services s0 and s1, of which an operator may only restart s0."""
+    return requests.translate(request, ("s0", "s1"), ("s0",), automatic=automatic)
 
 
 def first_data(translation):
@@ -99,7 +107,7 @@ def test_any_request_is_a_fix_after_a_late_failure():
     assert not requests.awaits_fix(GuardState(), ())
 
 
-def test_the_first_event_has_all_that_the_execution_has_found():
+def test_requested_event_includes_the_execution_data_and_firing_alarms():
     revision = {"from": "old", "to": "new", "unfit": "twins"}
     data = execution_data(
         "follow-1", {"irreversible": True}, follow=True, revision=revision, due=DUE
@@ -125,14 +133,14 @@ def test_the_first_event_has_all_that_the_execution_has_found():
         "not tried": ({}, "no snapshot was saved"),
     },
 )
-def test_the_first_event_says_why_a_snapshot_is_lacking(keys, why):
+def test_requested_event_reports_why_the_snapshot_is_missing(keys, why):
     assert (
         requests.build_requested_event(execution_data(snapshot=True, **keys), {}).lacks_snapshot
         == why
     )
 
 
-def test_what_an_operator_overrules_is_logged_with_the_reason():
+def test_operator_overrides_are_logged_with_their_reasons():
     asked = {
         "skipBake": True,
         "ignoreAlarms": True,
@@ -157,7 +165,7 @@ def test_what_an_operator_overrules_is_logged_with_the_reason():
         "a follower": execution_data("follow-1", follow=True),
     },
 )
-def test_nothing_is_overruled(data):
+def test_ordinary_requests_log_no_operator_overrides(data):
     assert requests.list_overrules(data) == []
 
 
@@ -188,7 +196,7 @@ def test_nothing_is_overruled(data):
         ),
     },
 )
-def test_the_first_message_promises_only_what_will_happen(fields, text, keys, differences):
+def test_start_notification_details_match_the_kind_of_deployment(fields, text, keys, differences):
     usual = {
         "services": ["s0"],
         "restores": False,

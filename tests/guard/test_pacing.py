@@ -1,4 +1,7 @@
-"""How long the loop waits, and when a poll may rely on its cache."""
+"""Tests how long the control loop sleeps, and when a poll may use its cached tasks.
+
+``known`` is the loop's context at second 1000. Stabilization takes 10 seconds.
+"""
 
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Rule
@@ -42,7 +45,7 @@ def after(kind, at):
         "nine seconds after it": (after(StepKind.PROMOTE, 991), 1),
     },
 )
-def test_the_pause_fits_what_is_awaited(known, seconds):
+def test_poll_interval_depends_on_what_the_deployment_is_waiting_for(known, seconds):
     assert pacing.next_pause(known) == seconds
 
 

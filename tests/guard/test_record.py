@@ -1,4 +1,11 @@
-"""What a deployment's record says about ECS's services."""
+"""Tests what a ``DeploymentRecord`` concludes from the state of the ECS services.
+
+The default record deploys ``new1`` over ``good0``, and ``known`` overrides its fields.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 
@@ -13,10 +20,11 @@ from tests.guard.observations import tasks_of
 from tests.guard.situations import record, service, services, version
 
 RESTORING = {"started_externally": True, "ignores_alarms_and_freeze": True}
+"""The fields that mark a record as an external rollback to the good version."""
 DUE = {"task": ReplacementReason.DRAINING}
 
 
-def test_a_record_of_an_earlier_release_has_none_of_the_later_marks():
+def test_fields_missing_from_an_older_record_default_to_empty():
     old = DeploymentRecord("r-1", DeploymentMetadata("1", 2), 0.0, {"s0": "arn/app:1"})
     flags = (
         "started_externally ignores_alarms_and_freeze ignores_freeze frozen overdue resumed "
@@ -30,7 +38,7 @@ def test_a_record_of_an_earlier_release_has_none_of_the_later_marks():
     )
 
 
-def test_the_suspects_are_its_own_deployments_unless_it_restores():
+def test_suspect_deployments_are_leftovers_plus_targets_unless_restoring():
     assert record(leftover_deployment_ids=("new0", "new1")).suspect_deployment_ids == {
         "new0",
         "new1",
@@ -62,14 +70,14 @@ def test_a_hold_ends_with_another_deployment(text, holds, mixed):
     assert not replace(held, status=RecordStatus.SUPERSEDED).is_still_held(services(text))
 
 
-def test_two_versions_run_although_ecs_calls_each_service_finished():
+def test_hold_is_partway_if_finished_services_run_different_versions():
     held = record(
         "new1 -", "good0 good0", status=RecordStatus.HELD, primaries_when_held=("new1", "good0")
     )
     assert held.is_held_partway(services("new1 | good0"))
 
 
-def test_the_ways_out_fit_the_hold():
+def test_hold_options_match_the_cause_of_the_hold():
     assert "run `quorumshift stop` to roll back" in record().explain_hold_options()
     assert (
         record(converted="s0")
@@ -98,11 +106,11 @@ def test_the_ways_out_fit_the_hold():
         ),
     ],
 )
-def test_the_one_command_out_of_a_hold_gives_no_node_to_a_bad_version(fields, keys, command):
+def test_suggested_hold_command_never_resumes_a_bad_version(fields, keys, command):
     assert record(**fields).suggest_hold_command(**keys) == command
 
 
-def test_a_rollback_that_is_held_goes_on_unless_something_else_holds_it():
+def test_held_rollback_advises_a_good_version_unless_the_hold_has_another_cause():
     restores = {"started_externally": True, "ignores_alarms_and_freeze": True}
     assert record(**restores).explain_hold_options().startswith("deploy a good version")
     assert record(**restores).explain_hold_options(twins=True) == record().explain_hold_options(
@@ -128,7 +136,7 @@ def test_a_rollback_that_is_held_goes_on_unless_something_else_holds_it():
         ("tuned1 > good2", {"target_versions": "tuned1"}, True),
     ],
 )
-def test_a_service_is_back_once_it_heads_for_the_good_digest(text, known, is_back):
+def test_service_is_on_the_good_version_once_it_deploys_the_good_digest(text, known, is_back):
     assert record(**known).is_on_good_version(service(text)) is is_back
 
 
@@ -141,7 +149,7 @@ def test_a_tag_that_the_new_version_has_not_pulled_yet_may_have_moved():
     assert replace(record(), target_versions=both).is_on_good_version(service("good0 > good2"))
 
 
-def test_one_task_with_another_image_is_enough_to_be_astray_while_it_runs():
+def test_service_is_not_on_the_good_version_while_a_task_runs_another_digest():
     def with_first_moved(text):
         found = service(text)
         first, *others = found.tasks
@@ -161,20 +169,20 @@ def test_one_task_with_another_image_is_enough_to_be_astray_while_it_runs():
         (RESTORING, "new1 moved2 > moved2 | good0", True),
     ],
 )
-def test_a_rollback_helps_unless_it_goes_back_already(known, text, helps):
+def test_record_has_a_rollback_target_unless_already_restoring_the_good_version(known, text, helps):
     assert record(good="good0 good0", **known).has_rollback_target(services(text)) is helps
 
 
 @pytest.mark.parametrize(
     ("text", "final"), [("good0 new1 > new1", False), ("good0:stopping new1 > new1", True)]
 )
-def test_an_irreversible_one_is_final_without_a_task_of_the_good_version(text, final):
+def test_irreversible_deployment_is_past_rollback_once_no_old_task_remains(text, final):
     assert record(final=True).is_past_rollback(services(text)) is final
     assert not record().is_past_rollback(services(text))
 
 
 @pytest.mark.parametrize(("text", "final"), [("good0 new1 > new1", False), ("new1", True)])
-def test_if_the_tasks_cannot_be_read_the_deployments_tell_that(text, final):
+def test_is_past_rollback_uses_ecs_deployments_if_tasks_are_unreadable(text, final):
     assert record(final=True).is_past_rollback([replace(service(text), tasks=())]) is final
 
 
@@ -238,7 +246,7 @@ def test_the_outdated_tasks_of_other_versions_and_of_suspects_are_unproven():
         ),
     ],
 )
-def test_it_is_a_deployment_like_those_of_other_engines(status, ended_by, progress, more):
+def test_record_converts_to_the_engine_independent_deployment(status, ended_by, progress, more):
     mark = DeploymentMetadata("1", 2, irreversible=True, approve=("before-traffic",))
     found = record(
         metadata=mark,
@@ -252,6 +260,6 @@ def test_it_is_a_deployment_like_those_of_other_engines(status, ended_by, progre
     assert found.to_deployment() == expected
 
 
-def test_the_id_of_an_executions_deployment_is_stored_so_it_never_changes():
+def test_record_id_derived_from_an_execution_arn_is_stable():
     arn = "arn:aws:states:us-east-1:123456789012:execution:etcd-deploy:follow-dc937b59892604f5"
     assert derive_record_id(arn) == "r-362f0c73adcf"

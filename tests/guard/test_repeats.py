@@ -1,4 +1,9 @@
-"""The same bad version, again and again."""
+"""Tests how the guard counts and blocks repeated deployments of a version that has failed.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 
@@ -48,7 +53,7 @@ ONCE = RejectedVersion(each(version, "new1"), "r-0")
         (None, {"target_versions": ""}, 0),
     ],
 )
-def test_each_rollback_of_somebody_elses_bad_version_counts_once(known, fields, tries):
+def test_each_rollback_of_a_failed_external_deployment_counts_as_one_attempt(known, fields, tries):
     found = update_rejected_version(known, record(**BAD | fields), ())
     assert (found.tries if found else 0) == tries
 
@@ -57,7 +62,9 @@ def test_each_rollback_of_somebody_elses_bad_version_counts_once(known, fields, 
     ("to", "tries", "automatic", "repeats"),
     [("new", 2, True, 2), ("new", 1, True, 0), ("fix", 2, True, 0), ("new", 2, False, 0)],
 )
-def test_the_third_try_is_marked_unless_the_operator_asks(to, tries, automatic, repeats):
+def test_third_attempt_is_marked_as_a_repeat_unless_the_operator_requests_it(
+    to, tries, automatic, repeats
+):
     state = GuardState(good=each(version, "good0"), rejected=replace(ONCE, tries=tries))
     event = follow("third", to, automatic=automatic)
     after = apply_event(state, event, situation(f"good0 > {to}3")).state
@@ -69,23 +76,23 @@ def test_the_third_attempt_at_a_version_is_held_before_its_first_node():
     assert (found.poll.assessment.error, found.move.step) == ("DeploymentHeld", None)
 
 
-def test_a_deployment_that_still_bakes_clears_no_count():
+def test_running_deployment_keeps_the_attempt_count():
     assert update_rejected_version(ONCE, record(), ()) == ONCE
 
 
-def test_the_verdict_is_what_counts_a_try():
+def test_detected_failure_counts_as_an_attempt():
     state = GuardState.from_record(record(started_externally=True, target_versions="new1"))
     at = situation("good0 new1 > new1", roll_back_others=True)
     assert apply_event(state, FailureDetected("r-1", "it crashed"), at).state.rejected.tries == 1
 
 
-def test_a_deployment_of_our_own_clears_no_count():
+def test_deployment_by_quorumshift_keeps_the_attempt_count():
     state = GuardState(good=each(version, "good0"), rejected=ONCE)
     ours = replace(follow("ours", "fix", automatic=False), request=Request("rolling"))
     assert apply_event(state, ours, situation("good0")).state.rejected == ONCE
 
 
-def test_the_way_back_to_the_good_version_is_never_held():
+def test_rollback_to_the_good_version_is_never_a_repeat():
     state = GuardState(
         good=each(version, "good0"), rejected=RejectedVersion(each(version, "good0"), "r-0", 2)
     )
@@ -95,7 +102,7 @@ def test_the_way_back_to_the_good_version_is_never_held():
     )
 
 
-def test_a_tool_that_asks_for_the_moved_tag_by_our_pinned_copy_is_recognised():
+def test_redeploying_the_pinned_revision_counts_as_a_repeat_of_the_rejected_tag():
     rejected = RejectedVersion(each(version, "moved1"), "r-0", 2)
     state = GuardState(good=each(version, "good0"), pins=each(target, "pin2"), rejected=rejected)
     assert (
@@ -107,7 +114,7 @@ def test_a_tool_that_asks_for_the_moved_tag_by_our_pinned_copy_is_recognised():
 @pytest.mark.parametrize(
     ("text", "names"), [("good0 > new1 | new1:failed", ("s1",)), ("good0 | good0", ("s2",))]
 )
-def test_a_version_has_failed_where_it_had_a_task_or_else_where_it_did_before(text, names):
+def test_failed_in_lists_services_that_ran_the_version_or_keeps_its_earlier_value(text, names):
     assert (
         update_rejected_version(None, three(**BAD, failed_in=("s2",)), services(text)).failed_in
         == names
@@ -118,7 +125,7 @@ def test_a_version_has_failed_where_it_had_a_task_or_else_where_it_did_before(te
     ("to", "edits", "names"),
     [("new", ("image",), ("s0",)), ("fix", ("image",), ()), ("new", ("image", "cpu"), ())],
 )
-def test_another_service_is_known_to_get_it_by_its_images_and_edits(to, edits, names):
+def test_rejected_version_is_recognised_in_another_service_by_images_and_edits(to, edits, names):
     rejected = replace(ONCE, failed_in=("s0",), edits=edits)
     state = GuardState(good=each(version, "good0 good0"), rejected=rejected)
     found = apply_event(state, follow("next", to), situation(f"good0 | good0 > {to}3"))
@@ -131,13 +138,15 @@ def test_a_version_goes_first_to_the_service_in_which_it_has_failed():
 
 
 @pytest.mark.parametrize(("began", "error"), [(941.0, ""), (940.0, "DeploymentHeld")])
-def test_without_that_service_it_gets_no_node_and_is_held_after_a_minute(began, error):
+def test_retry_that_omits_the_failed_service_releases_nothing_and_is_held_after_a_minute(
+    began, error
+):
     known = three("- new1", failed_in=("s2",))
     found = decided("good0 | good0 > new1 | good0", known, history={"began": began})
     assert (found.poll.assessment.error, found.move.step) == (error, None)
 
 
-def test_what_an_earlier_deployment_has_tried_in_another_service_is_not_the_bad_version():
+def test_rejected_version_only_includes_the_services_that_the_record_targeted():
     ended = {
         "started_externally": True,
         "status": RecordStatus.ROLLING_BACK,

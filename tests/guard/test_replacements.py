@@ -1,4 +1,9 @@
-"""Which revisions may move a node's data, and which tasks the guard checks for that."""
+"""Tests which task definition changes move a node's data directory, and which tasks are checked.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 
@@ -98,14 +103,14 @@ ORIGINAL = Storage({"/data": "volume"}, ("/data/a",), "app")
 
 def mark(text, state, original=ORIGINAL):
     """Mark a service's only task. Only the version "new" has another data directory."""
-    found = services(text)
+    service_states = services(text)
     moved = ORIGINAL._replace(directories=("/data/b",))
     by_revision = {
         revision: moved if revision == version("new").revision else original
-        for revision in list_revisions(found, state)
+        for revision in list_revisions(service_states, state)
     }
-    task = Task(found[0].tasks[0].arn, "", Colour.BLUE, ready=True)
-    return mark_tasks([task], found, state, by_revision)[0]
+    task = Task(service_states[0].tasks[0].arn, "", Colour.BLUE, ready=True)
+    return mark_tasks([task], service_states, state, by_revision)[0]
 
 
 ROLLING_BACK = record(
@@ -126,7 +131,9 @@ SUCCEEDED = record(status=RecordStatus.SUCCEEDED)
         pytest.param("new1 > good2", SUCCEEDED, True, False, id="after-a-finished-move"),
     ],
 )
-def test_only_a_forward_change_is_checked(text, newest, moves, unproven):
+def test_data_move_is_reported_for_a_deployment_but_not_for_its_rollback(
+    text, newest, moves, unproven
+):
     task = mark(text, GuardState(newest))
     assert bool(task.explain_data_move()) == moves
     assert task.unproven == unproven

@@ -1,4 +1,13 @@
-"""The record with which a deployment begins, and when it may not begin."""
+"""Tests the record that a request creates, and when a request is refused.
+
+An *own* request asks quorumshift to deploy. A *follow* request tracks an external deployment, here
+while the ``5xx`` alarm is firing. It comes from the reconciler, or with ``automatic=False`` from an
+operator who resumes. A record *restores* if it undoes an unfinished deployment.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. ``known`` is the guard's stored state.
+"""
 
 from dataclasses import replace
 
@@ -47,13 +56,15 @@ def test_the_first_record_has_what_a_rollback_needs():
         ({"ignore_alarms": True}, "ignores_alarms_and_freeze ignores_freeze"),
     ],
 )
-def test_what_goes_back_is_never_irreversible(keys, flags):
+def test_rollback_request_is_never_marked_irreversible(keys, flags):
     found = begun(requested(irreversible=True, **keys))
     names = ("irreversible", "ignores_alarms_and_freeze", "ignores_freeze")
     assert {name: getattr(found, name) for name in names} == {n: n in flags.split() for n in names}
 
 
-def test_the_mark_names_what_ecs_has_if_the_request_deploys_nothing_new():
+def test_follow_and_restart_requests_record_the_first_services_current_revision():
+    """Revision 1 is the ``good`` version, and revision 2 is ``new``."""
+
     def marked(event, text):
         return begun(event, text, state("good0 good0")).metadata.revision
 
@@ -63,7 +74,7 @@ def test_the_mark_names_what_ecs_has_if_the_request_deploys_nothing_new():
     assert begun(requested()).restarted_service == ""
 
 
-def test_only_a_deployment_of_our_own_forgets_the_pins():
+def test_own_request_clears_the_pins_but_follow_request_keeps_them():
     known = state("pin1", pins="pin1")
     assert apply_event(known, requested(), situation("pin1")).state.pins == {}
     assert apply_event(known, followed("pin"), situation("pin1 > pin2")).state.pins == known.pins
@@ -90,7 +101,9 @@ def test_only_a_deployment_of_our_own_forgets_the_pins():
         (held(converted="s0"), requested(as_served=True), "fix2", ""),
     ],
 )
-def test_refusals(known, event, text, why):
+def test_request_is_refused_during_another_deployment_or_if_rollback_is_impossible(
+    known, event, text, why
+):
     found = apply_event(known, event, situation(text))
     assert why in found.refusal
     assert (
@@ -106,7 +119,7 @@ def test_a_refusal_names_the_services_in_order():
     assert "s0 and s1" in found.refusal
 
 
-def test_a_deployment_of_somebody_else_takes_what_has_changed():
+def test_follow_request_targets_only_the_changed_services():
     found = begun(followed(approval=ASKS), f"good0 | {MIXED}", state("good0 good0"))
     assert (found.targets, found.target_versions) == (
         each(target, "- new1"),
@@ -131,7 +144,7 @@ def test_a_deployment_of_somebody_else_takes_what_has_changed():
         (state(), "good2", {"revision": "new"}),  # ECS is done with its rollback already
     ],
 )
-def test_the_way_back_after_an_unfinished_one_passes_every_gate(known, text, more):
+def test_external_rollback_needs_no_approval_or_snapshot_and_is_not_irreversible(known, text, more):
     event = {"irreversible": True, "lacks_snapshot": "no leader"}
     keys = {"approval": ASKS, "irreversible": True, "event": event}
     found = begun(followed(more.pop("revision", "good"), **keys), text, known, **more)
@@ -160,18 +173,18 @@ def test_the_way_back_after_an_unfinished_one_passes_every_gate(known, text, mor
         (replace(held(), pins=each(target, "pin1")), "new1 > pin2 | good0 > good2"),
     ],
 )
-def test_anything_else_is_a_change_of_its_own(known, text):
+def test_external_deployment_that_undoes_no_unfinished_change_is_not_a_rollback(known, text):
     revision = text.partition("|")[0].split()[-1][:-1]
     found = begun(followed(revision), text, known)
     assert not found.restores
 
 
-def test_a_request_of_our_own_is_neither_that_way_back_nor_superseded():
+def test_own_request_starts_as_an_ordinary_running_deployment():
     found = begun(requested("fix"), "good0")
     assert (found.ignores_alarms_and_freeze, found.status) == (False, RecordStatus.RUNNING)
 
 
-def test_a_deployment_that_has_gone_before_its_execution_came_is_superseded():
+def test_deployment_replaced_before_its_execution_starts_is_superseded():
     found = begun(followed("new"), "good0 > fix2")
     assert (found.status, found.message) == (RecordStatus.SUPERSEDED, "a later deployment")
     unpinning = begun(followed("good"), "pin1 > pin2 | good0", state("pin1 good0", pins="pin1"))
@@ -220,13 +233,13 @@ def test_a_fix_is_not_blamed_for_the_alarms_of_its_predecessor(known, text, excu
     assert found.ignored_alarms_and_tasks == ("5xx",) * excused
 
 
-def test_a_version_that_has_failed_late_goes_first():
+def test_tasks_are_marked_unproven_after_a_failed_watch():
     failed = replace(FAILED, since=50.0)
     assert begun(requested(), known=state(watch=failed)).unproven_since == 50.0
     assert begun(requested(), known=state(watch=replace(failed, failure=""))).unproven_since is None
 
 
-def test_the_reconciler_keeps_a_bad_version_bad():
+def test_automatic_follow_request_keeps_a_failed_deployment_marked_as_failed():
     last = {
         "failed_deployment_ids": ("new1", "new2"),
         "rollback_deployments": "- good0",
@@ -246,13 +259,13 @@ def test_the_reconciler_keeps_a_bad_version_bad():
 
 
 @pytest.mark.parametrize(("bad", "excused"), [(("new1",), True), ((), False)])
-def test_a_service_that_must_prove_it_again_is_not_blamed_for_its_old_failures(bad, excused):
+def test_fix_of_a_failed_deployment_ignores_earlier_task_failures_in_other_services(bad, excused):
     known = replace(held("new1 new2", failed_deployment_ids=bad), good=each(version, "good0 good0"))
     found = begun(followed("fix"), "good0 > fix3 | new2 new2:failed", known)
     assert ("s1/new2/1" in found.ignored_alarms_and_tasks) is excused
 
 
-def test_only_the_operator_may_go_on_with_it():
+def test_operator_request_clears_the_failed_deployments_of_a_hold():
     text = "good0 new1 new1:failed > new1"
     found = begun(followed(automatic=False), text, held())
     assert (found.failed_deployment_ids, found.targets, found.resumed) == (
@@ -269,7 +282,7 @@ def test_only_the_operator_may_go_on_with_it():
     )
 
 
-def test_nothing_is_taken_over_once_ecs_is_back_at_the_good_version():
+def test_converted_volume_is_not_inherited_once_ecs_runs_the_good_version():
     assert not begun(requested(), "good0", held(converted="s0", primaries_when_held=())).converted
 
 

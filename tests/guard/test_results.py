@@ -1,4 +1,7 @@
-"""What the loop knows after an action or an event."""
+"""Tests how the result of an action or event updates the control loop's context.
+
+The context is at second 1000, and each action finishes at second 1001.
+"""
 
 from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
 from quorumshift.domain.deployment.progress import HookResult
@@ -80,7 +83,7 @@ def test_an_execution_keeps_the_record_of_an_event():
         "bootstrap": (Bootstrap(), "no task", {"notes": {"no_cluster_reason": "no task"}}),
     },
 )
-def test_the_value_of_an_action_is_noted(action, value, changes):
+def test_result_of_each_action_is_stored_in_the_context(action, value, changes):
     assert record_action_result(polling(), action, Result(1001, value)) == polling(**changes)
 
 
@@ -92,12 +95,12 @@ def test_a_reconciler_knows_the_identity_only_if_it_was_stored():
     assert record_action_result(reconciling(), action, FAILURE) == reconciling()
 
 
-def test_an_execution_does_without_a_table_that_has_failed():
+def test_execution_avoids_dynamodb_for_80_seconds_after_a_failed_write():
     after = record_action_result(polling(), AddEvidence("r-1", CHECK), FAILURE)
     assert after == polling(cache={"read_at": 1081})
 
 
-def test_a_failed_renewal_of_observed_locks_holds_nothing_up():
+def test_failed_lock_renewal_leaves_the_poll_context_unchanged():
     assert record_action_result(polling(), RenewLocks(("a",)), FAILURE) == polling()
 
 
@@ -122,7 +125,7 @@ def test_only_the_last_hundred_steps_are_kept():
         "a refusal": (ChangeRefused("no"), 921, Rule.STEP_REFUSED, 1),
     },
 )
-def test_a_failed_step_says_why_and_is_tried_again(error, progress_at, rule, pause):
+def test_failed_step_reports_its_error_and_is_retried(error, progress_at, rule, pause):
     known = polling(history={"progress_at": progress_at})
     why = "remove s1 failed: no"
     after = changed(

@@ -1,4 +1,12 @@
-"""Which revision each service gets when a deployment begins."""
+"""Tests which revision each service gets when a deployment begins.
+
+``last`` is the newest record. A *withdrawn* deployment was cancelled because its locks were
+expiring.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 
@@ -68,7 +76,7 @@ def test_a_retry_does_not_deploy_twice(text, is_retry, planned):
     "last, setups",
     {"withdrawn": (WITHDRAWN, {}), "a rollback": (None, {"s0": version("new").setup})},
 )
-def test_a_stored_version_is_deployed_with_its_setup(last, setups):
+def test_stored_version_is_deployed_with_its_service_settings(last, setups):
     state = GuardState(last, setups={version("new").setup: '{"platformVersion": "1.3.0"}'})
     data = execution_data(revision={"setups": setups})
     first = revisions.plan_first_deployments(
@@ -85,7 +93,7 @@ def test_a_stored_version_is_deployed_with_its_setup(last, setups):
         "it was deployed since": (WITHDRAWN, "good0 > fix2 | new1", ["s0", "s1"]),
     },
 )
-def test_only_what_ecs_deploys_counts_as_updated(last, text, names):
+def test_externally_updated_services_exclude_withdrawn_deployments(last, text, names):
     updated = revisions.list_externally_updated(replace(STATE, record=last), services(text))
     assert [one.name for one in updated] == names
 
@@ -100,7 +108,9 @@ def test_only_what_ecs_deploys_counts_as_updated(last, text, names):
         "our rollback": ({"status": RecordStatus.ROLLING_BACK}, {"phase": Phase.ROLLING_BACK}, []),
     },
 )
-def test_a_service_is_judged_when_a_tool_has_just_updated_it(fields, poll, names):
+def test_service_is_newly_updated_only_if_an_external_deployment_just_reached_it(
+    fields, poll, names
+):
     last = polling(poll=poll, history={"targets": each(target, "new1")}).poll
     shown = services("good0 > new1 | good0 > new2 | good0")
     updated = revisions.list_newly_updated(
@@ -131,7 +141,7 @@ BAD = record(good="good0 good0", failed_deployment_ids=("new1",))
         "our pinned copy again": (None, "pin2 | good0", True, RegisterUnpinned("arn/app:5")),
     },
 )
-def test_a_follower_names_the_change_that_it_guards(last, text, automatic, new):
+def test_follow_request_finds_the_old_and_new_revision_of_the_change(last, text, automatic, new):
     state = replace(STATE, record=last, pins=each(target, "pin1"))
     assert revisions.find_followed_change(state, services(text), automatic=automatic) == (GOOD, new)
 
@@ -147,7 +157,9 @@ def test_a_follower_names_the_change_that_it_guards(last, text, automatic, new):
         "only the others go back": ({"as_served": True}, "good0 | new1", GOOD, "good0 good0"),
     },
 )
-def test_a_request_that_goes_back_takes_the_other_services_along(keys, text, revision, versions):
+def test_request_for_an_earlier_revision_also_rolls_back_the_other_services(
+    keys, text, revision, versions
+):
     request = Request("rolling", **{"task_definition": revision} | keys)
     assert revisions.find_rollback_versions(STATE, services(text), request, revision) == each(
         version, versions

@@ -1,4 +1,12 @@
-"""How each service goes back to the good version."""
+"""Tests which action returns each service to the good version.
+
+``Abandon`` asks ECS to roll back, which keeps the old tasks. ``Deploy`` starts a new ECS
+deployment.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 
@@ -23,9 +31,11 @@ EITHER = replace(ABANDON, otherwise=DEPLOY, no_newer_than=100)
 
 
 def sent_back(text, record=BAD, percentages=None, *, has_twins=False):
-    """ECS has completed the deployment of the first task."""
-    shown = with_deployment(service(text, desired=1), text.split()[0], rolloutState="COMPLETED")
-    return send_back(GuardState(), record, shown, percentages or {}, has_twins=has_twins)
+    """Return the rollback action for a service whose first task's deployment is completed."""
+    service_state = with_deployment(
+        service(text, desired=1), text.split()[0], rolloutState="COMPLETED"
+    )
+    return send_back(GuardState(), record, service_state, percentages or {}, has_twins=has_twins)
 
 
 @rows(
@@ -53,7 +63,8 @@ def test_a_service_keeps_its_old_tasks_where_that_is_safe(text, keys, action):
 
 
 @rows("good, limit", {"a tag": ("good0", 100), "a digest": ("pin0", None)})
-def test_ecs_must_not_resolve_a_tag_anew(good, limit):
+def test_ecs_rollback_must_reuse_an_existing_deployment_unless_the_image_is_pinned(good, limit):
+    """A deployment created after ``new1`` (second 100) would resolve the tag again."""
     assert sent_back(f"{good} > new1", record(good=good)).no_newer_than == limit
 
 

@@ -1,4 +1,11 @@
-"""The parts of the cycle fit together."""
+"""Tests that the control loop's inputs, duties and notifications are all wired up.
+
+A *routine* is a list of duties.
+
+A *duty* is one function of the guard's control loop. It takes a ``LoopContext`` (``known``) and
+returns the work to do, or ``None``. By default, it's second 1000, and nodes n0 to n2 run in
+services s0 to s2; see ``contexts``.
+"""
 
 import inspect
 from importlib import import_module
@@ -43,7 +50,7 @@ from tests.guard.contexts import (
 from tests.sample import SETTINGS
 
 
-def test_each_reading_has_a_method_of_the_observer():
+def test_each_lazy_input_has_an_observer_method():
     readings = {name for name, value in vars(LoopContext).items() if isinstance(value, LazyInput)}
     methods = {name for name in vars(Observer) if not name.startswith("_")}
     assert readings == methods - {"build_context", "load_input"}
@@ -64,7 +71,7 @@ def test_each_duty_is_in_a_routine():
     assert defined == {duty for routine in listed for duty in routine.duties}
 
 
-def test_each_message_has_a_wording():
+def test_each_notification_type_has_a_distinct_message():
     examples = [
         Waits("r-1", Headline(Event.WAITS, "waits"), "It is full."),
         UnlockChanged(UNLOCK, is_on=True),
@@ -98,7 +105,7 @@ def test_the_schedule_renews_the_locks_before_all_else():
         "unread": (reconciling(), None),
     },
 )
-def test_the_routine_without_the_table_is_given_all_that_it_would_read_there(known, identity):
+def test_context_without_dynamodb_has_the_state_and_identity_preloaded(known, identity):
     known = changed(known, notes={"has_renewed": True, "tried_steps": (step(StepKind.LOCK),)})
     given = routines.build_context_without_table(known, (StepKind.LOCK,))
     assert given.inputs == {"state": GuardState(), "identity": identity}

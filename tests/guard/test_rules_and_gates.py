@@ -1,4 +1,7 @@
-"""The table of the rules, and which gates hold. ``test_rules`` has the rules for one node."""
+"""Tests the ``RULES`` table and the gates, which are rules that block a whole deployment.
+
+A *closed* gate blocks. ``test_rules`` covers the rules for a single node.
+"""
 
 from dataclasses import replace
 
@@ -57,7 +60,7 @@ COLUMNS = {
 
 
 @pytest.mark.parametrize("column", COLUMNS)
-def test_only_these_rules_have_a_property(column):
+def test_each_row_field_is_set_for_exactly_the_expected_rules(column):
     assert [rule for rule in RULES if getattr(row_of(rule), column)] == COLUMNS[column].split()
 
 
@@ -71,14 +74,14 @@ def test_an_approval_and_a_freeze_have_phases_of_their_own():
 
 
 def progress(observation=DEPLOYING, **changes):
-    known = polling(
+    context = polling(
         observation, history={"outdated_count": 2, "targets": RUNNING.targets, "steady_since": 990}
     )
-    return GateContext(observation, changed(known, **changes).poll, observation.record)
+    return GateContext(observation, changed(context, **changes).poll, observation.record)
 
 
-def closed(progress, *skips):
-    return {gate.rule: gate.why for gate in closed_gates(progress, skips)}
+def closed(context, *skips):
+    return {gate.rule: gate.why for gate in closed_gates(context, skips)}
 
 
 ASKS = replace(RUNNING.metadata, approve=(TRAFFIC.name, HANDOVER.name))
@@ -86,7 +89,7 @@ NO_EXECUTION = {"deployment": reconciling().poll.deployment}
 
 
 def troubled(left=2, status=RecordStatus.RUNNING, **poll):
-    """Every gate has its cause."""
+    """Return a context with a cause for every gate. ``left`` is the number of outdated tasks."""
     record = replace(HELD, status=status, metadata=ASKS, paused="Kim", lacks_snapshot="it is full.")
     observation = with_state(observed(ONE_NEW, record), unlock=UNLOCK)
     observation = replace(observation, missing_services=("s3",), freeze_reason="It is Friday")
@@ -100,7 +103,7 @@ def troubled(left=2, status=RecordStatus.RUNNING, **poll):
     return replace(progress(observation, poll=poll, history=history), why_baking="n2 bakes.")
 
 
-def test_the_gates_of_a_deployment_say_why_they_hold_and_the_snapshot_comes_last():
+def test_closed_gates_are_listed_in_order_with_their_reasons():
     assert list(closed(troubled()).items()) == [
         (Rule.BAD_VERSION, "it crashed"),
         (Rule.UNLOCKED, f"{UNLOCK.text} Run `quorumshift resume` to restore the locks."),
@@ -138,22 +141,23 @@ def test_the_gates_of_a_deployment_say_why_they_hold_and_the_snapshot_comes_last
         ),
     },
 )
-def test_only_the_gates_of_the_situation_hold(given, rules):
+def test_only_the_gates_that_apply_to_the_situation_are_closed(given, rules):
     assert list(closed(given)) == rules.split()
 
 
-def test_without_a_record_nothing_is_asked_of_a_deployment():
+def test_gate_context_without_a_record_is_idle_and_ignores_a_freeze():
     given = progress(replace(HEALTHY, freeze_reason="It is Friday"))
     assert given.during is During.IDLE
     assert not any((given.why_bad, given.why_no_snapshot, given.paused_by, given.is_frozen))
 
 
-def test_a_skipped_gate_opens_but_a_new_node_is_still_noted():
+def test_skipping_opens_the_baking_gate_but_not_the_checks_gate():
+    """The checks gate stays closed so that the new node is still recorded."""
     skipping = closed(troubled(), Rule.BAKING, Rule.CHECKS)
     assert closed(troubled()).keys() - skipping.keys() == {Rule.BAKING}
 
 
-def test_the_bake_waits_for_the_checks_and_goes_on_during_a_pause():
+def test_bake_waits_for_checks_and_continues_during_a_pause():
     rules = (Rule.CHECKS, Rule.BAKING, Rule.PAUSED)
     assert [stops_bake(Gate(rule, "")) for rule in rules] == [True, False, False]
 
@@ -170,7 +174,7 @@ ASKING = observed(BEGUN, replace(RUNNING, metadata=ASKS))
         "a node is done": (True, ("a",), ["after replacing the first node"]),
     },
 )
-def test_each_approval_is_due_at_its_place(approved, checked, missing):
+def test_approvals_are_required_before_and_after_the_first_node(approved, checked, missing):
     checks = (QUESTION, build_approval_decision(TRAFFIC, approved=approved, who="Kim"))
     given = progress(ASKING, poll={"checks": checks}, history={"checked": checked})
     assert [*map(describe_approval_point, given.unapproved)] == missing

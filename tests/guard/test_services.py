@@ -1,4 +1,11 @@
-"""What the guard reads from ECS's description of a service."""
+"""Tests what the guard reads from ECS's description of a service.
+
+``given_up`` lists the deployments that ECS marked as failed.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -20,18 +27,21 @@ from tests.guard.situations import of_task, service, services, target, version
 GAVE_UP = "(service s0) (deployment new1) deployment failed: tasks failed to start."
 
 
-def described(found, **keys):
-    return replace(found, described={**found.described, **keys})
+def described(original, **keys):
+    return replace(original, described={**original.described, **keys})
 
 
-def with_deployments(found, **keys):
-    """``keys``: deployment → its further keys."""
-    listed = [{**one, **keys.get(one["id"], {})} for one in found.described["deployments"]]
-    return described(found, deployments=listed)
+def with_deployments(original, **keys):
+    """Return the service with extra keys in its deployments. ``keys`` is indexed by deployment
+    ID."""
+    listed = [{**entry, **keys.get(entry["id"], {})} for entry in original.described["deployments"]]
+    return described(original, deployments=listed)
 
 
 def events(*messages):
-    return [{"message": one, "createdAt": datetime.fromtimestamp(500, UTC)} for one in messages]
+    return [
+        {"message": message, "createdAt": datetime.fromtimestamp(500, UTC)} for message in messages
+    ]
 
 
 def test_a_service_without_a_primary_deployment_is_missing():
@@ -39,7 +49,7 @@ def test_a_service_without_a_primary_deployment_is_missing():
         _ = ServiceState({"serviceName": "s0"}).primary
 
 
-def test_a_deployment_without_an_execution_has_ecss_number():
+def test_ecs_deployment_name_is_derived_from_its_id():
     assert EcsDeploymentRef("ecs-svc/123", "").name == "ecs-svc-123"
 
 
@@ -50,13 +60,13 @@ def test_a_deployment_without_an_execution_has_ecss_number():
         ("new1:failed new1:failed new1:failed", "s0/new1/2"),
     ],
 )
-def test_it_heads_for_the_version_of_its_newest_task_that_has_started(text, arn):
+def test_service_version_comes_from_its_newest_started_task(text, arn):
     found = service(text)
     tasks = [replace(one, version=replace(one.version, settings=one.arn)) for one in found.tasks]
     assert replace(found, tasks=tuple(tasks)).version.settings == arn
 
 
-def test_before_that_only_the_revision_tells():
+def test_service_version_comes_from_the_revision_until_a_task_starts():
     found = service("good0 new1:pending > new1")
     assert found.version == version("new1", pulled=False)
     unread = Version(
@@ -68,7 +78,7 @@ def test_before_that_only_the_revision_tells():
     assert replace(found, planned=None).version == unread
 
 
-def test_the_failures_are_those_of_one_deployment():
+def test_task_failures_are_filtered_by_deployment():
     found = service("good0:failed new1 new1:failed > new1")
     assert [one.task for one in found.list_task_failures("new1")] == ["s0/new1/2"]
 
@@ -103,7 +113,7 @@ def test_the_replaced_deployments_are_those_with_tasks_oldest_first():
         ("new2 good1 > good1", (), "good1"),
     ],
 )
-def test_what_served_is_the_oldest_that_ecs_has_not_given_up(text, given_up, serving):
+def test_baseline_revision_is_the_oldest_that_ecs_has_not_marked_failed(text, given_up, serving):
     assert service(text, given_up=given_up).baseline_revision == version(serving).revision
 
 
@@ -116,11 +126,11 @@ def test_what_served_is_the_oldest_that_ecs_has_not_given_up(text, given_up, ser
         ("good0 good0", 1, False),
     ],
 )
-def test_it_runs_twice_with_two_deployments_and_a_task_too_many(text, desired, twice):
+def test_tasks_overlap_if_two_deployments_together_exceed_the_desired_count(text, desired, twice):
     assert service(text, desired=desired).has_overlapping_tasks is twice
 
 
-def test_ecs_may_leave_the_counts_out():
+def test_deployment_without_task_counts_does_not_overlap():
     found = service("good0 > new1")
     old, new = found.described["deployments"]
     new = {key: one for key, one in new.items() if not key.endswith("Count")}
@@ -136,26 +146,26 @@ def test_the_counts_show_each_task_that_starts_or_stops():
     ("desired", "percent", "surges"),
     [(3, 134, True), (3, 133, False), (1, 199, False), (1, 200, True), (1, None, True)],
 )
-def test_it_surges_if_the_rounded_limit_leaves_room(desired, percent, surges):
+def test_service_surges_if_maximum_percent_allows_an_extra_task(desired, percent, surges):
     keys = {"deploymentConfiguration": {"maximumPercent": percent}} if percent else {}
     assert described(service("good0", desired=desired), **keys).surges is surges
 
 
-def test_why_ecs_gave_a_deployment_up():
+def test_why_failed_returns_the_rollout_state_reason():
     found = service("good0 new1 > good0", given_up=["new1"])
     assert [found.why_failed(one) for one in ("new1", "good0", "fix2")] == ["it broke", "", ""]
     mute = with_deployments(found, new1={"rolloutStateReason": None})
     assert mute.why_failed("new1") == "ECS gave no reason"
 
 
-def test_the_events_still_tell_once_it_is_not_listed():
+def test_failure_reason_comes_from_events_once_the_deployment_is_unlisted():
     found = described(service("good0"), events=events("steady", GAVE_UP))
     assert (found.why_failed("new1"), found.why_failed("fix2")) == ("tasks failed to start.", "")
     assert [found.find_failure_event_since(at) for at in (500, 501)] == [GAVE_UP, ""]
     assert service("good0").find_failure_event_since(0) == ""
 
 
-def test_a_description_from_before_a_deployment_does_not_know_it():
+def test_was_read_after_is_false_for_a_description_older_than_the_deployment():
     assert not service("good0").was_read_after(target("new1"))
     assert not service("good1").was_read_after(target("new1"))
     assert service("good0 new1 > good0").was_read_after(target("new1"))
@@ -183,7 +193,7 @@ def test_a_description_from_before_a_deployment_does_not_know_it():
         ("good0:sick", None),
     ],
 )
-def test_only_healthy_tasks_say_which_revision_serves(text, serves):
+def test_serving_revision_is_determined_by_healthy_tasks(text, serves):
     assert find_serving_revision(services(text), None) == (
         version(serves).revision if serves else ""
     )
@@ -210,7 +220,7 @@ def test_a_task_whose_revision_was_deleted_proves_no_image():
     assert find_serving_revision([first, replace(other, tasks=tasks)], None) == "arn/app:1"
 
 
-def test_the_nodes_own_health_counts_if_it_is_known():
+def test_running_versions_only_count_the_nodes_known_to_be_healthy():
     found = services("pin2 good0 good0 new1 > new1")
     healthy = {one.arn for one in found[0].tasks[:3]}
     assert describe_running_versions(found, healthy) == (

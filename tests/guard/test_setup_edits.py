@@ -1,4 +1,7 @@
-"""Services in different subnets share a bake if they get the same service settings."""
+"""Tests that services in different subnets get the same edit hash for the same change of settings.
+
+Services with the same edit hash share a bake.
+"""
 
 from dataclasses import replace
 

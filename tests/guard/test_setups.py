@@ -1,4 +1,9 @@
-"""A service's own settings, and how they come back."""
+"""Tests how an ECS service's settings (its *setup*) are stored, compared and rolled back.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 import json
 from dataclasses import replace
@@ -34,7 +39,7 @@ def test_a_setup_is_stored_in_order_and_without_its_empty_parts():
         ({CONNECT: {"enabled": True}}, {}, {CONNECT: {"enabled": False}}),
     ],
 )
-def test_a_rollback_names_each_part_that_has_changed(now, wanted, parameters):
+def test_rollback_parameters_include_each_changed_service_setting(now, wanted, parameters):
     assert (
         service_settings.build_update_parameters(json.dumps(now), json.dumps(wanted)) == parameters
     )

@@ -1,4 +1,13 @@
-"""When a deployment saves a snapshot, and what a failure means."""
+"""Tests when a deployment saves a snapshot, and what happens if that fails.
+
+A *duty* is one function of the guard's control loop. It takes a ``LoopContext`` (``known``) and
+returns the work to do, or ``None``. By default, it's second 1000, and nodes n0 to n2 run in
+services s0 to s2; see ``contexts``.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 from types import SimpleNamespace
@@ -34,7 +43,7 @@ SAVED = SavedSnapshot("s3://first", at=880.0)
 LACKING = replace(RUNNING, lacks_snapshot="it is old")
 
 
-def test_a_second_snapshot_that_fails_returns_its_cause_and_keeps_the_place_of_the_first():
+def test_failed_second_snapshot_returns_its_error_and_keeps_the_first_location():
     data = execution_data(deployment={"id": "r-1"}, saved={"location": "s3://first", "at": 880.0})
     assert snapshots.snapshot_action(data, 60).may_fail
     failing = SimpleNamespace(
@@ -73,7 +82,7 @@ def test_the_cause_of_a_failed_snapshot_is_stored():
         "from before the wait": (SAVED, {"history": OUTDATED}),
     },
 )
-def test_a_snapshot_without_news_is_not_stored(snapshot, changes):
+def test_snapshot_result_is_not_stored_if_it_changes_nothing(snapshot, changes):
     known = polling(invocation={"snapshot": snapshot}, cache={"record": LACKING})
     assert store_snapshot_result(changed(known, **changes)) is None
 
@@ -99,7 +108,7 @@ def test_a_long_wait_before_the_first_node_outdates_the_snapshot_once(rule):
         "a node was released": {"poll": {"steps": (done(StepKind.RELEASE, 950),)}},
     },
 )
-def test_a_snapshot_is_not_outdated(changes):
+def test_snapshot_is_not_outdated_unless_saved_before_a_long_initial_wait(changes):
     assert outdate_snapshot(changed(PAUSED, **changes)) is None
 
 

@@ -1,4 +1,12 @@
-"""What the guard remembers of versions, and which of ECS's deployments need an execution."""
+"""Tests which versions the guard stores, and which ECS deployments need an execution.
+
+A *pin* is the guard's own deployment of a revision whose image is pinned to a digest.
+``build_guard_state`` takes the good version, followed by the earlier ones.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. ``known`` is the guard's stored state.
+"""
 
 import json
 from dataclasses import replace
@@ -27,7 +35,7 @@ from tests.guard.situations import (
 )
 
 
-def test_a_record_alone_knows_the_good_version():
+def test_state_built_from_a_record_has_its_good_version():
     assert GuardState.from_record(record()) == state(record=record(), serial=0)
 
 
@@ -72,12 +80,12 @@ def test_a_held_deployments_rollback_needs_an_execution_even_if_ecs_finished_it_
         ("", "pin2", False),
     ],
 )
-def test_whoever_deploys_our_pinned_revision_again_wants_its_tag(pins, text, asks):
+def test_external_redeployment_of_the_pinned_revision_needs_unpinning(pins, text, asks):
     assert state(pins=pins).needs_unpinning(service(text)) is asks
     assert not asks or state(pins=pins).find_deployments_to_follow(services(text))
 
 
-def test_an_unpinned_sidecar_may_have_any_digest_then():
+def test_unpinned_sidecar_does_not_prevent_unpinning():
     found = service("repin2")
     (task,) = found.tasks
     images = (*task.version.images, Image("logs", "agent:1", "sha256:agent"))
@@ -93,7 +101,7 @@ def test_an_unpinned_sidecar_may_have_any_digest_then():
         (RecordStatus.HELD, 29, True),
     ],
 )
-def test_in_the_first_half_minute_of_a_rollback_it_may_be_our_own(status, later, asks):
+def test_pinned_deployment_within_30_seconds_of_a_rollback_is_not_unpinned(status, later, asks):
     pins = {"s0": replace(target("pin1"), at=target("pin2").at - later)}
     known = replace(state(record=record(status=status)), pins=pins)
     assert known.needs_unpinning(service("pin2")) is asks
@@ -108,7 +116,7 @@ def test_a_deployment_that_closely_follows_the_guards_pinned_one_does_not_replac
     assert known.with_good_versions(services("pin2")).pins["s0"].id == ours
 
 
-def test_the_ways_back_are_the_good_versions_that_ecs_does_not_head_for():
+def test_rollback_versions_exclude_the_version_that_ecs_is_deploying():
     def ways(known, text):
         return [one["s0"].deployment for one in known.iter_rollback_versions(services(text))]
 
@@ -143,7 +151,7 @@ def test_the_ways_back_are_the_good_versions_that_ecs_does_not_head_for():
         "forward again",
     ],
 )
-def test_what_becomes_good_moves_the_others(before, text, after):
+def test_accepting_a_good_version_updates_the_earlier_versions(before, text, after):
     assert accept_as_good(before, services(text)) == after
 
 
@@ -156,7 +164,7 @@ def test_the_digests_stay_known_when_ecs_has_forgotten_the_tasks():
 
 
 @pytest.mark.parametrize(("images", "kept"), [(0, 10), (50, 10), (100, 5), (501, 1)])
-def test_the_earlier_versions_fit_into_an_item(images, kept):
+def test_earlier_versions_are_trimmed_to_fit_a_dynamodb_item(images, kept):
     found = service("new1")
     (task,) = found.tasks
     large = replace(task.version, images=task.version.images * images, settings="other")
@@ -165,13 +173,13 @@ def test_the_earlier_versions_fit_into_an_item(images, kept):
 
 
 def migrated(text, status=None, *, revision="good0", **fields):
-    """The good version of a guard whose record, if it has one, names only revisions."""
-    only = {"s0": Version(version(revision).revision)}
-    last = status and replace(record(status=status, **fields), versions=only)
+    """Return the good version for a guard that has no record, or one that only stores revisions."""
+    revision_only = {"s0": Version(version(revision).revision)}
+    last = status and replace(record(status=status, **fields), versions=revision_only)
     return GuardState(last).with_good_versions(services(text)).good["s0"]
 
 
-def test_a_new_guard_takes_what_serves_for_good():
+def test_new_guard_adopts_the_serving_version_as_good():
     assert migrated("good0 new1 > new1") == of_task("good0")
     assert migrated("moved0:stopping good1:pending copy1:failed good2 > good2") == version("good2")
     assert migrated("good0:stopping moved1:stopping > moved1") == of_task("good0")
@@ -200,7 +208,7 @@ def test_during_a_deployment_the_record_names_the_good_revision(text, status, mo
     assert migrated(text, status, **more) == good
 
 
-def test_what_was_stored_of_it_stays_until_a_task_tells_more():
+def test_stored_good_version_is_kept_until_a_task_supplies_missing_details():
     stored = {"s0": Version("arn/app:1", (Image("", "", "sha256:good"),))}
     assert GuardState(good=stored).with_good_versions(services("new1")).good == stored
     assert GuardState(good=stored).with_good_versions(services("good0 new1 > new1")).good[
@@ -231,7 +239,7 @@ def test_an_unfinished_record_learns_the_good_version_of_a_further_service():
         (state(pins="pin1"), "good2", ""),
     ],
 )
-def test_it_knows_its_own_deployment_of_a_pinned_revision(known, text, pins):
+def test_only_the_guards_own_pinned_deployment_is_recorded_as_a_pin(known, text, pins):
     assert known.with_good_versions(services(text)).pins == each(target, pins)
 
 

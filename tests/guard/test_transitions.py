@@ -1,4 +1,9 @@
-"""The life of a deployment, as a table. ``situations`` explains the letters."""
+"""Tests the main sequences of events in a deployment. ``transition_player`` parses the steps.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 
@@ -20,8 +25,9 @@ from tests.guard.transition_player import SHOWN, play
 
 
 def summary(outcome):
-    """The status, the good version, and whether it sends the services back, or refuses."""
-    good = {one.images[0].digest.partition(":")[2] for one in outcome.state.good.values()}
+    """Return the status and the good version, followed by ``sends`` if the guard starts a rollback,
+    or ``refuses`` if it refuses the event."""
+    good = {version.images[0].digest.partition(":")[2] for version in outcome.state.good.values()}
     action = ["sends"] * outcome.rolls_back + ["refuses"] * bool(outcome.refusal)
     return ", ".join((outcome.state.record.status, "+".join(sorted(good)), *action))
 
@@ -57,15 +63,17 @@ none converted yet   | condemn begun                          | converts | rolli
 an old node is left  | condemn mixed                          | one-way  | rollingBack, good, sends
 no old node is left  | condemn new                            | one-way  | held, good
 """
-"""A name; the events, each with what ECS shows; the circumstances; and the :func:`summary`."""
+"""The columns are the case's name, its steps, the circumstances, and the expected result of
+:func:`summarize_outcome`. The step ``condemn mixed`` detects a failure while old and new tasks are
+running."""
 ROWS = {
     name: rest
-    for name, *rest in (map(str.strip, one.split("|")) for one in TABLE.strip().split("\n"))
+    for name, *rest in (map(str.strip, line.split("|")) for line in TABLE.strip().split("\n"))
 }
 
 
 @pytest.mark.parametrize("row", ROWS)
-def test_transition(row):
+def test_event_sequence_leads_to_the_expected_status_and_good_version(row):
     steps, keys, expected = ROWS[row]
     assert summary(play(steps, keys)) == expected
 
@@ -80,7 +88,7 @@ def test_a_service_that_ecs_has_finished_is_not_good_before_all_are():
     assert summary(found) == "running, good"
 
 
-def test_the_same_revision_with_another_digest_is_no_way_back():
+def test_same_revision_with_another_digest_is_not_the_good_version():
     found = play("condemn moved", first="moved")
     assert summary(found) == "rollingBack, good, sends"
     again = situation("good0 moved1 > moved2").services[0]

@@ -1,4 +1,11 @@
-"""What the guard reports and advises while it delays a fix, and when it distrusts a rollback."""
+"""Tests the guard's advice while it delays a fix, and when a rollback has to bake.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
+order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
+that; see ``observations``.
+"""
 
 from dataclasses import replace
 
@@ -62,7 +69,7 @@ def test_each_lasting_rule_has_a_command_while_writes_are_rejected(rule, move, n
     assert f"`{command}`" in advice if command else advice == ""
 
 
-def test_the_poll_carries_both():
+def test_poll_reports_the_outage_and_the_command_that_unblocks_the_deployment():
     poll = decided(BEGUN, three(paused="kim"), **FULL).poll
     assert poll.outage
     assert poll.unblock.endswith("`quorumshift resume`")
@@ -104,7 +111,9 @@ def test_a_healthy_node_is_only_unlocked_if_the_cluster_is_down(text, targets, n
         ("new1 | good0 | good0", True, "`quorumshift replace s1`"),
     ],
 )
-def test_a_serial_tool_is_pointed_at_the_broken_node(text, foreign, advice):
+def test_advice_is_to_update_the_broken_service_first_in_an_external_deployment(
+    text, foreign, advice
+):
     assert advice in next_step(
         observation(text, three("new1", started_externally=foreign), n1=DOWN), STATIC
     )
@@ -115,6 +124,8 @@ def test_a_serial_tool_is_pointed_at_the_broken_node(text, foreign, advice):
     [(500.0, 3, True), (501.0, 3, False), (501.0, 1, True), (0.0, 3, False)],
 )
 def test_replace_is_not_recommended_twice(exited, desired, is_second_try):
+    """A fix is advised instead if the unresponsive task is already a replacement. It was created at
+    second 500, and the previous task stopped at ``exited``."""
     seen = observation("good0 | good0 | good0:stopping good0@500", n3=DOWN)
     *others, last = seen.services
     last = replace(last, described={**last.described, "desiredCount": desired})

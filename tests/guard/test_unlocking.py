@@ -1,4 +1,4 @@
-"""The tags by which the operator overrules the guard."""
+"""Tests the ECS service tags that record an operator's ``unlock``."""
 
 from dataclasses import replace
 
@@ -9,15 +9,20 @@ from quorumshift.guard.model.unlocking import ENDED, TAG, WHO_TAG, Unlock, resol
 from tests.guard.situations import services
 
 BOTH = Unlock(900.0, 4600.0, {"s0": (), "s1": ("ab12cd34", "ef")}, "kim@host", "it hangs.")
+"""Unlocks all of service s0 and two tasks of s1 (by ID prefix), from second 900 to 4600."""
 
 
-def tagged(*each):
-    listed = ([{"key": key, "value": one} for key, one in tags.items()] for tags in each)
-    found = zip(services("good0 | good0"), listed, strict=False)
-    return [replace(one, described={**one.described, "tags": tags}) for one, tags in found]
+def tagged(*tags_per_service):
+    listed = (
+        [{"key": key, "value": value} for key, value in tags.items()] for tags in tags_per_service
+    )
+    pairs = zip(services("good0 | good0"), listed, strict=False)
+    return [
+        replace(service, described={**service.described, "tags": tags}) for service, tags in pairs
+    ]
 
 
-def test_the_tags_say_all_of_it():
+def test_unlock_round_trips_through_service_tags():
     assert BOTH.build_tags("s0") == {TAG: "until:4600 tasks:all", WHO_TAG: "kim@host: it hangs."}
     assert (TAG, WHO_TAG) == ("quorumshift:unlocked", "quorumshift:unlocked-by")
     assert resolve_unlock(None, tagged(BOTH.build_tags("s0"), BOTH.build_tags("s1")), 900.0) == BOTH
@@ -26,7 +31,7 @@ def test_the_tags_say_all_of_it():
     assert Unlock(0, 0, {"s0": ()}).text == "Someone unlocked s0 until 1970-01-01 00:00 UTC."
 
 
-def test_a_reason_that_ecs_would_refuse_stays_whole_in_the_table():
+def test_reason_is_sanitized_in_the_tag_but_kept_intact_in_dynamodb():
     stored = replace(BOTH, reason="(50 %) " * 50)
     tags = stored.build_tags("s0")
     assert tags[WHO_TAG][:21] == "kim@host:  50     50 "
@@ -35,12 +40,12 @@ def test_a_reason_that_ecs_would_refuse_stays_whole_in_the_table():
     assert replace(BOTH, reason="").build_tags("s0")[WHO_TAG] == "kim@host"
 
 
-def test_it_covers_whole_services_or_some_tasks():
+def test_unlock_covers_whole_services_or_listed_tasks():
     covers = [BOTH.covers(name, "arn:task/main/ab12cd34ff") for name in ("s0", "s1", "s2")]
     assert (covers, BOTH.covers("s1", "arn:task/main/99")) == ([True, True, False], False)
 
 
-def test_a_later_one_keeps_the_nodes_of_the_earlier():
+def test_merged_unlock_keeps_the_nodes_of_the_earlier_unlock():
     later = Unlock(1000.0, 5000.0, {"s0": ("aa",), "s1": ("aa",), "s2": ()})
     tasks = {"s0": (), "s1": ("aa", "ab12cd34", "ef"), "s2": ()}
     assert later.merge_with(BOTH) == replace(later, tasks=tasks)
@@ -61,7 +66,7 @@ def test_a_later_one_keeps_the_nodes_of_the_earlier():
         ((), 4600.0 + 86400, None),
     ],
 )
-def test_what_is_stored_holds_unless_a_tag_says_otherwise(tags, now, until):
+def test_stored_unlock_applies_unless_a_valid_tag_overrides_it(tags, now, until):
     found = resolve_unlock(BOTH, tagged(*tags), now)
     assert (found and found.until) == until
     assert (BOTH.is_active(4599.0), BOTH.is_active(4600.0)) == (True, False)
@@ -74,7 +79,7 @@ def test_a_service_whose_own_tag_has_run_out_is_locked_again():
     assert found == replace(BOTH, tasks={"s0": ()})
 
 
-def test_the_state_heeds_the_tags_until_their_time():
+def test_unlock_from_tags_is_active_until_it_expires():
     state = GuardState().with_unlock_tags(tagged({TAG: "until:2000 tasks:all"})[::-1], 1000.0)
     assert (state.get_active_unlock(1999.0), state.get_active_unlock(2000.0)) == (
         Unlock(1000, 2000, {"s0": ()}),
@@ -82,7 +87,7 @@ def test_the_state_heeds_the_tags_until_their_time():
     )
 
 
-def test_the_nodes_are_named_in_order():
+def test_unlocked_nodes_are_sorted():
     both = resolve_unlock(None, tagged(BOTH.build_tags("s0"), BOTH.build_tags("s1"))[::-1], 900.0)
     many = replace(BOTH, tasks={"s1": tuple("hgfedc")}).merge_with(BOTH)
     assert (both.nodes, many.tasks["s1"]) == (BOTH.nodes, ("ab12cd34", *"cde", "ef", *"fgh"))

@@ -1,4 +1,14 @@
-"""What an execution remembers of the nodes, and when it finds the new version bad."""
+"""Tests what an execution records about the nodes, and when it fails the new version.
+
+By default, n0 and n1 are old voters, n2 is the new voter, and the term is 7. The ``diff_*_history``
+helpers return the history fields that one more observation changes.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
+order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
+that; see ``observations``. ``known`` is the deployment's record.
+"""
 
 from dataclasses import replace
 
@@ -48,7 +58,7 @@ def test_a_steady_cluster_changes_nothing():
 
 
 @pytest.mark.parametrize(("misses", "is_steady"), [(1, True), (2, False)])
-def test_one_missed_reply_does_not_unsettle_it(misses, is_steady):
+def test_one_missed_reply_does_not_restart_stabilization(misses, is_steady):
     last = poll()
     for keys in [{"n2": DOWN}] * misses + [{}]:
         last = replace(
@@ -57,7 +67,7 @@ def test_one_missed_reply_does_not_unsettle_it(misses, is_steady):
     assert (last.history == poll().history) is is_steady
 
 
-def test_another_set_of_healthy_voters_is_not_steady_yet():
+def test_change_of_healthy_voters_restarts_stabilization():
     assert of_cluster(poll(), n2=DOWN).items() >= {"voters": OLD, "steady_since": 1000.0}.items()
     assert of_cluster(poll(), **NOBODY).items() >= {"voters": (), "steady_since": 1000.0}.items()
     assert of_cluster(poll({"voters": ()}), **NOBODY) == {"steady_since": 1000.0}
@@ -67,12 +77,12 @@ def test_another_set_of_healthy_voters_is_not_steady_yet():
     }
 
 
-def test_the_voters_are_in_order():
+def test_recorded_voters_are_sorted():
     tasks = tuple(f"s0/good0/{n}" for n in range(9))
     assert of_cluster(poll(), "good0 " * 9)["voters"] == tasks
 
 
-def test_the_tasks_of_an_unfinished_deployment_unsettle_nothing():
+def test_tasks_of_an_unfinished_deployment_do_not_restart_stabilization():
     back, last = "good0 good0 new1 > good0", poll({"voters": OLD, "outdated_count": 1})
     assert of_cluster(last, back, n2=DOWN) == of_cluster(last, back, **NOBODY) == {}
     assert of_cluster(last, back, term=8) == {"term": 8}
@@ -107,7 +117,7 @@ def test_a_declared_leader_has_no_term():
         (StepKind.LOCK, 999, False),
     ],
 )
-def test_our_own_transfer_is_no_election(kind, at, explains):
+def test_guards_leadership_transfer_does_not_count_as_an_election(kind, at, explains):
     steps = (DoneStep(0.0, StepKind.TRANSFER, "n0", ""), DoneStep(at, kind, "n1", ""))
     assert ("elections" in of_cluster(poll(steps=steps), leader="n1", term=8)) is not explains
 
@@ -116,7 +126,7 @@ def test_replacing_a_lost_leader_does_not_count_as_an_election():
     assert "elections" not in of_cluster(poll(), leader="n1", term=8, n0=DOWN)
 
 
-def test_it_remembers_since_when_the_cluster_is_unsupported():
+def test_history_records_when_the_cluster_became_unsupported():
     assert of_cluster(poll(), **UNSUPPORTED) == {"unsupported_since": 1000.0}
     assert of_cluster(poll({"unsupported_since": 950.0}), **UNSUPPORTED) == {}
     assert of_cluster(poll({"unsupported_since": 950.0})) == {"unsupported_since": None}
@@ -167,7 +177,7 @@ def test_the_time_in_which_a_new_voter_is_unhealthy_adds_up_from_its_second_obse
         "follows none",
     ],
 )
-def test_an_election_that_another_node_has_caused_sets_no_bake_back(keys, observations):
+def test_election_caused_by_another_node_does_not_count_against_the_canary(keys, observations):
     assert of_version(MISSED, **keys)["unhealthy_periods"] == {
         NEW: UnhealthyPeriod(2.0, observations, 1000.0)
     }
@@ -211,16 +221,16 @@ def test_elections_from_before_the_new_version_do_not_count_against_it():
 
 
 def fault(last=None, text=MIXED, known=None, settings=LIMITS, **keys):
-    """``Error: cause``, or empty."""
+    """Return the fault that follows the poll ``last`` as ``Error: cause``, or an empty string."""
     known = known or record()
-    found = verdict.find_fault(last or poll(), observation(text, known, **keys), known, settings)
-    return f"{found.error}: {found.cause}" if found else ""
+    detected = verdict.find_fault(last or poll(), observation(text, known, **keys), known, settings)
+    return f"{detected.error}: {detected.cause}" if detected else ""
 
 
 ALARM = poll(alarms=(Alarm("5xx", firing=True),))
 
 
-def test_the_teams_alarm_condemns_it_unless_it_cannot_be_undone():
+def test_firing_alarm_fails_the_deployment_unless_it_is_past_rollback():
     assert fault() == ""
     assert fault(ALARM).startswith("AlarmRang")
     assert fault(ALARM, "new1 new1 new1", record(final=True)) == ""
@@ -230,7 +240,7 @@ def test_a_fault_may_have_no_advice():
     assert verdict.build_fault("DeploymentRefused", "it surges").advice == ""
 
 
-def test_a_rollback_fails_only_by_tasks_that_do_not_start_and_by_time():
+def test_rollback_ignores_elections_but_fails_if_tasks_do_not_start():
     back = poll({"elections": (1.0, 2.0, 3.0)}, phase=Phase.ROLLING_BACK)
     known = record(status=RecordStatus.ROLLING_BACK)
     assert fault(back, known=known) == ""
@@ -250,13 +260,15 @@ def test_a_rollback_fails_only_by_tasks_that_do_not_start_and_by_time():
         (990.0, record(), LIMITS, "ClusterUnsupported"),
     ],
 )
-def test_twins_and_what_else_cannot_be_guarded(since, known, settings, error):
+def test_twins_and_unguardable_deployments_fail_with_the_matching_error(
+    since, known, settings, error
+):
     last = poll({"unsupported_since": since})
     twins = "good0 new1 > new1 | good0 > new1"
     assert fault(last, twins, known, settings, desired=1, **UNSUPPORTED).partition(":")[0] == error
 
 
-def test_an_unsupported_cluster_without_twins_says_why():
+def test_unsupported_cluster_fault_includes_the_reason():
     found = fault(poll({"unsupported_since": 900.0}), settings=STATIC, **UNSUPPORTED)
     assert found == "ClusterUnsupported: It is odd."
 
@@ -291,7 +303,7 @@ def test_an_unlocked_node_may_come_back_with_another_directory():
     )
 
 
-def test_ecs_may_give_it_up():
+def test_deployment_fails_if_ecs_marks_its_rollout_as_failed():
     found = fault(text=f"good0 | {MIXED}", known=record("- new1"), given_up=["new1"])
     assert found == "RolloutFailed: ECS marked the deployment of s1 as failed: it broke"
 
@@ -300,6 +312,8 @@ CRASHED = "good0 good0 new1:failed > new1"
 
 
 def crashed(voted, code=1, task=NEW):
+    """Return a poll in which ``task`` has exited. ``voted`` lists the tasks that have been
+    voters."""
     return poll(
         {"voted": dict.fromkeys(voted, 1.0)}, failures=(TaskFailure(task, "it exited", code),)
     )
@@ -314,7 +328,7 @@ def test_a_new_task_that_stops_after_its_vote_has_crashed():
     assert found == "VoterCrashed: a new task stopped after it became ready: it exited"
 
 
-def test_the_way_back_is_not_judged_unless_it_has_left_the_good_version():
+def test_crash_does_not_fail_a_rollback_unless_it_left_the_good_version():
     known = record("good2", **RESTORING)
     assert fault(crashed([NEW]), "good2 good2 new1 > good2", known) == ""
     assert fault(crashed([NEW]), "good2 moved3 > moved3", known).startswith("VoterCrashed")
@@ -332,7 +346,7 @@ def test_a_new_voter_may_be_unhealthy_for_a_minute():
     assert hanging(60.0, n1=DOWN) == f"{said} is not following a leader"
 
 
-def test_its_bake_may_begin_again_once():
+def test_second_bake_restart_fails_the_deployment():
     found = [fault(poll({"bake": Bake(NEW, 1.0, setbacks=n)})) for n in (1, 2)]
     said = "became unhealthy or lost leadership twice during the bake"
     assert found == ["", f"VoterUnhealthy: the new voter n2 {said}"]
@@ -340,7 +354,7 @@ def test_its_bake_may_begin_again_once():
     assert gone == f"VoterUnhealthy: the first new voter {said}"
 
 
-def test_a_new_alarm_of_the_cluster_and_three_elections_endanger_it():
+def test_new_server_alarm_or_three_elections_fail_the_deployment():
     said = "ClusterInDanger: the cluster raised an alarm after the new version joined: CORRUPT"
     assert fault(n0=FULL) == said
     for earlier in (None, ("CORRUPT", "NOSPACE")):
@@ -352,16 +366,18 @@ def test_a_new_alarm_of_the_cluster_and_three_elections_endanger_it():
     assert fault(poll({"elections": (900.0, 950.0, 990.0)})) == said
 
 
-def test_a_new_node_without_room_counts_unless_the_cluster_had_that_before():
+def test_new_node_out_of_space_is_a_fault_unless_the_alarm_predates_it():
     full = says(no_space_reason="is full")
     assert fault(n2=full) == "CopyNotWhole: the new node n2 is full"
     assert fault(poll({"earlier_alarms": ("NOSPACE",)}), n2=full) == fault(n1=full) == ""
 
 
 def compared(odd, *, majority=True, spare=(), before=(), at=1000.0):
-    found = Comparison(Agreement.DIFFER, "keys", odd=odd, majority=majority, spare=spare)
+    """Return a poll in which the data of the ``odd`` nodes differs. ``spare`` lists the nodes that
+    can be replaced anyway, and ``before`` the members that differed earlier."""
+    comparison = Comparison(Agreement.DIFFER, "keys", odd=odd, majority=majority, spare=spare)
     tasks = frozenset((*OLD, NEW))
-    return poll({"copies": ComparisonHistory(found, at, tasks, odd_before=frozenset(before))})
+    return poll({"copies": ComparisonHistory(comparison, at, tasks, odd_before=frozenset(before))})
 
 
 @pytest.mark.parametrize(
@@ -375,7 +391,7 @@ def compared(odd, *, majority=True, spare=(), before=(), at=1000.0):
         (compared(()), ""),
     ],
 )
-def test_copies_that_differ_condemn_it_or_hold_it(last, error):
+def test_differing_data_fails_or_holds_the_deployment(last, error):
     assert fault(last).partition(":")[0] == error
     assert not fault(last).endswith(".")
 
@@ -384,7 +400,7 @@ def short_lock(minutes, **more):
     return {"locked_until": 1000.0 + minutes * 60, **more}
 
 
-def test_the_locks_of_outdated_tasks_must_not_run_out():
+def test_expiring_lock_of_an_old_voter_is_a_fault_after_three_minutes_without_renewal():
     def after(seconds, **keys):
         return fault(poll({"renewal_overdue_since": 1000.0 - seconds}), **keys)
 
@@ -420,7 +436,7 @@ def test_nodes_with_expiring_locks_are_listed_in_order():
     assert "on n0, n1 and" in node_history.why_locks_run_out(seen)
 
 
-def test_a_node_has_node_minutes():
+def test_node_replacement_times_out_after_node_minutes():
     late = poll({"progress_at": 100.0, "awaited_since": 100.0}, waits_for="n2 does not answer.")
     said = (
         "NodeNotReplaced: node replacement timed out after 15 minutes (deployment.node_minutes): "
@@ -456,15 +472,15 @@ def test_each_bake_adds_to_the_deadline(history, seconds):
         (record(skips=(Rule.FREEZE,)), Phase.REPLACING, "DeadlinePassed"),
     ],
 )
-def test_a_freeze_may_be_why_it_has_passed(known, phase, error):
+def test_missed_deadline_is_attributed_to_a_freeze_only_if_the_freeze_applies(known, phase, error):
     seen = replace(observation(MIXED, known), freeze_reason="It is Friday")
     assert verdict.find_fault(poll(waited=3600, phase=phase), seen, known, LIMITS).error == error
 
 
 @pytest.mark.parametrize(("progress", "awaited"), [(100.0, None), (100.0, 101.0), (101.0, 100.0)])
-def test_only_the_time_that_it_waits_for_its_own_version_counts(progress, awaited):
+def test_node_timeout_only_counts_time_spent_waiting_for_the_new_version(progress, awaited):
     assert fault(poll({"progress_at": progress, "awaited_since": awaited})) == ""
 
 
-def test_copies_that_the_operator_lets_differ_do_not_count():
+def test_differing_data_is_not_a_fault_if_the_operator_skips_the_rule():
     assert fault(compared(("n2",)), known=record(skips=(Rule.COPIES_DIFFER,))) == ""

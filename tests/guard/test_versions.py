@@ -1,4 +1,8 @@
-"""When two versions are the same, and which upgrades go one way."""
+"""Tests when two versions are the same, and which upgrades are irreversible.
+
+``good0`` and ``good1`` are two ECS deployments of one version; ``situations`` lists the other
+names. A tag's digest is unknown until a task has ``pulled`` it.
+"""
 
 from dataclasses import replace
 
@@ -43,15 +47,15 @@ def test_two_versions_may_be_neither_the_same_nor_different(other, same, differs
     assert (other.is_same(GOOD), other.differs(GOOD)) == (same, differs)
 
 
-def test_what_was_not_read_is_not_known():
+def test_digest_and_keeps_data_default_to_empty():
     assert (Image("app", "etcd").digest, Version("arn/app:1").keeps_data) == ("", False)
 
 
-def test_two_that_have_no_deployment_are_not_the_same_for_that():
+def test_versions_are_not_the_same_just_because_both_lack_a_deployment_id():
     assert not Version("arn/app:1").is_same(Version("arn/app:1"))
 
 
-def test_a_sidecar_counts():
+def test_sidecar_image_is_part_of_the_version():
     both = with_images(*GOOD.images, SIDECAR)
     assert both.differs(with_images(*GOOD.images, replace(SIDECAR, digest="sha256:other")))
     assert both.is_complete
@@ -61,13 +65,13 @@ def test_a_sidecar_counts():
     assert not both.differs(GOOD)  # an older release has stored only one digest
 
 
-def test_only_a_tag_has_a_digest_that_is_worth_naming():
+def test_digest_of_tag_is_empty_unless_the_image_uses_a_tag():
     assert with_images(*GOOD.images, SIDECAR).digest_of_tag == "sha256:good"
     named = with_images(Image("app", "etcd@sha256:good", "sha256:good"))
     assert [one.digest_of_tag for one in (version("pin1"), named, with_images())] == [""] * 3
 
 
-def test_the_key_of_the_images_ignores_their_order_and_the_settings():
+def test_images_fingerprint_ignores_image_order_and_settings():
     turned = with_images(SIDECAR, *version("tuned1").images)
     assert with_images(*GOOD.images, SIDECAR).images_fingerprint == turned.images_fingerprint
     named = [version("good0", pulled=False), version("new1", pulled=False), version("moved1")]
@@ -92,6 +96,8 @@ def test_clusters_differ_by_any_service_that_both_have():
         (PATCH, "ours:3.5.0", "ours:3.6.0", False),
     ],
 )
-def test_an_upgrade_goes_one_way_by_the_numbers_of_its_tag(numbers, old, new, covered):
+def test_irreversible_upgrade_is_detected_from_the_version_in_the_image_tag(
+    numbers, old, new, covered
+):
     old, new = (with_images(SIDECAR, Image("app", name)) for name in (old, new))
     assert IrreversibleUpgrades(("etcd",), numbers, at_first_start=True).covers(old, new) is covered

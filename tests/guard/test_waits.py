@@ -1,4 +1,11 @@
-"""Which delays count against the new version."""
+"""Tests which delays count against the new version.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
+order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
+that; see ``observations``.
+"""
 
 import pytest
 
@@ -19,6 +26,7 @@ DECLARED = {"cluster": {"membership": MemberListSource.DECLARED}}
 
 
 def due(*rules):
+    """Return a poll in which n0, n1 and so on await replacement, each blocked by its rule."""
     return poll(
         due=tuple(
             DueNode(f"n{n}", ReplacementReason.OUTDATED, rule) for n, rule in enumerate(rules)
@@ -37,7 +45,7 @@ def due(*rules):
         ("EMPTY CAPACITY PROVIDER", {"edits": ("setup",)}, True),
     ],
 )
-def test_a_lack_of_capacity_counts_only_if_the_change_may_be_why(reason, fields, counts):
+def test_capacity_failure_counts_only_if_the_change_could_have_caused_it(reason, fields, counts):
     assert waits.counts_against_version(TaskFailure("t", reason), record(**fields)) is counts
 
 
@@ -51,15 +59,17 @@ def test_a_lack_of_capacity_counts_only_if_the_change_may_be_why(reason, fields,
         (SWAP, due(Rule.SUCCESSOR_NOT_READY), []),
     ],
 )
-def test_a_service_may_lack_a_task_that_the_next_step_needs(text, last, names):
+def test_service_awaits_placement_if_the_next_step_needs_a_task_that_has_not_started(
+    text, last, names
+):
     assert waits.list_services_awaiting_placement(last, observation(text, desired=3)) == names
 
 
 def awaits(text, last, known=None, *, managed=True, **keys):
     known = known or record()
-    seen = observation(text, known, desired=3, **keys)
-    new = new_nodes(seen, known, last.history)
-    return waits.awaits_version(last, seen, known, new, managed=managed)
+    observed = observation(text, known, desired=3, **keys)
+    new = new_nodes(observed, known, last.history)
+    return waits.awaits_version(last, observed, known, new, managed=managed)
 
 
 RESIZES = {"known": record(edits=("cpu",))}
@@ -88,7 +98,7 @@ DELAYS = {
 
 
 @pytest.mark.parametrize(("text", "last", "keys", "counts"), DELAYS.values(), ids=DELAYS)
-def test_a_delay_counts_only_if_the_new_task_may_be_why(text, last, keys, counts):
+def test_delay_counts_only_if_the_new_task_could_have_caused_it(text, last, keys, counts):
     assert awaits(text, last, **keys) is counts
 
 

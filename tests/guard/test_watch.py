@@ -1,4 +1,13 @@
-"""The half hour after a deployment."""
+"""Tests the *watch*, which monitors the new voters for half an hour after a deployment.
+
+``unwell`` lists the voters that were unhealthy in the previous observation.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
+order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
+that; see ``observations``.
+"""
 
 from dataclasses import replace
 
@@ -17,11 +26,11 @@ FAILED = replace(WATCH, failure="a task stopped")
 
 
 def after(watch, text=THREE, **keys):
-    seen = observation(text, **keys)
-    return update_watch(watch, seen.analysis, seen.services)
+    observed = observation(text, **keys)
+    return update_watch(watch, observed.analysis, observed.services)
 
 
-def test_it_ends_at_its_time():
+def test_watch_ends_at_its_deadline():
     assert (after(WATCH, at=1999.0), after(WATCH, at=2000.0)) == (WATCH, None)
     assert after(WATCH, at=2000.0, n2=DOWN) is None
     assert (WATCH.is_active(1.0), FAILED.is_active(1.0), WATCH.irreversible) == (True, False, False)
@@ -32,24 +41,24 @@ def test_a_task_that_is_still_starting_has_not_failed():
     assert after(first, "new1 new1 new1 new1:failed", n2=DOWN) == replace(first, voters=TASKS[:2])
 
 
-def test_the_voters_are_in_order_so_that_nothing_is_stored_anew():
+def test_watched_voters_are_sorted_to_avoid_needless_writes():
     seen = observation("new1 | new1 | new1 | new1 | new1", n3=DOWN, n4=DOWN)
     every = tuple(f"s{n}/new1/0" for n in range(5))
     found = update_watch(replace(WATCH, voters=every), seen.analysis, seen.services[::-1])
     assert (found.voters, found.unwell) == (every, every[3:])
 
 
-def test_a_voter_that_stops_has_failed_unless_somebody_wanted_that():
+def test_stopped_voter_is_a_failure_unless_stopped_on_purpose():
     assert after(WATCH, "new1 new1 new1:failed").failure == "a task in s0 stopped: it exited"
     assert after(WATCH, "new1 new1 new1:stopping") == WATCH
 
 
-def test_a_voter_with_its_own_service_has_that_name():
+def test_failure_uses_the_service_name_if_the_voter_has_its_own_service():
     hangs = replace(WATCH, voters=("s1/new1/0",), unwell=("s1/new1/0",))
     assert after(hangs, "new1 | new1", n1=DOWN).failure.startswith("s1 ")
 
 
-def test_a_voter_that_hangs_must_show_in_two_observations_that_are_apart():
+def test_unresponsive_voter_fails_after_two_observations_20_seconds_apart():
     once = after(WATCH, n2=DOWN)
     assert once == replace(WATCH, unwell=TASKS[2:], unwell_at=1000.0)
     assert after(once, at=1019.0, n2=DOWN) == once
@@ -59,13 +68,14 @@ def test_a_voter_that_hangs_must_show_in_two_observations_that_are_apart():
     assert WATCH.unwell_at == 0
 
 
-def test_without_a_leader_one_that_does_not_answer_is_named_first():
+def test_failure_without_a_leader_reports_an_unresponsive_node_first():
     once, leaderless = replace(WATCH, unwell=TASKS), says(leader=None)
     found = after(once, n0=leaderless, n1=DOWN, n2=DOWN)
     assert found.failure == "n1 is not following a leader"
 
 
-def test_if_no_node_answers_the_fault_may_be_ours():
+def test_no_failure_is_recorded_if_no_node_is_reachable():
+    """The fault may be in the guard's own network path."""
     once = replace(WATCH, unwell=TASKS)
     assert after(once, n0=DOWN, n1=DOWN, n2=DOWN) == once
 
@@ -108,5 +118,5 @@ def test_a_node_that_was_removed_on_purpose_has_not_failed(keys):
     assert next_step(seen, GuardSettings(True, 900, 0, None)) == ""
 
 
-def test_a_node_that_has_lost_its_seat_without_a_successor_has_failed():
+def test_node_that_lost_its_membership_without_a_successor_has_failed():
     assert after(replace(WATCH, unwell=TASKS[2:]), n2=OUTSIDE).failure.startswith("n2 ")

@@ -1,4 +1,9 @@
-"""TODO"""
+"""Applies a scripted sequence of events to a deployment.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
 
 from dataclasses import replace
 
@@ -59,17 +64,26 @@ KEYS = {
 
 
 def play(steps="", keys="", first="begun"):
-    """Follow the deployment ``first``, which has come after ``good0``, through the steps."""
-    shown, keys = SHOWN[first], {"roll_back_others": True, **KEYS[keys]}
+    """Start tracking the external deployment ``first``, apply ``steps``, and return the last
+    outcome.
+
+    In ``condemn mixed, complete old``, each step is a key of ``EVENTS`` followed by the key of
+    ``SKETCHES`` that describes the services at that moment. ``keys`` is a key of ``CIRCUMSTANCES``.
+    Events are applied twice, to check that a retry doesn't change the status.
+    """
+    sketch, keys = SHOWN[first], {"roll_back_others": True, **KEYS[keys]}
     state = GuardState().with_good_versions(
-        situation("|".join(["good0"] * len(shown.split("|")))).services
+        situation("|".join(["good0"] * len(sketch.split("|")))).services
     )
-    found = apply_event(state, follow("first", shown.split()[-1][:-1]), situation(shown, **keys))
-    for name, shown in map(str.split, filter(None, steps.split(","))):
-        event, at = EVENTS[name](found.state.record.id), situation(SHOWN[shown], **keys)
-        found = apply_event(found.state, event, at)
-        if name != "orphan":  # the next one is of its rollback
+    outcome = apply_event(
+        state, follow("first", sketch.split()[-1][:-1]), situation(sketch, **keys)
+    )
+    for name, sketch in map(str.split, filter(None, steps.split(","))):
+        event, context = EVENTS[name](outcome.state.record.id), situation(SHOWN[sketch], **keys)
+        outcome = apply_event(outcome.state, event, context)
+        if name != "orphan":  # a second Orphaned event would apply to the rollback
             assert (
-                apply_event(found.state, event, at).state.record.status is found.state.record.status
+                apply_event(outcome.state, event, context).state.record.status
+                is outcome.state.record.status
             )
-    return found
+    return outcome
