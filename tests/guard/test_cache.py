@@ -44,7 +44,9 @@ def test_the_tasks_of_a_service_are_kept_for_two_minutes_unless_its_counts_chang
         ("new1 | new1", 1100.0, 1100.0, 1100.0),
     ],
 )
-def test_a_listing_that_took_from_the_cache_does_not_renew_it(text, now, changed_at, listed_at):
+def test_listing_that_reuses_cached_tasks_does_not_extend_the_cache_lifetime(
+    text, now, changed_at, listed_at
+):
     found = LISTED.after_listing(services(text), TASKS, now)
     assert (found.changed_at, found.listed_at) == (changed_at, listed_at)
 

@@ -100,7 +100,7 @@ def after(step, result=None, *, due="n1", rule=None, shared=False, undo=False, u
 
 
 @pytest.mark.parametrize("step", ["remove n1", "release n1", "end n1", "admit n3", "transfer n1"])
-def test_a_step_that_gives_up_a_copy_or_spreads_one_waits_for_a_comparison(step):
+def test_step_that_discards_or_replicates_a_members_data_waits_for_a_comparison(step):
     assert after(step) == "compare"
 
 

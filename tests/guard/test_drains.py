@@ -83,7 +83,7 @@ def test_node_that_is_down_or_runs_a_bad_version_is_released_without_a_drain():
     assert sent("release n1", [], unproven=["s1/good0/0"]) == "release n1"
 
 
-def test_done_goes_to_a_node_that_answers():
+def test_done_request_is_sent_to_a_responding_node():
     assert build_done_step(observation(THREE, n0=DOWN).analysis, "").address == "n1"
     assert build_done_step(observation(THREE, n0=DOWN, n1=DOWN, n2=DOWN).analysis, "") is None
 

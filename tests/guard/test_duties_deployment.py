@@ -117,7 +117,7 @@ def test_a_decision_is_saved_over_the_state_that_was_read():
         "a removal where nodes join alone": (VOTES, {"table": False, "settings": PROMOTES}, True),
     },
 )
-def test_a_poll_reads_again_before_it_acts(observation, keys, asks_table):
+def test_poll_rereads_tasks_or_dynamodb_before_acting_on_cached_data(observation, keys, asks_table):
     known = having_read(replace(observation, checks=(CHECK,)), **keys)
     kept = {
         "cache": known.polled.cache,
@@ -210,7 +210,7 @@ def test_no_action_follows_a_decision_that_ends_the_polls():
     assert deployment.adopt_decision(known).then is LoopControl.LAST_DUTY
 
 
-def test_stragglers_are_rolled_back_if_the_decision_says_so():
+def test_remaining_services_are_rolled_back_if_the_decision_requests_it():
     known = polling(decision={"starts_rollback": True})
     assert deployment.roll_back_stragglers(known) == DutyResult(known, change=Straggling("r-1"))
     assert deployment.roll_back_stragglers(polling()) is None

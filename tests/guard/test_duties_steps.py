@@ -45,7 +45,7 @@ def test_release_expires_with_its_observation_but_a_lock_step_does_not(kind, exp
     assert steps.take_step(polling()) is None
 
 
-def test_a_step_calls_its_node_by_the_name_that_the_poll_remembers():
+def test_step_action_uses_the_node_name_from_the_polls_labels():
     known = polling(poll={"labels": {"n9": Label("s9")}})
     assert steps.build_step_action(step(StepKind.REMOVE, "n9"), known).node == "s9"
 
@@ -67,7 +67,7 @@ LAST_MEMBER = polling(
         ),
     },
 )
-def test_the_members_are_stored_before_the_last_known_one_goes(observation, identity):
+def test_members_are_stored_before_the_last_known_member_is_removed(observation, identity):
     first, second = steps.take_step(changed(LAST_MEMBER, observation=observation)).actions
     assert (first, second.step) == (Append(Journal.IDENTITY, identity), step(StepKind.REMOVE))
 
@@ -145,7 +145,7 @@ def test_locks_are_renewed_once_after_a_quarter_of_their_time(changes):
     assert steps.renew_locks(plan.context) is None
 
 
-def test_no_lock_is_renewed_between_two_steps_or_while_it_is_young():
+def test_locks_are_not_renewed_between_steps_or_while_fresh():
     assert steps.renew_locks(reconciling(AGED, next_round_seconds=0)) is None
     assert steps.renew_locks(reconciling()) is None
 

@@ -238,7 +238,7 @@ def test_a_deployment_that_has_just_ended_is_no_orphan(newest):
         "succeeded": (RecordStatus.SUCCEEDED, ()),
     },
 )
-def test_an_orphan_is_reported_unless_it_has_ended_well(status, news):
+def test_orphan_is_reported_unless_its_deployment_succeeded(status, news):
     state = GuardState(replace(HELD, status=status))
     known = reconciling(applied=AppliedChange(state))
     assert unfollowed.report_orphan(known) == DutyResult(

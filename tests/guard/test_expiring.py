@@ -93,7 +93,7 @@ def test_a_withdrawn_deployment_is_held_until_somebody_deploys():
     assert [*known.find_deployments_to_follow(services("good0 > fix2 | good0"))] == ["s0"]
 
 
-def test_resume_deploys_again_what_was_withdrawn():
+def test_resume_redeploys_the_withdrawn_services():
     at = situation(WITHDRAWN)
     known = apply_event(expired(two()).state, followed(automatic=False), at).state
     found = known.record
@@ -103,7 +103,7 @@ def test_resume_deploys_again_what_was_withdrawn():
     ).state.record.withdrawn
 
 
-def test_a_fix_or_a_stop_forgets_what_was_withdrawn():
+def test_fix_or_stop_clears_the_withdrawn_services():
     known = expired(two()).state
     assert not begun(requested("fix"), WITHDRAWN, known).withdrawn
     assert not begun(followed("fix"), "new1 > fix2 | good0", known).withdrawn

@@ -359,7 +359,7 @@ def test_no_lock_is_attempted_beyond_the_desired_count():
         ),
     ],
 )
-def test_a_node_stops_as_a_voter_only_if_no_successor_can_run_beside_it(text, keys, next_step):
+def test_voter_is_stopped_before_removal_only_if_a_normal_swap_is_impossible(text, keys, next_step):
     assert step(text, **keys) == next_step
 
 

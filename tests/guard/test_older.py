@@ -40,7 +40,7 @@ def test_each_record_is_linked_to_its_predecessor():
     assert legacy_records.link_records([]) == []
 
 
-def test_the_state_has_the_newest_record_and_what_the_successful_ones_replaced():
+def test_imported_state_has_the_newest_record_and_the_earlier_good_versions():
     again, moved = (
         line("b", SUCCEEDED, "good1"),
         line("c", SUCCEEDED, "good1", metadata=DeploymentMetadata("1", 1, previous_digest="x")),

@@ -327,7 +327,7 @@ def test_a_task_that_ecs_has_not_started_is_not_known_to_be_broken():
     ] == ["n1"]
 
 
-def test_nobody_is_released_while_a_service_lacks_one_of_its_tasks():
+def test_no_node_is_released_while_a_service_lacks_a_task():
     assert released(desired=2, **SAID) is None
 
 
@@ -337,7 +337,7 @@ def test_a_rescue_keeps_the_order_of_the_nodes_and_waits_for_no_other_step():
     assert (move.step.reason, len(move.due)) == (RESCUED, 3)
 
 
-def test_a_rollback_rescues_no_managed_member_and_none_once_it_has_failed():
+def test_rollback_does_not_rescue_with_managed_membership_or_after_a_fault():
     text, keys = "good0 | new1:sick > good2 | new1:sick > good2", {"n0": DOWN, **TWO}
     assert released(text, turned(), **keys) == "n1"
     assert released(text, turned(), settings=MANAGED, **keys) is None

@@ -25,7 +25,7 @@ from tests.guard.situations import each, record, situation, target, version
 ASKS = ("before-traffic",)
 
 
-def test_the_first_record_has_what_a_rollback_needs():
+def test_initial_record_stores_the_good_version_and_the_requests_metadata():
     due = {"task": ReplacementReason.DRAINING}
     event = requested(approval=ASKS, irreversible=True)
     event = replace(

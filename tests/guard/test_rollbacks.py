@@ -68,7 +68,7 @@ def test_ecs_rollback_must_reuse_an_existing_deployment_unless_the_image_is_pinn
     assert sent_back(f"{good} > new1", record(good=good)).no_newer_than == limit
 
 
-def test_a_withdrawal_abandons_the_deployment_and_says_why():
+def test_withdrawal_abandons_the_deployment_with_a_reason():
     why = "Withdrawing the deployment before the locks expire, because ECS is not renewing them."
     assert plan_withdrawals(Outcome(GuardState(), withdraws=("s1",))) == [
         Abandon(node="s1", why=why)

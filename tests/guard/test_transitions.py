@@ -148,7 +148,11 @@ def test_the_snapshot_of_a_rollback_is_not_outdated():
         ("fix2", ("new1",), RecordStatus.RUNNING),
     ],
 )
-def test_a_service_that_goes_back_shows_a_failure_unless_it_had_a_leftover(first, unproven, status):
+def test_reverting_a_service_starts_a_rollback_unless_it_only_undoes_a_leftover(
+    first, unproven, status
+):
+    """``unproven`` lists the leftovers, which are ECS deployments of an earlier, unfinished
+    record."""
     targets = f"{first} new1"
     running = record(
         targets,
