@@ -221,7 +221,9 @@ def test_a_new_nodes_failures_are_forgotten_while_another_node_is_away_unless_it
     assert sample_histories.of_version(before, n1=STARTS, n2=NO, **CLUSTER) == {
         "unhealthy_periods": {}
     }
-    assert "troubles" not in sample_histories.of_version(before, n1=STARTS, n2=DOWN, **CLUSTER)
+    assert "unhealthy_periods" not in sample_histories.of_version(
+        before, n1=STARTS, n2=DOWN, **CLUSTER
+    )
 
 
 @pytest.mark.parametrize(("keys", "applied"), [({}, {"s2/new1/0": 100}), (CLUSTER, {})])
