@@ -1,7 +1,6 @@
-"""Cases as files: what was seen and asked, and the expected answer.
+"""Loads test cases from ``tests/testdata/<kind>/<name>/``, and compares results with golden files.
 
-``QUORUMSHIFT_REGENERATE=1`` writes the expected answers again. Look at the difference before you
-commit it.
+``QUORUMSHIFT_REGENERATE=1`` rewrites the golden files. Review the diff before you commit it.
 """
 
 from __future__ import annotations
@@ -18,27 +17,25 @@ TESTDATA = Path(__file__).parent.parent / "testdata"
 
 
 def names(kind: str) -> list[str]:
-    """The names of the cases of one kind. Each is a folder."""
     return sorted(path.name for path in (TESTDATA / kind).iterdir() if path.is_dir())
 
 
 def observation(kind: str, name: str) -> ClusterObservation:
-    """What was seen."""
     return from_json(ClusterObservation, _load(TESTDATA / kind / name / "observation.json"))
 
 
 def question(kind: str, name: str) -> dict[str, Any]:
-    """What was asked, and what the case ``teaches``."""
-    read: dict[str, Any] = _load(TESTDATA / kind / name / "question.json")
-    return read
+    """Load the other inputs, such as the policy. The ``teaches`` key explains the case."""
+    inputs: dict[str, Any] = _load(TESTDATA / kind / name / "question.json")
+    return inputs
 
 
-def compare(kind: str, name: str, answer: str, got: Any) -> None:
-    """Compare ``got`` (JSON values) with the case's file ``<answer>.json``."""
-    path = TESTDATA / kind / name / f"{answer}.json"
+def compare(kind: str, name: str, file_stem: str, actual: Any) -> None:
+    """Compare the JSON value ``actual`` with the case's ``<file_stem>.json``."""
+    path = TESTDATA / kind / name / f"{file_stem}.json"
     if os.environ.get("QUORUMSHIFT_REGENERATE"):
-        path.write_text(json.dumps(got, indent=2, ensure_ascii=False) + "\n")
-    assert got == _load(path)
+        path.write_text(json.dumps(actual, indent=2, ensure_ascii=False) + "\n")
+    assert actual == _load(path)
 
 
 def _load(path: Path) -> Any:

@@ -1,4 +1,4 @@
-"""Observations of a service in a line or two."""
+"""Builds a cluster observation from lists of addresses, using the product's own matching."""
 
 from __future__ import annotations
 
@@ -26,19 +26,24 @@ def cluster(
     membership: MemberListSource = MemberListSource.CONFIRMED,
     leader: str | None = None,
 ) -> ClusterObservation:
-    """Tasks are addresses. ``voters`` are members (default: blue), and all of them answer except
-    those in ``down``."""
+    """Build an observation with a task at each ``blue`` and ``green`` address.
+
+    ``voters`` defaults to the blue tasks. All voters respond except those in ``down``, and by
+    default the first one that responds is the leader.
+    """
     members = list(blue if voters is None else voters)
-    leading = leader or next((one for one in members if one not in down), None)
+    leader_address = leader or next((address for address in members if address not in down), None)
     colours = {**dict.fromkeys(blue, Colour.BLUE), **dict.fromkeys(green, Colour.GREEN)}
-    tasks = [Task(f"arn:task/{one}", one, colour, True) for one, colour in colours.items()]
+    tasks = [
+        Task(f"arn:task/{address}", address, colour, True) for address, colour in colours.items()
+    ]
     view = RaftView(
-        members=tuple(RaftMember(f"id-{one}", one, RaftRole.VOTER) for one in members),
+        members=tuple(RaftMember(f"id-{address}", address, RaftRole.VOTER) for address in members),
         membership=membership,
         reports={
-            one: MemberStatus(f"id-{one}", 7, f"id-{leading}", 100, 100)
-            for one in members
-            if one not in down
+            address: MemberStatus(f"id-{address}", 7, f"id-{leader_address}", 100, 100)
+            for address in members
+            if address not in down
         },
     )
     return build_cluster_observation(at=at, tasks=tasks, desired=len(blue) or len(green), view=view)

@@ -1,4 +1,5 @@
-"""Observations for tests: written in one line, and arbitrary ones."""
+"""Provides builders and Hypothesis strategies for observations, policies and server
+capabilities."""
 
 from __future__ import annotations
 
@@ -22,6 +23,7 @@ NO_LEARNERS = replace(ETCD, name="http", learners_at_a_time=0)
 NO_TRANSFER = replace(ETCD, name="http", leadership_transfer=False)
 NEITHER = replace(NO_LEARNERS, leadership_transfer=False)
 LACKING = {"no learners": NO_LEARNERS, "no transfer": NO_TRANSFER, "neither": NEITHER}
+"""Servers that lack learners, leadership transfer, or both."""
 NOW = 1_000_000.0
 LATER = NOW + 7200
 TERM, LAST = 7, 1000
@@ -42,7 +44,11 @@ def node(
     alarms: tuple[str, ...] = (),
     learns: bool = False,
 ) -> Node:
-    """One node. Addresses with b are blue, with g green; the Raft id is ``id-<address>``."""
+    """Build a node, which is blue if its address starts with b and green otherwise.
+
+    Its Raft ID is ``id-<address>``. With ``learns``, it reports that it's a learner, whatever its
+    role in the member list (``standing``). See ``fleet`` for the other options.
+    """
     member = standing is not RaftRole.NON_MEMBER
     colour = Colour.BLUE if address.startswith("b") else Colour.GREEN
     return Node(
@@ -83,13 +89,23 @@ def fleet(
     unready: str = "",
     limited: str = "",
 ) -> ClusterObservation:
-    """``blue`` and ``green`` tasks b1, b2, …, g1, …; the other words list addresses.
+    """Build an observation of ``blue`` tasks named b1, b2, … and ``green`` tasks named g1, g2, ….
 
-    Without ``voters``, blue votes. ``behind``: members whose log is empty; ``silent``: those that
-    do not answer; ``gone``: members whose tasks have ended; ``unready``: tasks not ready;
-    ``limited``: members that can admit and promote, and nothing else.
+    ``desired`` is the service's desired count, and defaults to the larger number. ``leader=""``
+    means that there is no leader. The other arguments are space-separated addresses:
+
+    - ``voters``, ``learners``: the members. By default, the blue tasks vote.
+    - ``locked``: tasks that are locked for the next two hours.
+    - ``silent``: members that don't respond.
+    - ``gone``: members whose tasks have stopped.
+    - ``behind``: members whose log is empty.
+    - ``unready``: tasks that aren't ready.
+    - ``limited``: members that can only admit and promote. If one leads, the member list is
+      inferred.
     """
-    addresses = [f"b{at}" for at in range(1, blue + 1)] + [f"g{at}" for at in range(1, green + 1)]
+    addresses = [f"b{number}" for number in range(1, blue + 1)] + [
+        f"g{number}" for number in range(1, green + 1)
+    ]
     voting = voters.split() if voters is not None else addresses[:blue]
     nodes = tuple(
         node(
@@ -117,51 +133,53 @@ def fleet(
 
 @st.composite
 def observations(draw: st.DrawFn, members: int = 7) -> ClusterObservation:
-    """Any observation of up to ``members`` nodes, sensible or not."""
-    addresses = [f"b{at}" for at in range(draw(st.integers(0, 4)))]
-    addresses += [f"g{at}" for at in range(draw(st.integers(0, members - len(addresses))))]
+    """Generate observations of up to ``members`` nodes, including inconsistent ones."""
+    addresses = [f"b{number}" for number in range(draw(st.integers(0, 4)))]
+    addresses += [f"g{number}" for number in range(draw(st.integers(0, members - len(addresses))))]
     leaders = [None, *addresses]
-    most = draw(st.sampled_from(leaders))
-    joining = draw(st.sampled_from(["", "", "b", "g", "b g", "b1 g1"]))
-    ringing = draw(st.sampled_from([(), (), (), ("NOSPACE",)]))
+    usual_leader = draw(st.sampled_from(leaders))
+    limited_nodes = draw(st.sampled_from(["", "", "b", "g", "b g", "b1 g1"]))
+    alarms = draw(st.sampled_from([(), (), (), ("NOSPACE",)]))
     nodes = [
         node(
             address,
             draw(st.sampled_from([RaftRole.VOTER, RaftRole.VOTER, *RaftRole])),
-            leader=draw(st.sampled_from([most, most, most, most, *leaders])),
+            leader=draw(
+                st.sampled_from([usual_leader, usual_leader, usual_leader, usual_leader, *leaders])
+            ),
             term=draw(st.sampled_from([TERM, TERM, TERM, TERM, TERM - 1])),
             index=draw(st.sampled_from([LAST, LAST, LAST, LAST - 250, LAST - 251, 0])),
             silent=draw(st.sampled_from([False, False, False, True])),
             gone=draw(st.sampled_from([False, False, False, False, True])),
             locked_until=draw(st.sampled_from([None, LATER, NOW + 60, NOW - 1])),
             ready=draw(st.sampled_from([True, True, True, False])),
-            limited=address in joining.split() or address[0] in joining.split(),
-            alarms=draw(st.sampled_from([(), (), ringing])),
+            limited=address in limited_nodes.split() or address[0] in limited_nodes.split(),
+            alarms=draw(st.sampled_from([(), (), alarms])),
             learns=draw(st.sampled_from([False] * 9 + [True])),
         )
         for address in addresses
     ]
-    listed = [
-        one for one in MemberListSource if one is not MemberListSource.DECLARED
+    sources = [
+        source for source in MemberListSource if source is not MemberListSource.DECLARED
     ]  # never handed over
-    membership = draw(st.sampled_from([MemberListSource.CONFIRMED] * 6 + listed))
+    membership = draw(st.sampled_from([MemberListSource.CONFIRMED] * 6 + sources))
     return ClusterObservation(NOW, tuple(nodes), draw(st.integers(1, 5)), membership)
 
 
 @st.composite
 def under_way(draw: st.DrawFn) -> ClusterObservation:
-    """Any situation that a handover among six nodes may reach."""
+    """Generate states that a handover between three blue and three green tasks may reach."""
     nodes = ["b1", "b2", "b3", "g1", "g2", "g3"]
     voters = draw(st.sets(st.sampled_from(nodes), min_size=1))
     silent = draw(st.sets(st.sampled_from(sorted(voters)), max_size=1)) if len(voters) > 1 else ()
-    able = sorted(voters - set(silent))
+    responding_voters = sorted(voters - set(silent))
     limited = draw(st.sampled_from(["", "", "b1 b2 b3", "g1 g2 g3", "b1 b2", " ".join(nodes)]))
     return fleet(
         3,
         3,
         desired=draw(st.integers(3, 4)),
         voters=" ".join(voters),
-        leader=draw(st.sampled_from(able)),
+        leader=draw(st.sampled_from(responding_voters)),
         locked=" ".join(draw(st.sets(st.sampled_from(nodes), max_size=4))),
         silent=" ".join(silent),
         limited=limited,
@@ -169,7 +187,6 @@ def under_way(draw: st.DrawFn) -> ClusterObservation:
 
 
 def policies() -> st.SearchStrategy[Policy]:
-    """Policies that require more or less."""
     return st.builds(
         Policy,
         tolerance=st.integers(0, 2),
@@ -181,7 +198,7 @@ def policies() -> st.SearchStrategy[Policy]:
 
 
 def dialects() -> st.SearchStrategy[Capabilities]:
-    """Rafts that can do more or less."""
+    """Generate servers with different combinations of capabilities."""
     return st.builds(
         Capabilities,
         name=st.just("some"),

@@ -1,4 +1,4 @@
-"""What holds for every value of the domain and of the use cases, whichever module it is in."""
+"""Tests the conventions for all enums and dataclasses in the domain, guard and use cases."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from quorumshift.domain.messages.headlines import Event
 from quorumshift.domain.rules import ReplacementReason, Rule
 
 
-def _classes() -> Iterator[type]:
+def _find_classes() -> Iterator[type]:
     for package in (
         quorumshift.domain,
         quorumshift.guard.decisions,
@@ -27,24 +27,24 @@ def _classes() -> Iterator[type]:
         quorumshift.usecases,
         tasks,
     ):
-        for found in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
-            module = importlib.import_module(found.name)
+        for module_info in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
+            module = importlib.import_module(module_info.name)
             yield from (
-                each
-                for each in vars(module).values()
-                if isinstance(each, type) and each.__module__ == found.name
+                cls
+                for cls in vars(module).values()
+                if isinstance(cls, type) and cls.__module__ == module_info.name
             )
 
 
-CLASSES = list(_classes())
+CLASSES = list(_find_classes())
 NEVER_STORED = (
     *(f"quorumshift.guard.model.{name}" for name in ("actions", "loop_context", "duty_result")),
     *(f"quorumshift.guard.decisions.{name}" for name in ("endings", "routines", "rules")),
 )
-"""Their types live for one invocation, so no document has their codes or lacks their fields."""
-STORED = [each for each in CLASSES if each.__module__ not in NEVER_STORED]
-ENUMS = [each for each in STORED if issubclass(each, Enum)]
-VALUES: list[Any] = [each for each in CLASSES if dataclasses.is_dataclass(each)]
+"""Modules whose types last for only one invocation, so no stored document depends on them."""
+STORED = [cls for cls in CLASSES if cls.__module__ not in NEVER_STORED]
+ENUMS = [cls for cls in STORED if issubclass(cls, Enum)]
+VALUES: list[Any] = [cls for cls in CLASSES if dataclasses.is_dataclass(cls)]
 
 OTHER_CODES = {
     "EndedBy.NOTHING": "",
@@ -55,22 +55,22 @@ OTHER_CODES = {
     "PeriodicAction.REVERSE_HANDOVER": "handBack",
     "RollbackDecision.REVERSE_HANDOVER": "handBack",
 }
-"""A code that is not its name, because the API says nothing there, or a release stored it."""
+"""Values that differ from their names, because the API returns nothing or a release stored them."""
 
 
-def test_a_code_is_its_name_in_camel_case() -> None:
-    """State machines compare with codes, and documents of earlier releases hold them."""
-    for each in ENUMS:
-        for member in each:
+def test_stored_enum_values_are_derived_from_their_names() -> None:
+    """State machines compare against these values, and earlier releases' documents contain them."""
+    for cls in ENUMS:
+        for member in cls:
             first, *rest = member.name.lower().split("_")
             code = first + "".join(word.capitalize() for word in rest)
-            if each in (
+            if cls in (
                 Rule,
                 ReplacementReason,
                 Event,
             ):  # people read these names, as in `one-at-a-time`
                 code = "-".join((first, *rest))
-            label = f"{each.__name__}.{member.name}"
+            label = f"{cls.__name__}.{member.name}"
             assert member.value == OTHER_CODES.get(label, code), label
 
 
@@ -83,7 +83,7 @@ SAYS_SOMETHING: dict[str, Any] = {
     "LimitedContract.lacks": ("member removal", "leadership transfer"),
     "LimitedContract.name": "a contract",
     "LimitedContract.page": "docs/blue-green/handover.md",
-    "Move.pending": True,  # the repair loop goes on unless it saw that nothing is left
+    "Move.pending": True,  # the repair loop continues unless it saw that nothing is left
     "Plan.cover": "quorum",
     "PollState.phase": "replacing",
     "Policy.reconcile": True,
@@ -96,22 +96,22 @@ SAYS_SOMETHING: dict[str, Any] = {
     "Verification.decision": "proceed",  # earlier releases stored no other verdict
     "VersionNames.new": "the new version",
     "VersionNames.old": "the previous version",
-    # The keeper looks after a deployment unless it was seen that somebody else does, or need not.
+    # The periodic reconciler assumes that a deployment is followed, unless it observed otherwise.
     "PeriodicObservation.followed": True,
 }
 
 
-def _defaults(value: Any) -> Iterator[tuple[str, Any]]:
-    for field in dataclasses.fields(value):
+def _list_defaults(cls: Any) -> Iterator[tuple[str, Any]]:
+    for field in dataclasses.fields(cls):
         if field.default is not dataclasses.MISSING:
-            yield f"{value.__name__}.{field.name}", field.default
+            yield f"{cls.__name__}.{field.name}", field.default
         elif field.default_factory is not dataclasses.MISSING:
-            yield f"{value.__name__}.{field.name}", field.default_factory()
+            yield f"{cls.__name__}.{field.name}", field.default_factory()
 
 
-def _is_nothing(value: Any) -> bool:
+def _is_empty(value: Any) -> bool:
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        return all(_is_nothing(getattr(value, field.name)) for field in dataclasses.fields(value))
+        return all(_is_empty(getattr(value, field.name)) for field in dataclasses.fields(value))
     return not value
 
 
@@ -119,32 +119,32 @@ def _is_number(value: Any) -> bool:
     return isinstance(value, int | float) and not isinstance(value, bool)
 
 
-def test_what_was_not_told_is_nothing() -> None:
-    """A document that lacks a field, because it is of an earlier release or nothing was seen, must
-    not claim anything; the defaults that do are choices, and stand in a table, but for numbers. The
-    defaults of ``quorumshift.toml`` are choices too, and stand in its documentation."""
+def test_stored_field_defaults_are_empty_numeric_or_explicitly_allowed() -> None:
+    """A document can lack a field because an earlier release wrote it, or because nothing was
+    observed, so the default must not claim anything. Deliberate exceptions are listed above. The
+    defaults of ``quorumshift.toml`` are deliberate too, and are listed in its documentation."""
     told = {}
     for value in filter(dataclasses.is_dataclass, STORED):
-        for name, default in _defaults(value):
+        for name, default in _list_defaults(value):
             if dataclasses.is_dataclass(default) and name not in SAYS_SOMETHING:
-                assert _parts_that_say_something(default) <= SAYS_SOMETHING.keys(), name
-            elif not _is_nothing(default) and not _is_number(default):
+                assert _find_non_empty_fields(default) <= SAYS_SOMETHING.keys(), name
+            elif not _is_empty(default) and not _is_number(default):
                 told[name] = default
     assert told == SAYS_SOMETHING
 
 
-def _parts_that_say_something(value: Any) -> set[str]:
-    found = set()
+def _find_non_empty_fields(value: Any) -> set[str]:
+    field_names = set()
     for field in dataclasses.fields(value):
         part = getattr(value, field.name)
         if dataclasses.is_dataclass(part):
-            found |= _parts_that_say_something(part)
+            field_names |= _find_non_empty_fields(part)
         elif part and not _is_number(part):
-            found.add(f"{type(value).__name__}.{field.name}")
-    return found
+            field_names.add(f"{type(value).__name__}.{field.name}")
+    return field_names
 
 
-def test_a_value_of_the_domain_is_never_changed() -> None:
+def test_domain_and_guard_dataclasses_are_frozen() -> None:
     for value in VALUES:
         if value.__module__.startswith(("quorumshift.domain", "quorumshift.guard")):
             assert value.__dataclass_params__.frozen, value.__name__

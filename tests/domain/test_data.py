@@ -1,4 +1,4 @@
-"""Dataclasses to JSON and back: nothing is lost, and nothing is guessed."""
+"""Tests the conversion of dataclasses to and from JSON."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ FULL = Outer(
 )
 
 
-def test_the_form_is_plain_json_in_camel_case() -> None:
+def test_dataclass_is_serialized_with_camel_case_keys() -> None:
     assert to_json(FULL) == {
         "wholeNumber": 1,
         "share": 0.5,
@@ -62,11 +62,11 @@ def test_the_form_is_plain_json_in_camel_case() -> None:
     }
 
 
-def test_there_and_back() -> None:
+def test_dataclass_round_trips_through_json() -> None:
     assert from_json(Outer, json.loads(json.dumps(to_json(FULL)))) == FULL
 
 
-def test_what_has_a_default_may_be_left_out_and_a_whole_share_is_a_share() -> None:
+def test_omitted_fields_get_defaults_and_an_integer_is_accepted_as_a_float() -> None:
     read = from_json(Outer, {"wholeNumber": 1, "share": 2, "fruit": "apple"})
     assert read == Outer(1, 2.0, Fruit.APPLE)
     assert isinstance(read.share, float)
@@ -89,29 +89,29 @@ GOOD: dict[str, Any] = {"wholeNumber": 1, "share": 0.5, "fruit": "apple"}
         ({"numbers": {"k": "v"}}, "Outer.numbers.k: expected int, not 'v'"),
     ],
 )
-def test_a_bad_value_is_named_with_its_place(bad: dict[str, Any], message: str) -> None:
+def test_invalid_value_error_includes_the_path(bad: dict[str, Any], message: str) -> None:
     with pytest.raises(ValueError, match=message):
         from_json(Outer, {**GOOD, **bad})
 
 
-def test_a_missing_key_is_named() -> None:
+def test_error_lists_the_missing_keys() -> None:
     with pytest.raises(ValueError, match="Outer: missing fruit, share"):
         from_json(Outer, {"wholeNumber": 1})
 
 
-def test_keys_of_a_newer_writer_are_passed_over_at_every_depth() -> None:
+def test_unknown_keys_are_ignored_at_every_depth() -> None:
     newer = {**GOOD, "later": {"any": 1}, "many": [{"someText": "x", "later": None}]}
     assert from_json(Outer, newer) == from_json(Outer, {**GOOD, "many": [{"someText": "x"}]})
 
 
 @pytest.mark.parametrize("share", [True, "0.5", None, [0.5]])
-def test_what_is_no_number_is_no_share(share: Any) -> None:
+def test_float_field_rejects_non_numbers(share: Any) -> None:
     with pytest.raises(ValueError, match=r"Outer\.share: expected float, not"):
         from_json(Outer, {**GOOD, "share": share})
 
 
 @pytest.mark.parametrize("value", [None, [], "x", 3])
-def test_what_is_no_object_is_named_by_what_it_should_be(value: Any) -> None:
+def test_non_object_input_is_rejected_with_the_expected_class_name(value: Any) -> None:
     with pytest.raises(ValueError, match=r"Outer: expected an object, not"):
         from_json(Outer, value)
 
@@ -124,7 +124,7 @@ class Many:
     middle: int
 
 
-def test_names_and_what_is_missing_are_told_in_order() -> None:
+def test_serialized_sets_and_missing_key_lists_are_sorted() -> None:
     letters = "qwertyuiopasdfghjklzxcvbnm"
     value = to_json(Many(frozenset(letters), 1, 2, 3))
     assert value == {"ofAllNames": sorted(letters), "last": 1, "first": 2, "middle": 3}
@@ -132,7 +132,7 @@ def test_names_and_what_is_missing_are_told_in_order() -> None:
         from_json(Many, {})
 
 
-def test_only_what_has_no_default_is_missed() -> None:
+def test_only_fields_without_defaults_are_reported_as_missing() -> None:
     with pytest.raises(ValueError, match=r"Outer: missing wholeNumber$"):
         from_json(Outer, {"share": 0.5, "fruit": "apple"})
 
@@ -143,7 +143,7 @@ class Made:
     more: tuple[int, ...] = field(default_factory=tuple)
 
 
-def test_a_list_stays_a_list_and_what_is_made_by_default_may_be_left_out() -> None:
+def test_list_field_stays_a_list_and_a_default_factory_field_is_optional() -> None:
     assert from_json(Made, {"many": [1]}) == Made([1], ())
     with pytest.raises(ValueError, match=r"Made: missing many$"):
         from_json(Made, {})
@@ -156,7 +156,7 @@ class Undecided:
     value: int | str
 
 
-def test_a_type_that_leaves_it_open_is_not_supported() -> None:
+def test_union_of_two_types_is_not_supported() -> None:
     with pytest.raises(TypeError, match="only optional values are supported"):
         from_json(Undecided, {"value": 1})
 
@@ -165,25 +165,27 @@ class Name(str):
     __slots__ = ()
 
 
-def test_a_text_of_a_kind_of_its_own_is_a_text() -> None:
+def test_str_subclasses_are_treated_as_strings() -> None:
     assert to_json({7: (Name("x"), True, None)}) == {"7": ["x", True, None]}
     assert from_json(Inner, {"someText": Name("x")}) == Inner("x")
     assert from_json(Inner, {"someText": Fruit.APPLE}) == Inner("apple")
 
 
-def test_what_has_no_json_form_is_refused() -> None:
+def test_serializing_bytes_raises_a_type_error() -> None:
     with pytest.raises(TypeError, match="bytes cannot be serialized to JSON"):
         to_json(b"x")
 
 
 @given(observations())
-def test_every_observation_survives_the_trip(observation: ClusterObservation) -> None:
+def test_every_observation_round_trips_through_json(observation: ClusterObservation) -> None:
     assert from_json(ClusterObservation, json.loads(json.dumps(to_json(observation)))) == (
         observation
     )
 
 
 @given(policies(), dialects())
-def test_every_policy_and_dialect_survives_the_trip(policy: Policy, dialect: Capabilities) -> None:
+def test_policies_and_capabilities_round_trip_through_json(
+    policy: Policy, dialect: Capabilities
+) -> None:
     assert from_json(Policy, json.loads(json.dumps(to_json(policy)))) == policy
     assert from_json(Capabilities, json.loads(json.dumps(to_json(dialect)))) == dialect

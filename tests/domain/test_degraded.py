@@ -1,4 +1,9 @@
-"""What ``allowDegraded`` relaxes, and what it doesn't."""
+"""Tests which safety checks ``allowDegraded`` relaxes.
+
+Clusters are tuples of model nodes (see ``handover/model/worlds.py``). A node's address is its
+index, ``OUTSIDE`` means that it isn't a member, and the colour ``NONE`` means that its task has
+stopped.
+"""
 
 from __future__ import annotations
 
@@ -65,5 +70,6 @@ def test_the_repair_only_replaces_stopped_voters_before_the_handover(others, kin
 
 
 def test_a_rollback_does_not_wait_for_tasks_that_fail_to_start_or_join():
+    """Node 3 never became ready, and node 4 is a learner that failed to catch up."""
     seen = observe((LEADER, HUNG, SPARE, N(BLUE, OUTSIDE, alive=False), N(BLUE, LEARNER)), 3)
     assert find_unfit_tasks(seen, frozenset({"task/4"})) == {"3", "4"}

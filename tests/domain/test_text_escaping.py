@@ -1,4 +1,4 @@
-"""Text from outside, by kind of output."""
+"""Tests how untrusted text is escaped for terminals, JSON, Markdown and GitHub Actions logs."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ SHOWN = r"a\x1b[31mb\x9b2J\x7f\u202ec\ud800\u2066"
 
 
 @given(st.text(st.characters(codec=None)))
-def test_nothing_unsafe_is_left(text: str) -> None:
+def test_escaped_text_has_no_unsafe_characters(text: str) -> None:
     assert unsafe(one_line(text)) == []
     assert unsafe(escape_job_log_line(text)) == []
     assert unsafe(escape_markdown(text)) == []
@@ -35,30 +35,30 @@ def test_nothing_unsafe_is_left(text: str) -> None:
 
 
 @given(st.text(st.characters(codec=None)))
-def test_json_is_safe_and_faithful(text: str) -> None:
+def test_json_output_has_no_unsafe_characters_and_round_trips(text: str) -> None:
     shown = as_json({"said": text})
     assert set(unsafe(shown)) <= {"\n"}
     assert json.loads(shown) == {"said": text}
 
 
-def test_json_is_for_people_unless_a_line_is_asked_for() -> None:
+def test_json_output_is_indented_by_default() -> None:
     assert as_json({"a": [1]}) == '{\n  "a": [\n    1\n  ]\n}'
     assert as_json({"a": [1]}, indent=None) == '{"a": [1]}'
 
 
 @given(st.text(st.characters(codec=None)))
 @example("::")
-def test_what_was_shown_is_shown_the_same_again(text: str) -> None:
+def test_escaping_is_idempotent(text: str) -> None:
     for show in (one_line, escape_control_characters, escape_job_log_line):
         assert show(show(text)) == show(text)
 
 
-def test_a_reader_sees_that_something_was_there_and_what() -> None:
+def test_unsafe_characters_become_visible_escape_sequences() -> None:
     assert escape_control_characters(SOME) == one_line(SOME) == escape_job_log_line(SOME) == SHOWN
 
 
-def test_words_of_every_language_stay() -> None:
-    text = "naïve Größe Ω שלום مرحبا 日本 ✅ 👩‍💻 1 → 2, 50 %"  # what people write
+def test_non_ascii_letters_and_emoji_are_not_escaped() -> None:
+    text = "naïve Größe Ω שלום مرحبا 日本 ✅ 👩‍💻 1 → 2, 50 %"
     assert (
         escape_control_characters(text),
         one_line(text),
@@ -72,24 +72,24 @@ def test_words_of_every_language_stay() -> None:
     ("text", "line"),
     [("a\r\nb", "a b"), ("a\n\n  b", "a b"), ("a\u2028b\x0bc\x85d", "a b c d"), ("a\tb", "a b")],
 )
-def test_a_break_is_a_space_where_a_line_is_meant(text: str, line: str) -> None:
+def test_one_line_replaces_line_breaks_and_tabs_with_spaces(text: str, line: str) -> None:
     assert one_line(text) == line
 
 
 @pytest.mark.parametrize("text", ["::error::x", "\n::error::x", "  ::x", "\u2028::x", "##[group]x"])
-def test_no_line_of_a_log_is_a_command(text: str) -> None:
+def test_escaped_log_line_cannot_be_a_github_workflow_command(text: str) -> None:
     shown = escape_job_log_line(text)
     assert not shown.lstrip().startswith("::"), "the runner takes leading spaces away first"
     assert "##[" not in shown
     assert len(shown.splitlines()) == 1
 
 
-def test_a_command_gets_its_data_whole() -> None:
+def test_workflow_command_data_percent_encodes_newlines_and_the_requested_delimiters() -> None:
     assert escape_workflow_data("50 %\n::x, y", ":,") == "50 %25%0A%3A%3Ax%2C y"
     assert escape_workflow_data("5XX: a, b") == "5XX: a, b"
 
 
-def test_markdown_is_text() -> None:
+def test_markdown_syntax_html_and_mentions_are_escaped() -> None:
     assert escape_markdown("a|b `c` [d](e) <f> @g & \x1b") == (
         "a\\|b \\`c\\` \\[d\\](e) &lt;f> &#64;g &amp; \\\\x1b"
     )
@@ -98,5 +98,5 @@ def test_markdown_is_text() -> None:
 # Names in a sentence.
 
 
-def test_a_list_without_names_says_none() -> None:
+def test_comma_list_joins_names_and_prints_none_when_empty() -> None:
     assert (comma_list(["b1", "b2"]), comma_list([])) == ("b1, b2", "none")

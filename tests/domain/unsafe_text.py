@@ -1,4 +1,4 @@
-"""TODO"""
+"""Finds characters that are unsafe to print, using Unicode's own tables."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ BIDIRECTIONAL = ("LRE", "RLE", "LRO", "RLO", "PDF", "LRI", "RLI", "FSI", "PDI")
 
 
 def unsafe(text: str) -> list[str]:
-    """What a terminal obeys, an eye is misled by, or no encoding takes; by Unicode's own tables."""
+    """List the characters that control a terminal, can mislead a reader, or can't be encoded."""
     return [
-        one
-        for one in text
-        if unicodedata.category(one) in ("Cc", "Cs", "Zl", "Zp")
-        or unicodedata.bidirectional(one) in BIDIRECTIONAL
-        or one in "\u200e\u200f\u061c"
+        character
+        for character in text
+        if unicodedata.category(character) in ("Cc", "Cs", "Zl", "Zp")
+        or unicodedata.bidirectional(character) in BIDIRECTIONAL
+        or character in "\u200e\u200f\u061c"
     ]

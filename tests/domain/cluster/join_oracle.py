@@ -1,4 +1,4 @@
-"""Which member is which task, by brute force: every assignment that contradicts no report."""
+"""Matches members to tasks by brute force, as a reference for the product's matching."""
 
 from __future__ import annotations
 
@@ -11,24 +11,28 @@ from quorumshift.domain.cluster.observation import MemberStatus, RaftMember
 def places(
     members: Sequence[RaftMember], tasks: Sequence[str], reports: Mapping[str, MemberStatus]
 ) -> list[dict[str, str | None]]:
-    """Every way to assign the members to tasks that contradicts no report.
+    """List every mapping from member ID to task address that contradicts no node's report.
 
-    Tasks are addresses; ``None``: the member's task has ended. A task that reports a listed id is
-    that member and no other, at the listed address. A task that reports another id is none of them.
-    A silent task may be the member that is listed at its address.
+    A member maps to ``None`` if its task has stopped. A task that reports a listed ID must be that
+    member, at the listed address. A task that reports any other ID isn't a member. An unresponsive
+    task may be the member that is listed at its address.
     """
-    found = []
+    assignments = []
     for choice in product([*tasks, None], repeat=len(members)):
-        taken = [at for at in choice if at is not None]
+        taken = [address for address in choice if address is not None]
         fits = len(set(taken)) == len(taken)
-        for member, at in zip(members, choice, strict=True):
-            claims = [
-                one for one in tasks if one in reports and reports[one].raft_id == member.raft_id
+        for member, address in zip(members, choice, strict=True):
+            claimants = [
+                task
+                for task in tasks
+                if task in reports and reports[task].raft_id == member.raft_id
             ]
-            if claims:
-                fits = fits and claims == [at] == [member.address]
-            elif at is not None:
-                fits = fits and at not in reports and at == member.address
+            if claimants:
+                fits = fits and claimants == [address] == [member.address]
+            elif address is not None:
+                fits = fits and address not in reports and address == member.address
         if fits:
-            found.append({m.raft_id: at for m, at in zip(members, choice, strict=True)})
-    return found
+            assignments.append(
+                {member.raft_id: address for member, address in zip(members, choice, strict=True)}
+            )
+    return assignments

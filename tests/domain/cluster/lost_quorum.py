@@ -1,4 +1,4 @@
-"""TODO"""
+"""Builds observations of clusters that have no leader, for tests of a lost quorum."""
 
 from __future__ import annotations
 
@@ -23,19 +23,23 @@ def without_quorum(
     gone: str = "",
     logs: dict[str, tuple[int, int]] | None = None,
 ) -> ClusterObservation:
-    """Only one node's own member list is known. ``logs``: address → term and index."""
-    seen = fleet(size, 0, silent=silent, gone=gone, leader="")
+    """Build an observation of voters b1, b2, … with no leader and an unconfirmed member list.
+
+    ``silent`` lists the voters that don't respond, and ``gone`` those whose tasks have stopped.
+    ``logs`` maps an address to that node's term and last log index.
+    """
+    observation = fleet(size, 0, silent=silent, gone=gone, leader="")
 
     def with_log(node: Node) -> Node:
         term, index = (logs or {}).get(node.address, (7, 1000))
         report = node.report and replace(node.report, term=term, last_index=index)
         return replace(node, report=report)
 
-    nodes = tuple(with_log(node) for node in seen.nodes)
-    return replace(seen, nodes=nodes, membership=MemberListSource.LOCAL)
+    nodes = tuple(with_log(node) for node in observation.nodes)
+    return replace(observation, nodes=nodes, membership=MemberListSource.LOCAL)
 
 
-def lost(seen: ClusterObservation) -> LostQuorum:
-    found = find_lost_quorum(seen)
-    assert found is not None
-    return found
+def lost(observation: ClusterObservation) -> LostQuorum:
+    lost_quorum = find_lost_quorum(observation)
+    assert lost_quorum is not None
+    return lost_quorum

@@ -1,4 +1,8 @@
-"""Readings of the members' copies become one of four results."""
+"""Tests the check that all members hold the same data.
+
+A reading has one value, such as a hash, from each member. In the result, ``odd`` lists the members
+whose data differs, and ``majority`` is whether a majority outvotes them.
+"""
 
 import pytest
 
@@ -15,10 +19,15 @@ from quorumshift.domain.serialization import from_json, to_json
 
 
 def reading(values, subject="the keys"):
-    """One letter for each of the members a, b, c, ...; `?`: it was not read."""
-    held = dict(zip("abcde", values, strict=False))
-    unread = {at: "is behind" for at, one in held.items() if one == "?"}
-    return Reading(subject, {at: one for at, one in held.items() if at not in unread}, unread)
+    """Build a reading from one letter per member. ``"xxy?"`` means that members a and b hold the
+    value x, c holds y, and d couldn't be read."""
+    value_by_member = dict(zip("abcde", values, strict=False))
+    unread = {member: "is behind" for member, value in value_by_member.items() if value == "?"}
+    return Reading(
+        subject,
+        {member: value for member, value in value_by_member.items() if member not in unread},
+        unread,
+    )
 
 
 @pytest.mark.parametrize(
@@ -34,14 +43,16 @@ def reading(values, subject="the keys"):
         ("xxxy?", Agreement.DIFFER, "d", True),
     ],
 )
-def test_one_reading(values, agreement, odd, majority):
+def test_comparison_reports_agreement_differing_members_and_majority(
+    values, agreement, odd, majority
+):
     found = compare_readings("hashes", [reading(values)])
     assert (found.agreement, found.odd, found.majority) == (agreement, tuple(odd), majority)
     assert found.allows_any_removal is (agreement is Agreement.AGREE)
     assert from_json(Comparison, to_json(found)) == found
 
 
-def test_readings_that_are_not_kept_still_count():
+def test_readings_beyond_the_storage_limit_still_affect_the_result():
     readings = [reading("xxy")] * 10 + [reading("yxx"), reading("xx?")]
     found = compare_readings("hashes", readings)
     assert (found.odd, found.subjects, len(found.readings)) == (("a", "c"), 12, MAX_STORED_READINGS)
@@ -50,7 +61,7 @@ def test_readings_that_are_not_kept_still_count():
     assert "The last: x on a; y on b; z on c" in split.sentence
 
 
-def test_an_odd_member_may_go_first_unless_another_reading_needs_it():
+def test_outvoted_member_is_removable_unless_another_readings_majority_needs_that_member():
     found = compare_readings("hashes", [reading("xxy"), reading("xxx")])
     assert [found.can_spare(one) for one in "abc"] == [False, False, True]
     assert [found.outvotes(one) for one in "abc"] == [False, False, True]
@@ -59,7 +70,7 @@ def test_an_odd_member_may_go_first_unless_another_reading_needs_it():
     assert not any(split.can_spare(one) or split.outvotes(one) for one in "abc")
 
 
-def test_the_message_names_the_odd_one_and_the_way_out():
+def test_message_identifies_the_differing_member_and_has_advice_only_with_a_majority():
     assert compare_readings("hashes", [reading("xyx")], "Do this.").sentence == (
         "The data on b differs from the majority. The keys: x on a and c; y on b. Do this."
     )
@@ -67,6 +78,6 @@ def test_the_message_names_the_odd_one_and_the_way_out():
     assert "c is behind" in compare_readings("hashes", [reading("xx?")]).sentence
 
 
-def test_only_a_server_that_can_never_tell_holds_nothing():
+def test_unsupported_comparison_allows_removals_but_an_unknown_result_does_not():
     assert build_unsupported_comparison().allows_any_removal
     assert not build_unknown_comparison("No node answers").allows_any_removal

@@ -1,4 +1,15 @@
-"""Whether the cluster is healthy: cases as files, and a comparison with every possible failure."""
+"""Tests the verdicts (proceed, wait or abort) on whether a cluster is healthy, is stable, and can
+survive the termination of all tasks of one colour.
+
+``fleet(3, 1, silent="b3")`` (see ``tests/domain/strategies.py``) is an observation of three blue
+tasks, b1 to b3, and one green task, g1. By default, the blue tasks vote, b1 leads and nothing is
+locked. A ``silent`` node doesn't respond, a ``gone`` member's task has stopped, and a member that
+is ``behind`` has an empty log. A ``limited`` node can't list or remove members, or transfer
+leadership.
+
+The default ``Policy`` requires three voters and a tolerance of one. An observation's ``unknown``
+field lists read errors, and a ``LOCAL`` member list is one node's unconfirmed view.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +50,7 @@ from tests.domain.strategies import NOW, TERM, fleet, node, observations, polici
 
 
 @pytest.mark.parametrize("name", cases.names("health"))
-def test_case(name: str) -> None:
+def test_health_verdict_matches_the_golden_file(name: str) -> None:
     asked = cases.question("health", name)
     policy = from_json(Policy, asked["policy"])
     first = from_json(LimitedContract, asked.get("limitedContract", {}))
@@ -50,21 +61,25 @@ def test_case(name: str) -> None:
 def leads(observation: ClusterObservation) -> Node | None:
     """The only node that leads in the highest term and that a majority follows, by brute force."""
     members = [n for n in observation.nodes if n.role is not RaftRole.NON_MEMBER and n.report]
-    top = max((n.report.term for n in members if n.report), default=None)
-    for each in observation.voters:
-        named = [
+    highest_term = max((n.report.term for n in members if n.report), default=None)
+    for candidate in observation.voters:
+        followers = [
             v
             for v in observation.voters
-            if v.report and v.report.leader == each.raft_id and v.report.term == top
+            if v.report and v.report.leader == candidate.raft_id and v.report.term == highest_term
         ]
-        itself = each.report and each.report.leader == each.raft_id and each.report.term == top
-        if itself and 2 * len(named) > len(observation.voters):
-            rivals = [
+        claims_leadership = (
+            candidate.report
+            and candidate.report.leader == candidate.raft_id
+            and candidate.report.term == highest_term
+        )
+        if claims_leadership and 2 * len(followers) > len(observation.voters):
+            claimants = [
                 n
                 for n in members
-                if n.report and n.report.leader == n.raft_id and n.report.term == top
+                if n.report and n.report.leader == n.raft_id and n.report.term == highest_term
             ]
-            return each if len(rivals) == 1 else None
+            return candidate if len(claimants) == 1 else None
     return None
 
 
@@ -73,7 +88,7 @@ def works(observation: ClusterObservation, policy: Policy, dead: set[str]) -> bo
     leader = leads(observation)
     if leader is None or leader.report is None:
         return False
-    left = [
+    survivors = [
         node
         for node in observation.voters
         if node.report
@@ -84,13 +99,13 @@ def works(observation: ClusterObservation, policy: Policy, dead: set[str]) -> bo
         and not any(voter.report and voter.report.alarms for voter in observation.voters)
         and leader.report.last_index - node.report.last_index <= policy.trailing_entries
     ]
-    return 2 * len(left) > len(observation.voters)
+    return 2 * len(survivors) > len(observation.voters)
 
 
 @pytest.mark.extended
 @settings(max_examples=400, deadline=None)
 @given(observations(), policies())
-def test_proceed_agrees_with_trying_every_failure(
+def test_health_check_passes_exactly_when_a_brute_force_failure_check_passes(
     observation: ClusterObservation, policy: Policy
 ) -> None:
     voters = [node.address for node in observation.voters]
@@ -113,7 +128,7 @@ def test_proceed_agrees_with_trying_every_failure(
 @pytest.mark.slow
 @settings(max_examples=400, deadline=None)
 @given(observations(), policies())
-def test_the_guard_agrees_with_ending_every_task(
+def test_approved_termination_keeps_the_leader_and_the_required_tolerance(
     observation: ClusterObservation, policy: Policy
 ) -> None:
     for ending in (Colour.BLUE, Colour.GREEN):
@@ -133,7 +148,7 @@ def test_the_guard_agrees_with_ending_every_task(
         assert observation.membership is MemberListSource.CONFIRMED or inferred
 
 
-def test_the_message_names_the_voter_and_what_to_do() -> None:
+def test_abort_message_identifies_the_unresponsive_voter_and_the_fix() -> None:
     verdict = assess_health(fleet(3, 0, silent="b2"), Policy())
     assert verdict.decision is Decision.ABORT
     assert verdict.sentence == (
@@ -146,28 +161,28 @@ def test_the_message_names_the_voter_and_what_to_do() -> None:
 @pytest.mark.parametrize(
     "membership", [MemberListSource.LOCAL, MemberListSource.INFERRED, MemberListSource.UNKNOWN]
 )
-def test_unconfirmed_membership_is_never_proceed(membership: MemberListSource) -> None:
+def test_checks_wait_while_the_member_list_is_unconfirmed(membership: MemberListSource) -> None:
     observation = replace(fleet(3, 0), membership=membership)
     assert assess_health(observation, Policy()).decision is Decision.WAIT
     assert assess_termination(observation, Colour.GREEN, Policy()).decision is Decision.WAIT
 
 
-def test_an_unknown_is_never_proceed() -> None:
+def test_health_check_waits_and_reports_a_read_error() -> None:
     observation = replace(fleet(3, 0), unknown=("The locks could not be read.",))
     verdict = assess_health(observation, Policy())
     assert (verdict.decision, verdict.sentence) == (Decision.WAIT, "The locks could not be read.")
 
 
-def with_reports(observation: ClusterObservation, **told: object) -> ClusterObservation:
-    """The observation with this alarm from every node that answers."""
+def with_reports(observation: ClusterObservation, **changes: object) -> ClusterObservation:
+    """Return the observation with these fields changed in every node's status report."""
     nodes = (
-        replace(n, report=replace(n.report, **told) if n.report else None)
+        replace(n, report=replace(n.report, **changes) if n.report else None)
         for n in observation.nodes
     )
     return replace(observation, nodes=tuple(nodes))
 
 
-def test_an_alarm_is_named_even_if_something_else_is_in_doubt() -> None:
+def test_server_alarm_aborts_the_checks_even_if_there_is_also_a_read_error() -> None:
     seen = replace(with_reports(fleet(3, 3), alarms=("alarm NOSPACE",)), unknown=("What else.",))
     for verdict in (
         assess_health(seen, Policy()),
@@ -179,7 +194,7 @@ def test_an_alarm_is_named_even_if_something_else_is_in_doubt() -> None:
         )
 
 
-def test_an_unworkable_cluster_is_not_waited_for() -> None:
+def test_unsupported_cluster_aborts_the_checks_even_with_an_unconfirmed_member_list() -> None:
     unworkable = ("Authentication is on.",)
     seen = replace(fleet(3, 0), membership=MemberListSource.LOCAL, unsupported=unworkable)
     for verdict in (
@@ -189,7 +204,7 @@ def test_an_unworkable_cluster_is_not_waited_for() -> None:
         assert (verdict.decision, verdict.reasons) == (Decision.ABORT, unworkable)
 
 
-def test_an_older_observation_can_be_read() -> None:
+def test_stored_observation_without_the_newer_fields_can_be_parsed() -> None:
     old = to_json(fleet(3, 0))
     del old["unworkable"]
     for each in old["nodes"]:
@@ -210,7 +225,7 @@ def test_an_inferred_member_list_does_not_prove_a_quorum() -> None:
     assert "there is no quorum (2 required)" in verdict.sentence
 
 
-def test_there_is_no_lag_if_aws_stops_every_voter() -> None:
+def test_lag_is_not_reported_when_every_voter_is_stopping() -> None:
     seen = fleet(3, 0)
     nodes = tuple(replace(node, stopping=True) for node in seen.nodes)
     evidence = assess_health(replace(seen, nodes=nodes), Policy()).evidence
@@ -233,7 +248,7 @@ def test_there_is_no_lag_if_aws_stops_every_voter() -> None:
         (fleet(3, 0, behind="b3"), 5, Decision.ABORT, "raft.minimum_voters is 5"),
     ],
 )
-def test_only_what_may_pass_by_itself_is_waited_for(
+def test_health_check_waits_for_transient_problems_and_aborts_on_others(
     seen: ClusterObservation, minimum: int, decision: Decision, says: str
 ) -> None:
     verdict = assess_health(seen, Policy(minimum_voters=minimum))
@@ -241,52 +256,54 @@ def test_only_what_may_pass_by_itself_is_waited_for(
     assert says in verdict.sentence
 
 
-class TestSteady:
+class TestStabilityBetweenTwoPolls:
     policy = Policy(stabilisation_seconds=10)
 
     def look(self, seconds: float, leader: str = "b1", voters: str = "b1 b2 b3") -> Verdict:
+        """Assess two polls that are ``seconds`` apart. The second has this leader and these
+        voters."""
         first = fleet(3, 0, voters="b1 b2 b3")
         second = replace(fleet(4, 0, voters=voters, leader=leader), at=NOW + seconds)
         return assess_stability(first, second, self.policy)
 
-    def test_the_same_cluster_later_is_proceed(self) -> None:
+    def test_unchanged_cluster_passes_after_the_stabilisation_time(self) -> None:
         assert self.look(10).decision is Decision.PROCEED
 
-    def test_two_looks_that_are_too_close_are_not(self) -> None:
+    def test_check_waits_if_the_polls_are_too_close_together(self) -> None:
         verdict = self.look(0)
         assert verdict.decision is Decision.WAIT
         assert "(10 s required)" in verdict.sentence
 
-    def test_a_tenth_of_the_time_may_be_missing(self) -> None:
+    def test_ninety_percent_of_the_stabilisation_time_is_enough(self) -> None:
         assert self.look(9).decision is Decision.PROCEED
         assert self.look(8.9).sentence == (
             "The cluster has been observed for only 8.9 s (10 s required), so another poll is "
             "needed."
         )
 
-    def test_another_leader_is_not(self) -> None:
+    def test_check_waits_if_the_leader_changed(self) -> None:
         verdict = self.look(10, leader="b2")
         assert verdict.decision is Decision.WAIT
         assert "changed from b1 (term 7) to b2 (term 7)" in verdict.sentence
 
-    def test_other_voters_are_not(self) -> None:
+    def test_check_waits_if_the_voters_changed(self) -> None:
         verdict = self.look(10, voters="b1 b2 b4")
         assert verdict.decision is Decision.WAIT
         assert "b1, b2, b3 to b1, b2, b4" in verdict.sentence
 
-    def test_an_unhealthy_second_look_decides(self) -> None:
+    def test_unhealthy_second_poll_returns_that_polls_health_verdict(self) -> None:
         sick = replace(fleet(3, 0, silent="b3"), at=NOW + 10)
         assert assess_stability(fleet(3, 0), sick, self.policy) == assess_health(sick, self.policy)
 
-    def test_an_unhealthy_first_look_means_wait(self) -> None:
+    def test_check_waits_if_the_first_poll_was_unhealthy(self) -> None:
         well = replace(fleet(3, 0), at=NOW + 10)
         verdict = assess_stability(fleet(3, 0, silent="b3"), well, self.policy)
         assert verdict.decision is Decision.WAIT
         assert "b3" in verdict.sentence
 
 
-class TestGuard:
-    def test_blue_may_end_when_green_has_everything(self) -> None:
+class TestBlueTermination:
+    def test_termination_is_allowed_once_the_leader_and_all_voters_are_green(self) -> None:
         observation = fleet(3, 3, voters="g1 g2 g3", leader="g1")
         verdict = assess_termination(observation, Colour.BLUE, Policy())
         assert verdict.decision is Decision.PROCEED
@@ -301,39 +318,42 @@ class TestGuard:
             ("b1 b2 g1 g2", "g1", "the quorum would be lost"),
         ],
     )
-    def test_blue_may_not_end(self, voters: str, leader: str, reason: str) -> None:
+    def test_termination_is_refused_while_the_cluster_depends_on_blue(
+        self, voters: str, leader: str, reason: str
+    ) -> None:
         observation = fleet(3, 3, voters=voters, leader=leader)
         verdict = assess_termination(observation, Colour.BLUE, Policy())
         assert verdict.decision is Decision.ABORT
         assert reason in verdict.sentence
 
-    def test_an_election_means_wait(self) -> None:
+    def test_termination_waits_during_an_election(self) -> None:
         observation = fleet(3, 3, voters="g1 g2 g3", leader="")
         assert assess_termination(observation, Colour.BLUE, Policy()).decision is Decision.WAIT
 
-    def test_without_nodes_it_is_not_safe(self) -> None:
+    def test_termination_is_refused_if_there_are_no_nodes(self) -> None:
         observation = replace(fleet(0, 0), membership=MemberListSource.CONFIRMED)
         assert assess_termination(observation, Colour.BLUE, Policy()).decision is Decision.ABORT
 
 
-def test_one_voter_is_refused() -> None:
+def test_health_check_aborts_for_a_single_voter() -> None:
     verdict = assess_health(cluster(blue=["b1"]), Policy())
     assert verdict.decision is Decision.ABORT
     assert verdict.sentence.startswith("The cluster has 1 voter (b1), but raft.minimum_voters is")
 
 
 @pytest.mark.parametrize(("down", "reasons"), [((), 1), (("b3",), 2)])
-def test_too_few_voters_are_told_once(down: tuple[str, ...], reasons: int) -> None:
+def test_advice_to_add_voters_appears_only_once(down: tuple[str, ...], reasons: int) -> None:
     found = assess_health(cluster(down=down), Policy(minimum_voters=5, tolerance=2))
     assert (found.sentence.count("Add voters"), len(found.reasons)) == (1, reasons)
 
 
-def test_a_silent_voter_that_the_tolerance_bears_is_no_second_reason() -> None:
+def test_unresponsive_voter_within_the_tolerance_adds_no_abort_reason() -> None:
+    """The only reason is that there are three voters instead of five."""
     found = assess_health(cluster(down=("b3",)), Policy(minimum_voters=5, tolerance=0))
     assert len(found.reasons) == 1
 
 
-# Who leads, and what is wrong with a member.
+# Finding the leader, and explaining why a member is unhealthy.
 
 
 POLICY = Policy()
@@ -342,15 +362,15 @@ LEADER, FOLLOWER, _ = WELL.nodes
 SILENT = replace(FOLLOWER, report=None)
 
 
-def test_a_healthy_cluster_leaves_no_doubt() -> None:
+def test_healthy_cluster_has_a_leader_and_no_unhealthy_voters() -> None:
     assert evaluate_health(WELL, POLICY) == ClusterHealth(TERM, LEADER, "", WELL.nodes, {})
 
 
-def test_a_learner_is_no_leader_even_if_all_voters_follow_it() -> None:
+def test_learner_is_not_accepted_as_leader_even_if_all_voters_follow() -> None:
     assert evaluate_health(fleet(3, 1, learners="g1", leader="g1"), POLICY).leader is None
 
 
-def test_a_claim_from_an_earlier_term_does_not_count() -> None:
+def test_leadership_claim_from_an_earlier_term_is_ignored() -> None:
     stale = node("b3", RaftRole.VOTER, leader="b3", term=TERM - 1)
     assert list_claimed_leaders(replace(WELL, nodes=(LEADER, FOLLOWER, stale))) == (LEADER,)
 
@@ -359,7 +379,9 @@ def test_a_claim_from_an_earlier_term_does_not_count() -> None:
     ("role", "said"),
     [(RaftRole.LEARNER, ""), (RaftRole.VOTER, "has not yet applied its promotion to voter")],
 )
-def test_only_a_learner_may_believe_that_it_learns(role: RaftRole, said: str) -> None:
+def test_member_reporting_as_a_learner_is_unhealthy_only_if_listed_as_a_voter(
+    role: RaftRole, said: str
+) -> None:
     member = node("b2", role, leader="b1", learns=True)
     assert why_member_unhealthy(member, LEADER, WELL.voters, POLICY) == said
 
@@ -371,19 +393,21 @@ def test_only_a_learner_may_believe_that_it_learns(role: RaftRole, said: str) ->
         ("id-b1 id-b2", "reports voters that do not match the member list"),
     ],
 )
-def test_a_member_must_know_the_voters_of_the_list(known: str, said: str) -> None:
+def test_member_is_unhealthy_if_its_voters_differ_from_the_member_list(
+    known: str, said: str
+) -> None:
     assert FOLLOWER.report
     member = replace(FOLLOWER, report=replace(FOLLOWER.report, voters=frozenset(known.split())))
     assert why_member_unhealthy(member, LEADER, WELL.voters, POLICY) == said
 
 
-def test_a_node_of_another_cluster_is_not_called_silent() -> None:
+def test_node_of_another_cluster_is_reported_as_foreign_rather_than_unresponsive() -> None:
     foreign = replace(SILENT, other_cluster="founded a cluster")
     assert why_member_unhealthy(foreign, LEADER, WELL.voters, POLICY) == "founded a cluster"
     assert describe_foreign_nodes([LEADER, foreign]) == "b2 founded a cluster"
 
 
-def test_nobody_is_measured_against_a_silent_node() -> None:
+def test_comparing_against_an_unresponsive_node_raises() -> None:
     with pytest.raises(ValueError, match="the leader b2 did not report its status"):
         why_member_unhealthy(LEADER, SILENT, WELL.voters, POLICY)
     for pair in ((SILENT, LEADER), (LEADER, SILENT)):
@@ -391,7 +415,7 @@ def test_nobody_is_measured_against_a_silent_node() -> None:
             measure_lag(*pair)
 
 
-def test_limited_nodes_are_not_blamed_for_a_list_that_a_member_told() -> None:
+def test_unconfirmed_local_member_list_is_not_blamed_on_a_limited_leader() -> None:
     seen = replace(fleet(3, 0, limited="b1"), membership=MemberListSource.LOCAL)
     assert not is_member_list_unconfirmable(seen, evaluate_health(seen, POLICY), POLICY)
     assert list_membership_problems(seen, POLICY) == (
@@ -439,7 +463,9 @@ MIXED = "b1 b2 g1 g2 g3"
         ),
     ],
 )
-def test_each_reason_alone_keeps_blue(seen: ClusterObservation, policy: Policy, says: str) -> None:
+def test_each_unmet_requirement_alone_prevents_terminating_blue(
+    seen: ClusterObservation, policy: Policy, says: str
+) -> None:
     verdict = assess_termination(seen, Colour.BLUE, policy)
     assert (verdict.decision, verdict.reasons) == (Decision.ABORT, (says,))
 
@@ -455,7 +481,9 @@ def test_each_reason_alone_keeps_blue(seen: ClusterObservation, policy: Policy, 
         pytest.param(HANDED_OVER, Policy(tolerance=1, minimum_voters=3), id="handed-over"),
     ],
 )
-def test_what_the_policy_requires_is_enough(seen: ClusterObservation, policy: Policy) -> None:
+def test_blue_can_be_terminated_when_the_policy_is_exactly_met(
+    seen: ClusterObservation, policy: Policy
+) -> None:
     verdict = assess_termination(seen, Colour.BLUE, policy)
     assert verdict.decision is Decision.PROCEED
     assert verdict.sentence.endswith("it is safe to stop blue.")
@@ -464,15 +492,15 @@ def test_what_the_policy_requires_is_enough(seen: ClusterObservation, policy: Po
     assert verdict.evidence.tolerance == policy.tolerance
 
 
-def test_the_evidence_counts_only_the_voters_that_stay() -> None:
+def test_termination_evidence_counts_only_the_remaining_voters() -> None:
     seen = fleet(3, 3, voters=MIXED, leader="g1")
     verdict = assess_termination(seen, Colour.GREEN, Policy())
     assert verdict.evidence is not None
     assert (verdict.evidence.healthy, verdict.evidence.tolerance) == (("b1", "b2"), -1)
 
 
-def test_a_member_without_a_task_does_not_count() -> None:
-    """It still answers, but it may stop at any moment."""
+def test_termination_check_does_not_count_a_member_without_a_task() -> None:
+    """g2 still responds, but it may stop at any moment."""
     first, *others = [node for node in HANDED_OVER.nodes if node.colour is Colour.GREEN]
     blue = [node for node in HANDED_OVER.nodes if node.colour is Colour.BLUE]
     seen = replace(HANDED_OVER, nodes=(*blue, first, replace(others[0], task=None), others[1]))
@@ -482,7 +510,7 @@ def test_a_member_without_a_task_does_not_count() -> None:
     assert verdict.evidence.healthy == ("g1", "g3")
 
 
-def test_a_doubt_about_the_members_comes_before_a_missing_leader() -> None:
+def test_termination_waits_with_distinct_reasons_for_unconfirmed_members_and_no_leader() -> None:
     unsure = replace(HANDED_OVER, membership=MemberListSource.LOCAL)
     verdict = assess_termination(unsure, Colour.BLUE, Policy())
     assert verdict.decision is Decision.WAIT
@@ -494,7 +522,7 @@ def test_a_doubt_about_the_members_comes_before_a_missing_leader() -> None:
     assert "was not confirmed by a quorum" not in verdict.sentence
 
 
-def test_without_nodes_blue_may_not_end() -> None:
+def test_termination_check_reports_that_no_nodes_were_found() -> None:
     verdict = assess_termination(replace(HANDED_OVER, nodes=()), Colour.BLUE, Policy())
     assert (verdict.decision, verdict.reasons) == (
         Decision.ABORT,
@@ -502,7 +530,7 @@ def test_without_nodes_blue_may_not_end() -> None:
     )
 
 
-def test_an_unworkable_cluster_stops() -> None:
+def test_termination_check_aborts_for_an_unsupported_cluster() -> None:
     seen = replace(HANDED_OVER, unsupported=("Its names are numbers.",))
     verdict = assess_termination(seen, Colour.BLUE, Policy())
     assert (verdict.decision, verdict.reasons) == (Decision.ABORT, seen.unsupported)

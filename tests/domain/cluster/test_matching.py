@@ -1,4 +1,11 @@
-"""Which task is which member: the id that a node reports decides, and nothing counts twice."""
+"""Tests how ECS tasks and Raft members are matched to form an observation's nodes.
+
+The member ID that a node reports decides the match, and nothing is counted twice. Inconsistencies
+are *flagged* with a sentence in the observation's ``unknown`` field.
+
+``fleet(7, 0, voters="b1 b2 b3")`` is an observation of seven blue tasks, three of which vote (see
+``tests/domain/strategies.py``).
+"""
 
 from __future__ import annotations
 
@@ -34,10 +41,11 @@ from tests.domain.strategies import fleet
 
 
 def view(*members: RaftMember, **reports: MemberStatus) -> RaftView:
+    """Build a confirmed member list. Each keyword is the address of a node that responded."""
     return RaftView(members, MemberListSource.CONFIRMED, reports)
 
 
-class TestCombine:
+class TestMatchingTasksToMembers:
     blue = Task("task/1", "a", Colour.BLUE, ready=True, locked_until=5.0)
     member = RaftMember("id-a", "a", RaftRole.VOTER)
     report = MemberStatus("id-a", 3, "id-a", 10, 10)
@@ -59,7 +67,7 @@ class TestCombine:
         assert node == Node("a", Colour.NONE, RaftRole.VOTER, raft_id="id-a", report=self.report)
         assert seen.voters == (node,)
 
-    def test_a_task_without_a_member_is_outside_and_its_report_does_not_count(self) -> None:
+    def test_task_missing_from_the_member_list_is_a_non_member_without_a_report(self) -> None:
         seen = build_cluster_observation(
             at=1.0, tasks=[self.blue], desired=1, view=view(a=self.report)
         )
@@ -67,7 +75,7 @@ class TestCombine:
         assert (node.role, node.raft_id, node.report) == (RaftRole.NON_MEMBER, None, None)
         assert seen.voters == ()
 
-    def test_users_of_a_task_count_whether_it_is_a_member_or_not(self) -> None:
+    def test_client_connections_are_recorded_for_members_and_non_members(self) -> None:
         report = replace(self.report, connections=7)
         others = [Task("task/2", "b", Colour.BLUE, ready=True)]
         told = view(self.member, a=report, b=replace(report, raft_id="id-b", connections=5))
@@ -82,7 +90,7 @@ class TestCombine:
         )
         assert [n.connections for n in silent.nodes] == [None, None]
 
-    def test_a_silent_voter_is_not_the_task_that_came_after_it(self) -> None:
+    def test_unresponsive_voter_is_not_matched_to_a_new_task_that_reuses_its_address(self) -> None:
         after = replace(self.blue, locked_until=None, successor=True)
         seen = build_cluster_observation(at=1.0, tasks=[after], desired=1, view=view(self.member))
         assert [(n.address, n.task, n.role) for n in seen.nodes] == [
@@ -97,26 +105,26 @@ class TestCombine:
         seen = build_cluster_observation(at=1.0, tasks=[after], desired=1, view=view(learner))
         assert [n.task for n in seen.nodes] == ["task/1"]
 
-    def test_everything_else_is_passed_on(self) -> None:
+    def test_observation_keeps_the_time_desired_count_errors_and_list_source(self) -> None:
         seen = build_cluster_observation(
             at=1.0, tasks=[], desired=3, view=view(self.member), unknown=["x"]
         )
         assert (seen.at, seen.desired, seen.unknown) == (1.0, 3, ("x",))
         assert seen.membership is MemberListSource.CONFIRMED
 
-    def test_what_is_wanted_and_what_cannot_work_are_passed_on(self) -> None:
+    def test_observation_keeps_unsupported_reasons_wanted_voters_and_replacement(self) -> None:
         told, leaves = replace(view(), unsupported=("x",)), Replacement("1", 3, 0.0)
         seen = build_cluster_observation(
             at=1.0, tasks=[], desired=4, view=told, wanted_voters=3, replacement=leaves
         )
         assert (seen.unsupported, seen.wanted_voters, seen.replacement) == (("x",), 3, leaves)
 
-    def test_a_node_has_all_that_ecs_told_of_its_task(self) -> None:
+    def test_node_inherits_its_tasks_protection_zone_spot_and_leaving_fields(self) -> None:
         told = replace(self.blue, foreign_until=4.0, zone="west", spot=True, leaving=True)
         (node,) = build_cluster_observation(at=1.0, tasks=[told], desired=1, view=view()).nodes
         assert (node.foreign_until, node.zone, node.spot, node.leaving) == (4.0, "west", True, True)
 
-    def test_a_task_that_stops_is_a_node_as_long_as_it_may_vote(self) -> None:
+    def test_stopping_task_is_a_node_if_listed_or_if_the_member_list_is_empty(self) -> None:
         for told, nodes in ((view(self.member, a=self.report), ["a"]), (view(), ["a", "b"])):
             seen = build_cluster_observation(
                 at=1.0, tasks=[], desired=1, view=told, stopping=["a", "b"]
@@ -141,6 +149,7 @@ def voter(raft_id: str, address: str) -> RaftMember:
 
 
 def says(raft_id: str) -> MemberStatus:
+    """Build the status of a node that reports this member ID and follows member 1."""
     return MemberStatus(raft_id, 5, "1", 100, 100)
 
 
@@ -173,13 +182,13 @@ class TestContradictions:
         assert seen.unknown == ()
         assert assess_health(seen, Policy()).evidence.unhealthy == ("c (member 3)",)
 
-    def test_a_silent_task_is_taken_for_the_member_at_its_address(self) -> None:
+    def test_unresponsive_task_is_matched_to_the_member_at_its_address(self) -> None:
         told = view(*MEMBERS, a=says("1"), b=says("2"))
         seen = build_cluster_observation(at=1.0, tasks=THREE, desired=3, view=told)
         assert [n.raft_id for n in seen.nodes] == ["1", "2", "3"]
         assert assess_health(seen, Policy()).decision is Decision.ABORT
 
-    def test_a_member_that_answers_at_another_address_is_still_there(self) -> None:
+    def test_member_responding_at_another_address_is_matched_and_flagged(self) -> None:
         listed = [voter("1", "a"), voter("2", "b"), voter("3", "x")]
         told = view(*listed, a=says("1"), b=says("2"), c=says("3"))
         seen = build_cluster_observation(at=1.0, tasks=THREE, desired=3, view=told)
@@ -191,7 +200,7 @@ class TestContradictions:
         (doubt,) = seen.unknown
         assert doubt.startswith("c reports member ID 3, but that member is listed at x")
 
-    def test_two_nodes_with_one_id_are_a_doubt(self) -> None:
+    def test_duplicate_member_id_is_flagged(self) -> None:
         told = view(*MEMBERS, a=says("1"), b=says("2"), c=says("2"))
         seen = build_cluster_observation(at=1.0, tasks=THREE, desired=3, view=told)
         assert [(n.address, n.raft_id) for n in seen.nodes] == [
@@ -203,7 +212,7 @@ class TestContradictions:
         (doubt,) = seen.unknown
         assert doubt.startswith("b and c report the same member ID, 2.")
 
-    def test_two_tasks_with_one_address_are_a_doubt(self) -> None:
+    def test_duplicate_task_address_is_flagged(self) -> None:
         tasks = [*THREE, task("c", 2)]
         told = view(*MEMBERS, a=says("1"), b=says("2"), c=says("3"))
         (doubt,) = build_cluster_observation(at=1.0, tasks=tasks, desired=3, view=told).unknown
@@ -218,7 +227,7 @@ class TestContradictions:
 
         assert seen("ba") == seen("ab")
 
-    def test_only_green_may_answer_for_another_cluster_without_a_doubt(self) -> None:
+    def test_node_of_another_cluster_is_flagged_unless_green(self) -> None:
         tasks = [task("a"), replace(task("b"), colour=Colour.GREEN)]
         told = replace(view(), other_cluster=dict.fromkeys("ab", "founded a cluster"))
         assert build_cluster_observation(at=1.0, tasks=tasks, desired=1, view=told).unknown == (
@@ -227,14 +236,15 @@ class TestContradictions:
 
 
 class TestMembersOutsideTheService:
-    def seen(self, addresses: str, role: RaftRole, room: int | None) -> ClusterObservation:
-        others = [RaftMember(at, at, role) for at in addresses]
-        told = view(*MEMBERS, *others, **{at: says(at) for at in addresses})
+    def seen(self, addresses: str, role: RaftRole, learner_limit: int | None) -> ClusterObservation:
+        """Observe three voters, plus an external member for each letter of ``addresses``."""
+        others = [RaftMember(address, address, role) for address in addresses]
+        raft_view = view(*MEMBERS, *others, **{address: says(address) for address in addresses})
         return build_cluster_observation(
-            at=1.0, tasks=THREE, desired=3, view=told, learners_in_all=room
+            at=1.0, tasks=THREE, desired=3, view=raft_view, learners_in_all=learner_limit
         )
 
-    def test_a_labelled_replica_need_not_answer(self) -> None:
+    def test_labelled_read_replica_is_recognised_even_if_unresponsive(self) -> None:
         silent = [RaftMember(at, at, RaftRole.LEARNER, replica=at == "x") for at in "xy"]
         seen = build_cluster_observation(
             at=1.0, tasks=THREE, desired=3, view=view(*MEMBERS, *silent)
@@ -242,7 +252,7 @@ class TestMembersOutsideTheService:
         assert [node.address for node in seen.nodes] == list("abcy")
         assert (seen.read_replicas, seen.unknown) == (("x",), ())
 
-    def test_a_labelled_replica_among_the_tasks_is_a_doubt(self) -> None:
+    def test_read_replica_label_on_a_service_task_is_flagged(self) -> None:
         told = view(*MEMBERS, RaftMember("x", "x", RaftRole.LEARNER, replica=True))
         seen = build_cluster_observation(at=1.0, tasks=[*THREE, task("x")], desired=4, view=told)
         (doubt,) = seen.unknown
@@ -252,12 +262,14 @@ class TestMembersOutsideTheService:
         )
         assert seen.read_replicas == ()
 
-    def test_a_voter_is_a_doubt(self) -> None:
+    def test_external_voter_is_flagged(self) -> None:
         (doubt,) = self.seen("x", RaftRole.VOTER, None).unknown
         assert doubt.startswith("x is an active voter but is not one of this service's tasks.")
 
     @pytest.mark.parametrize("room", [None, 9])
-    def test_learners_are_left_alone_while_there_is_room_for_ours(self, room: int | None) -> None:
+    def test_external_learners_below_the_learner_limit_count_as_read_replicas(
+        self, room: int | None
+    ) -> None:
         without = self.seen("", RaftRole.LEARNER, room)
         seen = self.seen("zyxwvuts", RaftRole.LEARNER, room)
         assert seen == replace(without, read_replicas=tuple("stuvwxyz"), unknown=())
@@ -266,7 +278,9 @@ class TestMembersOutsideTheService:
         ("addresses", "who", "them"),
         [("x", "x is a learner", "it"), ("xy", "x and y are learners", "them")],
     )
-    def test_learners_in_every_place_are_a_doubt(self, addresses: str, who: str, them: str) -> None:
+    def test_external_learners_that_fill_the_learner_limit_are_flagged(
+        self, addresses: str, who: str, them: str
+    ) -> None:
         assert self.seen(addresses, RaftRole.LEARNER, 1).unknown == (
             f"{who} outside this service, and the server's learner limit is 1, so no new task can "
             f"join to replace a failed voter. Remove {them} from the member list, or see "
@@ -279,23 +293,25 @@ ADDRESSES = ["a", "b", "c"]
 
 @st.composite
 def stories(draw: st.DrawFn) -> tuple[list[Task], RaftView]:
-    """Tasks, members and reports that mostly fit together."""
-    tasks = [task(at) for at in ADDRESSES if draw(st.sampled_from([True, True, True, False]))]
+    """Generate tasks, members and reports that are mostly consistent with each other."""
+    tasks = [
+        task(address) for address in ADDRESSES if draw(st.sampled_from([True, True, True, False]))
+    ]
     members = [
         RaftMember(
             str(number),
-            draw(st.sampled_from([at, at, at, at, *ADDRESSES, "x"])),
+            draw(st.sampled_from([address, address, address, address, *ADDRESSES, "x"])),
             draw(st.sampled_from([RaftRole.VOTER, RaftRole.VOTER, RaftRole.LEARNER])),
         )
-        for number, at in enumerate([*ADDRESSES, "a", "b"], 1)
+        for number, address in enumerate([*ADDRESSES, "a", "b"], 1)
         if draw(st.booleans() if number > len(ADDRESSES) else st.sampled_from([True, True, False]))
     ]
-    told = {
-        one.address: says(draw(st.sampled_from([str(number), str(number), "1", "2", "9"])))
-        for number, one in enumerate(tasks, 1)
+    reports = {
+        ecs_task.address: says(draw(st.sampled_from([str(number), str(number), "1", "2", "9"])))
+        for number, ecs_task in enumerate(tasks, 1)
         if draw(st.sampled_from([True, True, False]))
     }
-    return tasks, RaftView(tuple(members), MemberListSource.CONFIRMED, told)
+    return tasks, RaftView(tuple(members), MemberListSource.CONFIRMED, reports)
 
 
 @pytest.mark.extended
@@ -314,13 +330,13 @@ def test_every_member_and_every_task_counts_once(story: tuple[list[Task], RaftVi
     assert assess_health(seen, Policy()).evidence.quorum == quorum(len(voters))
     for node in seen.nodes:
         assert node.report is None or node.report is None or node.report.raft_id == node.raft_id
-        assert node.task or node.address not in told.reports  # whoever has no task is not asked
+        assert node.task or node.address not in told.reports  # only tasks are queried
 
 
 @pytest.mark.extended
 @settings(max_examples=400, deadline=None)
 @given(stories())
-def test_without_a_doubt_only_one_match_fits_all_reports(
+def test_matching_equals_the_best_brute_force_assignment_or_is_flagged_as_ambiguous(
     story: tuple[list[Task], RaftView],
 ) -> None:
     tasks, told = story
@@ -352,13 +368,17 @@ POLICY = Policy()
     [
         (3, 7, 3),  # the new tasks wait
         (5, 7, 5),
-        (7, 3, 3),  # votes leave at once
+        (7, 3, 3),  # removals aren't delayed
         (5, 5, 5),
         (2, 7, 3),  # the policy requires three
         (1, 2, 2),
     ],
 )
-def test_how_many_should_vote_after_a_scale_in(voters: int, wanted: int, seats: int) -> None:
+def test_scale_in_cooldown_delays_adding_voters_beyond_the_minimum(
+    voters: int, wanted: int, seats: int
+) -> None:
+    """The service scaled in 60 s ago. It has ``voters`` voters and a desired count of ``wanted``.
+    ``seats`` is the expected target number of voters."""
     names = " ".join(f"b{number}" for number in range(1, voters + 1))
     seen = fleet(max(voters, wanted), 0, voters=names, desired=wanted)
     assert seen.desired_voters == wanted
@@ -369,7 +389,7 @@ def test_how_many_should_vote_after_a_scale_in(voters: int, wanted: int, seats: 
     )
 
 
-def test_a_calm_service_and_a_replacement_do_not_wait() -> None:
+def test_new_voters_are_not_delayed_outside_the_cooldown_or_during_a_replacement() -> None:
     seen = fleet(7, 0, voters="b1 b2 b3")
     assert delay_votes_after_scale_in(seen, None, POLICY) == seen
     assert delay_votes_after_scale_in(seen, seen.at - SCALE_IN_COOLDOWN_SECONDS, POLICY) == seen
@@ -377,7 +397,7 @@ def test_a_calm_service_and_a_replacement_do_not_wait() -> None:
     assert delay_votes_after_scale_in(replaced, seen.at, POLICY) == replaced
 
 
-def test_a_policy_that_tolerates_more_gets_its_voters_at_once() -> None:
+def test_scale_in_cooldown_does_not_delay_voters_that_the_tolerance_requires() -> None:
     seen = fleet(7, 0, voters="b1 b2 b3")
     assert (
         delay_votes_after_scale_in(seen, seen.at, replace(POLICY, tolerance=2)).desired_voters == 5

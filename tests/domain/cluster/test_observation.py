@@ -1,4 +1,13 @@
-"""Quorums."""
+"""Tests quorum sizes, the number of voters, and the handling of nodes with limited capabilities.
+
+``fleet(3, 1, silent="b3")`` (see ``tests/domain/strategies.py``) is an observation of three blue
+tasks, b1 to b3, and one green task, g1. By default, the blue tasks vote, b1 leads and nothing is
+locked. A ``silent`` node doesn't respond, a ``gone`` member's task has stopped, and a member that
+is ``behind`` has an empty log.
+
+A ``limited`` node can't list or remove members, or transfer leadership. Under a limited leader, the
+member list is only *inferred* from the nodes' reports.
+"""
 
 from __future__ import annotations
 
@@ -29,12 +38,12 @@ from tests.domain.strategies import fleet
 @pytest.mark.parametrize(
     ("voters", "majority"), [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3), (6, 4), (7, 4), (9, 5)]
 )
-def test_quorum(voters: int, majority: int) -> None:
+def test_quorum_is_a_majority_of_the_voters(voters: int, majority: int) -> None:
     assert quorum(voters) == majority
 
 
 @pytest.mark.parametrize("voters", range(1, 20))
-def test_two_quorums_share_a_voter_and_one_voter_fewer_is_no_quorum(voters: int) -> None:
+def test_quorum_is_the_smallest_size_at_which_any_two_quorums_overlap(voters: int) -> None:
     assert 2 * quorum(voters) > voters
     assert 2 * (quorum(voters) - 1) <= voters
 
@@ -46,18 +55,22 @@ def test_two_quorums_share_a_voter_and_one_voter_fewer_is_no_quorum(voters: int)
     ("voters", "wanted"),
     [("all", [None] * 7), ("odd", [0, 1, 1, 3, 3, 5, 5]), ("3", [0, 1, 2, 3, 3, 3, 3])],
 )
-def test_how_many_of_none_to_six_tasks_vote(voters: str, wanted: list[int | None]) -> None:
+def test_voters_setting_determines_the_voter_count_for_zero_to_six_tasks(
+    voters: str, wanted: list[int | None]
+) -> None:
+    """``None`` means that every task votes."""
     assert [Policy(voters=voters).wanted_voters(tasks) for tasks in range(7)] == wanted
 
 
-# Which nodes have limited capabilities, and what people are told about it.
+# Which nodes have limited capabilities, and how that is reported.
 
 
 OLD = fleet(3, 3, limited="b1 b2 b3")
 FIRST = KIND.capabilities().limited_contract
+"""Describes the first version of SnakeTron's API, whose nodes are limited."""
 
 
-def test_a_silent_node_counts_as_capable_as_the_others_of_its_colour() -> None:
+def test_node_without_a_report_inherits_the_capabilities_of_its_colour() -> None:
     assert list_limited_nodes(OLD) == ("b1", "b2", "b3")
     assert find_fully_capable_nodes(OLD) == {"g1", "g2", "g3"}
     assert find_fully_capable_nodes(fleet(3, 3, limited="b1 b2 b3", silent="b3")) == {
@@ -75,7 +88,7 @@ def test_nodes_that_never_answered_count_as_fully_capable() -> None:
     assert find_fully_capable_nodes(fleet(0, 2, voters="")) == {"g1", "g2"}
 
 
-def test_the_reason_names_the_nodes_the_missing_calls_and_what_to_do() -> None:
+def test_missing_member_list_message_lists_the_limited_nodes_missing_calls_and_advice() -> None:
     reason, advice = explain_missing_list(OLD, FIRST)
     assert reason.startswith("b1, b2 and b3 use SnakeTron's first contract")
     assert "RequestRemoval, RequestLeadershipTransfer missing" in reason
@@ -87,7 +100,7 @@ def test_the_reason_names_the_nodes_the_missing_calls_and_what_to_do() -> None:
 
 
 @pytest.mark.parametrize(("names", "text"), [("a", "a"), ("ab", "a and b"), ("abc", "a, b and c")])
-def test_and_list(names: str, text: str) -> None:
+def test_and_list_joins_names_with_commas_and_a_final_and(names: str, text: str) -> None:
     assert and_list(tuple(names)) == text
 
 
@@ -97,14 +110,14 @@ class TestLimitedNodesInTheVerdict:
     def test_a_cluster_of_limited_nodes_is_refused_at_once_by_default(self) -> None:
         assert assess_health(OLD, Policy(), FIRST).decision is Decision.ABORT
 
-    def test_without_a_leader_it_waits(self) -> None:
+    def test_health_check_waits_while_limited_nodes_have_no_leader(self) -> None:
         electing = replace(
             fleet(3, 0, limited="b1 b2 b3", leader=""), membership=MemberListSource.INFERRED
         )
         assert assess_health(electing, Policy()).decision is Decision.WAIT
         assert assess_health(electing, self.allowed).decision is Decision.WAIT
 
-    def test_under_a_fully_capable_leader_it_waits(self) -> None:
+    def test_health_check_waits_for_a_capable_leader_to_confirm_the_member_list(self) -> None:
         led = fleet(3, 3, voters="b1 b2 b3 g1", leader="g1", limited="b1 b2 b3")
         assert (
             assess_health(replace(led, membership=MemberListSource.LOCAL), Policy()).decision

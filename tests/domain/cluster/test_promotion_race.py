@@ -1,4 +1,7 @@
-"""A poll reads the nodes and the member list separately, so a promotion can fall in between."""
+"""Tests the health verdict when g1 is promoted in the middle of a poll.
+
+A poll reads the nodes and the member list separately, so they can disagree about who votes.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +17,9 @@ BEFORE, AFTER = ("b1", "b2", "b3"), ("b1", "b2", "b3", "g1")
 
 
 def verdict(listed, reported, down=(), behind=()):
+    """Assess a poll in which the member list has the voters ``listed``, and the nodes report the
+    voters ``reported``."""
+
     def polled(node):
         report = node.report and replace(
             node.report,
@@ -23,8 +29,10 @@ def verdict(listed, reported, down=(), behind=()):
         )
         return replace(node, report=report)
 
-    seen = cluster(green=("g1",), voters=listed, down=down)
-    return assess_health(replace(seen, nodes=tuple(map(polled, seen.nodes))), Policy())
+    observation = cluster(green=("g1",), voters=listed, down=down)
+    return assess_health(
+        replace(observation, nodes=tuple(map(polled, observation.nodes))), Policy()
+    )
 
 
 @pytest.mark.parametrize(("listed", "reported"), [(AFTER, BEFORE), (BEFORE, AFTER)])
@@ -41,7 +49,7 @@ def test_a_voter_that_is_down_during_a_promotion_is_still_reported():
     assert found.decision is Decision.ABORT
 
 
-def test_a_real_loss_during_a_promotion_is_still_reported():
+def test_real_quorum_loss_during_a_promotion_is_still_reported():
     assert "quorum is lost" in verdict(AFTER, BEFORE, behind=("b2", "b3")).sentence
     assert verdict(AFTER, BEFORE, down=("b2", "b3")).decision is Decision.ABORT
 

@@ -1,4 +1,8 @@
-"""Which task leaves, and when a replacement is over."""
+"""Tests how an operator's replacement of a single node is recorded and tracked.
+
+``Replacement("2", 3, 0.0)`` replaces task 2, ends with three tasks, and began at time 0. Its
+progress is ``MOVING`` (in progress), ``LEFT`` (complete) or ``LATE`` (timed out).
+"""
 
 from __future__ import annotations
 
@@ -33,21 +37,21 @@ POLICY = Policy()
 CLUSTER = "arn:aws:ecs:us-east-1:123456789012:task/orders"
 
 
-def test_the_record_survives_in_the_tag() -> None:
+def test_replacement_round_trips_through_the_service_tag() -> None:
     found = Replacement("0123abcd", 3, 1790000000.9)
     assert format_replacement_tag(found) == "task:0123abcd tasks:3 since:1790000000"
     assert parse_replacement_tag(format_replacement_tag(found)) == replace(
         found, since=1790000000.0
     )
-    assert TAG == "quorumshift:replace"  # what running services have on them
+    assert TAG == "quorumshift:replace"  # running services already carry this tag
 
 
 @pytest.mark.parametrize("text", [None, "", "yes", "task: tasks:3 since:1", "task:a tasks:3"])
-def test_a_tag_of_somebody_else_is_no_record(text: str | None) -> None:
+def test_missing_or_malformed_replacement_tag_is_ignored(text: str | None) -> None:
     assert parse_replacement_tag(text) is None
 
 
-def test_a_task_has_one_id_and_a_member_without_a_task_has_none() -> None:
+def test_arn_suffix_returns_the_task_id_or_an_empty_string() -> None:
     assert [arn_suffix(arn) for arn in (f"{CLUSTER}/0a", "0a", None)] == ["0a", "0a", ""]
 
 
@@ -64,7 +68,9 @@ def task(name: str, colour: Colour = Colour.BLUE, ready: bool = True) -> Task:
         (None, False),
     ],
 )
-def test_a_task_leaves_once_enough_others_are_ready(fourth: Task | None, leaves: bool) -> None:
+def test_task_is_marked_as_leaving_once_enough_other_blue_tasks_are_ready(
+    fourth: Task | None, leaves: bool
+) -> None:
     tasks = [task("1"), task("2"), task("3"), *([fourth] if fourth else [])]
     marked = mark_leaving(tasks, Replacement("2", 3, 0.0))
     assert [one.address for one in marked if one.leaving] == (["10.0.0.2"] if leaves else [])
@@ -72,12 +78,19 @@ def test_a_task_leaves_once_enough_others_are_ready(fourth: Task | None, leaves:
 
 
 def seen(seconds: float = 60.0, **changed: Any) -> ClusterObservation:
-    """Three voters and b4, which is replaced and has neither a vote nor a lock."""
-    found = fleet(4, 0)
-    last: dict[str, Any] = {"task": f"{CLUSTER}/4", "leaving": True, "role": RaftRole.NON_MEMBER}
-    last |= {"locked_until": None, "foreign_until": None} | changed
-    nodes = (*found.nodes[:-1], replace(found.nodes[-1], **last))
-    return replace(found, nodes=nodes, replacement=Replacement("4", 3, found.at - seconds))
+    """Observe three voters and b4, whose replacement began ``seconds`` ago. b4 is an unlocked
+    non-member, unless ``changed`` overrides its fields."""
+    observation = fleet(4, 0)
+    b4_fields: dict[str, Any] = {
+        "task": f"{CLUSTER}/4",
+        "leaving": True,
+        "role": RaftRole.NON_MEMBER,
+    }
+    b4_fields |= {"locked_until": None, "foreign_until": None} | changed
+    nodes = (*observation.nodes[:-1], replace(observation.nodes[-1], **b4_fields))
+    return replace(
+        observation, nodes=nodes, replacement=Replacement("4", 3, observation.at - seconds)
+    )
 
 
 def progress(observation: ClusterObservation) -> ReplacementProgress:
@@ -85,7 +98,7 @@ def progress(observation: ClusterObservation) -> ReplacementProgress:
     return assess_replacement(observation.replacement, observation, POLICY)
 
 
-def test_it_is_over_when_the_node_has_neither_a_vote_nor_a_lock() -> None:
+def test_replacement_is_complete_when_the_node_has_neither_a_vote_nor_a_lock() -> None:
     assert progress(seen()) is ReplacementProgress.LEFT
     assert progress(replace(seen(), nodes=seen().nodes[:-1])) is ReplacementProgress.LEFT
 
@@ -99,22 +112,24 @@ def test_it_is_over_when_the_node_has_neither_a_vote_nor_a_lock() -> None:
         {"leaving": False},  # too few others are ready
     ],
 )
-def test_a_node_stays_as_long_as_it_is_needed(changed: dict[str, Any]) -> None:
+def test_replacement_of_a_node_still_in_use_stays_in_progress_until_the_timeout(
+    changed: dict[str, Any],
+) -> None:
     assert progress(seen(**changed)) is ReplacementProgress.MOVING
     assert progress(seen(REPLACEMENT_TIMEOUT_SECONDS, **changed)) is ReplacementProgress.MOVING
     assert progress(seen(REPLACEMENT_TIMEOUT_SECONDS + 1, **changed)) is ReplacementProgress.LATE
 
 
-def test_a_lock_of_somebody_else_does_not_hold_it() -> None:
+def test_external_task_protection_does_not_delay_completion() -> None:
     assert progress(seen(locked_until=1e12, foreign_until=1e12)) is ReplacementProgress.LEFT
 
 
-def test_nobody_is_without_a_vote_while_the_member_list_is_in_doubt() -> None:
+def test_replacement_stays_in_progress_while_the_member_list_is_unconfirmed() -> None:
     doubted = replace(seen(), membership=MemberListSource.LOCAL)
     assert progress(doubted) is ReplacementProgress.MOVING
 
 
-def test_which_node_is_replaced() -> None:
+def test_find_leaving_node_returns_the_node_being_replaced() -> None:
     node = find_leaving_node(seen())
     assert node is not None
     assert node.address == "b4"

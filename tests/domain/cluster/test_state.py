@@ -1,4 +1,12 @@
-"""When the quorum is lost, and what is left then."""
+"""Tests detecting a lost quorum, parsing a saved cluster state, and fingerprinting a cluster.
+
+The fingerprint prevents duplicate alerts and executions for the same problem.
+
+``fleet(3, 1, silent="b3")`` (see ``tests/domain/strategies.py``) is an observation of three blue
+tasks, b1 to b3, and one green task, g1. By default, the blue tasks vote, b1 leads and nothing is
+locked. A ``silent`` node doesn't respond, a ``gone`` member's task has stopped, and a member that
+is ``behind`` has an empty log.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +41,7 @@ def addresses(nodes: tuple[Node, ...]) -> str:
     return " ".join(node.address for node in nodes)
 
 
-def test_the_living_are_told_from_the_silent_and_the_gone() -> None:
+def test_lost_quorum_groups_voters_into_responding_unreachable_and_stopped() -> None:
     found = lost(without_quorum(5, silent="b2", gone="b3 b4"))
     assert (found.quorum, found.voters) == (3, 5)
     assert addresses(found.answering) == "b1 b5"
@@ -49,23 +57,23 @@ def test_the_living_are_told_from_the_silent_and_the_gone() -> None:
         ({"b1": (7, 5), "b2": (7, 5)}, "b1 b2"),
     ],
 )
-def test_the_longest_log_comes_first_by_term_and_then_by_index(
+def test_surviving_voters_are_sorted_by_highest_term_then_log_index(
     logs: dict[str, tuple[int, int]], order: str
 ) -> None:
     assert addresses(lost(without_quorum(5, gone="b3 b4 b5", logs=logs)).answering) == order
 
 
-def test_an_election_is_no_loss() -> None:
+def test_election_with_a_responding_majority_is_not_a_lost_quorum() -> None:
     assert find_lost_quorum(without_quorum(3, silent="b3")) is None
 
 
-def test_a_list_that_a_quorum_confirmed_proves_that_there_is_one() -> None:
-    """Two of three were late with their own answer."""
+def test_quorum_is_not_lost_if_a_quorum_confirmed_the_member_list() -> None:
+    """Two of the three voters were too slow to report their own status."""
     seen = without_quorum(3, silent="b2 b3")
     assert find_lost_quorum(replace(seen, membership=MemberListSource.CONFIRMED)) is None
 
 
-def test_nobody_knows_what_is_lost_if_no_node_tells_who_votes() -> None:
+def test_lost_quorum_is_not_reported_without_a_member_list() -> None:
     seen = fleet(3, 0, voters="")
     assert find_lost_quorum(replace(seen, membership=MemberListSource.UNKNOWN)) is None
 
@@ -73,37 +81,39 @@ def test_nobody_knows_what_is_lost_if_no_node_tells_who_votes() -> None:
 @pytest.mark.parametrize(
     ("silent", "gone", "may"), [("b2 b3", "", True), ("b2", "b3", True), ("", "b2 b3", False)]
 )
-def test_only_voters_with_a_task_may_come_back(silent: str, gone: str, may: bool) -> None:
+def test_quorum_can_recover_only_if_a_majority_of_voters_still_have_tasks(
+    silent: str, gone: str, may: bool
+) -> None:
     assert lost(without_quorum(3, silent=silent, gone=gone)).may_come_back is may
 
 
-def test_a_task_that_was_told_to_stop_may_still_answer() -> None:
+def test_stopping_voter_counts_as_unreachable_rather_than_gone() -> None:
     seen = without_quorum(3, gone="b2 b3")
     nodes = tuple(replace(node, stopping=node.address == "b2") for node in seen.nodes)
     found = lost(replace(seen, nodes=nodes))
     assert (addresses(found.unreachable), addresses(found.gone)) == ("b2", "b3")
 
 
-def test_the_end_of_a_log_is_known_only_of_a_node_that_answers() -> None:
+def test_log_position_is_a_question_mark_for_an_unresponsive_node() -> None:
     nodes = without_quorum(2, silent="b2").nodes
     assert [format_log_position(node) for node in nodes] == ["term 7, index 1,000", "?"]
 
 
-# The same loss has the same name
+# Fingerprints of a lost quorum.
 
 
-def named(seen: ClusterObservation) -> str:
-    return fingerprint(seen, SAME_PROBLEM_SECONDS)
+def named(observation: ClusterObservation) -> str:
+    return fingerprint(observation, SAME_PROBLEM_SECONDS)
 
 
-def test_tasks_that_come_and_go_beside_the_voters_are_the_same_loss() -> None:
+def test_lost_quorum_fingerprint_ignores_non_member_tasks() -> None:
     seen = without_quorum(3, gone="b2 b3")
     more = fleet(5, 0).nodes[3:]
     outside = tuple(replace(node, role=fleet(1, 0, voters="").nodes[0].role) for node in more)
     assert named(replace(seen, nodes=(*seen.nodes, *outside))) == named(seen)
 
 
-def test_another_loss_has_another_name() -> None:
+def test_lost_quorum_fingerprint_changes_with_time_stopped_voters_and_logs() -> None:
     seen = without_quorum(5, silent="b2", gone="b3 b4")
     later = replace(seen, at=seen.at + SAME_PROBLEM_SECONDS)
     more = without_quorum(5, gone="b2 b3 b4")
@@ -111,20 +121,20 @@ def test_another_loss_has_another_name() -> None:
     assert len({named(each) for each in (seen, later, more, again)}) == 4
 
 
-def test_one_late_reply_makes_no_other_loss() -> None:
+def test_lost_quorum_fingerprint_ignores_an_additional_unresponsive_voter() -> None:
     once = without_quorum(5, silent="b2", gone="b3 b4")
     assert named(without_quorum(5, silent="b2 b5", gone="b3 b4")) == named(once)
 
 
-# Which looks from a file or a function's answer can be planned for.
+# Parsing a cluster state from a file or a Lambda function's response.
 
 
 def many(count: int) -> ClusterObservation:
-    nodes = tuple(Node(f"n{at}", Colour.BLUE, RaftRole.NON_MEMBER) for at in range(count))
+    nodes = tuple(Node(f"n{index}", Colour.BLUE, RaftRole.NON_MEMBER) for index in range(count))
     return replace(fleet(0, 0, voters=""), nodes=nodes)
 
 
-def test_a_look_can_be_read_and_so_can_a_cluster_alone() -> None:
+def test_parser_accepts_a_cluster_state_or_a_bare_observation() -> None:
     look = ClusterState(fleet(3, 3), stopped=True, busy="d-2", superseded="d-2 has followed")
     assert parse_cluster_state(to_json(look)) == look
     assert parse_cluster_state(to_json(look.cluster)) == ClusterState(look.cluster, stopped=False)
@@ -139,12 +149,14 @@ def test_a_look_can_be_read_and_so_can_a_cluster_alone() -> None:
         (replace(many(1), desired=-1), "at most 36 tasks"),
     ],
 )
-def test_a_look_that_cannot_be_planned_for_is_refused(seen: ClusterObservation, says: str) -> None:
+def test_parser_rejects_duplicate_addresses_and_out_of_range_task_counts(
+    seen: ClusterObservation, says: str
+) -> None:
     with pytest.raises(ValueError, match=says):
         parse_cluster_state(to_json(seen))
 
 
-def test_a_raft_id_appears_once_but_many_nodes_may_have_none() -> None:
+def test_parser_rejects_duplicate_raft_ids_but_allows_missing_ids() -> None:
     seen = many(3)
     assert parse_cluster_state(to_json(seen)).cluster == seen
     twins = tuple(replace(node, raft_id="7") for node in seen.nodes[:2])
@@ -153,18 +165,18 @@ def test_a_raft_id_appears_once_but_many_nodes_may_have_none() -> None:
 
 
 @pytest.mark.parametrize("desired", [0, MAX_OBSERVED_NODES])
-def test_the_largest_service_and_an_empty_one_can_be_read(desired: int) -> None:
+def test_parser_accepts_the_maximum_node_count_and_both_desired_count_limits(desired: int) -> None:
     seen = replace(many(MAX_OBSERVED_NODES), desired=desired)
     assert parse_cluster_state(to_json(seen)).cluster == seen
 
 
 @pytest.mark.parametrize("value", [None, [], {}, {"cluster": None}])
-def test_any_other_value_is_refused(value: Any) -> None:
+def test_parser_rejects_json_of_the_wrong_shape(value: Any) -> None:
     with pytest.raises(ValueError, match=r"^(ClusterObservation|ClusterState)"):
         parse_cluster_state(value)
 
 
-def test_after_a_stop_blue_is_the_goal_if_it_exists() -> None:
+def test_stopped_deployment_hands_over_to_blue_if_blue_tasks_exist() -> None:
     assert ClusterState(fleet(3, 3), stopped=False).goal is Colour.GREEN
     assert ClusterState(fleet(3, 3), stopped=True).goal is Colour.BLUE
     assert (
@@ -172,7 +184,7 @@ def test_after_a_stop_blue_is_the_goal_if_it_exists() -> None:
     )
 
 
-# The same cluster has the same name, and another one has another.
+# Fingerprints of any cluster.
 
 
 WELL = fleet(3, 1)
@@ -180,7 +192,9 @@ LOST = replace(fleet(5, 0, gone="b3 b4", silent="b5"), membership=MemberListSour
 
 
 @pytest.mark.parametrize("seen", [WELL, LOST])
-def test_the_name_is_short_and_the_same_in_any_order_of_the_nodes(seen: ClusterObservation) -> None:
+def test_fingerprint_is_16_hex_digits_and_independent_of_node_order(
+    seen: ClusterObservation,
+) -> None:
     assert re.fullmatch("[0-9a-f]{16}", fingerprint(seen))
     assert fingerprint(replace(seen, nodes=seen.nodes[::-1])) == fingerprint(seen)
 
@@ -195,7 +209,7 @@ def test_the_name_is_short_and_the_same_in_any_order_of_the_nodes(seen: ClusterO
         (LOST, {"raft_id": "other"}),
     ],
 )
-def test_one_changed_voter_changes_the_name(
+def test_fingerprint_changes_when_a_voter_changes(
     seen: ClusterObservation, changed: dict[str, Any]
 ) -> None:
     first, *others = seen.nodes
@@ -203,6 +217,6 @@ def test_one_changed_voter_changes_the_name(
     assert fingerprint(other) != fingerprint(seen)
 
 
-def test_it_counts_which_voters_are_gone_and_not_only_how_many() -> None:
+def test_fingerprint_depends_on_which_voters_have_stopped() -> None:
     other = replace(LOST, nodes=fleet(5, 0, gone="b3 b5", silent="b4").nodes)
     assert fingerprint(other) != fingerprint(LOST)

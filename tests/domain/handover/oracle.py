@@ -1,7 +1,7 @@
-"""The best path by brute force: every subset of nodes is a state.
+"""Finds the best handover path by brute force, as a reference for the planner's search.
 
-This says again, in the simplest way, what may be done and what is better. The planner's search
-(groups, packed integers, estimates) is compared with it. It can handle only a few nodes.
+It restates the allowed operations and their costs as simply as possible, without the search's
+groups, packed integers and estimates. It can handle only a few nodes.
 """
 
 from __future__ import annotations
@@ -22,16 +22,13 @@ class State(NamedTuple):
     """Who votes, who is locked, and who leads, as addresses."""
 
     voters: frozenset[str]
-    """Who votes."""
     locked: frozenset[str]
-    """Who is locked."""
     leader: str
-    """Who leads."""
 
 
 @dataclass(frozen=True)
 class Puzzle:
-    """What to solve. Blue nodes are called b…, green ones g…, those without a task n…."""
+    """A handover to plan. Addresses start with b (blue), g (green) or n (the task has stopped)."""
 
     nodes: frozenset[str]
     """All nodes."""
@@ -52,7 +49,7 @@ class Puzzle:
     weakest: int = field(default=0)
     """The lowest tolerance that is allowed on the path."""
     ending: bool = False
-    """Whether a task that should leave ends as soon as its lock is given back."""
+    """Whether a leaving task stops as soon as it's released, as green tasks do in a rollback."""
     has_learners: bool = True
     """Whether a node gets the log before its vote."""
     has_transfer: bool = True
@@ -61,7 +58,7 @@ class Puzzle:
     """Whether a green node must be locked for as long as it votes."""
 
     def need(self, state: State) -> int:
-        """A majority of the voters."""
+        """Return the quorum size."""
         return len(state.voters) // 2 + 1
 
     def spare(self, state: State) -> int:
@@ -73,25 +70,26 @@ class Puzzle:
         return max(0, self.need(state) - len(state.voters & self.fit & state.locked))
 
     def exposed(self, state: State) -> frozenset[str]:
-        """The green voters that a rollback would end, if that is forbidden."""
-        loose = state.voters - state.locked if self.locks_green else ()
-        return frozenset(node for node in loose if node.startswith("g"))
+        """Return the unlocked green voters, which a rollback would stop, if ``locks_green`` is
+        set."""
+        unlocked = state.voters - state.locked if self.locks_green else ()
+        return frozenset(node for node in unlocked if node.startswith("g"))
 
     def lacks(self, state: State) -> bool:
         """Whether a green voter that should stay could be locked and is not."""
         return not self.ending and bool(self.exposed(state) & self.fit)
 
     def held_up(self, state: State) -> int:
-        """How many locks would be missing even then, if green voters keep theirs."""
+        """Count the quorum's votes that can't be locked while green voters keep their locks."""
         if not (self.locks_green or self.ending):
             return 0
         green = {node for node in state.voters & state.locked if node.startswith("g")}
         return self.need(state) - len(green & self.fit) - max(0, self.budget - len(green))
 
     def unlockable(self, state: State) -> int:
-        """How many would be missing even if every lock were taken that ECS allows."""
-        able = min(len(state.voters & self.fit), self.budget)
-        return max(0, self.need(state) - able)
+        """Count the quorum's votes that would be unlocked even if every slot were used."""
+        lockable = min(len(state.voters & self.fit), self.budget)
+        return max(0, self.need(state) - lockable)
 
     def may_vanish(self, state: State, colour: str) -> bool:
         """Whether the other voters are a quorum without the nodes of one colour."""
@@ -139,27 +137,32 @@ class Puzzle:
                 yield state._replace(leader=node)
 
     def ends_too_many(self, node: str, after: State) -> bool:
-        """Whether the node may end without its lock, though the policy needs its vote."""
+        """Whether releasing this node would let ECS stop a voter that is still needed."""
         if not self.has_transfer and after.voters ^ self.goal == {node} == {after.leader}:
             return False
         if node in self.exposed(after) or (self.ending and node[0] == "g" and node in after.voters):
             return True
-        wanted = {one for one in self.goal if not one.startswith("g")}
-        stay = len(after.voters & self.fit & (wanted | after.locked))
-        few = stay < self.minimum or stay - self.need(after) < self.tolerance
-        return few and self.ending and node in after.voters & self.fit - wanted
+        wanted = {address for address in self.goal if not address.startswith("g")}
+        remaining = len(after.voters & self.fit & (wanted | after.locked))
+        too_few = remaining < self.minimum or remaining - self.need(after) < self.tolerance
+        return too_few and self.ending and node in after.voters & self.fit - wanted
 
     def middle(self, state: State, after: State) -> tuple[Puzzle, State] | None:
-        """The moment between two states at which a node votes and is of no use, if there is one."""
-        useless = frozenset({state.leader}) - after.voters
+        """Return the puzzle and state in the middle of an operation, while a stopped leader or a
+        new voter without the log counts as unhealthy. Return ``None`` if the operation has no such
+        stage."""
+        unavailable = frozenset({state.leader}) - after.voters
         if not self.has_learners:
-            useless |= after.voters - state.voters
-        if not useless:
+            unavailable |= after.voters - state.voters
+        if not unavailable:
             return None
-        return replace(self, fit=self.fit - useless), state._replace(voters=state.voters | useless)
+        return replace(self, fit=self.fit - unavailable), state._replace(
+            voters=state.voters | unavailable
+        )
 
     def may_pass(self, state: State, after: State) -> bool:
-        """Whether tolerance and locks hold at that moment too."""
+        """Whether the tolerance and the locks are also sufficient in the middle of the
+        operation."""
         if (middle := self.middle(state, after)) is None:
             return True
         weaker, then = middle
@@ -169,7 +172,7 @@ class Puzzle:
         return weaker.spare(then) >= self.weakest and (kept or excused) and locked
 
     def changes(self, state: State) -> Iterator[State]:
-        """One voter more or fewer."""
+        """Yield the states that have one voter more or fewer."""
         joining = (self.goal & self.fit) - state.voters
         for node in joining if state.voters <= self.fit else joining & self.learners:
             yield state._replace(voters=state.voters | {node})
@@ -180,13 +183,13 @@ class Puzzle:
         if state.leader not in self.fully_capable:
             return
         leaving = state.voters - self.goal - {state.leader}
-        sick = leaving - self.fit
-        for node in sick or leaving:
+        unhealthy = leaving - self.fit
+        for node in unhealthy or leaving:
             yield state._replace(voters=state.voters - {node})
 
     def price(self, state: State, after: State) -> Cost:
-        """What the operation costs that leads from one state to the other, the most important part
-        first."""
+        """Return the operation's cost, most important component first. The components follow the
+        order of the cost constants in the product's ``search/problem.py``."""
         price = dict.fromkeys(range(10 + LEVELS), 0)
         price[0] = int(self.missing(state) > 0 or self.lacks(state))
         price[9 + LEVELS] = 1
@@ -214,7 +217,7 @@ def solve(puzzle: Puzzle, start: State) -> tuple[int, Cost] | None:
     """The lowest tolerance on the best path, and the path's cost; ``None``: there is no path."""
     whole = State(puzzle.goal, frozenset(), "")
     for weakest in range(puzzle.spare(whole), -1, -1):
-        cost = _cheapest(replace(puzzle, weakest=weakest), start)
+        cost = _find_lowest_cost(replace(puzzle, weakest=weakest), start)
         if cost is not None:
             return weakest, cost
     return None
@@ -224,15 +227,15 @@ def cost_of(puzzle: Puzzle, weakest: int, rows: tuple[PathRow, ...]) -> Cost:
     """What a planned path costs. Raises ``AssertionError`` if one of its steps is not allowed."""
     puzzle = replace(puzzle, weakest=weakest)
     total: Cost = (0,) * (10 + LEVELS)
-    states = list(_states(rows))
+    states = list(_expand_path(rows))
     assert puzzle.solved(states[-1]), "the path does not end at the goal"
     for state, after in pairwise(states):
         assert after in set(puzzle.moves(state)), f"{state} must not become {after}"
-        total = _add(total, puzzle.price(state, after))
+        total = _add_costs(total, puzzle.price(state, after))
     return total
 
 
-def _states(rows: tuple[PathRow, ...]) -> Iterator[State]:
+def _expand_path(rows: tuple[PathRow, ...]) -> Iterator[State]:
     """The states of a path, one for each operation. Of several locks in one row the voters' come
     first, green before blue."""
     for row in rows:
@@ -243,9 +246,12 @@ def _states(rows: tuple[PathRow, ...]) -> Iterator[State]:
             continue
         if row.step.kind in (StepKind.ADMIT, StepKind.END) and state.voters == last.voters:
             continue
-        keys = sorted(last.locked ^ state.locked, key=lambda at: (at not in last.voters, at < "g"))
+        changed_locks = sorted(
+            last.locked ^ state.locked,
+            key=lambda address: (address not in last.voters, address < "g"),
+        )
         if row.step.kind in (StepKind.LOCK, StepKind.RELEASE):
-            for node in keys:
+            for node in changed_locks:
                 last = last._replace(locked=last.locked ^ {node})
                 yield last
             continue
@@ -253,25 +259,25 @@ def _states(rows: tuple[PathRow, ...]) -> Iterator[State]:
         yield state
 
 
-def _cheapest(puzzle: Puzzle, start: State) -> Cost | None:
+def _find_lowest_cost(puzzle: Puzzle, start: State) -> Cost | None:
     order = count()
     zero: Cost = (0,) * (10 + LEVELS)
     frontier = [(zero, next(order), start)]
-    done = set()
+    visited = set()
     while frontier:
         cost, _, state = heapq.heappop(frontier)
         if puzzle.solved(state):
             return cost
-        if state in done:
+        if state in visited:
             continue
-        done.add(state)
+        visited.add(state)
         for after in puzzle.moves(state):
-            if after not in done:
+            if after not in visited:
                 heapq.heappush(
-                    frontier, (_add(cost, puzzle.price(state, after)), next(order), after)
+                    frontier, (_add_costs(cost, puzzle.price(state, after)), next(order), after)
                 )
     return None
 
 
-def _add(one: Cost, other: Cost) -> Cost:
-    return tuple(a + b for a, b in zip(one, other, strict=True))
+def _add_costs(left: Cost, right: Cost) -> Cost:
+    return tuple(a + b for a, b in zip(left, right, strict=True))

@@ -1,9 +1,13 @@
-"""A situation in one line: ``voters b1 b2 g1; silent g1; to blue; tolerance 0``.
+"""Parses a one-line description of a handover, such as ``voters b1 b2 g1; silent g1; to blue``.
 
-Without a word there are three blue and three green tasks, blue votes, b1 leads, nothing is locked,
-and green should vote, with etcd and the default policy. The words are the arguments of ``fleet``,
-the fields of ``Policy`` and ``Capabilities`` (with values as in JSON), and of the tables below.
-Of a word that stands twice the last one counts.
+An empty line describes an etcd cluster with the default policy, blue tasks b1 to b3 and green tasks
+g1 to g3. Blue votes, b1 leads, nothing is locked, and the handover is to green.
+
+Each clause is a keyword and its value. If a keyword is repeated, the last value wins. A keyword is:
+
+- an argument of ``fleet``, as in ``blue 5`` or ``locked b1 b2``
+- a field of ``Policy`` or ``Capabilities`` with a JSON value (default: true), as in ``tolerance 0``
+- a key of one of the tables below
 """
 
 from __future__ import annotations
@@ -37,9 +41,13 @@ OF_NODE: dict[str, dict[str, Any]] = {
     "north": {"zone": "north"},
     "south": {"zone": "south"},
 }
-"""Each is followed by addresses. ``pinned``: somebody else protects the task; ``shared``: we do
-too; ``unlisted``: the node answers, and ECS lists no task for it; ``reused``: another task has
-the address, and is locked."""
+"""Keywords that change the nodes whose addresses follow them.
+
+- ``pinned``: the task was protected outside quorumshift.
+- ``shared``: the task has both external protection and our lock.
+- ``unlisted``: the node responds, but ECS lists no task for it.
+- ``reused``: another task has the address, and is locked.
+"""
 
 OF_REPORT: dict[str, dict[str, Any]] = {
     "stale": {"term": TERM - 1},
@@ -48,6 +56,7 @@ OF_REPORT: dict[str, dict[str, Any]] = {
     "misinformed": {"voters": frozenset({"id-b1"})},
     "ringing": {"alarms": ("NOSPACE",)},
 }
+"""Keywords that change the status reported by the nodes whose addresses follow them."""
 
 OTHERS = {
     "to": "the colour that should vote",
@@ -69,7 +78,8 @@ _DIALECT = {field.name for field in fields(Capabilities)}
 
 
 class Sketch:
-    """What a line says."""
+    """A parsed line. ``seen`` is the observation, ``to`` is the colour that should vote, and
+    ``words`` maps each keyword to its unparsed value."""
 
     def __init__(self, line: str) -> None:
         parts = (part.strip().partition(" ") for part in line.split(";"))
@@ -78,27 +88,27 @@ class Sketch:
         self.to = Colour(self.words.get("to", "green"))
         self.policy = Policy(**self._values(_POLICY))
         self.dialect = replace(ETCD, **self._values(_DIALECT))
-        steps = (one.split() for one in self.words.get("refused", "").split(",") if one)
+        steps = (step.split() for step in self.words.get("refused", "").split(",") if step)
         self.refused = frozenset((StepKind(kind), address) for kind, address in steps)
         self.seen = self._observation()
 
     def addresses(self, word: str) -> frozenset[str]:
-        """Those that follow the word."""
+        """Return the addresses that follow this keyword."""
         return frozenset(self.words.get(word, "").split())
 
     def _values(self, words: set[str]) -> dict[str, Any]:
         return {word: json.loads(self.words[word] or "true") for word in words & self.words.keys()}
 
     def _observation(self) -> ClusterObservation:
-        told: dict[str, Any] = {"blue": 3, "green": 3}
-        told |= {word: rest for word, rest in self.words.items() if word in _FLEET}
-        seen = fleet(**told | self._values({"blue", "green", "desired"}))
-        nodes = tuple(self._changed(node) for node in seen.nodes)
+        fleet_arguments: dict[str, Any] = {"blue": 3, "green": 3}
+        fleet_arguments |= {word: rest for word, rest in self.words.items() if word in _FLEET}
+        observation = fleet(**fleet_arguments | self._values({"blue", "green", "desired"}))
+        nodes = tuple(self._changed(node) for node in observation.nodes)
         return replace(
-            seen,
+            observation,
             at=NOW + float(self.words.get("at", 0)),
             nodes=nodes[::-1] if "reversed" in self.words else nodes,
-            membership=MemberListSource(self.words.get("membership", seen.membership)),
+            membership=MemberListSource(self.words.get("membership", observation.membership)),
         )
 
     def _changed(self, node: Node) -> Node:
@@ -112,7 +122,7 @@ class Sketch:
 
 
 def words(step: Step | None) -> str:
-    """What the step does to whom."""
+    """Return the step's kind and targets, such as ``lock b1 b2``."""
     if step is None:
         return "nothing"
     targets = [task.removeprefix("task/") for task in step.tasks] or [step.address]

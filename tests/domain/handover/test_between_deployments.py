@@ -1,4 +1,10 @@
-"""Between deployments: what is a problem, what is waited for, and what people are told."""
+"""Tests which problems the reconciler waits out or reports while no deployment is running.
+
+``fleet(3, 1, silent="b3")`` (see ``tests/domain/strategies.py``) is an observation of three blue
+tasks, b1 to b3, and one green task, g1. By default, the blue tasks vote, b1 leads and nothing is
+locked. A ``silent`` node doesn't respond, a ``gone`` member's task has stopped, and a member that
+is ``behind`` has an empty log. An observation's ``unknown`` field lists read errors.
+"""
 
 from __future__ import annotations
 
@@ -28,27 +34,33 @@ from tests.domain.strategies import ETCD, fleet
 POLICY = Policy(settle_deadline_seconds=60)
 
 
-def rest(seen: ClusterObservation, seconds: float = 0) -> tuple[PlanDecision, str] | None:
-    """The decision after ``seconds`` in which the same was seen."""
-    found = plan_handover(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
-    return decide_without_deployment(analyse_cluster(seen, ETCD, POLICY), found, seen.at - seconds)
+def rest(observation: ClusterObservation, seconds: float = 0) -> tuple[PlanDecision, str] | None:
+    """Return the decision and its reason once the cluster has been in this state for ``seconds``.
+
+    ``BLOCKED`` reports the problem to the operator. ``None`` means that there is no problem, and
+    the planned membership changes can proceed.
+    """
+    plan = plan_handover(observation, goal_for(observation, Colour.BLUE), ETCD, POLICY)
+    return decide_without_deployment(
+        analyse_cluster(observation, ETCD, POLICY), plan, observation.at - seconds
+    )
 
 
 def view(ids: dict[str, str], *members: tuple[str, str]) -> ClusterObservation:
-    """Tasks at a, b and c. ``ids``: the Raft ids that they report. ``members``: the member list, as
-    ids and addresses."""
-    tasks = [Task(f"task/{at}", at, Colour.BLUE, ready=True) for at in "abc"]
-    listed = tuple(RaftMember(one, at, RaftRole.VOTER) for one, at in members)
-    told = {at: MemberStatus(one, 5, "1", 100, 100) for at, one in ids.items()}
+    """Observe tasks at a, b and c. ``ids`` maps each responding task to the Raft ID that it
+    reports, and ``members`` is the member list, as pairs of ID and address."""
+    tasks = [Task(f"task/{address}", address, Colour.BLUE, ready=True) for address in "abc"]
+    listed = tuple(RaftMember(raft_id, address, RaftRole.VOTER) for raft_id, address in members)
+    reports = {address: MemberStatus(raft_id, 5, "1", 100, 100) for address, raft_id in ids.items()}
     return build_cluster_observation(
-        at=1e6, tasks=tasks, desired=3, view=RaftView(listed, MemberListSource.CONFIRMED, told)
+        at=1e6, tasks=tasks, desired=3, view=RaftView(listed, MemberListSource.CONFIRMED, reports)
     )
 
 
 THREE = (("1", "a"), ("2", "b"), ("3", "c"))
 
 
-def test_three_healthy_voters_are_no_problem() -> None:
+def test_three_healthy_voters_need_no_membership_changes() -> None:
     assert rest(fleet(3, 0, locked="b1 b2 b3")) == (
         PlanDecision.DONE,
         "No membership changes are needed, and every voter is locked.",
@@ -57,7 +69,7 @@ def test_three_healthy_voters_are_no_problem() -> None:
     assert found == (PlanDecision.DONE, "No membership changes are needed. Unlocked voters: b3.")
 
 
-def test_a_silent_voter_is_waited_for_and_then_reported() -> None:
+def test_unresponsive_voter_is_reported_only_after_the_settle_deadline() -> None:
     for seconds, decision in (
         (0, PlanDecision.WAIT),
         (59, PlanDecision.WAIT),
@@ -75,7 +87,7 @@ def test_an_unresponsive_voter_is_reported_even_if_the_policy_does_not_need_it()
     assert rest(fleet(5, 0, silent="b5"), 60) == (PlanDecision.BLOCKED, "b5 did not respond")
 
 
-def test_votes_move_once_the_task_reports_another_id() -> None:
+def test_member_is_replaced_once_the_task_at_its_address_reports_another_id() -> None:
     seen = view({"a": "1", "b": "2", "c": "9"}, *THREE)
     assert rest(seen, 600) is None
     found = plan_handover(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
@@ -88,7 +100,7 @@ def test_votes_move_once_the_task_reports_another_id() -> None:
     ]
 
 
-def test_six_members_on_three_addresses_are_reported_with_numbers() -> None:
+def test_members_sharing_addresses_are_reported_with_voter_and_quorum_counts() -> None:
     twins = (("11", "a"), ("12", "b"), ("13", "c"))
     found = rest(view({"a": "1", "b": "2", "c": "3"}, *THREE, *twins), 60)
     assert found is not None
@@ -98,7 +110,7 @@ def test_six_members_on_three_addresses_are_reported_with_numbers() -> None:
     assert "have the same address" in found[1]
 
 
-def test_a_doubt_changes_nothing() -> None:
+def test_member_responding_at_the_wrong_address_blocks_changes() -> None:
     seen = view({"a": "1", "b": "2", "c": "3"}, ("1", "a"), ("2", "b"), ("3", "x"))
     found = rest(seen, 60)
     assert found is not None
@@ -118,23 +130,23 @@ def test_an_alarm_is_reported() -> None:
     assert "alarm NOSPACE" in found[1]
 
 
-def test_a_task_that_ecs_will_start_is_no_problem() -> None:
+def test_stopped_task_that_ecs_will_replace_is_not_reported() -> None:
     assert rest(fleet(3, 0, gone="b3", desired=3), 600) is None
 
 
-# Votes that are still to follow
+# Problems while membership changes are pending.
 
 
-def troubled(seen: ClusterObservation) -> str:
-    found = plan_handover(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
-    return trouble_text(analyse_cluster(seen, ETCD, POLICY), found)
+def troubled(observation: ClusterObservation) -> str:
+    plan = plan_handover(observation, goal_for(observation, Colour.BLUE), ETCD, POLICY)
+    return trouble_text(analyse_cluster(observation, ETCD, POLICY), plan)
 
 
 UNREADABLE = ("The table cannot be read.",)
 REFUSED = ("It wants a password.",)
 
 
-def test_a_new_problem_is_waited_for() -> None:
+def test_reconciler_waits_when_a_problem_is_first_observed() -> None:
     seen = fleet(3, 0, silent="b3")
     found = plan_handover(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
     rests = decide_without_deployment(analyse_cluster(seen, ETCD, POLICY), found, None)
@@ -142,7 +154,7 @@ def test_a_new_problem_is_waited_for() -> None:
     assert rests[0] is PlanDecision.WAIT
 
 
-def test_during_a_deployment_there_is_no_problem() -> None:
+def test_reconciler_reports_no_problem_while_a_deployment_manages_the_voters() -> None:
     assert troubled(fleet(3, 0, silent="b2 b3"))
     state = ClusterState(fleet(3, 0, silent="b2 b3"), stopped=False, busy="d-1")
     found = next_iteration(state, Colour.BLUE, None, None, ETCD, POLICY, between_deployments=True)
@@ -150,7 +162,7 @@ def test_during_a_deployment_there_is_no_problem() -> None:
     assert found.reason == "Deployment d-1 is in progress and is managing the voters."
 
 
-def test_waiting_for_something_unknown_is_a_problem() -> None:
+def test_read_error_or_election_that_delays_a_new_voter_is_a_problem() -> None:
     enough = fleet(4, 0, voters="b1 b2 b3")
     assert troubled(replace(enough, unknown=UNREADABLE)) == UNREADABLE[0]
     assert "an election is in progress" in troubled(fleet(4, 0, voters="b1 b2 b3", leader=""))
@@ -158,7 +170,7 @@ def test_waiting_for_something_unknown_is_a_problem() -> None:
     assert troubled(few).startswith("The cluster has 2 voters"), "what is worse is told"
 
 
-def test_waiting_for_a_node_that_catches_up_is_none() -> None:
+def test_learner_that_is_catching_up_is_not_a_problem() -> None:
     learning = fleet(4, 0, voters="b1 b2 b3", learners="b4", behind="b4", locked="b1 b2 b3 b4")
     found = plan_handover(learning, goal_for(learning, Colour.BLUE), ETCD, POLICY)
     assert found.decision is PlanDecision.WAIT
@@ -166,7 +178,7 @@ def test_waiting_for_a_node_that_catches_up_is_none() -> None:
     assert rest(learning, 600) is None
 
 
-def test_a_lock_is_renewed_first_even_if_something_is_unknown() -> None:
+def test_expiring_lock_is_renewed_before_a_read_error_is_reported() -> None:
     seen = replace(fleet(4, 0, voters="b1 b2 b3", locked="b1"), unknown=UNREADABLE)
     nodes = (replace(n, locked_until=seen.at + 60 if n.locked_until else None) for n in seen.nodes)
     seen = replace(seen, nodes=tuple(nodes))
@@ -176,14 +188,14 @@ def test_a_lock_is_renewed_first_even_if_something_is_unknown() -> None:
     assert troubled(seen) == ""
 
 
-def test_an_unworkable_cluster_is_a_problem_with_advice() -> None:
+def test_unsupported_cluster_is_reported_with_retry_advice_if_blue_tasks_exist() -> None:
     seen = replace(fleet(4, 0, voters="b1 b2 b3"), unsupported=REFUSED)
     assert troubled(seen) == f"{REFUSED[0]} Then try again."
     nobodys = replace(fleet(0, 3, voters="g1 g2 g3", leader="g1"), unsupported=REFUSED)
     assert troubled(nobodys) == REFUSED[0]
 
 
-def test_a_lost_quorum_is_told_early_only_if_it_cannot_come_back() -> None:
+def test_lost_quorum_is_reported_before_the_settle_deadline_only_if_unrecoverable() -> None:
     lost = (fleet(3, 0, gone="b2 b3"), fleet(3, 0, silent="b2 b3"))
     told = [
         rest(replace(seen, membership=MemberListSource.LOCAL), POLICY.stabilisation_seconds)

@@ -1,5 +1,7 @@
-"""AWS may tell so many voters to stop at once that the others are no quorum. Until they end they
-still answer, so their votes can be taken in time."""
+"""Tests the planner when AWS stops so many voters at once that the others aren't a quorum.
+
+Stopping tasks respond until they exit, so there is time to remove them from the member list.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,7 @@ from tests.domain.strategies import ETCD
 
 
 def voter(name: str, leader: str, state: str) -> Node:
-    """``state``: ``runs``, ``stops`` (and answers) or ``gone``."""
+    """``state`` is ``runs``, ``stops`` (stopping, but still responding) or ``gone`` (stopped)."""
     runs = state == "runs"
     report = MemberStatus(name, term=2, leader=leader, last_index=9, applied_index=9)
     return Node(
@@ -41,28 +43,28 @@ def voter(name: str, leader: str, state: str) -> Node:
 
 
 def cluster(leader: str, **states: str) -> ClusterObservation:
-    """One voter a keyword; the service wants three tasks."""
+    """Build an observation with a desired count of three. Each keyword is a voter's address."""
     nodes = tuple(voter(name, leader, state) for name, state in states.items())
     return ClusterObservation(0.0, nodes, 3, MemberListSource.CONFIRMED)
 
 
-def planned(seen: ClusterObservation) -> Plan:
-    return plan_handover(seen, goal_for(seen, Colour.BLUE), ETCD, Policy())
+def planned(observation: ClusterObservation) -> Plan:
+    return plan_handover(observation, goal_for(observation, Colour.BLUE), ETCD, Policy())
 
 
-def done(seen: ClusterObservation, found: Plan) -> ClusterObservation:
-    """What is seen after the step."""
-    assert found.step is not None
-    if found.step.kind is StepKind.TRANSFER:
-        leader = found.step.address
+def done(observation: ClusterObservation, plan: Plan) -> ClusterObservation:
+    """Return the observation after the plan's next step."""
+    assert plan.step is not None
+    if plan.step.kind is StepKind.TRANSFER:
+        leader = plan.step.address
         nodes = [
             replace(node, report=replace(node.report, leader=leader)) if node.report else node
-            for node in seen.nodes
+            for node in observation.nodes
         ]
     else:
-        assert found.step.kind is StepKind.REMOVE
-        nodes = [node for node in seen.nodes if node.address != found.step.address]
-    return replace(seen, nodes=tuple(nodes))
+        assert plan.step.kind is StepKind.REMOVE
+        nodes = [node for node in observation.nodes if node.address != plan.step.address]
+    return replace(observation, nodes=tuple(nodes))
 
 
 @pytest.mark.parametrize(
@@ -77,33 +79,35 @@ def done(seen: ClusterObservation, found: Plan) -> ClusterObservation:
         ),
     ],
 )
-def test_votes_leave_before_their_tasks_end(states: dict[str, str], steps: list[str]) -> None:
-    seen = cluster("a", **states)
+def test_stopping_voters_are_removed_until_the_running_voters_form_a_quorum(
+    states: dict[str, str], steps: list[str]
+) -> None:
+    observation = cluster("a", **states)
     for step in steps:
-        found = planned(seen)
-        assert found.step is not None, found.reason
-        assert f"{found.step.kind} {found.step.address}" == step
-        seen = done(seen, found)
-        answering = sum(node.report is not None for node in seen.voters)
-        assert answering >= quorum(len(seen.voters))
-    staying = sum(node.task is not None for node in seen.voters)
-    assert staying >= quorum(len(seen.voters))
+        plan = planned(observation)
+        assert plan.step is not None, plan.reason
+        assert f"{plan.step.kind} {plan.step.address}" == step
+        observation = done(observation, plan)
+        answering = sum(node.report is not None for node in observation.voters)
+        assert answering >= quorum(len(observation.voters))
+    staying = sum(node.task is not None for node in observation.voters)
+    assert staying >= quorum(len(observation.voters))
 
 
-def test_a_quorum_that_is_lost_already_is_waited_for() -> None:
+def test_planner_waits_if_the_quorum_is_already_lost() -> None:
     assert planned(cluster("a", a="runs", b="gone", c="gone")).decision is PlanDecision.WAIT
 
 
-def test_without_anybody_who_stays_nothing_is_removed() -> None:
+def test_planner_waits_if_every_voter_is_stopping() -> None:
     assert planned(cluster("a", a="stops", b="stops", c="stops")).decision is PlanDecision.WAIT
 
 
-def test_without_anybody_who_stays_a_ready_task_joins_and_votes_once_it_has_caught_up() -> None:
-    seen = cluster("a", a="stops", b="stops", c="stops")
+def test_ready_task_is_admitted_and_promoted_while_every_voter_is_stopping() -> None:
+    observation = cluster("a", a="stops", b="stops", c="stops")
     learner = replace(voter("d", "a", "runs"), role=RaftRole.LEARNER, locked_until=None)
     outside = replace(learner, role=RaftRole.NON_MEMBER, raft_id=None, report=None)
     steps = [
-        (step := planned(replace(seen, nodes=(*seen.nodes, node))).step) and step.kind
+        (step := planned(replace(observation, nodes=(*observation.nodes, node))).step) and step.kind
         for node in (replace(outside, ready=False), outside, replace(learner, report=None), learner)
     ]
     assert steps == [None, StepKind.ADMIT, None, StepKind.PROMOTE]

@@ -1,4 +1,4 @@
-"""The input of an execution: written, read, and read from wrong input."""
+"""Tests the JSON input of a handover execution. Its ``goal`` is the colour that should vote."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from quorumshift.domain.handover.steps import HandoverInput
         HandoverInput(),
     ],
 )
-def test_an_input_survives_the_way_through_json(asked: HandoverInput) -> None:
+def test_handover_input_round_trips_through_json(asked: HandoverInput) -> None:
     assert HandoverInput.read(json.loads(asked.text())) == asked
 
 
@@ -35,12 +35,12 @@ def test_empty_keys_are_left_out() -> None:
 
 
 @pytest.mark.parametrize("goal", [None, "", "none", "Blue", 7, ["blue"], {"goal": "blue"}])
-def test_a_wrong_input_has_no_goal_and_never_raises(goal: Any) -> None:
+def test_invalid_goal_is_parsed_as_missing_and_raises_only_when_used(goal: Any) -> None:
     read = HandoverInput.read({"deploymentId": None, "goal": goal})
     assert read == HandoverInput()
     with pytest.raises(ValueError, match="has no goal; specify green or blue"):
         _ = read.colour
 
 
-def test_the_goal_is_read() -> None:
+def test_colour_property_returns_the_goal() -> None:
     assert HandoverInput(goal=Colour.BLUE).colour is Colour.BLUE

@@ -1,4 +1,14 @@
-"""Who should vote: the goal, the goal to fall back to, and the goal of the last resort."""
+"""Tests the choice of a handover's *goal*: the set of nodes that should vote in the end.
+
+The *fallback* goal is chosen when a handover is stuck, or when a rollback is requested
+(``stuck=False``). The *last resort* relaxes the policy for a reverse handover that stays stuck.
+
+``fleet(3, 1, silent="b3")`` (see ``tests/domain/strategies.py``) is an observation of three blue
+tasks, b1 to b3, and one green task, g1. By default, the blue tasks vote, b1 leads and nothing is
+locked. A ``silent`` node doesn't respond, a ``gone`` member's task has stopped, and a member that
+is ``behind`` has an empty log. A ``limited`` node can't list or remove members, or transfer
+leadership.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +45,7 @@ BLUES = Goal(frozenset({"b1", "b2", "b3"}))
 
 @settings(max_examples=100, deadline=None)
 @given(observations() | under_way(), dialects(), policies())
-def test_a_fallback_goal_is_the_goal_of_one_colour(
+def test_fallback_goal_is_green_or_blue_and_a_blue_goal_never_changes(
     observation: ClusterObservation, dialect: Capabilities, policy: Policy
 ) -> None:
     green = goal_for(observation, Colour.GREEN)
@@ -58,12 +68,12 @@ def test_a_goal_is_every_task_of_one_colour() -> None:
     assert goal_for(fleet(3, 3), Colour.BLUE) == BLUES
 
 
-def test_a_member_without_a_task_is_no_goal() -> None:
+def test_goal_excludes_a_member_whose_task_has_stopped() -> None:
     observation = fleet(3, 3, voters="b1 b2 b3 g1", gone="g1")
     assert goal_for(observation, Colour.GREEN) == Goal(frozenset({"g2", "g3"}))
 
 
-def test_of_too_many_tasks_those_that_vote_and_answer_are_the_goal() -> None:
+def test_goal_drops_unresponsive_and_unready_tasks_when_there_is_a_surplus() -> None:
     observation = fleet(
         3, 5, desired=3, voters="b1 b2 b3 g1 g4", silent="g1", unready="g2", learners="g5"
     )
@@ -76,13 +86,13 @@ def test_the_leader_and_locked_tasks_stay_in_the_goal() -> None:
 
 
 def test_a_learner_that_does_not_answer_yet_stays_in_the_goal() -> None:
-    """It has just been admitted, and starts. In a service that has another task for its place, it
-    would be removed and admitted again, for ever."""
+    """b4 has just been admitted, and is starting. If a spare task could take its place in the goal,
+    learners would be removed and admitted forever."""
     observation = fleet(5, 0, desired=3, voters="b1 b2", learners="b4", silent="b4")
     assert goal_for(observation, Colour.BLUE) == Goal(frozenset({"b1", "b2", "b4"}))
 
 
-def test_votes_go_to_tasks_that_aws_does_not_take_back() -> None:
+def test_goal_prefers_tasks_that_are_not_on_spot_capacity() -> None:
     seen = fleet(5, 0, desired=3, voters="b1 b2 b3")
     nodes = tuple(replace(node, spot=node.address in ("b1", "b3")) for node in seen.nodes)
     chosen = goal_for(replace(seen, nodes=nodes), Colour.BLUE)
@@ -93,36 +103,36 @@ class TestFallbackGoal:
     policy = Policy()
 
     def turned(self, observation: ClusterObservation, *, stuck: bool = True) -> Goal:
+        """Return the fallback goal of a handover to green."""
         return choose_fallback_goal(
             analyse_cluster(observation, ETCD, self.policy), GREENS, stuck=stuck
         )
 
-    def test_before_the_point_of_no_return_it_is_blue(self) -> None:
+    def test_fallback_is_blue_before_the_quorum_needs_green(self) -> None:
         assert self.turned(fleet(3, 3, voters="b1 b2 b3 g1")) == BLUES
 
-    def test_if_neither_colour_is_a_quorum_it_is_blue_if_there_is_a_path(self) -> None:
+    def test_fallback_is_blue_if_neither_colour_has_a_quorum_alone(self) -> None:
         assert self.turned(fleet(3, 3, voters="b1 b2 g1 g2", locked="b1 g1 g2")) == BLUES
 
-    def test_after_it_it_is_green_while_green_can_go_on(self) -> None:
+    def test_fallback_is_green_once_green_has_a_quorum_and_can_continue(self) -> None:
         observation = fleet(3, 3, voters="b1 g1 g2 g3", leader="g1", locked="b1 g1 g2")
         assert self.turned(observation, stuck=False) == GREENS
         assert self.turned(observation) == GREENS
 
-    def test_after_it_it_is_blue_if_green_is_stuck(self) -> None:
+    def test_fallback_is_blue_if_green_has_a_quorum_but_is_stuck(self) -> None:
         observation = fleet(
             3, 3, voters="b1 g1 g2", leader="g1", locked="g1 g2 g3", learners="g3", silent="g3"
         )
         assert self.turned(observation, stuck=False) == GREENS
         assert self.turned(observation) == BLUES
 
-    def test_while_too_little_is_known_the_goal_stays(self) -> None:
+    def test_goal_is_unchanged_without_a_confirmed_member_list_or_a_leader(self) -> None:
         observation = replace(fleet(3, 3), membership=MemberListSource.LOCAL)
         assert self.turned(observation) == GREENS
         assert self.turned(fleet(3, 3, leader="")) == GREENS
 
-    def test_if_blue_alone_cannot_be_reached_it_is_green_while_green_can_go_on(self) -> None:
-        """Green has its first vote, and the leader cannot remove it. So it is better to wait for
-        green."""
+    def test_fallback_is_green_if_no_blue_node_can_remove_a_green_voter(self) -> None:
+        """The limited leader can't remove g1 once it votes, so it's better to wait for green."""
         observation = fleet(
             3, 3, voters="b1 b2 b3 g1", learners="g2", behind="g2", limited="b1 b2 b3"
         )
@@ -137,12 +147,12 @@ class TestFallbackGoal:
         assert plan_handover(observation, GREENS, ETCD, allowed).decision is PlanDecision.BLOCKED
         assert choose_fallback_goal(analyse_cluster(observation, ETCD, allowed), GREENS) == BLUES
 
-    def test_once_it_is_blue_it_stays_blue(self) -> None:
+    def test_blue_goal_stays_blue_even_if_green_has_a_quorum(self) -> None:
         observation = fleet(3, 3, voters="b1 g1 g2 g3", leader="g1")
         assert choose_fallback_goal(analyse_cluster(observation, ETCD, self.policy), BLUES) == BLUES
 
 
-def test_the_last_resort_leaves_silent_voters_out_and_keeps_the_minimum() -> None:
+def test_last_resort_removes_an_unresponsive_voter_and_keeps_three_healthy_voters() -> None:
     """With a blue voter that stays silent the policy's tolerance cannot be reached."""
     observation = fleet(3, 3, voters="b1 b2 b3 g1 g2", silent="b3", locked="b1 b2 g1", leader="g1")
     assert plan_handover(observation, BLUES, ETCD, Policy()).decision is PlanDecision.WAIT
@@ -160,14 +170,14 @@ def test_the_last_resort_leaves_silent_voters_out_and_keeps_the_minimum() -> Non
     assert found.path[-1].voters == ("b1", "b2", "g1"), "one of green stays until there is a third"
 
 
-def test_a_task_that_is_gone_is_no_goal_whatever_its_colour() -> None:
+def test_goal_excludes_a_green_node_that_has_no_task() -> None:
     seen = fleet(3, 3)
     nodes = (replace(n, task=None if n.address == "g2" else n.task) for n in seen.nodes)
     goal = goal_for(replace(seen, nodes=tuple(nodes)), Colour.GREEN)
     assert goal.voters == {"g1", "g3"}
 
 
-def test_after_the_point_of_no_return_a_blocked_plan_turns_back_at_once() -> None:
+def test_blocked_handover_falls_back_to_blue_even_after_the_quorum_needs_green() -> None:
     seen = fleet(3, 3, voters="b1 g1 g2 g3", leader="g1", locked="g1 g2 g3")
     nodes = (
         replace(n, report=replace(n.report, alarms=("alarm NOSPACE",)) if n.report else None)

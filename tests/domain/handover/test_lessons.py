@@ -1,12 +1,13 @@
-"""Small cases as text, in ``tests/testdata/lessons/``: a file for a subject, a paragraph for a
-rule.
+"""Tests the planner against the examples in ``tests/testdata/lessons/``.
 
-A paragraph states the rule, and then asks: ``plan: silent b3``. The word is one of ``QUESTIONS``,
-the rest a ``Sketch``. The indented lines are the answer. ``turn`` begins a handover, and ``then``
-is its next turn, with what has changed.
+Each file covers a subject. Each paragraph states a rule, followed by queries such as ``plan: silent
+b3`` ("what is the plan if b3 doesn't respond?"). The text before the colon is a key of
+``QUESTIONS``, and the rest describes a cluster (see ``sketch.py``). The indented lines are the
+expected output. ``turn:`` runs a handover's first iteration, and ``then:`` runs the next one with
+the listed changes.
 
-``QUORUMSHIFT_REGENERATE=1`` writes the answers again (without ``-n``). Check that each still
-follows its rule.
+``QUORUMSHIFT_REGENERATE=1`` rewrites the expected output (don't use ``-n``). Check that each
+example still follows its rule.
 """
 
 from __future__ import annotations
@@ -49,68 +50,74 @@ def rules(module: str) -> list[str]:
         for rule in rules(file.stem)
     ],
 )
-def test_lesson(module: str, rule: str) -> None:
-    """The answers are those in the rule's paragraph."""
+def test_planner_output_matches_the_examples_for_each_rule(module: str, rule: str) -> None:
     file = TESTDATA / "lessons" / f"{module}.txt"
     text = file.read_text()
     (expected,) = (one for one in text.strip().split("\n\n") if one.startswith(f"{rule}\n"))
     questions = [line for line in expected.splitlines()[1:] if not line.startswith(" ")]
-    got = "\n".join([rule, *_answered(questions)])
+    got = "\n".join([rule, *_run_queries(questions)])
     if os.environ.get("QUORUMSHIFT_REGENERATE"):
         file.write_text(text.replace(expected, got))
     else:
         assert got == expected, f"The answers are now:\n{got}"
 
 
-def _answered(questions: list[str]) -> Iterator[str]:
-    last, story = None, ""
+def _run_queries(questions: list[str]) -> Iterator[str]:
+    """Yield each query, followed by its indented output."""
+    iteration, all_clauses = None, ""
     for line in questions:
-        word, _, told = line.partition(":")
+        word, _, clauses = line.partition(":")
         if word in ("turn", "then"):
-            last, story = (last, f"{story};{told}") if word == "then" else (None, told)
-            last = _iterate(Sketch(story), last)
-            answer = _turn(last)
+            iteration, all_clauses = (
+                (iteration, f"{all_clauses};{clauses}") if word == "then" else (None, clauses)
+            )
+            iteration = _run_iteration(Sketch(all_clauses), iteration)
+            answer = _format_iteration(iteration)
         else:
-            answer = QUESTIONS[word](Sketch(told))
+            answer = QUESTIONS[word](Sketch(clauses))
         yield line
-        yield from (f"    {each}" for each in answer)
+        yield from (f"    {output_line}" for output_line in answer)
 
 
-def _notes(**notes: object) -> str:
-    """Those that say something, in brackets."""
-    said = [name if value is True else f"{name} {value}" for name, value in notes.items() if value]
-    return f" [{', '.join(said)}]" if said else ""
+def _format_notes(**notes: object) -> str:
+    """Format the truthy values as ``[name, name value]``."""
+    labels = [
+        name if value is True else f"{name} {value}" for name, value in notes.items() if value
+    ]
+    return f" [{', '.join(labels)}]" if labels else ""
 
 
-def _goal(given: Sketch) -> Goal:
-    return goal_for(given.seen, given.to, without=given.addresses("without"))
+def _choose_goal(sketch: Sketch) -> Goal:
+    return goal_for(sketch.seen, sketch.to, without=sketch.addresses("without"))
 
 
 def _names(goal: Goal) -> list[str]:
     return [" ".join(sorted(goal.voters)) or "nobody"]
 
 
-def _planned(given: Sketch) -> Plan:
-    return plan_handover(given.seen, _goal(given), given.dialect, given.policy, given.refused)
+def _build_plan(sketch: Sketch) -> Plan:
+    return plan_handover(
+        sketch.seen, _choose_goal(sketch), sketch.dialect, sketch.policy, sketch.refused
+    )
 
 
-def _plan(given: Sketch) -> list[str]:
-    found = _planned(given)
-    cover = found.cover is not LockCover.QUORUM and found.cover
-    notes = _notes(needs_green=found.needs_green, baking=found.baking, cover=cover)
-    return [f"{words(found.step) if found.step else found.decision}{notes}: {found.sentence}"]
+def _describe_plan(sketch: Sketch) -> list[str]:
+    plan = _build_plan(sketch)
+    cover = plan.cover is not LockCover.QUORUM and plan.cover
+    notes = _format_notes(needs_green=plan.needs_green, baking=plan.baking, cover=cover)
+    return [f"{words(plan.step) if plan.step else plan.decision}{notes}: {plan.sentence}"]
 
 
-def _steps(found: Plan) -> list[str]:
-    return [", ".join(words(row.step) for row in found.path[1:]) or f"none ({found.decision})"]
+def _format_steps(plan: Plan) -> list[str]:
+    return [", ".join(words(row.step) for row in plan.path[1:]) or f"none ({plan.decision})"]
 
 
-def _last_resort(given: Sketch) -> list[str]:
-    silent, behind, without = map(given.addresses, ("silent", "behind", "without"))
+def _describe_last_resort_goal(sketch: Sketch) -> list[str]:
+    silent, behind, without = map(sketch.addresses, ("silent", "behind", "without"))
     goal = last_resort_goal(
-        given.seen,
-        given.to,
-        given.policy,
+        sketch.seen,
+        sketch.to,
+        sketch.policy,
         unreachable=silent,
         unhealthy=silent | behind,
         without=without,
@@ -118,70 +125,76 @@ def _last_resort(given: Sketch) -> list[str]:
     return _names(goal)
 
 
-def _objective(given: Sketch) -> Objective:
-    return Objective(given.to, given.dialect, given.policy)
+def _build_objective(sketch: Sketch) -> Objective:
+    return Objective(sketch.to, sketch.dialect, sketch.policy)
 
 
-def _losses(given: Sketch) -> list[str]:
-    rows = predict_task_losses(given.seen, _planned(given).path[:1], _objective(given))
+def _describe_task_losses(sketch: Sketch) -> list[str]:
+    rows = predict_task_losses(sketch.seen, _build_plan(sketch).path[:1], _build_objective(sketch))
     return [", ".join(f"{loss.address} {loss.outlook}" for loss in row) for row in rows]
 
 
-def _prospect(given: Sketch) -> list[str]:
-    found = preview_handover(given.seen, given.to, given.dialect, given.policy)
-    path = found.plan.path
-    notes = _notes(
-        imagined=len(found.imagined),
+def _describe_preview(sketch: Sketch) -> list[str]:
+    preview = preview_handover(sketch.seen, sketch.to, sketch.dialect, sketch.policy)
+    path = preview.plan.path
+    notes = _format_notes(
+        imagined=len(preview.imagined),
         locked=path and " ".join(path[0].locked),
         steps=len(path[1:]),
-        ending=found.ending and found.ending.decision,
+        ending=preview.ending and preview.ending.decision,
     )
-    return [f"{found.plan.decision}, {'safe' if found.safe else 'not safe'}{notes}"]
+    return [f"{preview.plan.decision}, {'safe' if preview.safe else 'not safe'}{notes}"]
 
 
-def _iterate(given: Sketch, last: Iteration | None) -> Iteration:
-    said = given.words
-    look = ClusterState(
-        given.seen, "stopped" in said, said.get("busy", ""), said.get("overtaken", "")
+def _run_iteration(sketch: Sketch, last: Iteration | None) -> Iteration:
+    clauses = sketch.words
+    state = ClusterState(
+        sketch.seen, "stopped" in clauses, clauses.get("busy", ""), clauses.get("overtaken", "")
     )
-    answer = said.get("answer")
+    answer = clauses.get("answer")
     result = StepResult("" if answer == "done" else answer) if answer else None
-    modes = {word: True for word in ("between_deployments", "rolling_back") if word in said}
-    return next_iteration(look, given.to, last, result, given.dialect, given.policy, **modes)
+    modes = {word: True for word in ("between_deployments", "rolling_back") if word in clauses}
+    return next_iteration(state, sketch.to, last, result, sketch.dialect, sketch.policy, **modes)
 
 
-def _turn(turn: Iteration) -> list[str]:
-    notes = _notes(
-        to=turn.goal,
-        pause=turn.settle_seconds,
-        stuck=turn.stuck_since and f"since {turn.stuck_since - NOW:g}",
-        troubled=turn.problem_since and f"since {turn.problem_since - NOW:g}",
-        drained=turn.drained_seconds,
-        asked_before=turn.asked_before,
-        rested=turn.baked,
-        last_resort=turn.last_resort,
-        tell=turn.notify,
-        told=turn.notified,
+def _format_iteration(iteration: Iteration) -> list[str]:
+    notes = _format_notes(
+        to=iteration.goal,
+        pause=iteration.settle_seconds,
+        stuck=iteration.stuck_since and f"since {iteration.stuck_since - NOW:g}",
+        troubled=iteration.problem_since and f"since {iteration.problem_since - NOW:g}",
+        drained=iteration.drained_seconds,
+        asked_before=iteration.asked_before,
+        rested=iteration.baked,
+        last_resort=iteration.last_resort,
+        tell=iteration.notify,
+        told=iteration.notified,
     )
-    what = words(turn.plan.step) if turn.decision is IterationDecision.STEP else turn.decision
+    action = (
+        words(iteration.plan.step)
+        if iteration.decision is IterationDecision.STEP
+        else iteration.decision
+    )
     return [
-        f"{what}{notes}: {turn.reason}",
-        *([f"turned: {turn.rollback_reason}"] if turn.rollback_reason else []),
+        f"{action}{notes}: {iteration.reason}",
+        *([f"turned: {iteration.rollback_reason}"] if iteration.rollback_reason else []),
     ]
 
 
 QUESTIONS = {
-    "goal": lambda given: _names(_goal(given)),
-    "fallback": lambda given: _names(
-        choose_fallback_goal(analyse_cluster(given.seen, given.dialect, given.policy), _goal(given))
+    "goal": lambda sketch: _names(_choose_goal(sketch)),
+    "fallback": lambda sketch: _names(
+        choose_fallback_goal(
+            analyse_cluster(sketch.seen, sketch.dialect, sketch.policy), _choose_goal(sketch)
+        )
     ),
-    "last resort": _last_resort,
-    "plan": _plan,
-    "path": lambda given: _steps(_planned(given)),
-    "path after locks": lambda given: _steps(_objective(given).plan(given.seen)),
-    "lock a quorum": lambda given: [words(plan_quorum_lock(given.seen, given.policy))],
-    "lock all": lambda given: [words(plan_locking_all_voters(given.seen, given.policy))],
-    "outlook": lambda given: [predict_outcome(given.seen, _objective(given))],
-    "losses": _losses,
-    "prospect": _prospect,
+    "last resort": _describe_last_resort_goal,
+    "plan": _describe_plan,
+    "path": lambda sketch: _format_steps(_build_plan(sketch)),
+    "path after locks": lambda sketch: _format_steps(_build_objective(sketch).plan(sketch.seen)),
+    "lock a quorum": lambda sketch: [words(plan_quorum_lock(sketch.seen, sketch.policy))],
+    "lock all": lambda sketch: [words(plan_locking_all_voters(sketch.seen, sketch.policy))],
+    "outlook": lambda sketch: [predict_outcome(sketch.seen, _build_objective(sketch))],
+    "losses": _describe_task_losses,
+    "prospect": _describe_preview,
 }

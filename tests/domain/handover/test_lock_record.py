@@ -1,4 +1,12 @@
-"""Who protects a task, and what is left after our lock is given back."""
+"""Tests the task tag that distinguishes our lock from task protection that was set externally.
+
+``LockRecord(until, before)`` holds our lock's expiry and that of any earlier external protection.
+The functions under test take the record, the expiry that ECS reports, and the current time.
+
+``build_lock_record`` returns ``None`` if no lock is needed. ``minutes_to_restore`` returns the
+minutes of external protection to restore on release: 0 removes the protection, and ``None`` leaves
+the task alone because we hold no lock.
+"""
 
 from __future__ import annotations
 
@@ -35,27 +43,27 @@ def test_a_record_can_be_read_back_from_its_tag(before: float | None) -> None:
     "text",
     [None, "", "by hand", "until:x before:-", "until:1", "until:1 before:-x", "until:-1 before:-"],
 )
-def test_any_other_tag_is_no_record(text: str | None) -> None:
+def test_missing_or_malformed_lock_tag_is_ignored(text: str | None) -> None:
     assert parse_lock_record(text) is None
     assert minutes_to_restore(parse_lock_record(text), NOW + 60, NOW) is None
 
 
-def test_a_lock_on_an_unprotected_task_is_removed() -> None:
+def test_release_removes_protection_from_a_previously_unprotected_task() -> None:
     record = build_lock_record(None, None, NOW, MINUTES)
     assert record == LockRecord(NOW + HOURS)
     assert find_external_expiry(record, NOW + HOURS + 3) is None
     assert minutes_to_restore(record, NOW + HOURS + 3, NOW + 600) == 0
 
 
-def test_a_lock_that_ecs_does_not_show_yet_is_removed_too() -> None:
-    """Else only its record was removed, and the lock counted as somebody else's for hours (seed
-    129028 of the crash matrix)."""
+def test_release_removes_a_lock_that_ecs_does_not_report_yet() -> None:
+    """Otherwise only the record would be removed, and the lock would count as external protection
+    for hours (seed 129028 of the crash matrix)."""
     assert minutes_to_restore(LockRecord(NOW + HOURS), None, NOW) == 0
     assert minutes_to_restore(LockRecord(NOW), None, NOW) is None
     assert minutes_to_restore(None, None, NOW) is None
 
 
-def test_a_short_protection_is_extended_and_restored() -> None:
+def test_shorter_external_protection_is_extended_and_restored_on_release() -> None:
     theirs = NOW + 1800
     record = build_lock_record(None, theirs, NOW, MINUTES)
     assert record == LockRecord(NOW + HOURS, theirs)
@@ -65,14 +73,14 @@ def test_a_short_protection_is_extended_and_restored() -> None:
     assert minutes_to_restore(record, NOW + HOURS, NOW + 1800) == 0
 
 
-def test_a_longer_protection_is_left_alone() -> None:
+def test_longer_external_protection_is_left_alone() -> None:
     theirs = NOW + HOURS + 1
     assert build_lock_record(None, theirs, NOW, MINUTES) is None
     assert build_lock_record(LockRecord(NOW + 60), theirs, NOW, MINUTES) is None
     assert minutes_to_restore(None, theirs, NOW) is None
 
 
-def test_a_renewal_keeps_the_record_of_what_was_before() -> None:
+def test_renewal_remembers_external_protection_that_has_not_expired() -> None:
     first = LockRecord(NOW + HOURS, NOW + 4000)
     again = build_lock_record(first, NOW + HOURS, NOW + 3600, MINUTES)
     assert again == LockRecord(NOW + 3600 + HOURS, NOW + 4000)
@@ -95,7 +103,7 @@ def test_a_task_that_ends_its_protection_during_a_lock_is_locked_again() -> None
     assert build_lock_record(record, None, NOW + 60, MINUTES) == LockRecord(NOW + 60 + HOURS)
 
 
-def test_a_lock_may_differ_from_its_record_by_two_minutes() -> None:
+def test_expiry_within_two_minutes_of_a_recorded_time_matches_the_record() -> None:
     record, until = LockRecord(NOW + HOURS), NOW + HOURS + SLACK_SECONDS
     assert find_external_expiry(record, until) is None
     assert find_external_expiry(record, until + 1) == until + 1
@@ -104,7 +112,7 @@ def test_a_lock_may_differ_from_its_record_by_two_minutes() -> None:
     assert find_external_expiry(theirs, NOW + 3600 + SLACK_SECONDS + 1) == NOW + 3600
 
 
-def test_a_protection_that_ends_now_has_ended() -> None:
+def test_protection_that_expires_exactly_now_counts_as_expired() -> None:
     record = LockRecord(NOW + HOURS, NOW)
     assert minutes_to_restore(record, NOW, NOW) is None
     assert minutes_to_restore(LockRecord(NOW + HOURS), NOW, NOW) is None
@@ -116,7 +124,7 @@ def test_a_protection_that_ends_now_has_ended() -> None:
     )
 
 
-def test_a_protection_is_restored_for_no_longer_than_ecs_takes() -> None:
+def test_restored_protection_is_capped_at_the_ecs_maximum() -> None:
     most = MAX_PROTECTION_MINUTES * 60
     record = LockRecord(NOW + most + HOURS, NOW + most + 600)
     assert minutes_to_restore(record, NOW + most + HOURS, NOW) == MAX_PROTECTION_MINUTES
@@ -129,20 +137,22 @@ def test_a_protection_is_restored_for_no_longer_than_ecs_takes() -> None:
     later=st.floats(0, HOURS),
     delay=st.floats(0, SLACK_SECONDS),
 )
-def test_a_crash_between_the_calls_loses_no_protection(
+def test_crash_between_tagging_and_protecting_a_task_preserves_external_protection(
     theirs: float | None, minutes: int, later: float, delay: float
 ) -> None:
+    """``theirs`` is the external protection's expiry. Our lock takes effect after ``delay``
+    seconds, and is released or renewed after ``later`` seconds."""
     record = build_lock_record(None, theirs, NOW, minutes)
     if record is None:
         return
     read = parse_lock_record(record.text())
-    # It died before the lock: nothing is to be done, and the next one remembers the same.
+    # After a crash before locking, there is nothing to restore, and a retry records the same.
     if theirs is not None:
         assert minutes_to_restore(read, theirs, NOW) is None
         again = build_lock_record(read, theirs, NOW, minutes)
         assert again is not None
         assert again.before == theirs
-    # It was locked: there is something to give back, unless that would change next to nothing.
+    # Once the task is locked, a release restores the old expiry, unless it's almost the same.
     until, then = NOW + delay + minutes * 60, NOW + later
     if until <= then:
         return
@@ -152,11 +162,11 @@ def test_a_crash_between_the_calls_loses_no_protection(
     elif back is not None:
         end = then + back * 60 if back else then
         assert max(theirs, then) - 1 <= end <= max(theirs, then) + 61
-        # It died before the record was taken away: there is nothing more to give back.
+        # After a crash before the record is deleted, there is nothing more to restore.
         assert back == 0 or minutes_to_restore(read, end, then) is None
     else:
         assert until <= theirs + SLACK_SECONDS + 1
-    # It died in a renewal, whose record stands, and whose lock does not: it is still ours.
+    # If a renewal crashes after writing its record, the old lock still counts as ours.
     renewed = build_lock_record(read, until, then, minutes)
     if renewed is not None and back == 0:
         assert minutes_to_restore(parse_lock_record(renewed.text()), until, then) == 0

@@ -1,4 +1,13 @@
-"""Vote locks: taken, renewed and given back."""
+"""Tests which tasks are locked, and when their locks are renewed and released.
+
+ECS protects at most the desired count of tasks, so a service has that many lock *slots*.
+``foreign_until`` is the expiry of protection that was set outside quorumshift.
+
+``fleet(3, 1, silent="b3")`` (see ``tests/domain/strategies.py``) is an observation of three blue
+tasks, b1 to b3, and one green task, g1. By default, the blue tasks vote, b1 leads and nothing is
+locked. A ``silent`` node doesn't respond, a ``gone`` member's task has stopped, and a member that
+is ``behind`` has an empty log. The desired count defaults to the size of the larger colour.
+"""
 
 from __future__ import annotations
 
@@ -27,10 +36,10 @@ from tests.domain.strategies import ETCD, NOW, fleet
 
 POLICY = Policy(lock_minutes=120)
 NOBODY: frozenset[str] = frozenset()
+"""No node is about to become a voter."""
 
 
 def ending(observation: ClusterObservation, seconds: float) -> ClusterObservation:
-    """The observation with ``seconds`` left of every lock."""
     nodes = (
         replace(node, locked_until=NOW + seconds if node.locked_until else None)
         for node in observation.nodes
@@ -38,7 +47,7 @@ def ending(observation: ClusterObservation, seconds: float) -> ClusterObservatio
     return replace(observation, nodes=tuple(nodes))
 
 
-def test_a_lock_counts_until_it_ends_and_only_with_a_task() -> None:
+def test_node_is_locked_only_with_a_task_and_unexpired_protection() -> None:
     (node, *_) = fleet(3, 0, locked="b1").nodes
     assert is_locked(node, NOW)
     assert not is_locked(replace(node, locked_until=NOW), NOW)
@@ -46,34 +55,34 @@ def test_a_lock_counts_until_it_ends_and_only_with_a_task() -> None:
     assert not is_locked(replace(node, locked_until=None), NOW)
 
 
-def test_a_quorum_is_locked_the_leader_first() -> None:
+def test_locked_quorum_includes_the_leader() -> None:
     step = plan_quorum_lock(fleet(5, 0, leader="b4"), POLICY)
     assert step is not None
     assert (step.kind, step.tasks) == (StepKind.LOCK, ("task/b1", "task/b2", "task/b4"))
 
 
-def test_missing_locks_are_added_and_then_there_is_no_step() -> None:
+def test_only_the_locks_missing_from_a_quorum_are_added() -> None:
     step = plan_quorum_lock(fleet(3, 0, locked="b3"), POLICY)
     assert step is not None
     assert step.tasks == ("task/b1",)
     assert plan_quorum_lock(fleet(3, 0, locked="b1 b3"), POLICY) is None
 
 
-def test_a_lock_on_a_silent_voter_does_not_count() -> None:
+def test_lock_on_an_unresponsive_voter_does_not_count_toward_the_quorum() -> None:
     step = plan_quorum_lock(fleet(3, 0, locked="b1 b2", silent="b2"), POLICY)
     assert step is not None
     assert (step.kind, step.tasks) == (StepKind.LOCK, ("task/b3",))
 
 
-def test_locks_in_the_way_are_given_back_first() -> None:
+def test_non_voters_are_released_first_to_free_lock_slots() -> None:
     step = plan_quorum_lock(fleet(3, 3, locked="g1 g2 g3"), POLICY)
     assert step is not None
     assert (step.kind, step.tasks) == (StepKind.RELEASE, ("task/g1", "task/g2", "task/g3"))
 
 
-def test_no_lock_is_given_back_while_it_is_unknown_who_votes() -> None:
-    """A look got no answer while blue was about to end. Three locks were given back, and a rollback
-    that somebody started ended three votes."""
+def test_no_lock_is_released_while_the_member_list_is_unknown() -> None:
+    """If no node responds just before blue stops, the green voters look like non-members. Releasing
+    them would let a rollback stop all three."""
     known = fleet(3, 3, voters="g1 g2 g3", locked="g1 g2 g3")
     silent = [replace(n, role=RaftRole.NON_MEMBER, report=None) for n in known.nodes]
     assert (
@@ -84,7 +93,7 @@ def test_no_lock_is_given_back_while_it_is_unknown_who_votes() -> None:
     )
 
 
-def test_only_as_many_locks_are_given_back_as_needed() -> None:
+def test_unresponsive_voters_are_released_only_to_free_a_needed_slot() -> None:
     """Two silent voters may answer again in a minute, and need their locks then."""
     seen = fleet(5, 0, locked="b1 b2 b3 b4", silent="b3 b4", desired=4)
     step = plan_quorum_lock(seen, POLICY)
@@ -93,7 +102,7 @@ def test_only_as_many_locks_are_given_back_as_needed() -> None:
     assert plan_quorum_lock(fleet(3, 0, locked="b1 b2 b3", silent="b1 b2 b3"), POLICY) is None
 
 
-def test_never_more_tasks_are_locked_than_the_service_wants() -> None:
+def test_locks_never_exceed_the_desired_count() -> None:
     step = plan_quorum_lock(fleet(5, 0, desired=2), POLICY)
     assert step is not None
     assert len(step.tasks) == 2
@@ -117,7 +126,7 @@ def test_a_lock_with_little_time_left_is_renewed() -> None:
     )
 
 
-def test_a_lock_without_a_vote_is_not_renewed() -> None:
+def test_lock_without_a_healthy_vote_is_renewed_only_for_a_future_voter() -> None:
     silent = fleet(3, 3, locked="b3 g1", silent="b3")
     assert plan_lock_renewal(ending(silent, 60), NOBODY, POLICY) is None
     step = plan_lock_renewal(ending(silent, 60), frozenset({"g1"}), POLICY)
@@ -134,13 +143,15 @@ def test_a_plan_renews_before_anything_else_even_during_an_election() -> None:
 
 
 @pytest.mark.parametrize(("desired", "expected"), [(3, {"b3"}), (2, set()), (5, {"b3"})])
-def test_all_voters_are_locked_as_far_as_there_is_room(desired: int, expected: set[str]) -> None:
+def test_remaining_voters_are_locked_up_to_the_desired_count(
+    desired: int, expected: set[str]
+) -> None:
     seen = fleet(3, 0, desired=desired, locked="b1 b2")
     step = plan_locking_all_voters(seen, POLICY)
     assert (set(step.tasks) if step else set()) == {f"task/{at}" for at in expected}
 
 
-def test_a_silent_voter_is_not_locked_with_the_others() -> None:
+def test_locking_all_voters_skips_an_unresponsive_voter() -> None:
     assert plan_locking_all_voters(fleet(3, 0, locked="b1 b2", silent="b3"), POLICY) is None
 
 
@@ -151,7 +162,7 @@ def given_back(observation: ClusterObservation, policy: Policy = UNLOCKING) -> s
     return {node.address for node in list_unneeded_locks(observation, policy)}
 
 
-def test_after_a_deployment_votes_stay_locked_if_they_follow_the_tasks() -> None:
+def test_voters_stay_locked_after_a_deployment_only_if_reconcile_is_on() -> None:
     observation = fleet(3, 3, locked="b2 g1")
     assert given_back(observation, POLICY) == {"g1"}
     assert given_back(observation) == {"b2", "g1"}
@@ -167,9 +178,9 @@ def test_too_few_locks_are_spread_over_both_colours() -> None:
     assert (step.kind, step.tasks) == (StepKind.LOCK, ("task/g1",))
 
 
-def test_the_shortest_lock_lasts_for_three_of_the_slowest_looks() -> None:
-    """A look may take 110 s, and is tried three times with pauses. The next one follows after 300
-    s, or later to save the execution's history."""
+def test_minimum_lock_duration_covers_three_of_the_slowest_polls() -> None:
+    """A poll may take 110 s, and is tried three times with pauses (360 s in all). The next poll
+    follows after 300 s, or later if that's needed to limit the execution's history."""
     longest = 7200 * 60
     for asked, deadline in ((300, 180 * 60), (300, longest), (5, longest)):
         loops = [(each, EVENTS_PER_POLL) for each in (BUILD_DEADLINE_SECONDS, deadline, deadline)]
@@ -181,29 +192,28 @@ def test_the_shortest_lock_outlasts_a_handover() -> None:
     assert MIN_LOCK_MINUTES * 60 > LONGEST_SECONDS
 
 
-def protected(observation: ClusterObservation, *others: str) -> ClusterObservation:
-    """The locks on ``others`` are not ours."""
+def protected(observation: ClusterObservation, *addresses: str) -> ClusterObservation:
     nodes = (
-        replace(node, foreign_until=node.locked_until) if node.address in others else node
+        replace(node, foreign_until=node.locked_until) if node.address in addresses else node
         for node in observation.nodes
     )
     return replace(observation, nodes=tuple(nodes))
 
 
-def test_only_our_locks_are_given_back() -> None:
+def test_externally_protected_tasks_are_not_released() -> None:
     seen = protected(fleet(3, 3, locked="b1 b2 g1"), "b2", "g1")
     assert given_back(seen) == {"b1"}
     assert given_back(protected(seen, "b1", "b2", "g1")) == set()
 
 
-def test_giving_back_our_lock_on_a_task_that_others_protect_makes_no_room() -> None:
+def test_releasing_our_lock_on_an_externally_protected_task_frees_no_slot() -> None:
     seen = fleet(3, 3, locked="g1 g2 g3")
     over = tuple(replace(n, foreign_until=NOW + 60 if n.locked_until else None) for n in seen.nodes)
     assert given_back(replace(seen, nodes=over)) == {"g1", "g2", "g3"}
     assert plan_quorum_lock(replace(seen, nodes=over), POLICY) is None
 
 
-def test_a_task_that_others_protect_takes_a_place() -> None:
+def test_externally_protected_task_occupies_a_lock_slot() -> None:
     step = plan_quorum_lock(protected(fleet(3, 3, locked="g1 g2 g3"), "g1", "g3"), POLICY)
     assert step is not None
     assert (step.kind, step.tasks) == (StepKind.RELEASE, ("task/g2",))
@@ -225,28 +235,28 @@ def test_a_task_that_others_protect_takes_a_place() -> None:
         (fleet(3, 0, locked="b1 b3", desired=2), POLICY, False, "(2), with 2 already protected"),
     ],
 )
-def test_why_a_vote_has_no_lock(
+def test_unlocked_voter_explanation_states_the_cause(
     seen: ClusterObservation, policy: Policy, deploying: bool, why: str
 ) -> None:
     (reason,) = explain_unlocked_voters(seen, policy, deploying=deploying).values()
     assert why in reason
 
 
-def test_a_task_that_was_told_to_stop_needs_no_lock() -> None:
+def test_unlocked_voter_explanation_reports_that_aws_is_stopping_the_task() -> None:
     seen = fleet(3, 0, locked="b1 b3", gone="b2")
     nodes = tuple(replace(node, stopping=node.address == "b2") for node in seen.nodes)
     reasons = explain_unlocked_voters(replace(seen, nodes=nodes), POLICY)
     assert reasons == {"b2": "AWS is stopping the task, and a lock cannot prevent that"}
 
 
-def test_the_protection_of_somebody_else_counts_until_it_ends_and_only_while_ecs_shows_it() -> None:
+def test_external_protection_counts_only_while_unexpired_and_reported_by_ecs() -> None:
     node = replace(fleet(1, 0, locked="b1").nodes[0], foreign_until=NOW + 1)
     assert has_external_protection(node, NOW)
     assert not has_external_protection(node, NOW + 1)
     assert not has_external_protection(replace(node, locked_until=None), NOW)
 
 
-def test_without_a_deployment_an_open_vote_is_left_to_the_periodic_reconciler() -> None:
+def test_unlocked_voter_explanation_mentions_the_periodic_reconciler_by_default() -> None:
     assert (
         "periodic reconciler" in explain_unlocked_voters(fleet(3, 0, locked="b1 b2"), POLICY)["b3"]
     )

@@ -1,5 +1,15 @@
-"""What a turn remembers for the next: refused steps, unhealthy members, and whether anything
-moves."""
+"""Tests what a handover remembers between iterations: refused steps, unhealthy members, and the
+cluster's configuration.
+
+``update_handover_memory`` takes the current poll, the previous memory, the step that was just
+attempted, and that step's error message (empty if the request was accepted). ``passed_over`` holds
+learners that failed to catch up, so that other tasks are tried first.
+
+``fleet(3, 1, silent="b3")`` (see ``tests/domain/strategies.py``) is an observation of three blue
+tasks, b1 to b3, and one green task, g1. By default, the blue tasks vote, b1 leads and nothing is
+locked. A ``silent`` node doesn't respond, a ``gone`` member's task has stopped, and a member that
+is ``behind`` has an empty log.
+"""
 
 from __future__ import annotations
 
@@ -30,17 +40,17 @@ WELL = fleet(3, 1)
 UNKNOWN = replace(WELL, membership=MemberListSource.UNKNOWN)
 
 
-def facts(seen):
-    return analyse_cluster(seen, ETCD, POLICY)
+def facts(observation):
+    return analyse_cluster(observation, ETCD, POLICY)
 
 
 def step(kind: StepKind, address: str, *tasks: str) -> Step:
     return Step(kind, address, f"id-{address}", f"task/{address}", "so", tasks)
 
 
-def at(seen: ClusterObservation, seconds: float) -> ClusterObservation:
+def at(observation: ClusterObservation, seconds: float) -> ClusterObservation:
     """The same observation, ``seconds`` later."""
-    return replace(seen, at=NOW + seconds)
+    return replace(observation, at=NOW + seconds)
 
 
 def refused(kind: StepKind = StepKind.ADMIT, address: str = "g1", **more: float) -> Refusal:
@@ -48,8 +58,9 @@ def refused(kind: StepKind = StepKind.ADMIT, address: str = "g1", **more: float)
     return Refusal(kind, address, times["since"], times["until"], 1, "no")
 
 
-def remembered(seen: ClusterObservation, last: Memory | None = None, **more: bool) -> Memory:
-    return update_handover_memory(facts(seen), last, None, "", **more)
+def remembered(observation: ClusterObservation, last: Memory | None = None, **more: bool) -> Memory:
+    """Return the memory after an iteration in which no step was attempted."""
+    return update_handover_memory(facts(observation), last, None, "", **more)
 
 
 # Whether a step is done.
@@ -76,13 +87,14 @@ def remembered(seen: ClusterObservation, last: Memory | None = None, **more: boo
         (StepKind.REMOVE, "b1", UNKNOWN, None),
     ],
 )
-def test_a_step_is_done_when_a_look_shows_it(
+def test_step_is_done_when_the_observation_shows_its_effect(
     kind: StepKind, address: str, seen: ClusterObservation, done: bool | None
 ) -> None:
+    """``None`` means that the observation is inconclusive."""
     assert is_step_done(step(kind, address), facts(seen)) is done
 
 
-def test_another_member_at_the_address_is_not_the_removed_one() -> None:
+def test_removal_is_done_if_a_different_member_now_has_the_address() -> None:
     other = replace(step(StepKind.REMOVE, "b2"), raft_id="id-of-before")
     assert is_step_done(other, facts(fleet(3, 1))) is True
 
@@ -96,7 +108,7 @@ def test_a_release_is_done_when_its_tasks_have_no_lock_of_ours() -> None:
     assert is_step_done(release, facts(replace(theirs, nodes=nodes))) is True
 
 
-def test_a_lock_is_done_when_all_existing_tasks_have_a_fresh_one() -> None:
+def test_lock_step_is_done_when_all_its_existing_tasks_have_fresh_locks() -> None:
     lock = step(StepKind.LOCK, "b1", "task/b1", "task/b2", "task/gone")
     assert is_step_done(lock, facts(fleet(3, 0, locked="b1 b2"))) is True
     assert is_step_done(lock, facts(fleet(3, 0, locked="b1"))) is False
@@ -109,7 +121,7 @@ def test_a_lock_is_done_when_all_existing_tasks_have_a_fresh_one() -> None:
         assert is_step_done(lock, facts(replace(seen, nodes=nodes))) is done
 
 
-def test_locks_are_seen_even_if_the_members_are_unknown() -> None:
+def test_lock_and_release_steps_are_verified_without_a_member_list() -> None:
     unknown = replace(fleet(3, 0, locked="b1"), membership=MemberListSource.UNKNOWN)
     assert is_step_done(step(StepKind.LOCK, "b1", "task/b1"), facts(unknown)) is True
     assert is_step_done(step(StepKind.RELEASE, "b1", "task/b1"), facts(unknown)) is False
@@ -118,7 +130,7 @@ def test_locks_are_seen_even_if_the_members_are_unknown() -> None:
 # What was refused.
 
 
-def test_a_step_that_is_not_done_is_a_refusal_with_its_answer() -> None:
+def test_failed_step_is_recorded_with_its_attempt_count_and_latest_error() -> None:
     first = update_handover_memory(
         facts(at(WELL, 5)), remembered(WELL), step(StepKind.ADMIT, "g1"), "too many"
     )
@@ -139,7 +151,7 @@ def test_an_accepted_step_that_had_no_effect_is_remembered_as_a_refusal() -> Non
     assert seen.refusals[0].why.startswith("the request was accepted")
 
 
-def test_without_a_memory_the_first_try_has_no_time() -> None:
+def test_refusal_start_time_is_zero_without_a_previous_iteration() -> None:
     assert (
         update_handover_memory(facts(WELL), None, step(StepKind.ADMIT, "g1"), "no")
         .refusals[0]
@@ -148,7 +160,7 @@ def test_without_a_memory_the_first_try_has_no_time() -> None:
     )
 
 
-def test_if_a_look_cannot_tell_the_answer_decides() -> None:
+def test_unverifiable_step_counts_as_refused_only_if_the_request_failed() -> None:
     last = Memory(at=NOW)
     assert (
         update_handover_memory(facts(UNKNOWN), last, step(StepKind.ADMIT, "g1"), "").refusals == ()
@@ -159,12 +171,12 @@ def test_if_a_look_cannot_tell_the_answer_decides() -> None:
     )
 
 
-def test_a_long_reason_is_cut() -> None:
+def test_refusal_reason_is_truncated_to_300_characters() -> None:
     seen = update_handover_memory(facts(WELL), None, step(StepKind.ADMIT, "g1"), "x" * 1000)
     assert seen.refusals[0].why == "x" * 300
 
 
-def test_a_step_that_gets_done_ends_only_its_own_refusal() -> None:
+def test_completed_step_clears_only_its_own_refusal() -> None:
     last = replace(remembered(WELL), refusals=(refused(), refused(StepKind.LOCK, "b1")))
     done = update_handover_memory(
         facts(fleet(3, 1, learners="g1")), last, step(StepKind.ADMIT, "g1"), ""
@@ -172,8 +184,8 @@ def test_a_step_that_gets_done_ends_only_its_own_refusal() -> None:
     assert done.refusals == (refused(StepKind.LOCK, "b1"),)
 
 
-def test_refusals_end_when_the_voters_change() -> None:
-    """Other voters may accept what these refused. But if the members are unknown, nothing ends."""
+def test_refusals_are_cleared_when_the_voters_change() -> None:
+    """Different voters may accept the step. Nothing is cleared while the members are unknown."""
     last = replace(remembered(WELL), refusals=(refused(),))
     assert remembered(at(WELL, 9), last).refusals == (refused(),)
     assert remembered(fleet(3, 1, learners="g1"), last).refusals == (refused(),)
@@ -184,14 +196,14 @@ def test_refusals_end_when_the_voters_change() -> None:
     assert remembered(fewer, last).refusals == (refused(),)
 
 
-def test_a_long_refusal_wants_another_way() -> None:
+def test_refusal_becomes_persistent_after_the_stabilisation_time() -> None:
     long = refused(until=NOW + 10)
     memory = Memory(refusals=(long, refused(StepKind.LOCK, "b1", until=NOW + 9.9)))
     assert memory.find_persistent_refusals(POLICY) == {(StepKind.ADMIT, "g1")}
     assert long.duration_seconds == 10
 
 
-# Whether anything moves.
+# The recorded configuration, which shows whether the handover is making progress.
 
 
 @pytest.mark.parametrize(
@@ -204,27 +216,29 @@ def test_a_long_refusal_wants_another_way() -> None:
         fleet(3, 1, locked="b1"),
     ],
 )
-def test_every_change_shows_in_the_configuration(moved: ClusterObservation) -> None:
+def test_recorded_configuration_changes_with_members_leader_and_locks(
+    moved: ClusterObservation,
+) -> None:
     before = remembered(WELL).configuration
     assert remembered(at(WELL, 100)).configuration == before
     assert remembered(moved).configuration != before
 
 
-def test_the_configuration_is_words() -> None:
+def test_recorded_configuration_lists_the_leader_learners_locks_and_voters() -> None:
     seen = fleet(3, 1, locked="b2", learners="g1")
     words = ("leader b1", "learner g1", "locked b2", "voter b1", "voter b2", "voter b3")
     assert remembered(seen).configuration == words
 
 
-def test_the_order_of_nodes_does_not_matter() -> None:
+def test_recorded_configuration_is_independent_of_node_order() -> None:
     back = replace(WELL, nodes=tuple(reversed(WELL.nodes)))
     assert remembered(back).configuration == remembered(WELL).configuration
 
 
-# Who is not well.
+# Unhealthy members.
 
 
-def test_a_silent_voter_is_unhealthy_since_the_first_look_at_it() -> None:
+def test_unresponsive_voter_is_timed_from_the_first_failed_poll_until_recovery() -> None:
     silent = fleet(3, 1, silent="b3")
     first = remembered(silent)
     assert first.unhealthy == (UnhealthyMember("b3", "task/b3", True, NOW),)
@@ -238,7 +252,7 @@ def test_a_silent_voter_is_unhealthy_since_the_first_look_at_it() -> None:
     assert remembered(at(WELL, 70), later).unhealthy == ()
 
 
-def test_doubtful_voters_are_sorted() -> None:
+def test_unhealthy_voter_lists_are_sorted_and_exclude_learners() -> None:
     two = tuple(UnhealthyMember(one, None, True, NOW) for one in ("b3", "b2"))
     learner = UnhealthyMember("g1", "task/g1", False, NOW)
     assert Memory(at=NOW, unhealthy=(*two, learner)).list_newly_unhealthy_voters(POLICY) == [
@@ -258,13 +272,13 @@ def test_a_voter_without_a_task_is_unhealthy_only_between_deployments() -> None:
         UnhealthyMember("b3", None, True, NOW),
     )
     nodes = tuple(replace(n, task=None) if n.address == "b3" else n for n in WELL.nodes)
-    answers = replace(WELL, nodes=nodes)  # its list is a moment older than its answer
+    answers = replace(WELL, nodes=nodes)  # b3 responds, but has no listed task
     assert remembered(answers, between_deployments=True).unhealthy == (
         UnhealthyMember("b3", None, True, NOW),
     )
 
 
-def test_a_learner_that_stays_behind_is_passed_over() -> None:
+def test_lagging_learner_is_passed_over_after_the_settle_deadline() -> None:
     behind = fleet(3, 1, learners="g1", behind="g1")
     first = remembered(behind)
     assert first.unhealthy == (UnhealthyMember("g1", "task/g1", False, NOW),)
@@ -285,14 +299,14 @@ def test_unhealthy_voters_are_not_passed_over() -> None:
     assert remembered(at(silent, 99), remembered(silent)).passed_over == frozenset()
 
 
-def test_without_a_leader_or_a_member_list_nobody_becomes_unhealthy() -> None:
+def test_unhealthy_members_are_not_updated_without_a_leader_or_a_member_list() -> None:
     last = Memory(unhealthy=(UnhealthyMember("b3", "task/b3", True, NOW),))
     for seen in (fleet(3, 1, leader=""), UNKNOWN):
         assert remembered(seen, last).unhealthy == last.unhealthy
         assert remembered(seen).unhealthy == ()
 
 
-# Who is not tried again.
+# Nodes that are excluded from rejoining.
 
 
 def test_an_unhealthy_voter_that_was_removed_is_remembered() -> None:
@@ -329,7 +343,7 @@ def test_an_unhealthy_voter_that_was_removed_is_remembered() -> None:
     assert again.removed == {"task/b9"}
 
 
-def test_a_removed_node_is_excluded_until_it_answers() -> None:
+def test_removed_node_is_excluded_from_rejoining_while_unresponsive() -> None:
     out = fleet(3, 1, voters="b1 b2")
     memory = Memory(removed=frozenset({"task/b3", "task/g1"}))
     assert find_excluded_nodes(out, memory, Colour.BLUE) == {"b3"}
@@ -342,7 +356,7 @@ def test_a_removed_node_is_excluded_until_it_answers() -> None:
     assert find_excluded_nodes(WELL, memory, Colour.BLUE) == frozenset()  # it votes
 
 
-def test_a_learner_that_stays_unfit_gives_way_to_another_ready_task() -> None:
+def test_passed_over_blue_learner_is_excluded_only_if_another_task_is_ready() -> None:
     memory = Memory(passed_over=frozenset({"task/b3"}))
     two = fleet(4, 1, voters="b1 b2")
     assert find_excluded_nodes(two, memory, Colour.BLUE) == {"b3"}
@@ -355,12 +369,14 @@ def test_a_learner_that_stays_unfit_gives_way_to_another_ready_task() -> None:
     assert find_excluded_nodes(two, both, Colour.BLUE) == {"b4"}
 
 
-def test_on_the_way_forward_unfit_learners_are_not_excluded() -> None:
+def test_passed_over_learner_is_not_excluded_from_a_handover_to_green() -> None:
     memory = Memory(passed_over=frozenset({"task/g1"}))
     assert find_excluded_nodes(fleet(3, 2), memory, Colour.GREEN) == frozenset()
 
 
-def test_a_task_that_aws_stops_needs_no_second_look() -> None:
+def test_stopping_voter_is_not_listed_as_newly_unhealthy() -> None:
+    """Of five voters, AWS is stopping b4, which needs no second poll to confirm, and b5 has no
+    task."""
     memory = remembered(Sketch("blue 5; stopping b4; gone b5").seen, between_deployments=True)
     assert memory.list_newly_unhealthy_voters(POLICY) == ["b5"]
 
@@ -374,7 +390,7 @@ def test_a_removed_voter_whose_task_has_ended_too_is_forgotten() -> None:
 @pytest.mark.parametrize(
     ("kind", "learners"), [(StepKind.ADMIT, (Learner("g2", "task/g2"),)), (StepKind.LOCK, ())]
 )
-def test_only_an_admission_makes_a_learner_while_nobody_tells_the_members(
+def test_only_an_admit_step_records_a_learner_while_the_member_list_is_unknown(
     kind: StepKind, learners: tuple[Learner, ...]
 ) -> None:
     memory = update_handover_memory(facts(UNKNOWN), None, step(kind, "g2"), "")

@@ -1,4 +1,17 @@
-"""The path: as documented, as cheap as brute force finds it, and found without much searching."""
+"""Tests that the planner's handover paths are safe, match the manual, and are optimal.
+
+A *path* has a row for the current state, and one for the state after each step. It ends at the
+*goal*, the set of nodes that should vote. ECS locks at most ``desired`` tasks.
+
+``fleet(3, 1, silent="b3")`` (see ``tests/domain/strategies.py``) is an observation of three blue
+tasks, b1 to b3, and one green task, g1. By default, the blue tasks vote, b1 leads and nothing is
+locked. A ``silent`` node doesn't respond, a ``gone`` member's task has stopped, and a member that
+is ``behind`` has an empty log. A ``limited`` node can't list or remove members, or transfer
+leadership.
+
+``Sketch("pinned b1")`` is ``fleet(3, 3)`` with b1 protected outside quorumshift (see
+``sketch.py``). ``LACKING`` holds servers without learners, leadership transfer, or both.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +56,8 @@ SMALL = Policy(tolerance=0, minimum_voters=1)
 
 
 def route(path: tuple[PathRow, ...]) -> str:
-    """A path in short: ``2/3`` is two blue and three green voters, ``G`` means that green leads."""
+    """List the path's voter counts: ``2/3`` is two blue and three green, and ``G`` means that green
+    leads."""
     stations: list[str] = []
     for row in path:
         station = f"{row.blue}/{row.green}" + ("G" if row.leader.startswith("g") else "")
@@ -63,18 +77,20 @@ def planned(observation: ClusterObservation, policy: Policy | None = None) -> Pl
         (5, "5/0 5/1 5/2 5/3 4/3 4/4 3/4 3/4G 3/5G 2/5G 1/5G 0/5G"),
     ],
 )
-def test_the_published_paths(size: int, stations: str) -> None:
+def test_three_and_five_node_handovers_follow_the_documented_paths(
+    size: int, stations: str
+) -> None:
     assert route(planned(fleet(size, size)).path) == stations
 
 
-def test_with_a_fourth_lock_three_grow_to_six() -> None:
+def test_fourth_lock_slot_lets_all_green_nodes_join_before_blue_is_removed() -> None:
     observation = fleet(3, 3, desired=4)
     goal = Goal(frozenset({"g1", "g2", "g3"}))
     found = plan_handover(observation, goal, ETCD, Policy())
     assert route(found.path) == "3/0 3/1 3/2 3/3 2/3 2/3G 1/3G 0/3G"
 
 
-def test_each_path_passes_one_mixed_configuration() -> None:
+def test_path_has_exactly_one_configuration_whose_quorum_needs_both_colours() -> None:
     for size in (3, 4, 5, 7, 9):
         path = planned(fleet(size, size)).path
         mixed = {(row.blue, row.green) for row in path if row.mixed}
@@ -84,7 +100,8 @@ def test_each_path_passes_one_mixed_configuration() -> None:
 
 @pytest.mark.parametrize("back", [False, True])
 @pytest.mark.parametrize("size", range(3, 10))
-def test_a_rollback_ends_no_voter_anywhere_on_the_path(size: int, back: bool) -> None:
+def test_green_voters_and_a_quorum_stay_locked_along_the_whole_path(size: int, back: bool) -> None:
+    """A rollback stops unlocked green tasks. ``back`` selects a reverse handover."""
     voters = " ".join(f"{'g' if back else 'b'}{at}" for at in range(1, size + 1))
     seen = fleet(size, size, voters=voters, leader=voters[:2], locked=voters)
     goal = goal_for(seen, Colour.BLUE if back else Colour.GREEN)
@@ -96,7 +113,7 @@ def test_a_rollback_ends_no_voter_anywhere_on_the_path(size: int, back: bool) ->
         assert row.tolerance >= (size - 1) // 2
 
 
-def test_green_does_not_vote_unlocked_for_a_task_that_somebody_else_protects() -> None:
+def test_handover_waits_for_an_externally_held_lock_slot_unless_allow_unlocked_is_set() -> None:
     it = Sketch("pinned b1")
     found = planned(it.seen)
     assert (found.decision, len(found.path)) == (PlanDecision.WAIT, 1)
@@ -105,7 +122,7 @@ def test_green_does_not_vote_unlocked_for_a_task_that_somebody_else_protects() -
     assert allowed.path[-1].voters == ("g1", "g2", "g3")
 
 
-def test_one_task_cannot_be_locked_at_all() -> None:
+def test_single_task_handover_is_blocked_unless_allow_unlocked_is_set() -> None:
     assert planned(fleet(1, 1), SMALL).decision is PlanDecision.BLOCKED
     unlocked = Policy(tolerance=0, minimum_voters=1, allow_unlocked=True)
     assert planned(fleet(1, 1), unlocked).decision is PlanDecision.STEP
@@ -138,13 +155,15 @@ PUZZLES: dict[str, tuple[Callable[[], ClusterObservation], Policy]] = {
 
 @pytest.mark.parametrize("unlocked_green", [False, True])
 @pytest.mark.parametrize("name", PUZZLES)
-def test_no_path_is_better_than_ours(name: str, unlocked_green: bool) -> None:
+def test_planned_path_is_as_cheap_as_the_brute_force_optimum(
+    name: str, unlocked_green: bool
+) -> None:
     make, policy = PUZZLES[name]
     compare(make(), policy, unlocked_green=unlocked_green)
 
 
 @pytest.mark.parametrize("voters", ["g1 g2 g3", "g1 g2", "b1 g1 g2", "b1 b2 g1 g2"])
-def test_no_way_back_is_better_than_ours_and_no_released_voter_ends(voters: str) -> None:
+def test_reverse_handover_is_optimal_and_never_releases_a_green_voter(voters: str) -> None:
     leader, locks = voters.split()[-1], " ".join(sorted(voters.split(), reverse=True)[:3])
     seen = fleet(3, 3, voters=voters, leader=leader, locked=locks)
     compare(seen, Policy(), back=True)
@@ -160,9 +179,11 @@ def _subsets(addresses: str, *sizes: int) -> list[str]:
 
 
 @pytest.mark.parametrize("pinned", ["b1", "b3", "g1", "g3"])
-def test_no_place_for_a_lock_is_freed_by_ending_one_of_too_few_voters(pinned: str) -> None:
-    """Somebody else protects a task, so two places are left. The way back gave up a green voter's
-    lock to lock a blue one, and ECS ended it: two voters were left (seed 129028)."""
+def test_reverse_handover_does_not_release_a_needed_green_voter_to_free_a_lock_slot(
+    pinned: str,
+) -> None:
+    """External protection on one task leaves two slots. If a green voter were released so that a
+    blue one could be locked, ECS would stop it and leave only two voters (seed 129028)."""
     starts = (
         (voters, locks)
         for voters in _subsets("b1 b2 b3 g1 g2 g3", 3, 4)
@@ -183,7 +204,7 @@ def test_no_place_for_a_lock_is_freed_by_ending_one_of_too_few_voters(pinned: st
 def puzzle_of(
     observation: ClusterObservation, goal: frozenset[str], policy: Policy, *, back: bool
 ) -> Puzzle:
-    """The same problem for the brute force."""
+    """Translate the planner's input for the brute-force solver."""
     return Puzzle(
         nodes=frozenset(node.address for node in observation.nodes),
         goal=goal,
@@ -204,8 +225,8 @@ def puzzle_of(
 
 
 def can_remove(node: Node, observation: ClusterObservation) -> bool:
-    """Whether it can remove members. A silent node can if no other of its colour says that it
-    cannot."""
+    """Whether the node can remove members. One without a report is assumed to, unless another node
+    of its colour is limited."""
     if node.report:
         return node.report.capabilities is NodeCapabilities.FULL
     return not any(
@@ -224,16 +245,16 @@ def compare(
     *,
     unlocked_green: bool = False,
 ) -> None:
-    """The path that the search finds must cost as little as the best one by brute force.
+    """Assert that the search's path costs the same as the best one found by brute force.
 
-    ``keep``: one more voter stays, which alone can remove others. ``back``: the goal is blue.
+    With ``keep``, one extra voter that can remove members stays. With ``back``, the goal is blue.
     """
     colour = "b" if back else "g"
     goal = Goal(frozenset(n.address for n in observation.nodes if n.address.startswith(colour)))
-    reading = evaluate_health(observation, policy)
-    if reading.leader is None:
+    health = evaluate_health(observation, policy)
+    if health.leader is None:
         return
-    situation = PlannerInput(
+    planner_input = PlannerInput(
         analyse_cluster(observation, dialect, policy),
         goal,
         dialect,
@@ -241,11 +262,15 @@ def compare(
         unlocked_green=unlocked_green,
     )
     if keep:
-        others = [at for at in rank_voters_outside_goal(situation) if at in situation.fully_capable]
-        situation = replace(situation, extra_voters=frozenset(others[:1]))
-    path = find_path(situation)
+        others = [
+            address
+            for address in rank_voters_outside_goal(planner_input)
+            if address in planner_input.fully_capable
+        ]
+        planner_input = replace(planner_input, extra_voters=frozenset(others[:1]))
+    path = find_path(planner_input)
     puzzle = replace(
-        puzzle_of(observation, situation.wanted, policy, back=back),
+        puzzle_of(observation, planner_input.wanted, policy, back=back),
         has_learners=bool(dialect.learners_at_a_time),
         has_transfer=dialect.leadership_transfer,
         locks_green=not unlocked_green,
@@ -253,7 +278,7 @@ def compare(
     start = State(
         frozenset(node.address for node in observation.voters),
         frozenset(node.address for node in observation.nodes if node.locked_until),
-        reading.leader.address,
+        health.leader.address,
     )
     best = solve(puzzle, start)
     assert (best is None) is (path is None)
@@ -262,7 +287,9 @@ def compare(
         assert cost_of(puzzle, weakest, path) == cost, route(path)
 
 
-def test_nine_voters_need_little_searching(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_search_expands_fewer_than_500_states_for_nine_voters(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """This counts states instead of time. Some hundred states take some milliseconds."""
     expanded = 0
     rule = Space.list_edges
@@ -282,7 +309,7 @@ def test_nine_voters_need_little_searching(monkeypatch: pytest.MonkeyPatch) -> N
 @pytest.mark.extended
 @settings(max_examples=150, deadline=None)
 @given(under_way(), st.integers(0, 1), st.booleans(), st.booleans())
-def test_no_path_from_anywhere_is_better_than_ours(
+def test_path_is_optimal_from_any_mid_handover_state(
     observation: ClusterObservation, tolerance: int, keep: bool, back: bool
 ) -> None:
     compare(observation, Policy(tolerance=tolerance), keep, back)
@@ -291,7 +318,7 @@ def test_no_path_from_anywhere_is_better_than_ours(
 @pytest.mark.extended
 @settings(max_examples=150, deadline=None)
 @given(under_way(), st.integers(0, 1), st.booleans(), st.sampled_from(list(LACKING.values())))
-def test_no_path_of_a_raft_that_lacks_calls_is_better_than_ours(
+def test_path_is_optimal_on_a_server_without_learners_or_leadership_transfer(
     observation: ClusterObservation, tolerance: int, back: bool, dialect: Capabilities
 ) -> None:
     compare(observation, Policy(tolerance=tolerance), back=back, dialect=dialect)
@@ -308,7 +335,9 @@ def test_a_whole_handover_takes_the_best_path_on_a_server_with_limited_capabilit
 
 @pytest.mark.parametrize("lacks", LACKING)
 @pytest.mark.parametrize("tolerance", [1, 2, 3])
-def test_as_many_tasks_as_a_refusal_asks_for_are_enough(lacks: str, tolerance: int) -> None:
+def test_voter_count_recommended_by_a_blocked_plan_unblocks_the_handover(
+    lacks: str, tolerance: int
+) -> None:
     def of(size: int) -> Plan:
         seen = fleet(size, size)
         return plan_handover(
@@ -329,29 +358,30 @@ def test_the_nodes_of_a_row_are_sorted() -> None:
     assert (row.voters, row.learners, row.locked, row.unhealthy) == (blue, green, blue, blue[1:])
 
 
-# What the search is told about the nodes.
+# The search's input.
 
 
 def situation(goal: str, leader: str = "b1") -> PlannerInput:
-    seen = fleet(3, 3, leader=leader)
+    observation = fleet(3, 3, leader=leader)
     return PlannerInput(
-        analyse_cluster(seen, ETCD, Policy()), Goal(frozenset(goal.split())), ETCD, Policy()
+        analyse_cluster(observation, ETCD, Policy()), Goal(frozenset(goal.split())), ETCD, Policy()
     )
 
 
-def test_a_path_needs_a_leader() -> None:
+def test_building_a_path_row_without_a_leader_raises() -> None:
     with pytest.raises(
         ValueError, match="cannot plan a handover without a leader: There is no leader"
     ):
         build_current_row(situation("g1 g2 g3", leader=""))
 
 
-def test_one_green_node_in_the_goal_makes_it_the_way_forward() -> None:
+def test_goal_with_any_green_node_counts_as_a_handover_to_green() -> None:
     assert is_towards_green(situation("b1 b2 g1"))
     assert not is_towards_green(situation(""))
 
 
-def test_tasks_that_do_not_exist_yet_are_not_taken_for_limited() -> None:
+def test_empty_goal_is_not_treated_as_unable_to_remove_the_last_old_voter() -> None:
+    """The green tasks haven't started yet, so they must not be assumed to be limited."""
     assert not last_removal_impossible(fleet(3, 0), Goal(frozenset()))
 
 
@@ -359,21 +389,23 @@ def test_tasks_that_do_not_exist_yet_are_not_taken_for_limited() -> None:
 
 
 def in_zones(size: int, shift: int) -> ClusterObservation:
-    """As many blue tasks as green ones in three zones. ``shift``: by how many zones green begins
-    later than blue."""
-    seen = fleet(size, size, locked=" ".join(f"b{at}" for at in range(1, quorum(size) + 1)))
+    """Spread ``size`` tasks of each colour over three zones, with green's rotated by ``shift``."""
+    observation = fleet(
+        size, size, locked=" ".join(f"b{index}" for index in range(1, quorum(size) + 1))
+    )
     nodes = [
-        replace(node, zone="abc"[(at + (shift if at >= size else 0)) % size % 3])
-        for at, node in enumerate(seen.nodes)
+        replace(node, zone="abc"[(index + (shift if index >= size else 0)) % size % 3])
+        for index, node in enumerate(observation.nodes)
     ]
-    return replace(seen, nodes=tuple(nodes))
+    return replace(observation, nodes=tuple(nodes))
 
 
 @pytest.mark.parametrize("shift", [0, 1, 2])
 @pytest.mark.parametrize("size", [3, 5, 7, 9])
-def test_no_zone_holds_the_quorum_on_the_way(size: int, shift: int) -> None:
-    """While an even number of nodes votes, three zones cannot always do that: one of them holds two
-    of four votes."""
+def test_quorum_survives_a_zone_failure_at_every_step_with_an_odd_voter_count(
+    size: int, shift: int
+) -> None:
+    """An even count is exempt: with four voters in three zones, one zone must hold two."""
     seen = in_zones(size, shift)
     zone = {node.address: node.zone for node in seen.nodes}
     objective = Objective(Colour.GREEN, ETCD, Policy())

@@ -1,4 +1,5 @@
-"""TODO"""
+"""Provides the search problem from the worked example in ``Layout``'s docstring: one blue leader
+hands over to two green nodes."""
 
 from __future__ import annotations
 
@@ -8,8 +9,6 @@ from quorumshift.domain.handover.search.problem import (
     Problem,
 )
 from quorumshift.domain.handover.steps import LockCover
-
-# The worked example in the description of the packed state.
 
 
 BLUE = NodeGroup(

@@ -1,4 +1,10 @@
-"""Each edge of the search and its price, compared with the rules of the brute force."""
+"""Tests the handover search's operations and costs against the brute-force solver in ``oracle.py``.
+
+Nodes b1 to b3 are blue, g1 to g3 are green, and n1's task has stopped. In a ``Puzzle``, ``goal`` is
+the nodes that should vote in the end, ``fit`` is the healthy nodes, ``budget`` is the number of
+lock slots, and ``weakest`` is the lowest tolerance allowed. A ``State`` is (voters, locked tasks,
+leader).
+"""
 
 from __future__ import annotations
 
@@ -37,18 +43,18 @@ BACK = replace(FORWARD, goal=names("b1 b2 b3"), ending=True)
 
 
 def space_of(puzzle: Puzzle, cover: LockCover = LockCover.QUORUM) -> Space:
-    """With a group for each node."""
+    """Build the product's search space for this puzzle, with one group per node."""
     groups = tuple(
         replace(
             BLUE,
-            goal=at in puzzle.goal,
-            colour=COLOURS[at[0]],
-            healthy=at in puzzle.fit,
+            goal=address in puzzle.goal,
+            colour=COLOURS[address[0]],
+            healthy=address in puzzle.fit,
             leads=False,
         )
-        for at in sorted(puzzle.nodes)
+        for address in sorted(puzzle.nodes)
     )
-    asked = replace(
+    problem = replace(
         PROBLEM,
         lock_budget=puzzle.budget,
         tolerance=puzzle.tolerance,
@@ -57,7 +63,7 @@ def space_of(puzzle: Puzzle, cover: LockCover = LockCover.QUORUM) -> Space:
     )
     return Space(
         replace(
-            asked,
+            problem,
             groups=groups,
             joins_need_every_voter=True,
             released_tasks_stop=puzzle.ending,
@@ -68,14 +74,17 @@ def space_of(puzzle: Puzzle, cover: LockCover = LockCover.QUORUM) -> Space:
 
 def packed(space: Space, state: State, nodes: Sequence[str] = NODES) -> int:
     voters, locked, leader = state
-    counts = [Counts(at in voters, at in locked & voters, at in locked - voters) for at in nodes]
+    counts = [
+        Counts(address in voters, address in locked & voters, address in locked - voters)
+        for address in nodes
+    ]
     return space.pack(counts) + (nodes.index(leader) << space.leader_at)
 
 
 def states(voters: str) -> list[State]:
-    """The first voter leads, and any two to four tasks are locked."""
-    locks = (some for size in (2, 3, 4) for some in combinations(NODES[:-1], size))
-    return [State(names(voters), frozenset(some), voters.split()[0]) for some in locks]
+    """List every state with these voters and two to four locked tasks. The first voter leads."""
+    locks = (locked for size in (2, 3, 4) for locked in combinations(NODES[:-1], size))
+    return [State(names(voters), frozenset(locked), voters.split()[0]) for locked in locks]
 
 
 @pytest.mark.parametrize(
@@ -92,13 +101,18 @@ def states(voters: str) -> list[State]:
         (replace(BACK, tolerance=0), "g1 g2 b1"),
     ],
 )
-def test_the_same_operations_are_allowed_at_the_same_price(puzzle: Puzzle, voters: str) -> None:
+def test_search_and_brute_force_allow_the_same_operations_at_the_same_cost(
+    puzzle: Puzzle, voters: str
+) -> None:
     compare(puzzle, states(voters))
 
 
 def compare(puzzle: Puzzle, starts: list[State]) -> None:
-    """Only the search does not try to unlock the goal while a place is free. Each part of a price
-    is one byte, so that no sum of lesser parts outweighs it."""
+    """Assert that both solvers offer the same operations and costs from each state.
+
+    The one exception is that the search never releases a goal node while a slot is free. Each cost
+    component takes one byte, so that no sum of lesser components outweighs it.
+    """
     space, nodes = space_of(puzzle), sorted(puzzle.nodes)
     for state in starts:
         kept = state.locked & puzzle.goal if len(state.locked) < puzzle.budget else frozenset()
@@ -110,7 +124,8 @@ def compare(puzzle: Puzzle, starts: list[State]) -> None:
         }, state
 
 
-def test_the_highest_tolerances_are_not_told_apart() -> None:
+def test_costs_match_brute_force_above_the_highest_distinguished_tolerance() -> None:
+    """Costs distinguish tolerances from 0 to 7, and this cluster tolerates eight failures."""
     nodes = frozenset(f"{colour}{at}" for colour in "bg" for at in range(1, 10))
     goal = frozenset(at for at in nodes if at[0] == "g")
     puzzle = replace(FORWARD, nodes=nodes, goal=goal, fit=nodes, fully_capable=nodes, budget=18)
@@ -118,7 +133,9 @@ def test_the_highest_tolerances_are_not_told_apart() -> None:
 
 
 @pytest.mark.parametrize("voters", ["b1 b2 b3", "b1 g1 g2 g3", "b1 b2 b3 g1 g2 g3 n1"])
-def test_the_lesser_cover_lacks_what_the_end_of_one_colour_would_take(voters: str) -> None:
+def test_either_cover_shortfall_is_the_votes_missing_if_a_colours_unlocked_tasks_stop(
+    voters: str,
+) -> None:
     space = space_of(BACK, LockCover.EITHER)
     for state in states(voters):
         fit = state.voters & BACK.fit
@@ -132,7 +149,7 @@ def test_the_lesser_cover_lacks_what_the_end_of_one_colour_would_take(voters: st
     ("budget", "locked", "missing"),
     [(3, "g1 g2", 0), (3, "g1", 1), (3, "g1 g3", 1), (3, "", 2), (1, "g1", 0)],
 )
-def test_when_the_goal_votes_only_locks_on_healthy_votes_remain(
+def test_remaining_cost_with_the_goal_voting_counts_only_missing_locks_on_healthy_voters(
     budget: int, locked: str, missing: int
 ) -> None:
     space = space_of(replace(FORWARD, budget=budget, fit=FORWARD.fit - {"g3"}, locks_green=False))
