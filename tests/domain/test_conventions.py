@@ -96,7 +96,7 @@ SAYS_SOMETHING: dict[str, Any] = {
     "Verification.decision": "proceed",  # earlier releases stored no other verdict
     "VersionNames.new": "the new version",
     "VersionNames.old": "the previous version",
-    # The periodic reconciler assumes that a deployment is followed, unless it observed otherwise.
+    # The periodic reconciler assumes that an execution tracks the deployment, unless it saw none.
     "PeriodicObservation.followed": True,
 }
 

@@ -1,22 +1,22 @@
-"""The exhaustive model check: a planner in every world that an adversary can bring about.
+"""Model-checks a handover planner in every state (*world*) that an adversary can bring about.
 
-Between any two steps the adversary may:
+Between any two steps, the adversary may:
 
-- crash one node: its task ends, or only its Raft member falls silent
+- crash one node, so that either its task stops or only its Raft member stops responding
 - move leadership to any voter, or keep a learner from catching up
 - let a lock or a release of several tasks succeed only in part
 - run a step twice
-- let the locks get old
-- ask to turn back, or stop the deployment, which ends every unlocked green task
+- bring the locks close to expiry
+- request a rollback, or stop the deployment, which stops every unlocked green task
 
-If a reply is lost, the step is planned again from what is seen, as in every turn. An admission may
-succeed or be refused for good while a voter does not answer us, because that voter may be connected
-to the others.
+If a reply is lost, the step is planned again from the next observation, as in every iteration.
+While a voter doesn't respond to us, an admission may either succeed or keep being refused, because
+that voter may still be connected to its peers.
 
-Some rules allow more (``Rules``): ECS starts no task, or starts one at the address of a dead
-member; a voter is cut off from its peers, or says that the cluster takes no writes; one step on one
-node is refused for good; a way back that is stuck comes to its last resort. With more than three
-nodes a side only a sample of what follows a fault is visited.
+``Rules`` can allow more: ECS starts no tasks, or reuses a dead member's address; a voter is cut off
+from its peers, or reports that writes are rejected; a step is permanently refused on one node; a
+stuck reverse handover switches to the last-resort policy. With more than three nodes per colour,
+only a sample of the worlds after a fault is visited.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ class Check(Properties):
     plans: dict[tuple[Nodes, str, bool], Plan] = field(default_factory=dict)
     """Its plans, by what it sees, the goal, and whether this is the last resort."""
     turns: dict[tuple[Nodes, bool], bool] = field(default_factory=dict)
-    """Whether a handover turns back, by its nodes and whether it is stuck."""
+    """Whether a handover rolls back, keyed by its nodes and whether it is stuck."""
     calm: dict[World, tuple[World, ...]] = field(default_factory=dict)
     """The worlds that follow each world without a fault."""
     left: set[World] = field(default_factory=set)
@@ -78,20 +78,20 @@ class Check(Properties):
     def run(self, starts: Iterable[Nodes]) -> int:
         """Check all that can be reached from ``starts``; return how many worlds there are."""
         todo = [World(nodes, GREEN, self.rules.faults) for nodes in starts]
-        seen = set(todo)
+        visited = set(todo)
         while todo:
             world = todo.pop()
             for after in self.successors(world):
-                if after in seen:
+                if after in visited:
                     continue
                 if after.faults < world.faults and self.leaves_out(after):
                     self.left.add(after)
                     continue
-                seen.add(after)
+                visited.add(after)
                 todo.append(after)
-        self.left -= seen
+        self.left -= visited
         self.check_end()
-        return len(seen)
+        return len(visited)
 
     def leaves_out(self, world: World) -> bool:
         """Whether this world is not in the sample. The sample is the same in each run."""
@@ -100,12 +100,12 @@ class Check(Properties):
 
     def plan(self, world: World) -> Plan:
         """The plan for this world."""
-        key = (_as_seen(world), world.goal, world.last_resort)
-        known = self.plans.get(key)
-        if known is None:
+        key = (_strip_hidden_state(world), world.goal, world.last_resort)
+        plan = self.plans.get(key)
+        if plan is None:
             refused = refusals(world.nodes) if world.goal == BLUE else frozenset()
-            known = self.plans[key] = self._planned(*key, refused)
-        return known
+            plan = self.plans[key] = self._planned(*key, refused)
+        return plan
 
     def find_unfit(self, goal: str, seen: ClusterObservation) -> frozenset[str]:
         """Return the addresses to leave out of the goal."""
@@ -113,60 +113,68 @@ class Check(Properties):
 
     def _planned(self, nodes: Nodes, goal: str, last_resort: bool, refused: RefusedSteps) -> Plan:
         rules, policy = self.rules, self.rules.policy
-        seen = observe(nodes, rules.desired)
-        unfit = self.find_unfit(goal, seen)
-        wanted = goal_for(seen, Colour(goal), without=unfit)
+        observation = observe(nodes, rules.desired)
+        unfit = self.find_unfit(goal, observation)
+        wanted = goal_for(observation, Colour(goal), without=unfit)
         if last_resort:
-            unhealthy = frozenset(str(at) for at, node in enumerate(nodes) if not node.votes)
+            unhealthy = frozenset(str(index) for index, node in enumerate(nodes) if not node.votes)
             silent = silent_tasks(nodes)
             wanted = last_resort_goal(
-                seen, Colour.BLUE, policy, unreachable=silent, unhealthy=unhealthy, without=unfit
+                observation,
+                Colour.BLUE,
+                policy,
+                unreachable=silent,
+                unhealthy=unhealthy,
+                without=unfit,
             )
             policy = last_resort_policy(policy, unreachable=silent_votes(nodes))
-        return self.planner(seen, wanted, rules.dialect, policy, refused)
+        return self.planner(observation, wanted, rules.dialect, policy, refused)
 
     # What can happen next
 
     def successors(self, world: World) -> Iterator[World]:
         """Every world that may follow. Those without a fault are kept for :meth:`check_end`."""
-        now = self.plan(world)
-        if now.decision is PlanDecision.STEP and was_refused(world.nodes, now.step):
-            now = self.around(world, now)
-        steps = now.decision is PlanDecision.STEP and not was_refused(world.nodes, now.step)
+        plan = self.plan(world)
+        if plan.decision is PlanDecision.STEP and was_refused(world.nodes, plan.step):
+            plan = self.around(world, plan)
+        steps = plan.decision is PlanDecision.STEP and not was_refused(world.nodes, plan.step)
         if steps:
-            calm = tuple(self.ours(world, now))
-        elif now.decision is PlanDecision.DONE:
+            calm = tuple(self.ours(world, plan))
+        elif plan.decision is PlanDecision.DONE:
             self.check_done(world)
             calm = ()
         else:
-            calm = () if now.decision is PlanDecision.BLOCKED else tuple(self.environment(world))
+            calm = () if plan.decision is PlanDecision.BLOCKED else tuple(self.environment(world))
             if not calm:
                 calm = tuple(self.turned(world, stuck=True))
             if not calm and world.goal == BLUE and not world.last_resort:
-                calm = tuple(self.last_resort(world, now))
+                calm = tuple(self.last_resort(world, plan))
             if not calm:
-                self.check_stuck(world, now)
+                self.check_stuck(world, plan)
         self.calm[world] = calm
         yield from calm
         yield from self.environment(world)
         if self.rules.adversary:
-            yield from self.turned(world, stuck=now.decision is PlanDecision.WAIT)
+            yield from self.turned(world, stuck=plan.decision is PlanDecision.WAIT)
             yield from self.faults(world)
             if steps and self.rules.refusing and world.faults:
-                yield self.denied(world, now)
+                yield self.denied(world, plan)
 
-    def around(self, world: World, now: Plan) -> Plan:
-        """Another step instead of a refused one; forward only if there is no way back."""
+    def around(self, world: World, plan: Plan) -> Plan:
+        """Plan around a refused step, if this is a handover to green that can't roll back."""
         if world.goal == BLUE or any(self.turned(world, stuck=True)):
-            return now
-        refused = frozenset(one for one in refusals(world.nodes) if one[0] not in LOCKING)
+            return plan
+        refused = frozenset(
+            refusal for refusal in refusals(world.nodes) if refusal[0] not in LOCKING
+        )
         return self._planned(world.nodes, world.goal, world.last_resort, refused)
 
-    def ours(self, world: World, now: Plan) -> Iterator[World]:
-        """The planned step, done completely and twice; a lock or a release also in part."""
-        step = now.step
+    def ours(self, world: World, plan: Plan) -> Iterator[World]:
+        """Check the planned step and its idempotence, and yield each outcome, including a refusal
+        and a partial lock or release."""
+        step = plan.step
         if step is None:
-            raise Flaw(f"a step was announced and is not there: {now}")
+            raise Flaw(f"a step was announced and is not there: {plan}")
         if is_denied(world.nodes, step):
             yield world._replace(nodes=tidy(refuse(world.nodes, step)))
             return
@@ -179,21 +187,26 @@ class Check(Properties):
             if any(node.role == VOTER and node.colour == NONE for node in world.nodes):
                 return
         after = apply(world.nodes, step, self.rules.dialect)
-        self.check_step(world, step, after, now.cover)
+        self.check_step(world, step, after, plan.cover)
         if apply(after, step, self.rules.dialect) != after:
             raise Flaw(f"running {step} twice is not the same as once, in {world}")
         yield world._replace(nodes=tidy(after))
-        for most in range(1, len(step.tasks)):
+        for task_count in range(1, len(step.tasks)):
             part = Step(
-                step.kind, step.address, step.raft_id, step.task, step.reason, step.tasks[:most]
+                step.kind,
+                step.address,
+                step.raft_id,
+                step.task,
+                step.reason,
+                step.tasks[:task_count],
             )
             yield world._replace(nodes=tidy(apply(world.nodes, part)))
 
-    def denied(self, world: World, now: Plan) -> World:
-        """The planned step is refused for good."""
-        if now.step is None:
-            raise Flaw(f"a step was announced and is not there: {now}")
-        nodes = tidy(refuse(world.nodes, now.step, denied=True))
+    def denied(self, world: World, plan: Plan) -> World:
+        """Return the world in which the planned step is permanently refused."""
+        if plan.step is None:
+            raise Flaw(f"a step was announced and is not there: {plan}")
+        nodes = tidy(refuse(world.nodes, plan.step, denied=True))
         return world._replace(nodes=nodes, faults=world.faults - 1)
 
     def environment(self, world: World) -> Iterator[World]:
@@ -201,14 +214,14 @@ class Check(Properties):
         nodes = world.nodes
         if not any(node.leads for node in nodes) and spare(nodes) >= 0:
             yield from self.led(world)
-        for at, node in enumerate(nodes):
+        for index, node in enumerate(nodes):
             if node.colour == NONE and node.alive:  # its task was told to end
-                yield _with(world, at, node._replace(alive=False, leads=False))
+                yield _replace_node(world, index, node._replace(alive=False, leads=False))
             if node.role != OUTSIDE and node.alive and not node.caught:
-                yield _with(world, at, node._replace(caught=True))
+                yield _replace_node(world, index, node._replace(caught=True))
             if node.taken:  # the new task says that it is no member
                 gone = node._replace(colour=NONE, lock=FREE, taken=False)
-                yield _with(world, at, gone, N(node.colour, OUTSIDE, lock=node.lock))
+                yield _replace_node(world, index, gone, N(node.colour, OUTSIDE, lock=node.lock))
         if self.rules.late:
             return
         for colour, size in zip((BLUE, GREEN), self.rules.sizes, strict=True):
@@ -217,20 +230,20 @@ class Check(Properties):
             if sum(node.colour == colour for node in nodes) < size:
                 new = N(colour, OUTSIDE, fully_capable=colour not in self.rules.limited)
                 yield world._replace(nodes=tidy((*nodes, new)))
-                for at, node in enumerate(nodes):
+                for index, node in enumerate(nodes):
                     if self.rules.reuse and node.colour == NONE:
-                        yield _with(world, at, node._replace(colour=colour, taken=True))
+                        yield _replace_node(world, index, node._replace(colour=colour, taken=True))
 
     def led(self, world: World) -> Iterator[World]:
-        """Any healthy voter may win an election."""
-        for at, node in enumerate(world.nodes):
+        """Yield a world for each healthy voter that could become the new leader."""
+        for index, node in enumerate(world.nodes):
             if node.votes and node.caught and not node.leads:
                 yield world._replace(
-                    nodes=tidy(n._replace(leads=at == o) for o, n in enumerate(world.nodes))
+                    nodes=tidy(n._replace(leads=index == o) for o, n in enumerate(world.nodes))
                 )
 
     def faults(self, world: World) -> Iterator[World]:
-        """What the adversary may do."""
+        """Yield the world after each possible action of the adversary."""
         if any(node.leads for node in world.nodes):
             yield from self.led(world)
         if self.rules.clock and LOCKED in {node.lock for node in world.nodes}:
@@ -239,19 +252,19 @@ class Check(Properties):
         if not world.faults:
             return
         less = world._replace(faults=world.faults - 1)
-        for at, node in enumerate(world.nodes):
+        for index, node in enumerate(world.nodes):
             if node.alive and (node.role != OUTSIDE or node.lock):
                 silent = node._replace(alive=False, leads=False)
-                yield _with(less, at, silent)
-                yield _with(less, at, silent._replace(colour=NONE, lock=FREE))
+                yield _replace_node(less, index, silent)
+                yield _replace_node(less, index, silent._replace(colour=NONE, lock=FREE))
         if self.rules.cuts:
-            for at, node in enumerate(world.nodes):
+            for index, node in enumerate(world.nodes):
                 if node.votes:
-                    yield _with(less, at, node._replace(cut=True, leads=False))
+                    yield _replace_node(less, index, node._replace(cut=True, leads=False))
         if self.rules.alarms:
-            for at, node in enumerate(world.nodes):
+            for index, node in enumerate(world.nodes):
                 if node.votes and not node.alarm:
-                    yield _with(less, at, node._replace(alarm=True))
+                    yield _replace_node(less, index, node._replace(alarm=True))
         ended = (
             n._replace(colour=NONE, alive=False, leads=False, lock=FREE)
             if n.colour == GREEN and not n.lock
@@ -260,10 +273,11 @@ class Check(Properties):
         )
         yield World(tidy(ended), BLUE, less.faults, stopped=True)
 
-    def last_resort(self, world: World, now: Plan) -> Iterator[World]:
-        """After the settle deadline. Without ``rules.last`` only if green voters hold the slots
-        that blue needs, which is counted."""
-        no_slot = now.reason.startswith(
+    def last_resort(self, world: World, plan: Plan) -> Iterator[World]:
+        """Switch to the last-resort policy, as happens after the settle deadline. Without
+        ``rules.last``, do so only if green voters hold the lock slots that blue needs, and count
+        that."""
+        no_slot = plan.reason.startswith(
             "The handover cannot keep both a quorum and every green voter locked"
         )
         if no_slot and not self.rules.last:
@@ -272,17 +286,17 @@ class Check(Properties):
             yield world._replace(last_resort=True)
 
     def turned(self, world: World, *, stuck: bool) -> Iterator[World]:
-        """The world in which the handover has turned back, if it does."""
+        """Yield the world with blue as its goal, if the product would roll back from here."""
         if world.goal == BLUE:
             return
         key = (world.nodes, stuck)
         if key not in self.turns:
-            seen = observe(world.nodes, self.rules.desired)
-            green = goal_for(seen, Colour.GREEN)
+            observation = observe(world.nodes, self.rules.desired)
+            green = goal_for(observation, Colour.GREEN)
             rules = self.rules
             self.turns[key] = (
                 choose_fallback_goal(
-                    analyse_cluster(seen, rules.dialect, rules.policy), green, stuck=stuck
+                    analyse_cluster(observation, rules.dialect, rules.policy), green, stuck=stuck
                 )
                 != green
             )
@@ -290,7 +304,7 @@ class Check(Properties):
             yield world._replace(goal=BLUE)
 
     def check_end(self) -> None:
-        """Without further faults every run ends: no world comes back."""
+        """Check that no run loops forever once the faults stop."""
         state: dict[World, int] = {}
         for root in self.calm:
             stack = [(root, iter(self.calm[root]))] if root not in state else []
@@ -308,7 +322,7 @@ class Check(Properties):
                     stack.append((after, iter(self.calm[after])))
 
 
-def _as_seen(world: World) -> Nodes:
+def _strip_hidden_state(world: World) -> Nodes:
     """The nodes without what the planner cannot see."""
     if not any(node.denied or node.refused for node in world.nodes):
         return world.nodes
@@ -316,8 +330,8 @@ def _as_seen(world: World) -> Nodes:
     return tuple(n._replace(denied=0, refused=n.refused if back else 0) for n in world.nodes)
 
 
-def _with(world: World, at: int, *instead: N) -> World:
-    nodes = (*world.nodes[:at], *instead, *world.nodes[at + 1 :])
+def _replace_node(world: World, index: int, *replacements: N) -> World:
+    nodes = (*world.nodes[:index], *replacements, *world.nodes[index + 1 :])
     return world._replace(nodes=tidy(nodes))
 
 

@@ -1,4 +1,8 @@
-"""Planners that believe what is not so."""
+"""Provides buggy planners that misread the cluster.
+
+``@register_bug`` (see ``planting.py``) takes a regex for the violation that the model check must
+report.
+"""
 
 from __future__ import annotations
 
@@ -22,17 +26,17 @@ from tests.domain.handover.model.worlds import LAST, TERM, Planner
 
 @bug("done below tolerance")
 def takes_silent_voters_for_healthy(_: Patch) -> Planner:
-    def lie(seen: ClusterObservation) -> ClusterObservation:
-        leader = next((node.report.leader for node in seen.nodes if node.report), None)
+    def distort(observation: ClusterObservation) -> ClusterObservation:
+        leader = next((node.report.leader for node in observation.nodes if node.report), None)
         nodes = (
             replace(n, report=MemberStatus(n.raft_id, TERM, leader, LAST, LAST))
             if n.raft_id and n.report is None and n.role is RaftRole.VOTER
             else n
-            for n in seen.nodes
+            for n in observation.nodes
         )
-        return replace(seen, nodes=tuple(nodes))
+        return replace(observation, nodes=tuple(nodes))
 
-    return believing(lie)
+    return believing(distort)
 
 
 @bug("a learner was promoted that lags")
@@ -58,7 +62,7 @@ def sees_locks_everywhere(_: Patch) -> Planner:
 
 @bug("too many locks")
 def does_not_know_the_limit_of_locks(_: Patch) -> Planner:
-    return believing(lambda seen: replace(seen, desired=len(seen.nodes)))
+    return believing(lambda observation: replace(observation, desired=len(observation.nodes)))
 
 
 @bug("locks that end are not renewed")
@@ -77,7 +81,9 @@ def takes_every_node_for_able(_: Patch) -> Planner:
 
 @bug("too many learners")
 def admits_as_many_as_it_likes(_: Patch) -> Planner:
-    def planner(seen, goal, dialect, policy, refused):
-        return plan_handover(seen, goal, replace(dialect, learners_at_a_time=9), policy, refused)
+    def planner(observation, goal, dialect, policy, refused):
+        return plan_handover(
+            observation, goal, replace(dialect, learners_at_a_time=9), policy, refused
+        )
 
     return planner

@@ -1,4 +1,4 @@
-"""Planners with one bug each. The model check must find every one of them."""
+"""Collects the planners that have one planted bug each. The model check must find them all."""
 
 from __future__ import annotations
 

@@ -1,5 +1,9 @@
-"""Bugs that only show where ECS starts no task, a voter is cut off, no writes are taken, or the
-Raft lacks calls."""
+"""Provides planner bugs that show only if ECS starts no tasks, a voter is cut off, writes are
+rejected, or the server has no learners.
+
+``@register_bug`` (see ``planting.py``) takes a regex for the violation that the model check must
+report.
+"""
 
 from __future__ import annotations
 
@@ -25,28 +29,32 @@ from tests.domain.handover.model.planting import (
 from tests.domain.handover.model.worlds import TERM, Planner
 
 
-def _quorum_alone(policy: Policy, *, unreachable: bool = True) -> Policy:
+def _require_only_a_quorum(policy: Policy, *, unreachable: bool = True) -> Policy:
     return replace(policy, tolerance=0, minimum_voters=1, allow_unlocked=True)
 
 
 @bug("fewer voters are left than the minimum|the promised tolerance", world=LATE)
 def asks_for_the_quorum_alone_in_the_end(patch: Patch) -> Planner:
-    patch.setattr(model_check, "last_resort_policy", _quorum_alone)
+    patch.setattr(model_check, "last_resort_policy", _require_only_a_quorum)
     return plan_handover
 
 
 @bug("fewer voters are left than the minimum|the promised tolerance", world=CUT)
 def asks_for_the_quorum_alone_where_a_voter_is_cut_off(patch: Patch) -> Planner:
-    patch.setattr(model_check, "last_resort_policy", _quorum_alone)
+    patch.setattr(model_check, "last_resort_policy", _require_only_a_quorum)
     return plan_handover
 
 
 @bug("while a vote could be locked", world=LATE)
 def takes_the_tasks_there_are_for_all(_: Patch) -> Planner:
-    def planner(seen, goal, dialect, policy, refused):
+    def planner(observation, goal, dialect, policy, refused):
         size = len(goal.voters)
-        less = replace(policy, minimum_voters=min(size, policy.minimum_voters), tolerance=0)
-        return plan_handover(replace(seen, desired=size), goal, dialect, less, refused)
+        relaxed_policy = replace(
+            policy, minimum_voters=min(size, policy.minimum_voters), tolerance=0
+        )
+        return plan_handover(
+            replace(observation, desired=size), goal, dialect, relaxed_policy, refused
+        )
 
     return planner
 
@@ -58,31 +66,34 @@ def does_not_read_alarms(_: Patch) -> Planner:
 
 @bug("tolerance is broken", world=CUT)
 def takes_whoever_answers_for_healthy(_: Patch) -> Planner:
-    def lie(seen: ClusterObservation) -> ClusterObservation:
-        leader = next((n.report.leader for n in seen.nodes if n.report and n.report.leader), None)
+    def distort(observation: ClusterObservation) -> ClusterObservation:
+        leader = next(
+            (n.report.leader for n in observation.nodes if n.report and n.report.leader), None
+        )
         return replace(
-            seen,
+            observation,
             nodes=tuple(
                 replace(n, report=n.report and replace(n.report, term=TERM, leader=leader))
-                for n in seen.nodes
+                for n in observation.nodes
             ),
         )
 
-    return believing(lie)
+    return believing(distort)
 
 
 @bug("while a vote could be locked", world=CUT)
 def forgets_voters_that_name_no_leader(_: Patch) -> Planner:
     return believing(
-        lambda seen: replace(
-            seen, nodes=tuple(n for n in seen.nodes if not (n.report and n.report.leader is None))
+        lambda observation: replace(
+            observation,
+            nodes=tuple(n for n in observation.nodes if not (n.report and n.report.leader is None)),
         )
     )
 
 
 @bug("blocked without advice|stuck without a reason", world=LATE)
 def does_not_say_what_it_waits_for(_: Patch) -> Planner:
-    return instead(lambda found, seen, goal: replace(found, reason="", advice=""))
+    return instead(lambda plan, observation, goal: replace(plan, reason="", advice=""))
 
 
 @bug("fewer than a quorum of the voters are locked|would lose the quorum", world=LACKS)

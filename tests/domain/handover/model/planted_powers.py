@@ -1,5 +1,9 @@
-"""Bugs that only show where an alarm rings on the way, a step is refused for good, or the address
-of a dead member is used again."""
+"""Provides planner bugs that show only if an alarm starts mid-handover, a step is permanently
+refused, or a dead member's address is reused.
+
+``@register_bug`` (see ``planting.py``) takes a regex for the violation that the model check must
+report.
+"""
 
 from __future__ import annotations
 
@@ -41,31 +45,32 @@ def reads_the_alarms_of_the_leader(_: Patch) -> Planner:
 
 @bug("a change forward without writes|done without writes", world=RINGS)
 def reads_alarms_before_it_begins(_: Patch) -> Planner:
-    def lie(seen: ClusterObservation) -> ClusterObservation:
-        if not any(n.colour is Colour.GREEN and n.raft_id for n in seen.nodes):
-            return seen
-        return replace(seen, nodes=tuple(map(_without_alarms, seen.nodes)))
+    def distort(observation: ClusterObservation) -> ClusterObservation:
+        if not any(n.colour is Colour.GREEN and n.raft_id for n in observation.nodes):
+            return observation
+        return replace(observation, nodes=tuple(map(_without_alarms, observation.nodes)))
 
-    return believing(lie)
+    return believing(distort)
 
 
 @bug("done without writes", world=RINGS)
 def says_done_in_spite_of_an_alarm(_: Patch) -> Planner:
-    def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-        there = {n.address for n in seen.nodes if n.raft_id or n.locked_until}
-        over = found.decision is PlanDecision.BLOCKED and there == goal.voters
-        return replace(found, decision=PlanDecision.DONE) if over else found
+    def change(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+        members_or_locked = {n.address for n in observation.nodes if n.raft_id or n.locked_until}
+        over = plan.decision is PlanDecision.BLOCKED and members_or_locked == goal.voters
+        return replace(plan, decision=PlanDecision.DONE) if over else plan
 
     return instead(change)
 
 
 def _told(change: dict[StepKind, StepKind | None]) -> Planner:
-    """Takes one refusal for another, or for none."""
+    """Return a planner that mistakes one kind of refused step for another, or ignores it
+    (``None``)."""
 
-    def planner(seen, goal, dialect, policy, refused):
+    def planner(observation, goal, dialect, policy, refused):
         kinds = ((change.get(kind, kind), address) for kind, address in refused)
-        known = frozenset((kind, address) for kind, address in kinds if kind is not None)
-        return plan_handover(seen, goal, dialect, policy, known)
+        misread_refusals = frozenset((kind, address) for kind, address in kinds if kind is not None)
+        return plan_handover(observation, goal, dialect, policy, misread_refusals)
 
     return planner
 
@@ -82,20 +87,20 @@ def takes_a_refusal_to_lead_for_one_to_leave(_: Patch) -> Planner:
 
 @bug("done with leftovers|done without", world=REFUSED)
 def takes_what_was_refused_for_done(_: Patch) -> Planner:
-    def planner(seen, goal, dialect, policy, refused):
-        found = plan_handover(seen, goal, dialect, policy, refused)
-        again = found.step and (found.step.kind, found.step.address) in refused
-        return replace(found, decision=PlanDecision.DONE, step=None) if again else found
+    def planner(observation, goal, dialect, policy, refused):
+        plan = plan_handover(observation, goal, dialect, policy, refused)
+        again = plan.step and (plan.step.kind, plan.step.address) in refused
+        return replace(plan, decision=PlanDecision.DONE, step=None) if again else plan
 
     return planner
 
 
 @bug("unlocked without|a vote could be locked|would lose the quorum|fewer than a", world=REFUSED)
 def does_without_locks_once_anything_is_refused(_: Patch) -> Planner:
-    def planner(seen, goal, dialect, policy, refused):
+    def planner(observation, goal, dialect, policy, refused):
         lax = replace(policy, allow_unlocked=True) if refused else policy
         return plan_handover(
-            seen, goal, dialect, lax, refused | {(StepKind.LOCK, "")} if refused else refused
+            observation, goal, dialect, lax, refused | {(StepKind.LOCK, "")} if refused else refused
         )
 
     return planner
@@ -103,50 +108,54 @@ def does_without_locks_once_anything_is_refused(_: Patch) -> Planner:
 
 @bug("the leader was removed|tolerance|minimum|quorum", world=REFUSED)
 def takes_out_who_does_not_let_go_of_the_lead(_: Patch) -> Planner:
-    def planner(seen, goal, dialect, policy, refused):
-        found = plan_handover(seen, goal, dialect, policy, refused)
-        leaders = [n for n in seen.voters if n.report and n.report.leader == n.raft_id]
+    def planner(observation, goal, dialect, policy, refused):
+        plan = plan_handover(observation, goal, dialect, policy, refused)
+        leaders = [n for n in observation.voters if n.report and n.report.leader == n.raft_id]
         stays = any(kind is StepKind.TRANSFER for kind, _ in refused) and leaders
-        return do(StepKind.REMOVE, leaders, found) if stays else found
+        return do(StepKind.REMOVE, leaders, plan) if stays else plan
 
     return planner
 
 
-def _is_taken(node: Node) -> bool:
+def _has_reused_address(node: Node) -> bool:
     """A voter that is silent, and whose task is ready."""
     return node.role is RaftRole.VOTER and node.report is None and node.ready
 
 
 @bug("done below tolerance|while a vote could be locked|tolerance|cannot lead", world=REUSED)
 def takes_a_task_for_the_voter_whose_address_it_has(_: Patch) -> Planner:
-    def lie(seen: ClusterObservation) -> ClusterObservation:
-        leader = next((n.report.leader for n in seen.nodes if n.report), None)
+    def distort(observation: ClusterObservation) -> ClusterObservation:
+        leader = next((n.report.leader for n in observation.nodes if n.report), None)
         nodes = (
             replace(n, report=MemberStatus(n.raft_id, TERM, leader, LAST, LAST))
-            if _is_taken(n) and n.raft_id
+            if _has_reused_address(n) and n.raft_id
             else n
-            for n in seen.nodes
+            for n in observation.nodes
         )
-        return replace(seen, nodes=tuple(nodes))
+        return replace(observation, nodes=tuple(nodes))
 
-    return believing(lie)
+    return believing(distort)
 
 
 @bug("tolerance|minimum|quorum|without all|leftovers|not connected", world=REUSED)
 def forgets_the_voter_whose_address_is_taken(_: Patch) -> Planner:
-    return each(lambda n: replace(n, role=RaftRole.NON_MEMBER, raft_id=None) if _is_taken(n) else n)
+    return each(
+        lambda n: (
+            replace(n, role=RaftRole.NON_MEMBER, raft_id=None) if _has_reused_address(n) else n
+        )
+    )
 
 
 @bug("a learner was promoted that lags or is dead", world=REUSED)
 def takes_a_task_for_the_learner_whose_address_it_has(_: Patch) -> Planner:
-    def lie(seen: ClusterObservation) -> ClusterObservation:
-        leader = next((n.report.leader for n in seen.nodes if n.report), None)
+    def distort(observation: ClusterObservation) -> ClusterObservation:
+        leader = next((n.report.leader for n in observation.nodes if n.report), None)
         nodes = (
             replace(n, report=MemberStatus(n.raft_id, TERM, leader, LAST, LAST))
             if n.role is RaftRole.LEARNER and n.ready and n.raft_id and n.report is None
             else n
-            for n in seen.nodes
+            for n in observation.nodes
         )
-        return replace(seen, nodes=tuple(nodes))
+        return replace(observation, nodes=tuple(nodes))
 
-    return believing(lie)
+    return believing(distort)

@@ -1,4 +1,8 @@
-"""Planners whose search follows a wrong rule."""
+"""Provides buggy planners whose search follows a wrong rule.
+
+``@register_bug`` (see ``planting.py``) takes a regex for the violation that the model check must
+report.
+"""
 
 from __future__ import annotations
 
@@ -69,9 +73,9 @@ def changes_before_the_votes_are_locked(patch: Patch) -> Planner:
 
 @bug("fewer voters are left than the minimum|done below tolerance")
 def counts_no_minimum(patch: Patch) -> Planner:
-    def planner(seen, goal, dialect, policy, refused):
+    def planner(observation, goal, dialect, policy, refused):
         return plan_handover(
-            seen, goal, dialect, replace(policy, minimum_voters=1, tolerance=0), refused
+            observation, goal, dialect, replace(policy, minimum_voters=1, tolerance=0), refused
         )
 
     return planner
@@ -79,8 +83,8 @@ def counts_no_minimum(patch: Patch) -> Planner:
 
 @bug("a member was admitted while a voter is not connected")
 def admits_beside_a_voter_that_is_not_connected(_: Patch) -> Planner:
-    def planner(seen, goal, dialect, policy, refused):
+    def planner(observation, goal, dialect, policy, refused):
         lax = replace(dialect, joins_need_every_voter=False)
-        return plan_handover(seen, goal, lax, policy, refused)
+        return plan_handover(observation, goal, lax, policy, refused)
 
     return planner

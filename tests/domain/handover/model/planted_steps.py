@@ -1,4 +1,8 @@
-"""Planners that do something else than the planned step."""
+"""Provides buggy planners that replace the correct step with a wrong one.
+
+``@register_bug`` (see ``planting.py``) takes a regex for the violation that the model check must
+report.
+"""
 
 from __future__ import annotations
 
@@ -18,61 +22,68 @@ from tests.domain.handover.model.worlds import LAST, Planner
 
 @bug("the leader was removed")
 def removes_the_leader(_: Patch) -> Planner:
-    def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-        leaders = [n for n in seen.voters if n.report and n.report.leader == n.raft_id]
-        return do(StepKind.REMOVE, leaders, found) if is_step(found, StepKind.TRANSFER) else found
+    def change(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+        leaders = [n for n in observation.voters if n.report and n.report.leader == n.raft_id]
+        return do(StepKind.REMOVE, leaders, plan) if is_step(plan, StepKind.TRANSFER) else plan
 
     return instead(change)
 
 
 @bug("would lose the quorum")
 def releases_blue_as_soon_as_green_votes(_: Patch) -> Planner:
-    def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-        greens = [node for node in seen.voters if node.colour is Colour.GREEN]
-        blues = [n for n in seen.nodes if n.colour is Colour.BLUE and n.locked_until]
-        return do(StepKind.RELEASE, blues, found) if len(greens) > 1 and blues else found
+    def change(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+        greens = [node for node in observation.voters if node.colour is Colour.GREEN]
+        blues = [n for n in observation.nodes if n.colour is Colour.BLUE and n.locked_until]
+        return do(StepKind.RELEASE, blues, plan) if len(greens) > 1 and blues else plan
 
     return instead(change)
 
 
 @bug("done with locks left over")
 def never_releases(_: Patch) -> Planner:
-    def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-        if is_step(found, StepKind.RELEASE) and {n.address for n in seen.voters} == goal.voters:
-            return replace(found, decision=PlanDecision.DONE, step=None)
-        return found
+    def change(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+        if (
+            is_step(plan, StepKind.RELEASE)
+            and {n.address for n in observation.voters} == goal.voters
+        ):
+            return replace(plan, decision=PlanDecision.DONE, step=None)
+        return plan
 
     return instead(change)
 
 
 @bug("done with leftovers")
 def leaves_learners_behind(_: Patch) -> Planner:
-    def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-        node = seen.node(found.step.address) if found.step else None
-        if is_step(found, StepKind.REMOVE) and node and node.role is RaftRole.LEARNER:
-            return replace(found, decision=PlanDecision.DONE, step=None)
-        return found
+    def change(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+        node = observation.node(plan.step.address) if plan.step else None
+        if is_step(plan, StepKind.REMOVE) and node and node.role is RaftRole.LEARNER:
+            return replace(plan, decision=PlanDecision.DONE, step=None)
+        return plan
 
     return instead(change)
 
 
 @bug("done without locks")
 def is_done_when_green_is_a_quorum(_: Patch) -> Planner:
-    def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-        votes = [node for node in seen.voters if node.address in goal.voters]
-        enough = 2 * len(votes) > len(seen.voters)
-        return replace(found, decision=PlanDecision.DONE, step=None) if enough else found
+    def change(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+        votes = [node for node in observation.voters if node.address in goal.voters]
+        enough = 2 * len(votes) > len(observation.voters)
+        return replace(plan, decision=PlanDecision.DONE, step=None) if enough else plan
 
     return instead(change)
 
 
 @bug("goes in circles")
 def moves_leadership_before_each_change(_: Patch) -> Planner:
-    def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-        fit = [n for n in seen.voters if n.report and n.task and n.report.last_index == LAST]
-        away = [n for n in fit if n.report and n.report.leader != n.raft_id]
+    def change(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+        healthy = [
+            n for n in observation.voters if n.report and n.task and n.report.last_index == LAST
+        ]
+        followers = [n for n in healthy if n.report and n.report.leader != n.raft_id]
         return (
-            do(StepKind.TRANSFER, away, found) if is_step(found, StepKind.ADMIT) and away else found
+            do(StepKind.TRANSFER, followers, plan)
+            if is_step(plan, StepKind.ADMIT) and followers
+            else plan
         )
 
     return instead(change)
@@ -80,19 +91,21 @@ def moves_leadership_before_each_change(_: Patch) -> Planner:
 
 @bug("leadership was moved between nodes that are limited", limited=True)
 def moves_leadership_to_whoever_votes(_: Patch) -> Planner:
-    def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-        away = [n for n in seen.voters if n.report and n.report.leader != n.raft_id]
-        return do(StepKind.TRANSFER, away, found) if is_step(found, StepKind.TRANSFER) else found
+    def change(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+        followers = [n for n in observation.voters if n.report and n.report.leader != n.raft_id]
+        return do(StepKind.TRANSFER, followers, plan) if is_step(plan, StepKind.TRANSFER) else plan
 
     return instead(change)
 
 
 @bug("the promised tolerance is broken|fewer voters are left than the minimum")
 def removes_a_blue_voter_first(_: Patch) -> Planner:
-    def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-        away = [n for n in seen.voters if n.report and n.report.leader != n.raft_id]
+    def change(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+        followers = [n for n in observation.voters if n.report and n.report.leader != n.raft_id]
         return (
-            do(StepKind.REMOVE, away, found) if is_step(found, StepKind.ADMIT) and away else found
+            do(StepKind.REMOVE, followers, plan)
+            if is_step(plan, StepKind.ADMIT) and followers
+            else plan
         )
 
     return instead(change)
@@ -100,80 +113,80 @@ def removes_a_blue_voter_first(_: Patch) -> Planner:
 
 @bug("stuck without a reason")
 def gives_up_without_saying_why(_: Patch) -> Planner:
-    def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-        if any(node.task is None for node in seen.nodes):
-            return replace(found, decision=PlanDecision.BLOCKED, step=None, reason="", advice="")
-        return found
+    def change(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+        if any(node.task is None for node in observation.nodes):
+            return replace(plan, decision=PlanDecision.BLOCKED, step=None, reason="", advice="")
+        return plan
 
     return instead(change)
 
 
 @bug("done without all votes|done below|nobody leads|done with")
 def is_done_when_green_leads(_: Patch) -> Planner:
-    def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
+    def change(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
         leads = any(
             n.report and n.report.leader == n.raft_id and n.colour is Colour.GREEN
-            for n in seen.voters
+            for n in observation.voters
         )
-        return replace(found, decision=PlanDecision.DONE, step=None) if leads else found
+        return replace(plan, decision=PlanDecision.DONE, step=None) if leads else plan
 
     return instead(change)
 
 
 @bug("done with leftovers|nobody leads|done without all votes")
 def is_done_when_leadership_is_to_move(_: Patch) -> Planner:
-    def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-        moves = is_step(found, StepKind.TRANSFER)
-        return replace(found, decision=PlanDecision.DONE, step=None) if moves else found
+    def change(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+        moves = is_step(plan, StepKind.TRANSFER)
+        return replace(plan, decision=PlanDecision.DONE, step=None) if moves else plan
 
     return instead(change)
 
 
 @bug("would lose the quorum|fewer than a quorum")
 def gives_back_all_locks_at_once(_: Patch) -> Planner:
-    def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-        held = [n for n in seen.nodes if n.locked_until and n.task]
-        return do(StepKind.RELEASE, held, found) if is_step(found, StepKind.RELEASE) else found
+    def change(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+        held = [n for n in observation.nodes if n.locked_until and n.task]
+        return do(StepKind.RELEASE, held, plan) if is_step(plan, StepKind.RELEASE) else plan
 
     return instead(change)
 
 
 @bug("goes in circles")
 def takes_out_who_begins_to_learn(_: Patch) -> Planner:
-    def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-        learning = [n for n in seen.nodes if n.role is RaftRole.LEARNER]
-        go = is_step(found, StepKind.PROMOTE) and learning
-        return do(StepKind.REMOVE, learning, found) if go else found
+    def change(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+        learning = [n for n in observation.nodes if n.role is RaftRole.LEARNER]
+        is_triggered = is_step(plan, StepKind.PROMOTE) and learning
+        return do(StepKind.REMOVE, learning, plan) if is_triggered else plan
 
     return instead(change)
 
 
 @bug("stuck though nothing is broken")
 def waits_for_ever_once_green_votes(_: Patch) -> Planner:
-    def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-        green = any(n.colour is Colour.GREEN for n in seen.voters)
-        return replace(found, decision=PlanDecision.WAIT, step=None) if green else found
+    def change(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+        green = any(n.colour is Colour.GREEN for n in observation.voters)
+        return replace(plan, decision=PlanDecision.WAIT, step=None) if green else plan
 
     return instead(change)
 
 
 @bug("leadership was moved to a node that cannot lead")
 def moves_leadership_to_a_learner(_: Patch) -> Planner:
-    def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-        learning = [n for n in seen.nodes if n.role is RaftRole.LEARNER]
-        go = is_step(found, StepKind.PROMOTE) and learning
-        return do(StepKind.TRANSFER, learning, found) if go else found
+    def change(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+        learning = [n for n in observation.nodes if n.role is RaftRole.LEARNER]
+        is_triggered = is_step(plan, StepKind.PROMOTE) and learning
+        return do(StepKind.TRANSFER, learning, plan) if is_triggered else plan
 
     return instead(change)
 
 
 @bug("tolerance|minimum|quorum")
 def takes_the_well_out_before_the_dead(_: Patch) -> Planner:
-    def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-        node = seen.node(found.step.address) if found.step else None
-        dead = is_step(found, StepKind.REMOVE) and node and node.role is RaftRole.VOTER
-        well = [n for n in seen.voters if n.report and n.report.leader != n.raft_id]
-        go = dead and node and node.report is None and well
-        return do(StepKind.REMOVE, well, found) if go else found
+    def change(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+        node = observation.node(plan.step.address) if plan.step else None
+        dead = is_step(plan, StepKind.REMOVE) and node and node.role is RaftRole.VOTER
+        followers = [n for n in observation.voters if n.report and n.report.leader != n.raft_id]
+        is_triggered = dead and node and node.report is None and followers
+        return do(StepKind.REMOVE, followers, plan) if is_triggered else plan
 
     return instead(change)

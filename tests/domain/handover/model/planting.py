@@ -1,7 +1,7 @@
-"""How a bug is planted in a planner, for the model check to find.
+"""Provides helpers that plant a bug in the planner, to show that the model check finds it.
 
-Some believe a false observation, some do another step than the planned one, some have a wrong rule
-inside the search. Each is a slip that a person could make.
+A bug distorts the observation, alters the planned step, or breaks a rule of the search. Each is a
+plausible mistake.
 """
 
 from __future__ import annotations
@@ -32,13 +32,14 @@ class Maker(Protocol):
 
 
 BUGS: dict[str, tuple[Maker, str]] = {}
-"""Each bug, and what the check must say about it."""
+"""Maps each bug's name to its factory, and a regex for the violation that must be reported."""
 LIMITED: set[str] = set()
 """The bugs that do harm only if blue has limited capabilities."""
 
 
 WORLDS: dict[str, str] = {}
-"""The bugs that do harm only in one set of worlds, and that set."""
+"""Maps a bug that needs a particular scenario to that scenario's name in
+``test_model_check.py``."""
 LATE = "three, ECS starts no task of one that is missing"
 CUT = "three, a voter is cut off"
 LACKS = "three, no learners, a fault"
@@ -46,44 +47,59 @@ ALARM = "three, an alarm"
 
 
 def bug(flaw: str, *, limited: bool = False, world: str = "") -> Callable[[Maker], Maker]:
-    def enlist(make: Maker) -> Maker:
-        BUGS[make.__name__] = (make, flaw)
+    """Register a bug that must cause a violation matching the regex ``flaw``.
+
+    Set ``limited`` if it needs blue nodes with limited capabilities, or ``world`` to name its
+    scenario.
+    """
+
+    def register(factory: Maker) -> Maker:
+        BUGS[factory.__name__] = (factory, flaw)
         if world:
-            WORLDS[make.__name__] = world
+            WORLDS[factory.__name__] = world
         if limited:
-            LIMITED.add(make.__name__)
-        return make
+            LIMITED.add(factory.__name__)
+        return factory
 
-    return enlist
+    return register
 
 
-def believing(lie: Callable[[ClusterObservation], ClusterObservation]) -> Planner:
-    def planner(seen, goal, dialect, policy, refused):
-        return plan_handover(lie(seen), goal, dialect, policy, refused)
+def believing(distort: Callable[[ClusterObservation], ClusterObservation]) -> Planner:
+    """Return a planner that passes its observation through ``distort`` first."""
+
+    def planner(observation, goal, dialect, policy, refused):
+        return plan_handover(distort(observation), goal, dialect, policy, refused)
 
     return planner
 
 
-def each(lie: Callable[[Node], Node]) -> Planner:
-    return believing(lambda seen: replace(seen, nodes=tuple(lie(node) for node in seen.nodes)))
+def each(distort: Callable[[Node], Node]) -> Planner:
+    """Return a planner that passes each observed node through ``distort`` first."""
+    return believing(
+        lambda observation: replace(
+            observation, nodes=tuple(distort(node) for node in observation.nodes)
+        )
+    )
 
 
 def instead(change: Callable[[Plan, ClusterObservation, Goal], Plan]) -> Planner:
-    def planner(seen, goal, dialect, policy, refused):
-        return change(plan_handover(seen, goal, dialect, policy, refused), seen, goal)
+    """Return a planner that passes the real planner's result through ``change``."""
+
+    def planner(observation, goal, dialect, policy, refused):
+        return change(plan_handover(observation, goal, dialect, policy, refused), observation, goal)
 
     return planner
 
 
-def do(kind: StepKind, nodes: Iterable[Node], old: Plan) -> Plan:
+def do(kind: StepKind, nodes: Iterable[Node], plan: Plan) -> Plan:
     first, *rest = nodes
     tasks = tuple(node.task for node in (first, *rest) if node.task)
     step = Step(kind, first.address, first.raft_id, first.task, "A bug.", tasks)
-    return replace(old, decision=PlanDecision.STEP, step=step)
+    return replace(plan, decision=PlanDecision.STEP, step=step)
 
 
-def is_step(found: Plan, kind: StepKind) -> bool:
-    return found.step is not None and found.step.kind is kind
+def is_step(plan: Plan, kind: StepKind) -> bool:
+    return plan.step is not None and plan.step.kind is kind
 
 
 def searching(patch: Patch) -> Planner:

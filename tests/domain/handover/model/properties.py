@@ -1,4 +1,4 @@
-"""What must hold in every world of the model check, and of every step into it."""
+"""Defines the invariants that the model check applies to every handover step and final state."""
 
 from __future__ import annotations
 
@@ -34,12 +34,12 @@ from tests.domain.handover.model.worlds import (
 
 @dataclass
 class Properties:
-    """What must hold. A property that does not hold raises :class:`Flaw`."""
+    """The invariant checks, which raise ``InvariantViolation``."""
 
     rules: Rules
     """The service under check."""
     ends: dict[str, int] = field(default_factory=dict, kw_only=True)
-    """How often runs came to each end, and how many steps had fewer locks than a quorum."""
+    """Counts the runs with each outcome, and the steps that had fewer locks than a quorum."""
 
     def required_policy(self, world: World) -> Policy:
         """The policy whose tolerance and number of voters apply in this world."""
@@ -66,7 +66,8 @@ class Properties:
         self._check_quorum_is_locked(world, step, after)
 
     def _check_writes(self, world: World, step: Step) -> None:
-        """Nothing changes on the way forward while a member says that there are no writes."""
+        """A handover to green changes only locks while a member reports that writes are
+        rejected."""
         writes = not any(n.alarm and n.alive and n.role != OUTSIDE for n in world.nodes)
         forward = world.goal == GREEN and step.kind not in LOCKING
         self.require(writes or not forward, "a change forward without writes", world, step)
@@ -76,9 +77,9 @@ class Properties:
         requires, or that there were before."""
         before, policy = world.nodes, self.required_policy(world)
         tolerance = 0 if world.last_resort and silent_votes(before) else policy.tolerance
-        well = all(node.votes for node in before if node.role == VOTER)
-        if world.goal == BLUE and well and step.kind in (StepKind.ADMIT, StepKind.END):
-            tolerance = 0  # for a Raft that lacks calls there may be no other way back
+        all_healthy = all(node.votes for node in before if node.role == VOTER)
+        if world.goal == BLUE and all_healthy and step.kind in (StepKind.ADMIT, StepKind.END):
+            tolerance = 0  # a server without learners or transfers may have no other path
         if step.kind is StepKind.END:
             leaving = [n for n in before if n.role == VOTER and n.colour != world.goal]
             needed = leaving == [before[int(step.address)]] and leaving[0].leads
@@ -90,8 +91,8 @@ class Properties:
         self.require(fit(after) >= least, "fewer voters are left than the minimum", world, step)
 
     def _check_released_votes(self, world: World, step: Step, after: Nodes) -> None:
-        """On the way back a green task ends when its lock is given back. Under no policy does
-        a voter end so, unless it is a leader that cannot hand over."""
+        """A reverse handover never releases a green voter, since its task would stop. The exception
+        is a leader that can't transfer leadership."""
         if step.kind is not StepKind.RELEASE or world.goal != BLUE:
             return
         pairs = zip(world.nodes, after, strict=True)
@@ -100,12 +101,12 @@ class Properties:
         self.require(not ended or stuck, "a voter stops without its lock", world, step)
 
     def _check_green_is_locked(self, world: World, step: Step, after: Nodes) -> None:
-        """No step leaves a green voter to a rollback, but for a leader that cannot hand over."""
+        """No step leaves a green voter unlocked, except a leader that can't transfer leadership."""
         policy = self.rules.policy
         if policy.allow_unlocked or not policy.tolerance or world.last_resort:
             return
         for was, node in zip(world.nodes, after, strict=True):
-            if _is_exposed(node) and not _is_exposed(was):
+            if _is_unlocked_green_voter(node) and not _is_unlocked_green_voter(was):
                 stuck = node.leads and not self.rules.dialect.leadership_transfer
                 self.require(
                     stuck and world.goal == BLUE, "a rollback would end a voter", world, step
@@ -114,8 +115,8 @@ class Properties:
     def _check_one_change(self, world: World, step: Step, after: Nodes) -> None:
         """Voters change one at a time, and there are not too many learners."""
         changed = sum(
-            (one.role == VOTER) != (other.role == VOTER)
-            for one, other in zip(world.nodes, after, strict=True)
+            (old.role == VOTER) != (new.role == VOTER)
+            for old, new in zip(world.nodes, after, strict=True)
         )
         self.require(changed <= 1, "two voters change at once", world, step)
         learners = sum(node.role == LEARNER for node in after)
@@ -123,7 +124,7 @@ class Properties:
         self.require(step.kind is not StepKind.ADMIT or few, "too many learners", world, step)
 
     def _check_number_of_locks(self, world: World, step: Step, after: Nodes) -> None:
-        """ECS would take so many locks, and those that expire are renewed first."""
+        """The locks stay within ECS's limit, and expiring ones are renewed first."""
         before = world.nodes
         most = max(self.rules.desired, locks(before))
         self.require(locks(after) <= most, "too many locks", world, step)
@@ -159,10 +160,9 @@ class Properties:
             step,
         )
 
-    def require(self, holds: bool, what: str, world: World, step: Step | None) -> None:
-        """Raise :class:`Flaw` unless it holds."""
+    def require(self, holds: bool, violation: str, world: World, step: Step | None) -> None:
         if not holds:
-            raise Flaw(f"{what}: {step} in {world}")
+            raise Flaw(f"{violation}: {step} in {world}")
 
     def check_done(self, world: World) -> None:
         """The goal votes and leads, nobody else is a member or locked, and blue may end if green
@@ -208,7 +208,7 @@ class Properties:
         if world.goal == BLUE:  # on the way forward a refused lock is waited for
             needed = min(needed, lockable(world.nodes, self.rules.desired))
         self.require(locked_votes(world.nodes) >= needed, "done without locks", world, None)
-        exposed = any(node.votes and _is_exposed(node) for node in world.nodes)
+        exposed = any(node.votes and _is_unlocked_green_voter(node) for node in world.nodes)
         self.require(not (exposed and self.rules.policy.tolerance), "done unlocked", world, None)
 
     def check_stuck(self, world: World, now: Plan) -> None:
@@ -228,32 +228,32 @@ class Properties:
             able = lockable(world.nodes, self.rules.desired)
             held = locked_votes(world.nodes) >= min(able, majority(world.nodes))
             self.require(held, f"stuck without locks ({now.reason})", world, None)
-        end = broken or self.check_unreachable(world) or _learner_in_the_way(world)
+        end = broken or self.check_unreachable(world) or _is_blocked_by_learner(world)
         self.require(end, f"stuck though nothing is broken ({now.reason})", world, None)
 
     def check_unreachable(self, world: World) -> bool:
         """Whether the goal cannot be reached, because none of its nodes can remove the last of the
         other voters. Then only one of these is left, and its end costs no quorum."""
         ours = [node for node in world.nodes if node.colour == world.goal]
-        strangers = [n for n in world.nodes if n.role == VOTER and n.colour != world.goal]
-        if not strangers or any(node.fully_capable for node in ours):
+        leaving_voters = [n for n in world.nodes if n.role == VOTER and n.colour != world.goal]
+        if not leaving_voters or any(node.fully_capable for node in ours):
             return False
-        if world.goal == BLUE and any(node.fully_capable for node in strangers):
-            self.require(len(strangers) == 1, "stuck with strangers", world, None)
+        if world.goal == BLUE and any(node.fully_capable for node in leaving_voters):
+            self.require(len(leaving_voters) == 1, "stuck with strangers", world, None)
             votes = sum(node.votes for node in ours)
             self.require(votes == min(len(ours), self.rules.desired), "votes lack", world, None)
             self.require(survives_stop(world.nodes, GREEN), "green may not end", world, None)
         return True
 
 
-def _is_exposed(node: N) -> bool:
+def _is_unlocked_green_voter(node: N) -> bool:
     return node.colour == GREEN and node.role == VOTER and node.lock == FREE
 
 
 def silent_tasks(nodes: Nodes) -> frozenset[str]:
     """The nodes that have a task and do not answer their peers."""
     return frozenset(
-        str(at) for at, n in enumerate(nodes) if n.colour != NONE and (n.cut or not n.alive)
+        str(index) for index, n in enumerate(nodes) if n.colour != NONE and (n.cut or not n.alive)
     )
 
 
@@ -262,7 +262,7 @@ def silent_votes(nodes: Nodes) -> bool:
     return any(n.role == VOTER and n.colour != NONE and not n.votes for n in nodes)
 
 
-def _learner_in_the_way(world: World) -> bool:
+def _is_blocked_by_learner(world: World) -> bool:
     """Whether a learner that nobody can remove keeps others from being admitted."""
     able = any(node.fully_capable for node in world.nodes if node.role == VOTER)
     others = (n for n in world.nodes if n.role == LEARNER and n.colour != world.goal)
@@ -270,13 +270,13 @@ def _learner_in_the_way(world: World) -> bool:
 
 
 def _is_refused(world: World) -> bool:
-    """Whether a step is refused for good and there is no way around it. If a node refuses to lead,
-    another may lead."""
+    """Whether a step is permanently refused and has no alternative. If one node refuses leadership,
+    another may still take it."""
     if any(node.denied & ~BITS[StepKind.TRANSFER] for node in world.nodes):
         return True
-    heirs = [
+    candidates = [
         n
         for n in world.nodes
         if n.colour == world.goal and n.votes and n.caught and n.fully_capable
     ]
-    return not any(not node.denied for node in heirs)
+    return not any(not node.denied for node in candidates)

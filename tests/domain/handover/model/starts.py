@@ -1,4 +1,4 @@
-"""Where the model check begins."""
+"""Builds the initial states for the handover model check."""
 
 from __future__ import annotations
 
@@ -21,30 +21,30 @@ from tests.domain.handover.model.worlds import (
 
 FIT, SILENT, GONE = "fit", "silent", "gone"
 Part = tuple[int, str]
-"""A node's role and its health."""
 
 
 def ordinary(blue: int, green: int) -> list[Nodes]:
-    """Blue votes, green is outside, no task is locked."""
-    voters = [N(BLUE, VOTER, leads=at == 0) for at in range(blue)]
+    """Return a list of one state, in which blue votes, green hasn't joined and nothing is
+    locked."""
+    voters = [N(BLUE, VOTER, leads=index == 0) for index in range(blue)]
     return [tidy([*voters, *(N(GREEN, OUTSIDE) for _ in range(green))])]
 
 
 def every(blue: int, green: int, unhealthy: int) -> list[Nodes]:
-    """Every role of every node, with every healthy voter as the leader.
+    """List every combination of roles, health and leader that has a quorum.
 
-    At most ``unhealthy`` nodes are unhealthy. At most one learns, because Raft refuses more here.
-    There is a quorum, else nothing can be done.
+    At most ``unhealthy`` nodes are unhealthy. There is at most one learner, which is the server's
+    limit.
     """
     worlds = set()
-    for blues in _casts(blue, unhealthy):
-        for greens in _casts(green, unhealthy):
+    for blues in _combine_roles_and_health(blue, unhealthy):
+        for greens in _combine_roles_and_health(green, unhealthy):
             parts = [*blues, *greens]
-            if _unhealthy(parts) > unhealthy or _learners(parts) > 1:
+            if _count_unhealthy(parts) > unhealthy or _count_learners(parts) > 1:
                 continue
-            nodes = [_node(BLUE, *part) for part in blues]
-            nodes += [_node(GREEN, *part) for part in greens]
-            worlds |= set(_led(nodes))
+            nodes = [_build_node(BLUE, *part) for part in blues]
+            nodes += [_build_node(GREEN, *part) for part in greens]
+            worlds |= set(_choose_each_leader(nodes))
     return sorted(world for world in worlds if spare(world) >= 0)
 
 
@@ -56,44 +56,45 @@ def limited(starts: list[Nodes], *colours: str) -> list[Nodes]:
 
 
 def alarmed(starts: list[Nodes]) -> list[Nodes]:
-    """The same starts, but one of the voters says that its cluster takes no writes."""
+    """Return a copy of each start for each healthy voter, which reports that writes are
+    rejected."""
     return [
-        tidy(n._replace(alarm=True) if o == at else n for o, n in enumerate(nodes))
+        tidy(n._replace(alarm=True) if o == index else n for o, n in enumerate(nodes))
         for nodes in starts
-        for at, node in enumerate(nodes)
+        for index, node in enumerate(nodes)
         if node.votes
     ]
 
 
-def sample(starts: list[Nodes], most: int) -> list[Nodes]:
-    """``most`` of them, the same ones in each run."""
-    return random.Random(1).sample(starts, most)
+def sample(starts: list[Nodes], count: int) -> list[Nodes]:
+    """Pick ``count`` starts, the same ones in every run."""
+    return random.Random(1).sample(starts, count)
 
 
-def _casts(size: int, unhealthy: int) -> Iterator[tuple[Part, ...]]:
+def _combine_roles_and_health(size: int, unhealthy: int) -> Iterator[tuple[Part, ...]]:
     parts = [(role, health) for role in (OUTSIDE, LEARNER, VOTER) for health in _HEALTH]
-    for cast in combinations_with_replacement(parts, size):
-        if _unhealthy(cast) <= unhealthy and _learners(cast) <= 1:
-            yield cast
+    for combination in combinations_with_replacement(parts, size):
+        if _count_unhealthy(combination) <= unhealthy and _count_learners(combination) <= 1:
+            yield combination
 
 
 _HEALTH = (FIT, SILENT, GONE)
 
 
-def _unhealthy(parts: list[Part] | tuple[Part, ...]) -> int:
+def _count_unhealthy(parts: list[Part] | tuple[Part, ...]) -> int:
     return sum(health != FIT for _, health in parts)
 
 
-def _learners(parts: list[Part] | tuple[Part, ...]) -> int:
+def _count_learners(parts: list[Part] | tuple[Part, ...]) -> int:
     return sum(role == LEARNER for role, _ in parts)
 
 
-def _node(colour: str, role: int, health: str) -> N:
+def _build_node(colour: str, role: int, health: str) -> N:
     caught = role != LEARNER
     return N(NONE if health == GONE else colour, role, False, alive=health == FIT, caught=caught)
 
 
-def _led(nodes: list[N]) -> Iterator[Nodes]:
-    for at, node in enumerate(nodes):
+def _choose_each_leader(nodes: list[N]) -> Iterator[Nodes]:
+    for index, node in enumerate(nodes):
         if node.votes:
-            yield tidy([*nodes[:at], node._replace(leads=True), *nodes[at + 1 :]])
+            yield tidy([*nodes[:index], node._replace(leads=True), *nodes[index + 1 :]])

@@ -1,4 +1,10 @@
-"""Between deployments: whatever is wanted, and whatever AWS takes, no quorum is lost."""
+"""Model-checks that scaling and lost tasks don't cost the quorum between deployments.
+
+``BetweenDeploymentsCheck((3, 5)).run(3, wishes=2, faults=1)`` starts with three voters, and
+explores every order of two changes of the desired count (to 3 or 5) and one lost task. It raises
+``InvariantViolation`` for an unsafe or stuck state, and otherwise returns the number of states.
+``ends`` counts the states in which the planner has finished. See ``between.py``.
+"""
 
 from __future__ import annotations
 
@@ -25,13 +31,14 @@ SETS: dict[str, tuple[int, Sizes, int, int]] = {
     "seven": (7, (3, 5, 7), 2, 1),
     "nine to three": (9, (3, 9), 2, 1),
 }
-"""How many tasks serve, how many may be wanted, how often that changes, and how many are lost."""
+"""The initial voters, the possible desired counts, the number of changes, and the number of
+faults."""
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("voters", ["all", "odd", "3"])
 @pytest.mark.parametrize("name", SETS)
-def test_every_moment_is_safe_and_every_run_ends(name: str, voters: str) -> None:
+def test_scaling_with_task_failures_is_safe_and_always_finishes(name: str, voters: str) -> None:
     size, sizes, wishes, faults = SETS[name]
     check = Between(sizes, Policy(voters=voters))
     moments = check.run(size, wishes=wishes, faults=faults)
@@ -39,58 +46,62 @@ def test_every_moment_is_safe_and_every_run_ends(name: str, voters: str) -> None
     assert check.ends > 1
 
 
-def test_while_new_tasks_wait_for_their_votes_every_moment_is_as_safe() -> None:
+def test_scaling_is_safe_while_the_scale_in_cooldown_delays_new_voters() -> None:
     for size, sizes in ((3, (3, 5)), (5, (3, 7))):
         assert Between(sizes, restless=True).run(size, wishes=3, faults=1) > 100
 
 
 def without_locks() -> Between:
-    """As it was: locks are for deployments."""
+    """Build a check in which voters aren't locked between deployments."""
     return Between((3, 7), locked=False)
 
 
-def unlocks_before_it_removes(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-    """The vote's lock goes first, and ECS may end the task at once."""
-    node = seen.node(found.step.address) if found.step else None
-    if is_step(found, StepKind.REMOVE) and node and node.locked_until:
-        return do(StepKind.RELEASE, [node], found)
-    return found
+def unlocks_before_it_removes(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+    """Bug: release a voter before removing it, so that ECS may stop the task immediately."""
+    node = observation.node(plan.step.address) if plan.step else None
+    if is_step(plan, StepKind.REMOVE) and node and node.locked_until:
+        return do(StepKind.RELEASE, [node], plan)
+    return plan
 
 
-def removes_whoever_is_locked_last(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-    """Two of the voters that are to stay go as well."""
-    voters = [n for n in seen.voters if n.report and n.report.leader != n.raft_id]
+def removes_whoever_is_locked_last(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+    """Bug: remove a voter that should stay."""
+    voters = [n for n in observation.voters if n.report and n.report.leader != n.raft_id]
     staying = [node for node in voters if node.address in goal.voters]
-    if is_step(found, StepKind.REMOVE) and staying:
-        return do(StepKind.REMOVE, staying[:1], found)
-    return found
+    if is_step(plan, StepKind.REMOVE) and staying:
+        return do(StepKind.REMOVE, staying[:1], plan)
+    return plan
 
 
-def gives_back_every_lock_of_the_idle(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-    """A task is unlocked that is about to vote."""
-    if is_step(found, StepKind.PROMOTE):
-        held = [n for n in seen.nodes if n.locked_until and n.role is not RaftRole.VOTER]
+def gives_back_every_lock_of_the_idle(
+    plan: Plan, observation: ClusterObservation, goal: Goal
+) -> Plan:
+    """Bug: release a task that is about to be promoted."""
+    if is_step(plan, StepKind.PROMOTE):
+        held = [n for n in observation.nodes if n.locked_until and n.role is not RaftRole.VOTER]
         if held:
-            return do(StepKind.RELEASE, held, found)
-    return found
+            return do(StepKind.RELEASE, held, plan)
+    return plan
 
 
-def takes_those_who_were_told_to_stop_for_healthy(seen: ClusterObservation) -> ClusterObservation:
-    """Their task is still there, it thinks."""
+def takes_those_who_were_told_to_stop_for_healthy(
+    observation: ClusterObservation,
+) -> ClusterObservation:
+    """Bug: treat stopping tasks as running."""
     nodes = (
         replace(node, task=f"task/{node.address}", stopping=False)
         if node.task is None and node.report
         else node
-        for node in seen.nodes
+        for node in observation.nodes
     )
-    return replace(seen, nodes=tuple(nodes))
+    return replace(observation, nodes=tuple(nodes))
 
 
-def is_content_with_too_many(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-    """More voters than there should be do no harm, it thinks."""
-    if is_step(found, StepKind.REMOVE):
-        return replace(found, decision=PlanDecision.DONE, step=None)
-    return found
+def is_content_with_too_many(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
+    """Bug: finish without removing surplus voters."""
+    if is_step(plan, StepKind.REMOVE):
+        return replace(plan, decision=PlanDecision.DONE, step=None)
+    return plan
 
 
 BUGS: dict[str, tuple[Planner, str]] = {
@@ -112,14 +123,14 @@ def test_the_check_finds_a_planted_bug(name: str) -> None:
         Between((3, 5), planner=planner).run(5, wishes=2, faults=1)
 
 
-def test_without_locks_ecs_ends_the_quorum() -> None:
-    """Seven voters, and somebody wants three tasks: what this is all about."""
+def test_scale_in_from_seven_to_three_loses_the_quorum_without_locks() -> None:
+    """This is why voters stay locked between deployments."""
     with pytest.raises(Flaw, match="ECS has ended the quorum"):
         without_locks().run(7, wishes=1, faults=0)
 
 
 @pytest.mark.parametrize("lacks", LACKING)
-def test_the_votes_of_a_raft_that_lacks_calls_follow_the_tasks(lacks: str) -> None:
+def test_scaling_is_safe_on_a_server_without_learners_or_leadership_transfer(lacks: str) -> None:
     check = Between((3, 4, 5), dialect=LACKING[lacks])
     check.run(4, wishes=1, faults=1)
     assert check.ends

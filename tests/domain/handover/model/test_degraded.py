@@ -1,4 +1,8 @@
-"""The model check for ``allowDegraded``: blue starts without a spare voter."""
+"""Model-checks handovers with ``allowDegraded``, in which blue starts without a spare voter.
+
+``run`` explores every reachable state, and raises ``InvariantViolation`` if one is unsafe (see
+``check.py``). ``ends`` counts the outcomes.
+"""
 
 from __future__ import annotations
 
@@ -27,10 +31,13 @@ from tests.domain.handover.model.worlds import (
 )
 
 THREE = Rules((3, 3), 3, Policy(), faults=1, late=True, last=True)
+"""Three tasks per colour and one fault. ECS starts no replacements (``late``), and a stuck rollback
+may relax the policy (``last``)."""
 HUNG, GONE = N(BLUE, VOTER, alive=False), N(NONE, VOTER, alive=False)
 
 
 def start(healthy, green, *failed):
+    """Start with ``healthy`` blue voters, ``green`` new tasks, and the ``failed`` nodes."""
     return [tidy((*nodes, *failed)) for nodes in ordinary(healthy, green)]
 
 
@@ -48,12 +55,12 @@ SETS = {
 }
 
 
-def plan_with_override(seen, goal, capabilities, policy, refused):
-    if all(seen.node(address).colour is Colour.BLUE for address in goal.voters):
+def plan_with_override(observation, goal, capabilities, policy, refused):
+    if all(observation.node(address).colour is Colour.BLUE for address in goal.voters):
         policy = degraded.relax_for_rollback(
-            analyse_cluster(seen, capabilities, policy), goal, policy
+            analyse_cluster(observation, capabilities, policy), goal, policy
         )
-    return plan_handover(seen, goal, capabilities, policy, refused)
+    return plan_handover(observation, goal, capabilities, policy, refused)
 
 
 def count_blue_votes(world):
@@ -105,12 +112,14 @@ def test_a_degraded_cluster_is_handed_over_or_rolled_back_safely(name):
 
 @pytest.mark.slow
 def test_the_check_finds_a_rollback_that_waits_for_a_third_blue_voter():
+    """The default planner lacks the override, so it waits for a voter that never starts."""
     with pytest.raises(Flaw, match="the rollback never ends"):
         DegradedCheck(THREE).run(start(2, 3))
 
 
 @pytest.mark.slow
 def test_the_check_finds_a_rollback_to_a_single_copy(monkeypatch):
+    """The planted bug lets a rollback leave only one voter with the data."""
     monkeypatch.setattr(degraded, "_MIN_DATA_COPIES", 1)
     with pytest.raises(Flaw, match=r"tolerance is broken|fewer voters"):
         DegradedCheck(THREE, planner=plan_with_override).run(start(2, 3))

@@ -1,7 +1,11 @@
-"""The planner against every world that an adversary can bring about.
+"""Model-checks the handover planner in every state (*world*) that an adversary can bring about.
 
-``QUORUMSHIFT_MODEL_CHECK=full`` with ``--timeout 0`` also runs the largest sets: a million worlds,
-for the better part of an hour.
+``run`` raises ``InvariantViolation`` for an unsafe step or an endless loop (see ``check.py``).
+``Rules((3, 5), 5, STRICT, faults=1)`` means three blue and five green tasks, a desired count of
+five, and at most one fault (see ``worlds.py``).
+
+``QUORUMSHIFT_MODEL_CHECK=full`` with ``--timeout 0`` also runs the largest scenarios: a million
+worlds, which take most of an hour.
 """
 
 from __future__ import annotations
@@ -142,7 +146,8 @@ if os.environ.get("QUORUMSHIFT_MODEL_CHECK") == "full":
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", SETS)
-def test_every_world_is_safe_and_every_run_ends(name: str) -> None:
+def test_handover_is_safe_in_every_reachable_state_and_always_terminates(name: str) -> None:
+    """Also, unless green voted from the start, no reverse handover runs out of lock slots."""
     rules, starts = SETS[name]
     check = Check(rules)
     worlds = check.run(starts)
@@ -153,14 +158,15 @@ def test_every_world_is_safe_and_every_run_ends(name: str) -> None:
         assert LACKS_A_SLOT not in check.ends
 
 
-def test_there_are_bugs_enough() -> None:
+def test_at_least_50_planted_bugs_are_registered() -> None:
     assert len(BUGS) >= 50
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", BUGS)
 def test_the_check_finds_a_planted_bug(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """In a small service, where an unharmed planner passes (the first test)."""
+    """Each bug runs in a three-node service, in which the real planner passes (see the first
+    test)."""
     make, flaw = BUGS[name]
     planner = make(monkeypatch)
     rules = Rules((3, 3), 3, STRICT, faults=1, clock=name == "does_not_look_when_locks_end")

@@ -1,5 +1,15 @@
-"""``next_move`` against the adversary of ``rolling.py``: every moment of three nodes, and a sample
-of four and five."""
+"""Model-checks the guard's ``next_move`` in rolling deployments of three to five nodes.
+
+``RollingCheck(shape, size).run(faults=1, changes=1)`` explores every order of one node failure and
+one service update (a redeployment, a rollback, or scaling to one of ``counts``). It raises
+``InvariantViolation`` for an unsafe or stuck state. ``most`` limits it to a sample. See
+``rolling.py``.
+
+A shape is an ECS layout. ``double`` (100/200), ``one-more`` (100/134) and ``stop-first`` (66/100)
+have one service. ``each`` (100/200), ``each-stop-first`` (0/100) and ``static`` (0/100, static
+membership) have a service per node. ``NEITHER`` is a server without learners or leadership
+transfer.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +36,7 @@ RESTART = {(3, 2, 2), (3, 3, 2)}
 
 
 @pytest.mark.parametrize("shape", EVERY)
-def test_three_nodes_survive_a_failure_and_a_change_of_course(shape):
+def test_three_nodes_survive_a_failure_and_a_redeployment_or_rollback(shape):
     Rolling(SHAPES[shape]).run(faults=1, changes=1)
 
 
@@ -45,20 +55,23 @@ def test_the_service_may_be_scaled_at_any_moment(shape, size, counts):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("shape", ["one-more", *QUICK])
-def test_four_nodes_need_neither_learners_nor_a_transfer(shape):
+def test_four_nodes_survive_a_failure_without_learners_or_leadership_transfer(shape):
     Rolling(SHAPES[shape], 4, NEITHER).run(faults=1, changes=0)
 
 
 @pytest.mark.parametrize(
     "shape", [pytest.param("one-more", marks=pytest.mark.slow), "each-stop-first", *QUICK]
 )
-def test_a_raft_that_promotes_by_itself_survives_a_failure_and_a_change_of_course(shape):
+def test_auto_promoting_server_survives_a_failure_and_a_redeployment_or_rollback(shape):
     Rolling(SHAPES[shape], 3, AUTOMATIC).run(faults=1, changes=1)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("dialect", [NEITHER, replace(NEITHER, automatic_promotion=True)])
-def test_without_a_transfer_only_the_swap_of_the_leaders_lock_is_unguarded(dialect):
+def test_quorum_is_unlocked_only_during_the_leaders_lock_swap_if_transfer_is_unsupported(dialect):
+    """Without leadership transfer, three nodes must release the leader one step before locking
+    another voter. The check passes only if ``swaps_leaders_lock`` allows that gap. Five nodes have
+    no gap."""
     Rolling(SHAPES["one-more"], 3, dialect, swaps_leaders_lock=True).run(faults=1, changes=1)
     Rolling(SHAPES["one-more"], 5, dialect).run(faults=1, changes=0)
     with pytest.raises(Flaw, match="the locked voters are no quorum: release"):
@@ -66,18 +79,18 @@ def test_without_a_transfer_only_the_swap_of_the_leaders_lock_is_unguarded(diale
 
 
 @pytest.mark.slow
-def test_five_nodes_that_promote_by_themselves_survive_two_failures_and_three_a_scale_out():
+def test_auto_promoting_server_survives_two_of_five_failing_and_a_scale_out_from_three():
     Rolling(Shape(100, 140), 5, AUTOMATIC, most=2000).run(faults=2, changes=1)
     Rolling(SHAPES["one-more"], 3, AUTOMATIC, counts=(4,)).run(faults=0, changes=1)
 
 
-def test_it_does_not_survive_the_default_percentages_of_ecs():
+def test_auto_promoting_server_loses_its_locked_quorum_at_the_ecs_default_of_100_200():
     with pytest.raises(Flaw, match="the locked voters are no quorum"):
         Rolling(SHAPES["double"], 3, AUTOMATIC).run(faults=0, changes=0)
 
 
 @pytest.mark.parametrize("shape", EVERY)
-def test_the_moments_that_cannot_survive_a_rollback_and_a_crash_are_the_documented_ones(shape):
+def test_only_documented_states_are_vulnerable_to_a_rollback_plus_a_crash(shape):
     """docs/reference/guarantees.md lists them. Each is: voters, healthy voters, locked healthy
     voters."""
     its = SHAPES[shape]
@@ -87,7 +100,7 @@ def test_the_moments_that_cannot_survive_a_rollback_and_a_crash_are_the_document
 
 @pytest.mark.slow
 @pytest.mark.parametrize("shape", ["one-more", "stop-first", "static", "each-stop-first"])
-def test_five_nodes_have_no_such_moment(shape):
+def test_five_nodes_are_never_vulnerable_to_a_rollback_plus_a_crash(shape):
     assert fragile(Rolling(SHAPES[shape], 5).run(faults=0, changes=0)) == set()
 
 
@@ -107,12 +120,13 @@ def takes_all_for_healthy(facts, services, gate, *, managed):
         ("static", takes_all_for_healthy, "no quorum|second node|called whole"),
     ],
 )
-def test_a_planted_bug_is_found(shape, decide, flaw):
+def test_model_check_finds_a_planted_bug(shape, decide, flaw):
     with pytest.raises(Flaw, match=flaw):
         Rolling(SHAPES[shape], decide=decide).run(faults=1, changes=0)
 
 
-def test_a_promotion_beside_a_frozen_voter_is_found(monkeypatch):
+def test_model_check_finds_an_unsafe_promotion_while_a_voter_is_frozen(monkeypatch):
+    """The planted bug skips the guard's precautions before a promotion."""
     monkeypatch.setattr(membership, "_plan_before_promotion", lambda *_: None)
     with pytest.raises(Flaw, match="the locked voters are no quorum: promote"):
         Rolling(SHAPES["one-more"]).run(faults=1, changes=0)

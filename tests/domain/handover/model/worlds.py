@@ -1,7 +1,7 @@
-"""A small world in which a planner hands over: nodes, votes, locks, and what a step does to them.
+"""Models a cluster for the model checks: its nodes, votes and locks, and the effect of each step.
 
-The nodes of a world are sorted, so two worlds are equal if only the names of their nodes differ.
-The world uses none of the product's arithmetic: it counts majorities by itself.
+A *world* is one state of the model. A node's address is its index. Nodes are sorted, so worlds that
+differ only in addresses are equal. The model counts majorities without using the product's code.
 """
 
 from __future__ import annotations
@@ -35,12 +35,12 @@ LOCKING = (StepKind.LOCK, StepKind.RELEASE)
 
 
 class N(NamedTuple):
-    """One node."""
+    """One node of the model. Sampling hashes its ``repr``, so renaming it changes the sample."""
 
     colour: str
     """``NONE`` once its task has ended."""
     role: int
-    """Whether it is outside, learns or votes."""
+    """``OUTSIDE`` (not a member), ``LEARNER`` or ``VOTER``."""
     leads: bool = False
     """Whether it is the leader."""
     alive: bool = True
@@ -48,17 +48,17 @@ class N(NamedTuple):
     caught: bool = True
     """Whether its log is complete."""
     lock: int = FREE
-    """Whether its task is locked, and whether the lock is about to expire."""
+    """``FREE`` (unlocked), ``SHORT`` (about to expire) or ``LOCKED``."""
     fully_capable: bool = True
     """Whether it can remove members and hand leadership over."""
     refused: int = 0
-    """The steps on it that were refused since the voters last changed, as a sum of ``BITS``."""
+    """The steps on it that were refused since the voters last changed, as ``STEP_BITS``."""
     cut: bool = False
     """Whether it answers clients, and none of its peers."""
     alarm: bool = False
-    """Whether it says that its cluster takes no writes."""
+    """Whether it reports that the cluster is rejecting writes."""
     denied: int = 0
-    """The steps on it that are refused for good, known or not, as a sum of ``BITS``."""
+    """The steps on it that will always be refused, as ``STEP_BITS``. The planner can't see this."""
     taken: bool = False
     """Whether the member is dead, and a task that is no member has its address."""
 
@@ -73,7 +73,7 @@ Nodes = tuple[N, ...]
 
 
 class World(NamedTuple):
-    """Where one run stands."""
+    """One state of a handover."""
 
     nodes: Nodes
     """All nodes."""
@@ -84,11 +84,11 @@ class World(NamedTuple):
     stopped: bool = False
     """Whether the deployment was stopped."""
     last_resort: bool = False
-    """Whether the way back was stuck, and has come to its last resort."""
+    """Whether a stuck reverse handover has switched to the relaxed last-resort policy."""
 
 
 class Flaw(Exception):
-    """A property does not hold. The message says which, and where."""
+    """Raised with the invariant that was violated, and the state in which that happened."""
 
 
 ETCD = Capabilities("etcd", 1, leadership_transfer=True, removal=True, joins_need_every_voter=True)
@@ -103,9 +103,7 @@ class Rules:
     desired: int
     """How many tasks the service wants."""
     policy: Policy
-    """What the team requires."""
     dialect: Capabilities = ETCD
-    """What the Raft can do."""
     adversary: bool = True
     """Whether there is an adversary at all."""
     faults: int = 0
@@ -119,13 +117,13 @@ class Rules:
     cuts: bool = False
     """Whether a fault may cut a voter off from its peers."""
     alarms: bool = False
-    """Whether a fault may be a voter that says that its cluster takes no writes."""
+    """Whether a fault may make a voter report that the cluster is rejecting writes."""
     refusing: bool = False
-    """Whether a fault may be one step on one node that is refused for good."""
+    """Whether a fault may make one step on one node fail permanently."""
     reuse: bool = False
     """Whether ECS may start a task at the address of a dead member."""
     last: bool = False
-    """Whether a way back that is stuck comes to its last resort."""
+    """Whether a stuck reverse handover switches to the last-resort policy."""
     one_in: int = 1
     """After a fault, one in so many worlds is visited."""
 
@@ -144,7 +142,6 @@ def spare(nodes: Nodes) -> int:
 
 
 def fit(nodes: Nodes) -> int:
-    """Healthy voters."""
     return sum(node.votes for node in nodes)
 
 
@@ -155,49 +152,48 @@ def survives_stop(nodes: Nodes, colour: str) -> bool:
 
 
 def locked_votes(nodes: Nodes) -> int:
-    """Healthy voters whose task is locked."""
+    """Count the voters that are both healthy and locked."""
     return sum(node.votes and node.lock != FREE for node in nodes)
 
 
 def locks(nodes: Nodes) -> int:
-    """Locked tasks of the service."""
     return sum(node.lock != FREE for node in nodes)
 
 
 def tidy(nodes: Iterable[N]) -> Nodes:
-    """The nodes sorted, without those that have no task and are no member."""
+    """Sort the nodes, and drop non-members whose tasks have stopped."""
     left = (n for n in nodes if n.colour != NONE or n.role != OUTSIDE)
     return tuple(sorted(n._replace(fully_capable=True) if n.colour == NONE else n for n in left))
 
 
 def observe(nodes: Nodes, desired: int) -> ClusterObservation:
     """What the product would observe in this world."""
-    leader = next((str(at) for at, node in enumerate(nodes) if node.leads), None)
-    seen = []
-    for at, node in enumerate(nodes):
+    leader = next((str(position) for position, node in enumerate(nodes) if node.leads), None)
+    observed_nodes = []
+    for position, node in enumerate(nodes):
         member = node.role != OUTSIDE
-        seen.append(
+        observed_nodes.append(
             Node(
-                address=str(at),
+                address=str(position),
                 colour=Colour(node.colour),
                 role=STANDINGS[node.role],
-                task=None if node.colour == NONE else f"task/{at}",
+                task=None if node.colour == NONE else f"task/{position}",
                 ready=node.alive or node.taken,
                 locked_until=(None, SOON, LATER)[node.lock],
-                raft_id=str(at) if member else None,
-                report=_report(node, at, leader) if member and node.alive else None,
+                raft_id=str(position) if member else None,
+                report=_build_status(node, position, leader) if member and node.alive else None,
                 stopping=node.colour == NONE and node.alive,
             )
         )
-    told = all(node.fully_capable for node in nodes if node.leads)
-    membership = MemberListSource.CONFIRMED if told else MemberListSource.INFERRED
-    return ClusterObservation(NOW, tuple(seen), desired, membership)
+    leader_lists_members = all(node.fully_capable for node in nodes if node.leads)
+    membership = MemberListSource.CONFIRMED if leader_lists_members else MemberListSource.INFERRED
+    return ClusterObservation(NOW, tuple(observed_nodes), desired, membership)
 
 
-def _report(node: N, at: int, leader: str | None) -> MemberStatus:
+def _build_status(node: N, position: int, leader: str | None) -> MemberStatus:
     index = LAST if node.caught else 0
     return MemberStatus(
-        raft_id=str(at),
+        raft_id=str(position),
         term=TERM - node.cut,
         leader=None if node.cut else leader,
         last_index=index,
@@ -208,49 +204,53 @@ def _report(node: N, at: int, leader: str | None) -> MemberStatus:
 
 
 def apply(nodes: Nodes, step: Step, dialect: Capabilities = ETCD) -> Nodes:
-    """The nodes after one step of the plan. Raises :class:`Flaw` if Raft would refuse the step or
-    come to harm."""
+    """Return the nodes after a step. Raise ``InvariantViolation`` if it's invalid or harmful."""
     if step.kind in (StepKind.LOCK, StepKind.RELEASE):
         lock = LOCKED if step.kind is StepKind.LOCK else FREE
         chosen = {int(task.removeprefix("task/")) for task in step.tasks}
-        return tuple(n._replace(lock=lock) if at in chosen else n for at, n in enumerate(nodes))
-    if step.kind is StepKind.END:  # it goes on answering, and leading, for a while
-        at = int(step.address)
-        return (*nodes[:at], nodes[at]._replace(colour=NONE, lock=FREE), *nodes[at + 1 :])
+        return tuple(
+            n._replace(lock=lock) if position in chosen else n for position, n in enumerate(nodes)
+        )
+    if step.kind is StepKind.END:  # the node keeps responding, and leading, for a while
+        position = int(step.address)
+        return (
+            *nodes[:position],
+            nodes[position]._replace(colour=NONE, lock=FREE),
+            *nodes[position + 1 :],
+        )
     if step.kind is StepKind.TRANSFER and not dialect.leadership_transfer:
         raise Flaw("a transfer was asked of a Raft that has none")
     return _change(nodes, step, LEARNER if dialect.learners_at_a_time else VOTER)
 
 
 def _change(nodes: Nodes, step: Step, admitted_as: int) -> Nodes:
-    """The nodes after a step that the Raft does."""
-    ending = sum(n.role == VOTER and n.colour == NONE and n.alive for n in nodes)
-    if spare(nodes) + ending < 0 or not any(node.leads for node in nodes):
+    stopping_voters = sum(n.role == VOTER and n.colour == NONE and n.alive for n in nodes)
+    if spare(nodes) + stopping_voters < 0 or not any(node.leads for node in nodes):
         raise Flaw("a change was asked of a cluster without leader or quorum")
     changed = list(nodes)
     (leader,) = (node for node in nodes if node.leads)
-    at = int(step.address)
-    node = nodes[at]
+    position = int(step.address)
+    node = nodes[position]
     if step.kind is StepKind.ADMIT:
         if node.role == OUTSIDE:
-            changed[at] = node._replace(role=admitted_as, caught=False)
+            changed[position] = node._replace(role=admitted_as, caught=False)
     elif step.kind is StepKind.PROMOTE:
         if node.role == LEARNER and not (node.caught and node.alive and not node.cut):
             raise Flaw("a learner was promoted that lags or is dead")
-        changed[at] = node._replace(role=VOTER)
+        changed[position] = node._replace(role=VOTER)
     elif step.kind is StepKind.TRANSFER:
         if not (node.votes and node.caught):
             raise Flaw("leadership was moved to a node that cannot lead")
         if not leader.fully_capable and not node.fully_capable:
             raise Flaw("leadership was moved between nodes that are limited")
-        changed = [n._replace(leads=at == other) for other, n in enumerate(nodes)]
+        changed = [n._replace(leads=position == other) for other, n in enumerate(nodes)]
     elif step.kind is StepKind.REMOVE:
         if node.leads:
             raise Flaw("the leader was removed")
         if not leader.fully_capable:
             raise Flaw("a removal was asked of a leader that is limited")
         alive = node.alive or node.taken
-        changed[at] = node._replace(role=OUTSIDE, caught=True, alive=alive, taken=False)
+        changed[position] = node._replace(role=OUTSIDE, caught=True, alive=alive, taken=False)
     else:
         raise Flaw(f"{step.kind} is not part of this world")
     joined = step.kind is StepKind.ADMIT and admitted_as == VOTER
@@ -260,10 +260,10 @@ def _change(nodes: Nodes, step: Step, admitted_as: int) -> Nodes:
 
 
 def refusals(nodes: Nodes) -> RefusedSteps:
-    """The refused steps, as the planner is told."""
+    """Return the refused steps in the form that the planner takes."""
     return frozenset(
-        (kind, str(at))
-        for at, node in enumerate(nodes)
+        (kind, str(position))
+        for position, node in enumerate(nodes)
         if node.refused
         for kind, bit in BITS.items()
         if node.refused & bit
@@ -271,12 +271,12 @@ def refusals(nodes: Nodes) -> RefusedSteps:
 
 
 def refuse(nodes: Nodes, step: Step, *, denied: bool = False) -> Nodes:
-    """The nodes after this step was refused. ``denied``: it is refused for good."""
-    at, bit = int(step.address), BITS[step.kind]
-    node = nodes[at]._replace(refused=nodes[at].refused | bit)
+    """Return the nodes after this step was refused, permanently if ``denied`` is set."""
+    position, bit = int(step.address), BITS[step.kind]
+    node = nodes[position]._replace(refused=nodes[position].refused | bit)
     if denied:
         node = node._replace(denied=node.denied | bit)
-    return (*nodes[:at], node, *nodes[at + 1 :])
+    return (*nodes[:position], node, *nodes[position + 1 :])
 
 
 def was_refused(nodes: Nodes, step: Step | None) -> bool:
@@ -285,14 +285,14 @@ def was_refused(nodes: Nodes, step: Step | None) -> bool:
 
 
 def is_denied(nodes: Nodes, step: Step) -> bool:
-    """Whether this step is refused for good, on one of its nodes."""
+    """Whether this step is permanently refused on any of its nodes."""
     tasks = [int(task.removeprefix("task/")) for task in step.tasks]
-    return any(nodes[at].denied & BITS[step.kind] for at in (int(step.address), *tasks))
+    return any(nodes[position].denied & BITS[step.kind] for position in (int(step.address), *tasks))
 
 
 def lockable(nodes: Nodes, desired: int) -> int:
-    """How many votes ECS lets us lock. Once it has refused a lock, it takes no further one. An
-    unhealthy green voter keeps its place."""
+    """Count the healthy voters that ECS lets us lock. After refusing one lock, ECS grants no more.
+    An unhealthy green voter keeps its slot."""
     if any(node.refused & BITS[StepKind.LOCK] for node in nodes):
         return locked_votes(nodes)
     kept = sum(

@@ -10,7 +10,6 @@ from quorumshift.domain.handover.search.problem import (
 )
 from quorumshift.domain.handover.steps import LockCover
 
-
 BLUE = NodeGroup(
     goal=False,
     colour=Colour.BLUE,
