@@ -1,4 +1,8 @@
-"""TODO"""
+"""Constants for the tests that install a guard in a team's simulated AWS account.
+
+``SPEED`` is how many times faster than real time the account runs, ``SECONDS`` is the timeout of
+each wait, and ``NODES`` names the ECS services, which run one node each.
+"""
 
 import sys
 from pathlib import Path

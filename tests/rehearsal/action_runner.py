@@ -1,4 +1,4 @@
-"""A GitHub runner, as far as the action needs one: ``action.yml``'s last step, run as it is."""
+"""A minimal GitHub Actions runner, which runs the last step of ``action.yml`` unmodified."""
 
 from __future__ import annotations
 
@@ -18,13 +18,15 @@ ROOT = Path(__file__).parents[2]
 
 
 def action() -> dict[str, Any]:
-    """``action.yml``."""
     return dict(yaml.safe_load((ROOT / "action.yml").read_text(encoding="utf-8")))
 
 
 @dataclass
 class Runner:
-    """``folder``: the job's own checkout, where steps run."""
+    """Runs the action against the simulated AWS account ``world``.
+
+    ``folder`` is the job's working directory, and ``every_seconds`` is the action's poll interval.
+    """
 
     folder: Path
     world: World
@@ -35,7 +37,7 @@ class Runner:
     """Overrides for the runner's environment."""
 
     def start(self, machine: str, **inputs: str) -> subprocess.Popen[str]:
-        """The step begins; what it writes goes to :attr:`log`."""
+        """Start the step for the state machine ARN ``machine``. Its output goes to :attr:`log`."""
         step = action()["runs"]["steps"][-1]
         script = self.folder / "step.sh"
         script.write_text(step["run"], encoding="utf-8")
@@ -50,7 +52,7 @@ class Runner:
             )
 
     def run(self, machine: str, **inputs: str) -> int:
-        """The step, to its end."""
+        """Run the step to completion, and return its exit code."""
         return self.start(machine, **inputs).wait(60)
 
     @property
@@ -59,7 +61,7 @@ class Runner:
 
     @property
     def told(self) -> str:
-        """What the step has written."""
+        """The step's output so far."""
         return self.log.read_text(encoding="utf-8")
 
     @property
@@ -72,9 +74,9 @@ class Runner:
         return dict(line.split("=", 1) for line in lines)
 
     def _environment(self, inputs: dict[str, str], step: dict[str, Any]) -> dict[str, str]:
-        given = {name: about.get("default", "") for name, about in action()["inputs"].items()}
-        given |= inputs
-        values = {f"${{{{ inputs.{name} }}}}": text for name, text in given.items()}
+        all_inputs = {name: spec.get("default", "") for name, spec in action()["inputs"].items()}
+        all_inputs |= inputs
+        values = {f"${{{{ inputs.{name} }}}}": text for name, text in all_inputs.items()}
         values["${{ github.action_path }}"] = str(ROOT)
         return {
             **{name: values[text] for name, text in step["env"].items()},

@@ -1,5 +1,8 @@
-"""A secret turns bad, and AWS announces that it retires every task of a real etcd. Later the team
-mends the secret. Argument: a shape. It fails with a traceback."""
+"""A scenario in which AWS retires every task of a real etcd cluster while its secret is invalid.
+
+The guard must hold after one node, and replace them all once the team fixes the secret. Run
+``python -m tests.rehearsal.bad_secret SHAPE``. A failure ends with a traceback.
+"""
 
 from __future__ import annotations
 
@@ -98,7 +101,8 @@ def has_secret(task, value):
 
 
 class BadSecret(LateFailure):
-    """etcd has no secret that it uses only after its start, so its crash comes from outside."""
+    """Kills the servers that have the bad secret, because etcd has no secret that it uses only
+    after startup."""
 
     def is_bad(self, task):
         return has_secret(task, BAD)
@@ -136,7 +140,7 @@ def retire_with_a_bad_secret(team, old):
 
 
 def wait_for_a_periodic_run(team):
-    """The reconciler gets a whole period in which it could give the next node up."""
+    """Give the periodic reconciler a full period in which it could release the next node."""
 
     def count():
         events = team.world.events.all("schedule")
@@ -147,7 +151,8 @@ def wait_for_a_periodic_run(team):
 
 
 def mend_and_deploy(team, old):
-    """As the message advises. By itself the guard would try again only after a day of real time."""
+    """Follow the notification's advice. The guard would retry automatically only after a day of
+    real time."""
     team.set_secret(GOOD)
     deploying = Forced(team.running)
     deploying.start()
@@ -174,15 +179,15 @@ def play(shape):
             announced = team.world.events.now()
             retire_with_a_bad_secret(team, old)
             assert failure.count
-            mended = team.world.events.now()
+            fixed = team.world.events.now()
             mend_and_deploy(team, old)
         replaced = team.world.events.now()
-        print(f"mended after {mended - announced:.0f} s, all replaced in {replaced - mended:.0f} s")
+        print(f"mended after {fixed - announced:.0f} s, all replaced in {replaced - fixed:.0f} s")
 
-        load, seen = team.load.finish(quorum=True), team.observer.finish()
+        load, observed = team.load.finish(quorum=True), team.observer.finish()
         print(f"{load.acknowledged} writes, {load.lost} lost; {load.failed} requests failed")
         assert load.acknowledged > 100
-        assert (load.lost, load.unreadable, seen.quorum_lost_seconds) == (0, 0, 0)
+        assert (load.lost, load.unreadable, observed.quorum_lost_seconds) == (0, 0, 0)
 
 
 if __name__ == "__main__":

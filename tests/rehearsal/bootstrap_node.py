@@ -21,8 +21,8 @@ class Node(BaseHTTPRequestHandler):
         if not self.accepted:
             return self.answer(200, {"members": []})
         members = [
-            {"id": one["node"], "address": one["address"], "role": "voter"}
-            for one in self.accepted["nodes"]
+            {"id": node["node"], "address": node["address"], "role": "voter"}
+            for node in self.accepted["nodes"]
         ]
         status = {"id": self.me["node"], "cluster": self.accepted["cluster"], "members": members}
         log = {"term": 1, "lastIndex": 1, "appliedIndex": 1, "membersCommitted": True}
@@ -43,7 +43,7 @@ class Node(BaseHTTPRequestHandler):
         self.wfile.write(json.dumps(body).encode())
 
     def log_message(self, format, *args):
-        """Quiet."""
+        """Suppress the access log."""
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""TODO"""
+"""Runs ``quorumshift rehearse`` in a subprocess, and checks its result and its cleanup."""
 
 from __future__ import annotations
 
@@ -34,12 +34,15 @@ ENDS = {
     "lost-task": ("Deployed", ""),
     "handover-killed": ("Deployed", ""),
 }
-"""Fault → outcome, a word of the cause: where what ECS, etcd and the
-embedded AWS do between them shows only in the whole. ``make bench ARGS='--only faults'`` rehearses
-every fault and compares."""
+"""Maps a fault to the expected outcome and a word of the cause.
+
+These are the faults for which only a full rehearsal shows how ECS, etcd and the simulated AWS
+interact. ``make bench ARGS='--only faults'`` rehearses and checks every fault.
+"""
 
 
 def rehearse(*arguments: str) -> tuple[int, dict[str, Any]]:
+    """Return the rehearsal's exit code and JSON result."""
     run = subprocess.run(
         [*COMMAND, "--rate", "20", *arguments],
         capture_output=True,
@@ -58,7 +61,7 @@ def shaped(value: Any, shape: Any) -> bool:
 
 
 def ended_as_documented(fault: str | None, result: dict[str, Any], version: str = "2") -> None:
-    """What holds of every rehearsal, and what of this one."""
+    """Assert the outcome expected for ``fault``, and that no request, write or quorum was lost."""
     outcome, word = ENDS[fault]
     assert result["outcome"] == outcome, result
     assert shaped(result, KEYS), result
@@ -73,7 +76,7 @@ def ended_as_documented(fault: str | None, result: dict[str, Any], version: str 
 
 
 def nothing_is_left_in(folder: Path) -> None:
-    """Soon no process of the rehearsal runs that has this folder."""
+    """Wait up to a minute for all processes of the rehearsal in ``folder`` to exit."""
     deadline = time.monotonic() + 60
     while left := list(_processes_in(folder)):
         assert time.monotonic() < deadline, f"left behind: {left}"
@@ -92,7 +95,7 @@ def _processes_in(folder: Path) -> Iterator[tuple[int, str]]:
     for process in Path("/proc").iterdir():
         if process.name.isdecimal() and int(process.name) != os.getpid():
             with contextlib.suppress(OSError):
-                said = (process / "cmdline").read_bytes().replace(b"\0", b" ").decode()
+                command_line = (process / "cmdline").read_bytes().replace(b"\0", b" ").decode()
                 files = list(_open_files(int(process.name)))
-                if any(str(root) in text for text in (said, *files)):
-                    yield int(process.name), said
+                if any(str(root) in text for text in (command_line, *files)):
+                    yield int(process.name), command_line

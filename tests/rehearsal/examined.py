@@ -1,4 +1,5 @@
-"""What ``quorumshift doctor`` says of an embedded AWS, asked as a person asks it."""
+"""Runs ``quorumshift doctor`` against a simulated AWS account, and breaks resources for it to
+find."""
 
 from __future__ import annotations
 
@@ -22,33 +23,37 @@ FOR_LAMBDA = {
 
 
 def examine(world: World, configuration: Path) -> Told:
-    """``{"code", "ng", "skip"}``: the checks that are so, ``group/check`` → what they say."""
+    """Return the exit ``code``, and the failed (``ng``) and skipped (``skip``) checks.
+
+    Both groups of checks map ``group/check`` to the check's message and suggested fix.
+    """
     os.environ |= {
         "AWS_ENDPOINT_URL": world.endpoint,
         "AWS_DEFAULT_REGION": REGION,
         "AWS_ACCESS_KEY_ID": "rehearsal",
         "AWS_SECRET_ACCESS_KEY": "rehearsal",
     }
-    with contextlib.redirect_stdout(io.StringIO()) as said:
+    with contextlib.redirect_stdout(io.StringIO()) as stdout:
         code = main(["doctor", "--output", "json", "--config", str(configuration)])
-    told: Told = {"code": code, "ng": {}, "skip": {}}
-    for group in json.loads(said.getvalue())["groups"]:
+    findings: Told = {"code": code, "ng": {}, "skip": {}}
+    for group in json.loads(stdout.getvalue())["groups"]:
         for check in group["checks"]:
-            if check["state"] in told:
+            if check["state"] in findings:
                 name = f"{group['name']}/{check['name']}"
-                told[check["state"]][name] = f"{check['seen']} {check['fix']}".strip()
-    return told
+                findings[check["state"]][name] = f"{check['seen']} {check['fix']}".strip()
+    return findings
 
 
 def spoil(world: World, names: Names) -> None:
-    """Four things, each as a person does them by mistake."""
+    """Make four operator mistakes: a wrong health check path, a deleted test listener, a deleted
+    hook function and a wrong trust policy."""
     elb = world.client("elbv2")
     (blue,) = elb.describe_target_groups(Names=[names.blue])["TargetGroups"]
     elb.modify_target_group(TargetGroupArn=blue["TargetGroupArn"], HealthCheckPath="/nope")
     (balancer,) = elb.describe_load_balancers(Names=[names.balancer])["LoadBalancers"]
     listeners = elb.describe_listeners(LoadBalancerArn=balancer["LoadBalancerArn"])["Listeners"]
-    (test,) = (one for one in listeners if one["Port"] == 9090)
-    elb.delete_listener(ListenerArn=test["ListenerArn"])
+    (test_listener,) = (listener for listener in listeners if listener["Port"] == 9090)
+    elb.delete_listener(ListenerArn=test_listener["ListenerArn"])
     world.client("lambda").delete_function(FunctionName=names.function("AfterInstall"))
     role = world.client("codedeploy").get_deployment_group(
         applicationName=names.application, deploymentGroupName=names.deployment_group

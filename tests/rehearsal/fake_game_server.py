@@ -1,5 +1,4 @@
-"""A small game server for tests of the players: it speaks their protocol, and misbehaves when told
-to."""
+"""A fake WebSocket game server for the simulated players, which misbehaves on request."""
 
 from __future__ import annotations
 
@@ -13,13 +12,13 @@ from typing import Any
 from aiohttp import WSMsgType, web
 
 Spoil = Callable[[int, str], str]
-"""``spoil(number, id)``: what to do instead of an honest answer to this command, see ``_answer``.
-``number``: how many came before it."""
+"""Takes a command's index and ID, and returns a fault that ``_answer`` lists, or "" for none."""
 
 
 @dataclass
 class Arcade:
-    """Keeps commands in ``store``, unless ``spoil`` interferes. ``heard``: their ids, in order."""
+    """Saves commands in ``store``, unless ``spoil`` picks a fault. ``heard`` lists the received
+    command IDs in order."""
 
     address: str
     port: int = 0
@@ -47,7 +46,7 @@ class Arcade:
         return f"http://{self.address}:{self.port}"
 
     def drop(self) -> int:
-        """Break every connection off without a word; returns how many."""
+        """Abort every connection without a close message, and return how many there were."""
         return int(self._do(self._break_off()))
 
     def _do(self, action: Coroutine[Any, Any, Any]) -> Any:
@@ -80,26 +79,32 @@ class Arcade:
             self.open.remove(socket)
         return socket
 
-    async def _answer(self, socket: web.WebSocketResponse, said: Any) -> None:
-        """``nack``: refuse; ``lose``: acknowledge what is not kept; ``garble``: keep another value;
-        ``mute``: keep it and say nothing; ``twice``: acknowledge
-        it twice; ``noise``: say something else before."""
-        assert said["type"] == "Command"
-        how = self.spoil(len(self.heard), said["id"])
-        self.heard.append(said["id"])
-        if how not in ("nack", "lose"):
-            self.store[said["id"]] = "wrong" if how == "garble" else said["value"]
-        if how == "noise":
+    async def _answer(self, socket: web.WebSocketResponse, command: Any) -> None:
+        """Store and acknowledge a command, or apply the fault that ``spoil`` returns.
+
+        - ``nack``: reject the command.
+        - ``lose``: acknowledge it without storing it.
+        - ``garble``: store a wrong value.
+        - ``mute``: store it without responding.
+        - ``twice``: acknowledge it twice.
+        - ``noise``: send unrelated messages first.
+        """
+        assert command["type"] == "Command"
+        fault = self.spoil(len(self.heard), command["id"])
+        self.heard.append(command["id"])
+        if fault not in ("nack", "lose"):
+            self.store[command["id"]] = "wrong" if fault == "garble" else command["value"]
+        if fault == "noise":
             await socket.send_str("no JSON")
             await socket.send_json({"type": "Scores", "of": [1, 2, 3]})
             await socket.send_bytes(b"\0")
-        if how == "nack":
+        if fault == "nack":
             await socket.send_json(
-                {"type": "Nack", "id": said["id"], "reason": "the snake is dead"}
+                {"type": "Nack", "id": command["id"], "reason": "the snake is dead"}
             )
-        elif how != "mute":
-            for _ in range(2 if how == "twice" else 1):
-                await socket.send_json({"type": "Ack", "id": said["id"]})
+        elif fault != "mute":
+            for _ in range(2 if fault == "twice" else 1):
+                await socket.send_json({"type": "Ack", "id": command["id"]})
 
     async def _page(self, request: web.Request) -> web.Response:
         query = request.query

@@ -1,11 +1,11 @@
-"""TODO"""
+"""A clock and settings that let ``quorumshift probe`` run quickly against the simulated AWS."""
 
 from __future__ import annotations
 
 import time
 
 SPEED = 600
-"""Of the embedded AWS."""
+"""How many times faster than real time the simulated AWS runs."""
 LIMITS = (
     "awsstage.ecs.deployments.models.ALARM_BAKE",
     "quorumshift.probe.sandbox.codedeploy.WAIT_MINUTES",
@@ -14,13 +14,14 @@ LIMITS = (
     "quorumshift.probe.sandbox.rolling.PROTECTED_MINUTES",
     "quorumshift.probe.account.BAKE_MINUTES",
 )
-"""Minutes after which AWS goes on by itself. They must outlast a probe, and at this speed half an
-hour is three seconds. So each is a day here."""
+"""The time limits, in minutes, after which AWS continues automatically. They must outlast a probe,
+but at this speed half an hour takes three seconds, so tests set each to a day."""
 
 
 class Hurried:
-    """A clock that only goes on from one look to the next. On a busy machine a look takes longer,
-    so AWS is never given up sooner: a minute is twelve looks, and some twenty of its own minutes.
+    """A clock that advances only in ``sleep``, so a busy machine can't make a probe time out early.
+
+    A minute on this clock is twelve polls, and about twenty minutes in the simulated AWS.
     """
 
     def __init__(self) -> None:
@@ -30,6 +31,6 @@ class Hurried:
         return self._now
 
     def sleep(self, seconds: float) -> None:
-        """Six looks a second are enough."""
+        """Sleep only briefly in real time. Six polls a second are enough."""
         time.sleep(0.15)
         self._now += seconds

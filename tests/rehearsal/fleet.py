@@ -1,4 +1,7 @@
-"""Plays the ECS engine for the tests of the data plane: real tasks on addresses of their own."""
+"""Runs real tasks of the sample service, each on its own loopback address, without simulating ECS.
+
+A task is an HTTP front end on port 8080 that supervises an etcd process.
+"""
 
 from __future__ import annotations
 
@@ -57,7 +60,7 @@ class Metadata(BaseHTTPRequestHandler):
 
 
 def control(address, path, **body):
-    """Status and JSON of one request to a control port; (0, {}) when nobody listens."""
+    """Return the response's status and JSON body, or ``(0, {})`` if the connection is refused."""
     connection = http_client.HTTPConnection(address, 2381, timeout=60)
     with contextlib.closing(connection), contextlib.suppress(ConnectionRefusedError):
         connection.request("POST", path, json.dumps(body))
@@ -67,7 +70,8 @@ def control(address, path, **body):
 
 
 class Fleet:
-    """Tasks of the sample service. ``world`` is theirs; :meth:`close` ends everything."""
+    """A set of sample service tasks with a ``world`` of their own. Call :meth:`close` to stop
+    them."""
 
     module = "quorumshift_rehearsal.service"
     python_path = str(Path(__file__).parents[2])
@@ -89,7 +93,7 @@ class Fleet:
         self.world.block.lock.close()
 
     def start(self, version="1", behaviour="normal", *, address="", **environment):
-        """Start one more task, with more in its environment, and return its address."""
+        """Start a task with extra ``environment`` variables, and return its address."""
         number = next(self._numbers)
         address = address or self.world.block.task(number)
         directory = self.world.directory / f"task-{number}"
@@ -106,7 +110,8 @@ class Fleet:
         return address
 
     def environment(self, address):
-        """What the task at ``address`` gets from AWS and its template."""
+        """Return the variables that the task at ``address`` gets from AWS and its task
+        definition."""
         host, port = self._metadata.server_address
         return {
             **TEMPLATE,
@@ -124,24 +129,24 @@ class Fleet:
         return {"cluster": cluster, "nodes": [{"address": a, "node": n} for a, n in nodes.items()]}
 
     def bootstrap(self):
-        """Do what the function does."""
+        """Bootstrap a cluster from all the tasks, as the Lambda function does."""
         record = self.record()
-        assert {control(at, "/bootstrap", **record)[0] for at in self.tasks} == {202}
+        assert {control(address, "/bootstrap", **record)[0] for address in self.tasks} == {202}
 
     def log(self, address: str) -> Path:
-        """Where the task at ``address`` writes."""
+        """Return the log file of the task at ``address``."""
         return self.world.directory / f"{address}.log"
 
     def etcd(self, address: str) -> int | None:
-        """The process id of the task's etcd, when it runs."""
-        front = self.tasks[address].pid
-        for each in Path("/proc").glob("[0-9]*/stat"):
+        """Return the process ID of the task's etcd, or ``None`` if it isn't running."""
+        parent_pid = self.tasks[address].pid
+        for stat_file in Path("/proc").glob("[0-9]*/stat"):
             try:
-                name, _, rest = each.read_text().partition("(")[2].rpartition(")")
+                name, _, rest = stat_file.read_text().partition("(")[2].rpartition(")")
             except OSError:
                 continue  # it has just ended
-            if name == "etcd" and int(rest.split()[1]) == front:
-                return int(each.parent.name)
+            if name == "etcd" and int(rest.split()[1]) == parent_pid:
+                return int(stat_file.parent.name)
         return None
 
     def kill(self, address: str) -> None:
@@ -155,7 +160,7 @@ class Fleet:
         return self._gone(address)
 
     def wait(self, address: str, seconds: float = 10.0) -> int:
-        """The exit code of a task that ends by itself."""
+        """Wait for a task to exit, and return its exit code."""
         code = self.tasks[address].wait(seconds)
         self._gone(address)
         return code
@@ -178,9 +183,12 @@ class Fleet:
 def running(
     directory: Path, size: int = 3, behaviour: str = "normal", **environment: str
 ) -> Iterator[Fleet]:
-    """A fleet whose cluster has been founded, by all of them: on a busy machine some come late, and
-    serve by forwarding before their own etcd is ready. The member list does not show that, since it
-    names all founders from the start. An etcd that is not ready stays silent without a quorum."""
+    """Start and bootstrap a fleet, and wait until every task's own etcd responds.
+
+    On a busy machine, a late task serves requests by forwarding them before its own etcd is ready.
+    The member list doesn't show that, because it has all the initial members from the start. An
+    etcd that isn't ready doesn't respond without a quorum.
+    """
     fleet = Fleet(directory, size)
     try:
         addresses = [fleet.start(behaviour=behaviour, **environment) for _ in range(size)]
@@ -193,7 +201,8 @@ def running(
 
 
 def http(method: str, address: str, path: str, body: str = "") -> tuple[int, dict[str, Any]]:
-    """One request to a front: status and JSON; (0, {}) when nobody listens."""
+    """Call a task's front end. Return the status and JSON body, or ``(0, {})`` if the connection is
+    refused."""
     connection = http_client.HTTPConnection(address, 8080, timeout=10)
     try:
         connection.request(method, path, body.encode() or None)
@@ -209,12 +218,12 @@ def http(method: str, address: str, path: str, body: str = "") -> tuple[int, dic
 
 
 def sees_leader(address: str) -> bool:
-    """The front at ``address`` can serve, whatever its health check was made to say."""
+    """Return whether the task can serve a read, regardless of what its health check reports."""
     return http("GET", address, "/kv/nothing")[0] == 404
 
 
 def ask(question: Callable[[Gateway], Coroutine[Any, Any, T]]) -> T:
-    """Ask etcd something, from a test that is not asynchronous."""
+    """Run an async function that takes an etcd client, from a synchronous test."""
 
     async def run() -> T:
         gateway = Gateway(2379)
@@ -226,24 +235,29 @@ def ask(question: Callable[[Gateway], Coroutine[Any, Any, T]]) -> T:
     return asyncio.run(run())
 
 
-def until(holds: Callable[[], T | None], seconds: float = 60.0) -> T:
-    """The first true answer of ``holds``. Raises ``AssertionError`` when none comes in time. A node
-    that a busy machine leaves without an answer has not said yes yet, nor has one that closes its
-    port while it is asked."""
+def until(condition: Callable[[], T | None], seconds: float = 60.0) -> T:
+    """Poll ``condition`` and return its first truthy result, or raise ``AssertionError`` after
+    ``seconds``.
+
+    Timeouts and connection resets are retried, because the machine may be busy, or a node may close
+    its port during a request.
+    """
     deadline = time.monotonic() + seconds
     while True:
         try:
-            if answer := holds():
-                return answer
-            seen = repr(answer)
+            if result := condition():
+                return result
+            last_result = repr(result)
         except (Silent, TimeoutError, ConnectionResetError) as error:
-            seen = repr(error)
-        assert time.monotonic() < deadline, f"{holds} did not hold within {seconds} s: {seen}"
+            last_result = repr(error)
+        assert time.monotonic() < deadline, (
+            f"{condition} did not hold within {seconds} s: {last_result}"
+        )
         time.sleep(0.05)
 
 
 def status(address: str) -> Status | None:
-    """The status of the etcd at ``address``; ``None`` when nobody listens there."""
+    """Return ``None`` if the connection is refused."""
 
     async def question(gateway: Gateway) -> Status | None:
         try:
@@ -255,22 +269,22 @@ def status(address: str) -> Status | None:
 
 
 def leader(addresses: list[str]) -> str | None:
-    """The address of the member that says that it leads."""
+    """Return the address of the first member that reports itself as the leader."""
     for address in addresses:
-        said = status(address)
-        if said is not None and said.leads:
+        node_status = status(address)
+        if node_status is not None and node_status.leads:
             return address
     return None
 
 
 def members(address: str) -> dict[str, Member]:
     """The member list, by address."""
-    told = ask(lambda gateway: gateway.members(address, 10.0))
-    return {member.address: member for member in told.members}
+    response = ask(lambda gateway: gateway.members(address, 10.0))
+    return {member.address: member for member in response.members}
 
 
 def change(address: str, verb: str, **body: Any) -> Any:
-    """A membership change through etcd's gateway, asked again while etcd says "not yet"."""
+    """Call etcd's member API (``verb`` is ``add``, for example), retrying for up to a minute."""
 
     async def question(gateway: Gateway) -> Any:
         deadline = time.monotonic() + 60

@@ -111,7 +111,9 @@ def hung_node(engine, folder):
 
     def begin(now):
         address = Victims(now.world, now.ecs, now.observer).blue_follower()
-        task = next(one for one in now.ecs.tasks() if one.arn == now.ecs.task_at(address))
+        task = next(
+            candidate for candidate in now.ecs.tasks() if candidate.arn == now.ecs.task_at(address)
+        )
         pid, _ = next(_etcds_under(task.pid))
         os.kill(pid, signal.SIGSTOP)
         inputs = {"image": "v2", "allow-degraded": "true"}

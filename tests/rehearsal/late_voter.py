@@ -1,6 +1,6 @@
-"""The default rehearsal, in which a healthy voter stalls for seconds while the traffic moves.
+"""Runs the default rehearsal, and suspends a follower for a few seconds during the traffic shift.
 
-It prints the result as JSON. A process of its own, because it has an embedded AWS.
+It prints the result as JSON. It needs its own process, because it starts a simulated AWS.
 """
 
 import signal
@@ -17,8 +17,12 @@ STALL_SECONDS = 6
 
 def stall_a_follower(rehearsal):
     members = rehearsal.observer.snapshot().members
-    followers = {one.address for one in members if one.standing == "voter" and not one.is_leader}
-    task = next(one.arn for one in rehearsal.ecs.tasks() if one.address in followers)
+    followers = {
+        member.address for member in members if member.standing == "voter" and not member.is_leader
+    }
+    task = next(
+        candidate.arn for candidate in rehearsal.ecs.tasks() if candidate.address in followers
+    )
     rehearsal.ecs.kill(task, signal.SIGSTOP)
     threading.Timer(STALL_SECONDS, rehearsal.ecs.kill, (task, signal.SIGCONT)).start()
 

@@ -1,5 +1,7 @@
-"""A real static etcd loses all three volumes, and an operator types what ``recover`` prints. It
-fails with a traceback."""
+"""A scenario in which a real etcd cluster with static membership loses all three volumes.
+
+An operator restores it with the commands that ``recover`` prints. A failure ends with a traceback.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,7 @@ from quorumshift_rehearsal.waiting import wait_for
 KEYS = {f"key/{number}": f"value-{number}" for number in range(30)}
 SECONDS = 180
 ETCDUTL = Path(os.environ.get("QUORUMSHIFT_TEST_SERVERS", "/nonexistent"), "etcdutl-trixie")
-"""The folder of one that is as new as the steps ask."""
+"""The directory of an ``etcdutl`` that is new enough for the recovery steps."""
 
 
 def as_in_a_task(etc, volume, script):
@@ -46,7 +48,7 @@ class DailyOptions(Options):
 
 
 class Team(Rehearsal):
-    """It writes its keys before the guard is installed, and has no other users."""
+    """A rehearsal without load, which writes ``KEYS`` before the guard is installed."""
 
     def _set_up_server(self):
         self.until(lambda: self.keys() == [{}] * 3, "a cluster")
@@ -65,12 +67,14 @@ class Team(Rehearsal):
 
     def etcdctl_at(self, address, *words):
         command = [find_etcd().files["etcdctl"], f"--endpoints={address}:2379", *words]
-        ran = subprocess.run(command, capture_output=True, text=True, env={})
-        return None if ran.returncode else ran.stdout.split()
+        process = subprocess.run(command, capture_output=True, text=True, env={})
+        return None if process.returncode else process.stdout.split()
 
     def keys(self):
-        """What each node that answers has."""
-        answers = (self.etcdctl_at(at, "get", "--prefix", "key/") for at in self._addresses())
+        """Return the keys and values on each node that responds."""
+        answers = (
+            self.etcdctl_at(address, "get", "--prefix", "key/") for address in self._addresses()
+        )
         return [
             dict(zip(words[::2], words[1::2], strict=True))
             for words in answers
@@ -79,7 +83,11 @@ class Team(Rehearsal):
 
     def snapshots(self):
         s3 = self.world.client("s3")
-        (name,) = (one["Name"] for one in s3.list_buckets()["Buckets"] if "snapshot" in one["Name"])
+        (name,) = (
+            bucket["Name"]
+            for bucket in s3.list_buckets()["Buckets"]
+            if "snapshot" in bucket["Name"]
+        )
         files = s3.list_objects_v2(Bucket=name).get("Contents", ())
         return [f"s3://{name}/{file['Key']}" for file in files]
 
@@ -95,7 +103,8 @@ class Team(Rehearsal):
         return folder
 
     def shell(self, script, code=0, etcdutl=ETCDUTL):
-        """Type into a shell that has the tools, and no configuration file."""
+        """Run a script with the tools on the PATH and no configuration file. Assert its exit code,
+        and return stdout."""
         tools = (etcdutl, Path(sys.executable).parent, os.defpath)
         variables = {
             "PATH": os.pathsep.join(map(str, tools)),
@@ -105,16 +114,16 @@ class Team(Rehearsal):
             "AWS_SECRET_ACCESS_KEY": "rehearsal",
             "AWS_EC2_METADATA_DISABLED": "true",
         }
-        ran = subprocess.run(
+        process = subprocess.run(
             as_in_a_task(self.ecs.cloud_map.etc, self.volume(), script),
             cwd=self.world.directory,
             env=variables,
             capture_output=True,
             text=True,
         )
-        print(f"$ {script}\n{ran.stderr}{ran.stdout}", flush=True)
-        assert ran.returncode == code, ran.stderr
-        return ran.stdout
+        print(f"$ {script}\n{process.stderr}{process.stdout}", flush=True)
+        assert process.returncode == code, process.stderr
+        return process.stdout
 
     def command(self, verb, code=0):
         return self.shell(
@@ -134,7 +143,7 @@ def lose_volumes(team):
 
 
 def scripts_of(printed):
-    """The commands of each numbered step that has some."""
+    """Return a shell script for each numbered step in ``recover``'s output that has commands."""
     steps = re.split(r"^\d+\. ", printed, flags=re.MULTILINE)[1:]
     commands = (re.findall(r"^ {5}(.*)", step, re.MULTILINE) for step in steps)
     return ["\n".join(lines) for lines in commands if lines]

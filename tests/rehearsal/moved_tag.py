@@ -1,5 +1,7 @@
-"""A pipeline pushes a bad image to the tag that runs, and then its fix. Arguments: a server, and a
-shape. It fails with a traceback."""
+"""A scenario in which a pipeline pushes a bad image to the running tag, and then pushes a fix.
+
+Run ``python -m tests.rehearsal.moved_tag SERVER SHAPE``. A failure ends with a traceback.
+"""
 
 from __future__ import annotations
 
@@ -21,23 +23,24 @@ from tests.rehearsal.stock import LONGEST_SECONDS
 
 
 def deploy(rehearsal, tag):
-    """Returns the outcome, the digests that run then, and how many voters another one had."""
+    """Return the outcome, the digests that run afterwards, and the peak number of members on a new
+    digest."""
     now, world = rehearsal.running, rehearsal.world
     before, most = set(read_instances(world.directory).values()), 0
     deploying = ByTag(now, tag)
 
     def ended():
         nonlocal most
-        voters = {one.address for one in now.observer.snapshot().members if one.answering}
-        runs = read_instances(world.directory)
-        most = max(most, sum(runs[at] not in before for at in voters & runs.keys()))
+        voters = {member.address for member in now.observer.snapshot().members if member.answering}
+        digests = read_instances(world.directory)
+        most = max(most, sum(digests[address] not in before for address in voters & digests.keys()))
         return deploying.ended()
 
     deploying.start()
     wait_for(world, ended, tag, LONGEST_SECONDS)
     wait_for(world, rehearsal.is_guarded, "a lock for each voter", 60)
-    runs = {one.image_digest for one in now.ecs.tasks() if one.wanted}
-    return deploying.outcome()[0], runs, most
+    digests = {task.image_digest for task in now.ecs.tasks() if task.wanted}
+    return deploying.outcome()[0], digests, most
 
 
 def play(server, shape):
@@ -50,17 +53,17 @@ def play(server, shape):
         world, repository = rehearsal.world, rehearsal.configuration.names.repository
         good = set(read_instances(world.directory).values())
         with rehearsal.injector.during(fault):
-            found = deploy(rehearsal, NEW_TAG)
-        assert found == (Outcome.ROLLED_BACK, good, 1), found
+            result = deploy(rehearsal, NEW_TAG)
+        assert result == (Outcome.ROLLED_BACK, good, 1), result
 
         fix = rehearsal.program.push(world, repository, "fix", "3", "normal").partition("@")[2]
-        found = deploy(rehearsal, "fix")
-        assert found[:2] == (Outcome.DEPLOYED, {fix}), found
+        result = deploy(rehearsal, "fix")
+        assert result[:2] == (Outcome.DEPLOYED, {fix}), result
 
-        load, seen = rehearsal.load.finish(quorum=True), rehearsal.observer.finish()
+        load, observed = rehearsal.load.finish(quorum=True), rehearsal.observer.finish()
         print(f"{load.acknowledged} writes, {load.lost} lost; {load.failed} requests failed")
         assert load.acknowledged > 100
-        assert (load.lost + load.unreadable, seen.quorum_lost_seconds) == (0, 0)
+        assert (load.lost + load.unreadable, observed.quorum_lost_seconds) == (0, 0)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The live page in a real Chromium, served by the command while real processes are deployed."""
+"""Drives the ``--web`` live page in Chromium during a rehearsed deployment."""
 
 from __future__ import annotations
 
@@ -19,14 +19,17 @@ if TYPE_CHECKING:
 
 
 @contextlib.contextmanager
-def opened(told: Path) -> Iterator[Page]:
-    """The page whose address a command writes into ``told``. Its first connection is lost."""
+def opened(log_file: Path) -> Iterator[Page]:
+    """Open the URL that a command prints to ``log_file``.
+
+    The first event stream is aborted, to check that the page warns about it and reconnects.
+    """
     with chromium() as browser:
         page = browser.new_page()
         page.set_default_timeout(0)
         held: list[Route] = []
         page.route("**/events*", lambda route: held.append(route), times=1)
-        page.goto(until(lambda: re.search(r"page.*(http://\S+)\n", told.read_text()), 300)[1])
+        page.goto(until(lambda: re.search(r"page.*(http://\S+)\n", log_file.read_text()), 300)[1])
         page.evaluate(WRITE_DOWN)
         # Playwright runs a route's handler only during a call.
         until(lambda: page.evaluate("true") and held)[0].abort()
@@ -36,20 +39,20 @@ def opened(told: Path) -> Iterator[Page]:
         assert back == ""
 
 
-def a_rehearsal_is_watched(told: Path) -> None:
-    with opened(told) as page:
+def a_rehearsal_is_watched(log_file: Path) -> None:
+    with opened(log_file) as page:
         shows(page, "says", "Deployed: sample")
         assert "✔ promote g3" in text(page, "path")
         assert " 0 failed" in text(page, "requests")
         assert "ValidateRequest" in (page.locator("#log").text_content() or "")
 
 
-def a_person_approves_and_then_stops(described: Path, told: Path) -> None:
-    command = [sys.executable, "-m", "quorumshift.cli.main", "deploy", "--config", str(described)]
+def a_person_approves_and_then_stops(config_file: Path, log_file: Path) -> None:
+    command = [sys.executable, "-m", "quorumshift.cli.main", "deploy", "--config", str(config_file)]
     command += ["--yes", "--web", "--approval", "--deployment-config", "canary:10%/120m"]
-    with told.open("w") as file, subprocess.Popen(command, stdout=file, stderr=file) as process:
+    with log_file.open("w") as file, subprocess.Popen(command, stdout=file, stderr=file) as process:
         try:
-            with opened(told) as page:
+            with opened(log_file) as page:
                 shows(page, "checks", "Approval is required")
                 press(page, "Approve")
                 shows(page, "says", "Shifting traffic to green")
@@ -63,7 +66,6 @@ def a_person_approves_and_then_stops(described: Path, told: Path) -> None:
 
 
 def press(page: Page, button: str) -> None:
-    """And answer its question with yes."""
     page.locator("#actions").get_by_role("button", name=button).click()
     page.keyboard.press("Tab")
     page.keyboard.press("Enter")

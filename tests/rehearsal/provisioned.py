@@ -24,8 +24,11 @@ from tests.rehearsal.examined import examine, spoil
 
 
 def main(assembly: Path, configuration: Path) -> None:
-    """Print ``{"errors", "doctor"}``, or ``{"failed"}``. ``doctor``: what it says before
-    the stack is there, when it is, and when some of it was spoilt."""
+    """Print ``{"errors", "doctor"}``, or ``{"failed"}`` if provisioning fails.
+
+    ``doctor`` has the findings before provisioning (``bare``), after it (``fit``), and after some
+    resources were broken (``spoilt``).
+    """
     names = load(configuration).names
     with tempfile.TemporaryDirectory() as folder:
         world = World(block=take_block(), speed=60, directory=Path(folder))

@@ -1,7 +1,6 @@
-"""The samples with less to wait for: traffic moves at once, and blue ends a minute after it.
+"""Faster sample configurations: traffic shifts all at once, and blue stops a minute later.
 
-Whole rehearsals that are not about the ten steps of the traffic use it. That of the players goes
-by the description as it is shipped.
+Full rehearsals use them unless they test the ten-step traffic shift.
 """
 
 from __future__ import annotations
@@ -19,8 +18,10 @@ QUICKER = {
 
 
 def calm(text: str) -> str:
-    """The description with alarms that no busy machine raises: everybody may be late for two
-    seconds here, and those are two of AWS's minutes."""
+    """Return the configuration text with alarm thresholds that a busy machine can't reach.
+
+    Any process may stall for two seconds, which is two minutes in the simulated AWS.
+    """
     before, _, alarms = text.partition("\n[alarms]\n")
     rest = alarms[alarms.find("\n[") :] if "\n[" in alarms else ""
     calmer = "response_time_seconds = 60\nfailed_percent = 100\nunhealthy_hosts = 8"
@@ -28,7 +29,8 @@ def calm(text: str) -> str:
 
 
 def quick(sample: Sample, folder: Path, changed: dict[str, str] | None = None) -> Path:
-    """The sample's description in ``folder``, with ``changed`` parts of its text besides."""
+    """Write the sample's faster configuration to ``folder``. ``changed`` has extra text
+    replacements."""
     text = sample.configuration.read_text(encoding="utf-8")
     for before, after in (QUICKER | (changed or {})).items():
         assert before in text, before

@@ -1,4 +1,8 @@
-"""TODO"""
+"""Test steps that run CLI commands against a live rehearsal with the rolling engine.
+
+``stage.run(4, "resume")`` runs ``quorumshift resume``, asserts exit code 4, and returns stdout and
+stderr. The cluster starts on revision 2. See ``tests/rehearsal/stage.py``.
+"""
 
 from __future__ import annotations
 
@@ -22,19 +26,21 @@ SECONDS = 240.0
 
 
 def nodes(stage: Stage) -> list[dict]:
-    """The nodes, once there are three and each of them votes and is locked."""
+    """Return the nodes once they are three locked voters."""
 
     def at_rest():
-        found = stage.json(0, "status")["nodes"]
-        locked = [one["standing"] == "voter" and one["lockedUntil"] is not None for one in found]
-        return found if locked == [True] * 3 else None
+        current_nodes = stage.json(0, "status")["nodes"]
+        locked = [
+            node["standing"] == "voter" and node["lockedUntil"] is not None
+            for node in current_nodes
+        ]
+        return current_nodes if locked == [True] * 3 else None
 
     return until(at_rest, SECONDS)
 
 
 def versions(stage: Stage) -> set[str]:
-    """The numbers of the revisions that run."""
-    return {one["revision"].rpartition(":")[2] for one in nodes(stage)}
+    return {node["revision"].rpartition(":")[2] for node in nodes(stage)}
 
 
 def set_alarm(stage: Stage, state: str) -> None:
@@ -43,8 +49,11 @@ def set_alarm(stage: Stage, state: str) -> None:
 
 
 def somebody_deploys_and_is_held(stage: Stage, revision: int) -> None:
-    """The alarm fires once the guard follows. One that fired before would count against the
-    version that runs, and must not hold up the way back from it."""
+    """Deploy directly through ECS, and fire an alarm so that the guard holds the deployment.
+
+    The alarm fires only once the guard tracks the deployment. An earlier alarm would count against
+    the running version, and must not block a move away from it.
+    """
     configuration, ecs = load(stage.described), stage.client("ecs")
     for service in configuration.ecs_services:
         ecs.update_service(
@@ -61,20 +70,21 @@ def somebody_deploys_and_is_held(stage: Stage, revision: int) -> None:
     set_alarm(stage, "ALARM")
 
     def is_held():
-        found = stage.json(0, "status")
-        return found["hold"] and not found["execution"]
+        status = stage.json(0, "status")
+        return status["hold"] and not status["execution"]
 
     until(is_held, SECONDS)
     set_alarm(stage, "OK")
 
 
 def while_nothing_runs(stage: Stage) -> None:
+    """With no deployment in progress, the commands report a healthy, idle cluster."""
     assert versions(stage) == {"2"}
-    page, _ = stage.run(0, "status")
-    assert "deployment none in progress" in page
+    stdout, _ = stage.run(0, "status")
+    assert "deployment none in progress" in stdout
     assert stage.run(0, "verify")[0].startswith("Healthy")
-    leader = next(one["address"] for one in nodes(stage) if one["leads"])
-    order = [one["address"] for one in stage.json(0, "plan")["order"]]
+    leader = next(node["address"] for node in nodes(stage) if node["leads"])
+    order = [node["address"] for node in stage.json(0, "plan")["order"]]
     assert leader in order[1:]  # the first new node takes the leadership over, for its bake
     assert "minimum fault tolerance" in " ".join(
         stage.run(0, "deploy", "--dry-run", "--every-node")[1].split()
@@ -84,8 +94,8 @@ def while_nothing_runs(stage: Stage) -> None:
     assert "no deployment is held" in stage.run(4, "resume", "--yes")[1]
     stage.run(0, "resume", "--accept-cluster", "--yes")
     assert stage.run(0, "verify")[0].startswith("Healthy")
-    where = ("--region", REGION, "--profile", "stage", "--debug")
-    assert stage.json(0, "wait", *where, "--timeout", "5m", "--skip-queue", "true") == {
+    aws_options = ("--region", REGION, "--profile", "stage", "--debug")
+    assert stage.json(0, "wait", *aws_options, "--timeout", "5m", "--skip-queue", "true") == {
         "unchanged": True
     }
 
@@ -103,11 +113,11 @@ def a_held_deployment_is_stopped(stage: Stage) -> None:
 def a_held_deployment_is_resumed(stage: Stage) -> None:
     somebody_deploys_and_is_held(stage, 1)
     with stage.on_a_terminal("no\n"):
-        _, said = stage.run(4, "resume", "--no-wait", "--web", "--override-freeze", "urgent")
-    assert "is held: an alarm fired" in said
+        _, stderr = stage.run(4, "resume", "--no-wait", "--web", "--override-freeze", "urgent")
+    assert "is held: an alarm fired" in stderr
     why = ("--reason", "a false alarm", "--initiator", "ada")
-    where = ("--region", REGION, "--profile", "stage", "--debug")
-    done = stage.json(0, "resume", "--yes", "--wait", "--timeout", "10m", *why, *where)
+    aws_options = ("--region", REGION, "--profile", "stage", "--debug")
+    done = stage.json(0, "resume", "--yes", "--wait", "--timeout", "10m", *why, *aws_options)
     assert done["request"]["description"].endswith("a false alarm")
     assert versions(stage) == {"1"}
 
@@ -121,17 +131,17 @@ def a_rollback_is_approved(stage: Stage) -> None:
 
 def the_leader_is_replaced(stage: Stage) -> None:
     before = nodes(stage)
-    (leader,) = (one for one in before if one["leads"])
+    (leader,) = (node for node in before if node["leads"])
     assert stage.run(0, "replace", leader["stableName"], "--yes")[0].startswith("Replaced.")
-    stayed = {one["task"] for one in before} & {one["task"] for one in nodes(stage)}
-    assert stayed == {one["task"] for one in before if one is not leader}
+    stayed = {node["task"] for node in before} & {node["task"] for node in nodes(stage)}
+    assert stayed == {node["task"] for node in before if node is not leader}
 
 
 def the_action_deploys(stage: Stage) -> None:
     (machine,) = (
-        one["stateMachineArn"]
-        for one in stage.client("stepfunctions").list_state_machines()["stateMachines"]
-        if one["name"].endswith("-deploy")
+        state_machine["stateMachineArn"]
+        for state_machine in stage.client("stepfunctions").list_state_machines()["stateMachines"]
+        if state_machine["name"].endswith("-deploy")
     )
     runner = Runner(stage.folder, stage)  # it reads only the endpoint
     with runner.start(machine, **{"task-definition": "current"}) as step:
@@ -142,20 +152,21 @@ def the_action_deploys(stage: Stage) -> None:
 
 
 def protected(stage: Stage) -> dict[str, bool]:
-    """Each task → whether it is protected."""
     ecs, cluster = stage.client("ecs"), load(stage.described).names.cluster
     tasks = ecs.list_tasks(cluster=cluster)["taskArns"]
-    found = ecs.get_task_protection(cluster=cluster, tasks=tasks)["protectedTasks"]
-    return {one["taskArn"]: one["protectionEnabled"] for one in found}
+    protections = ecs.get_task_protection(cluster=cluster, tasks=tasks)["protectedTasks"]
+    return {protection["taskArn"]: protection["protectionEnabled"] for protection in protections}
 
 
 def the_operator_overrules(stage: Stage) -> None:
-    where = ("--region", REGION, "--profile", "stage", "--debug")
+    """``unlock``, ``pause`` and ``resume --skip`` override the guard, and ``history`` lists the
+    actions."""
+    aws_options = ("--region", REGION, "--profile", "stage", "--debug")
     why = ("--reason", "it hangs (again)", "--initiator", "ada")
     with stage.on_a_terminal("no\n"):
         assert "Too few nodes remain for a quorum" in stage.run(4, "unlock", "--all")[1]
     node = nodes(stage)[0]
-    done = stage.json(0, "unlock", node["stableName"], "--for", "2h", "--yes", *why, *where)
+    done = stage.json(0, "unlock", node["stableName"], "--for", "2h", "--yes", *why, *aws_options)
     assert done["released"] == [node["task"]]
     free = [arn_suffix(task) for task, is_locked in protected(stage).items() if not is_locked]
     assert free == [arn_suffix(node["task"])]
@@ -166,14 +177,14 @@ def the_operator_overrules(stage: Stage) -> None:
 
     stage.run(0, "deploy", "--yes", "--no-wait")
     until(lambda: (stage.json(0, "status")["execution"] or {}).get("deployment"), SECONDS)
-    stage.json(0, "pause", *why, *where)
+    stage.json(0, "pause", *why, *aws_options)
     assert "If you skip the baking rule" in stage.run(0, "resume", "--skip", "baking", "--yes")[1]
     until(lambda: "paused: Paused by ada" in stage.run(0, "status")[0], SECONDS)
     stage.run(0, "resume")
     assert stage.json(0, "watch")["ending"] == "deployed"
     logged = {
-        one["action"]
-        for one in json.loads(stage.run(0, "history", "--actions", "--output", "json")[0])
+        entry["action"]
+        for entry in json.loads(stage.run(0, "history", "--actions", "--output", "json")[0])
     }
     assert {"pause", "unlock", "lock", "release", "message"} <= logged
 
@@ -186,18 +197,19 @@ BY_NAME = (
 
 
 def no_file_is_needed_on_call(stage: Stage) -> None:
+    """``list`` and ``--guard NAME`` work without a configuration file."""
     configuration, voters = load(stage.described), nodes(stage)
-    where = ("--region", REGION, "--profile", "stage", "--debug")
-    found, name = stage.json(0, "list", *where), configuration.service.name
-    (guard,) = found["guards"]
+    aws_options = ("--region", REGION, "--profile", "stage", "--debug")
+    listing, name = stage.json(0, "list", *aws_options), configuration.service.name
+    (guard,) = listing["guards"]
     assert (guard["guard"], guard["services"]) == (name, [*configuration.ecs_services])
     assert (guard["quorum"], guard["healthy"], guard["phase"]) == (True, 3, "idle")
-    assert (guard["release"], found["unguarded"]) == (VERSION, [])
+    assert (guard["release"], listing["unguarded"]) == (VERSION, [])
     printed = stage.run(0, "list")[0]
     here = {GUARD: "sample", CLUSTER: "sample-cluster"}
     assert printed.split() == [here.get(word, word) for word in shown(LIST)[0][1].split()]
     by_name = stage.json(0, "status", "--guard", name)["nodes"]
-    assert [one["task"] for one in by_name] == [one["task"] for one in voters]
+    assert [node["task"] for node in by_name] == [node["task"] for node in voters]
     assert stage.run(0, "status")[1] == "", "the file is what is installed"
     for verb, *rest in map(str.split, BY_NAME):
         assert "no guard named 'nobody'" in stage.run(2, verb, "--guard", "nobody", *rest)[1]
@@ -206,7 +218,7 @@ def no_file_is_needed_on_call(stage: Stage) -> None:
 def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     configuration, before = load(stage.described), protected(stage)
     (stage.folder / "python").mkdir()
-    where = ("--region", REGION, "--profile", "stage", "--debug")
+    aws_options = ("--region", REGION, "--profile", "stage", "--debug")
     install = ("install", "--libraries", str(stage.folder))
 
     def guard_functions():
@@ -215,14 +227,14 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
         return sorted({function["FunctionName"] for function in functions} - {in_service_stack})
 
     def left():
-        buckets = [one["Name"] for one in stage.client("s3").list_buckets()["Buckets"]]
-        return [one for one in buckets if "-guard-" in one] + guard_functions()
+        buckets = [bucket["Name"] for bucket in stage.client("s3").list_buckets()["Buckets"]]
+        return [bucket for bucket in buckets if "-guard-" in bucket] + guard_functions()
 
-    policy = stage.run(0, "policy", "on-call", *where)[0]
+    policy = stage.run(0, "policy", "on-call", *aws_options)[0]
     assert all(f"/{name}" in policy for name in configuration.ecs_services)
     assert stage.run(0, "policy", "on-call", "--guard", configuration.names.root)[0] == policy
     assert "part 2 of" in stage.run(0, "policy", "install", "--part", "2")[1]
-    assert stage.json(0, "uninstall", "--dry-run", *where)["ending"] == "previewed"
+    assert stage.json(0, "uninstall", "--dry-run", *aws_options)["ending"] == "previewed"
     with stage.on_a_terminal("no\n"):
         assert "Lambda::Function" in stage.run(4, "uninstall")[1]
     assert protected(stage) == dict.fromkeys(before, True)
@@ -232,8 +244,8 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     assert unguarded["services"] == [*configuration.ecs_services]
     assert "so it loses quorum" in " ".join(stage.run(1, "plan")[0].split())
 
-    planned = stage.json(0, *install, "--dry-run", *where)
-    assert {one["action"] for one in planned["changes"]} >= {"add"}
+    planned = stage.json(0, *install, "--dry-run", *aws_options)
+    assert {change["action"] for change in planned["changes"]} >= {"add"}
     assert left() == []
     taken = {"logGroupName": configuration.names.shared_logs}
     stage.client("logs").create_log_group(**taken)
@@ -253,8 +265,10 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     text = stage.described.read_text()
     changed.write_text(re.sub(r"node_minutes = \d+", "node_minutes = 77", text))
     done = stage.json(0, *install, "--yes", "--force", "--verbose", "--config", str(changed))
-    assert {one["action"] for one in done["changes"]} == {"modify"}
-    assert {key: one["to"] for key, one in done["keys"].items()} == {"deployment.node_minutes": 77}
+    assert {change["action"] for change in done["changes"]} == {"modify"}
+    assert {key: change["to"] for key, change in done["keys"].items()} == {
+        "deployment.node_minutes": 77
+    }
     assert protected(stage) == dict.fromkeys(before, True)
 
 

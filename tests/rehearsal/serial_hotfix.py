@@ -138,8 +138,8 @@ def main(variant):
         incident.until(incident.is_guarded, "a lock for each voter")
         incident.serve_requests(100)
 
-        load, seen = incident.load.finish(quorum=True), incident.observer.finish()
-        print(f"{seen.quorum_lost_seconds:.0f} s without quorum")
+        load, observed = incident.load.finish(quorum=True), incident.observer.finish()
+        print(f"{observed.quorum_lost_seconds:.0f} s without quorum")
         print(f"{load.acknowledged} writes acknowledged, {load.lost} lost")
         assert load.acknowledged > 100
         assert (load.lost, load.unreadable) == (0, 0)

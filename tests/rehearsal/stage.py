@@ -1,4 +1,4 @@
-"""A rehearsal that stays up, the command called against it, and steps that share it."""
+"""Keeps a rehearsal running (the *stage*), so that test steps can run CLI commands against it."""
 
 from __future__ import annotations
 
@@ -36,8 +36,13 @@ PROFILE = "[profile stage]\nregion = {region}\naws_access_key_id = a\naws_secret
 
 @dataclass
 class Stage:
-    """``described``: what was rehearsed. ``result``: of the rehearsal. ``folder``: for the files of
-    a step. ``used``: each call, as its verb and its options."""
+    """A running rehearsal, as a step sees it.
+
+    ``described``: the configuration file.
+    ``result``: the rehearsal's JSON result.
+    ``folder``: a directory for the step's files.
+    ``used``: each command run so far, with its option names.
+    """
 
     described: Path
     endpoint: str
@@ -48,29 +53,32 @@ class Stage:
     used: list[str] = field(default_factory=list)
 
     def run(self, code: int, verb: str, *arguments: str) -> tuple[str, str]:
-        """Call the command, which must end with ``code``; what it said to either side."""
+        """Run ``quorumshift VERB``, assert that it exits with ``code``, and return stdout and
+        stderr."""
         named = verb == "list" or {"--config", "--guard"} & {*arguments}
         config = () if named else ("--config", str(self.described))
         command = [verb, *config, *arguments]
         self.note(command)
         try:
-            found = main(command)
+            exit_code = main(command)
         except SystemExit as exit:
-            found = int(str(exit.code))
-        said = self.capsys.readouterr()
-        assert found == code, (command, said.out, said.err)
-        return said.out, said.err
+            exit_code = int(str(exit.code))
+        output = self.capsys.readouterr()
+        assert exit_code == code, (command, output.out, output.err)
+        return output.out, output.err
 
     def json(self, code: int, verb: str, *arguments: str) -> Any:
+        """Like :meth:`run`, but return the JSON output after checking it against its schema."""
         return fitting(verb, self.run(code, verb, *arguments, "--output", "json")[0])
 
     def note(self, command: list[str]) -> None:
+        """Record the command and its option names in ``used``."""
         options = (word.partition("=")[0] for word in command[1:] if word.startswith("-"))
         self.used.append(" ".join((command[0], *options)))
 
     @contextlib.contextmanager
     def on_a_terminal(self, answer: str) -> Iterator[None]:
-        """A person who answers."""
+        """Simulate an interactive terminal on which the user types ``answer``."""
         terminal = io.StringIO(answer)
         with self.monkeypatch.context() as patched:
             patched.setattr(terminal, "isatty", lambda: True, raising=False)
@@ -90,23 +98,25 @@ def kept(
     capsys: pytest.CaptureFixture[str],
     *options: str,
 ) -> Iterator[Stage]:
-    """A rehearsal with these options that stays up."""
+    """Run ``quorumshift rehearse --keep`` with these options, and stop it on exit."""
     # Each command makes a session of its own, which would read the models of AWS's services anew.
     monkeypatch.setattr("botocore.loaders.JSONFileLoader.load_file", remembering({}))
-    told, result, file = tmp_path / "told.log", tmp_path / "result", quick(ETCD, tmp_path)
+    log_file, result, file = tmp_path / "told.log", tmp_path / "result", quick(ETCD, tmp_path)
     command = [sys.executable, "-X", "faulthandler", "-m", "quorumshift.cli.main"]
     command += [*KEPT, *options, "--config", str(file)]
     with (
-        told.open("w") as err,
+        log_file.open("w") as err,
         result.open("w") as out,
         subprocess.Popen(command, stdout=out, stderr=err, cwd=ROOT) as process,
     ):
         try:
             if "--web" in options:
-                a_rehearsal_is_watched(told)
-            until(lambda: "  logs: " in told.read_text() or process.poll() is not None, UP_SECONDS)
-            variables = dict(re.findall(r"(AWS_\w+)=(\S+)", told.read_text()))
-            assert "AWS_ENDPOINT_URL" in variables, told.read_text()[-4000:]
+                a_rehearsal_is_watched(log_file)
+            until(
+                lambda: "  logs: " in log_file.read_text() or process.poll() is not None, UP_SECONDS
+            )
+            variables = dict(re.findall(r"(AWS_\w+)=(\S+)", log_file.read_text()))
+            assert "AWS_ENDPOINT_URL" in variables, log_file.read_text()[-4000:]
             for name, value in variables.items():
                 monkeypatch.setenv(name, value)
             profiles = tmp_path / "profiles"
@@ -115,9 +125,9 @@ def kept(
             monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 0.2)
             monkeypatch.setattr("quorumshift.cli.commands.replace.PAUSE_SECONDS", 0.5)
             endpoint, ended = variables["AWS_ENDPOINT_URL"], json.loads(result.read_text())
-            (described,) = re.findall(r"quorumshift status --config (\S+)", told.read_text())
-            found = Stage(Path(described), endpoint, ended, tmp_path, monkeypatch, capsys)
-            yield found
+            (config_file,) = re.findall(r"quorumshift status --config (\S+)", log_file.read_text())
+            stage = Stage(Path(config_file), endpoint, ended, tmp_path, monkeypatch, capsys)
+            yield stage
         finally:
             process.send_signal(signal.SIGTERM)  # SIGINT may be ignored, as in a background job
             try:
@@ -126,7 +136,7 @@ def kept(
                 process.send_signal(signal.SIGABRT)  # its log gets the stack of each thread
                 raise
     assert code == 0, "it was told to end after its result"
-    nothing_is_left_in(Path(found.result["logs"]))
+    nothing_is_left_in(Path(stage.result["logs"]))
 
 
 @dataclass(frozen=True)

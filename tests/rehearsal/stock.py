@@ -1,6 +1,7 @@
-"""Plays several rolling deployments of one stock server on one stage, and prints what was seen.
+"""Runs several rolling deployments of an unmodified server in one rehearsal, and prints JSON
+results.
 
-python -m tests.rehearsal.stock vault one-service [good bad stopped leader second-failure]
+Usage: ``python -m tests.rehearsal.stock SERVER SHAPE [SCENARIO ...]``
 """
 
 from __future__ import annotations
@@ -32,15 +33,19 @@ ACTS = {
     "second-failure": ("normal", "kill-blue-leader@lock-1", "ours"),
     "good": ("normal", None, "outside"),
 }
-"""The new image's behaviour, the fault, and who deploys. With ``second-failure`` the leader dies
-before a restarted node votes again, so its cluster has five nodes."""
+"""Maps a scenario to the new image's behaviour, the fault, and who deploys (``ours`` is
+quorumshift, and ``outside`` is another tool).
+
+With ``second-failure`` the leader dies before a restarted node votes again, so its cluster has five
+nodes.
+"""
 STORY = ("bad", "stopped", "leader", "good")
 LONGEST_SECONDS = 420
 
 
 class _Injector(RollingInjector):
-    """Kills no task whose disk has the only copy of some data: nothing could save that, and the
-    deployment would end with ``DataLost``. The server moves it first."""
+    """Drains the leader before killing it, if its disk has the only copy of some data. Otherwise
+    nothing could save that data, and the deployment would end with ``DataLost``."""
 
     def _do(self, action, moment, step):
         if action is Action.KILL_BLUE_LEADER and self._configuration.membership != STATIC:
@@ -51,7 +56,7 @@ class _Injector(RollingInjector):
         super()._do(action, moment, step)
 
     def _has_drained(self, raft):
-        tasks = [one.address for one in self._ecs.tasks() if one.wanted]
+        tasks = [task.address for task in self._ecs.tasks() if task.wanted]
         view = raft.observe(tasks)
         report = view.reports.get(self._victims.blue_leader())
         if report and report.sole_copies:
@@ -68,21 +73,23 @@ def play(server, shape, acts):
         rehearsal.result = "keep the logs"
         print("logs:", rehearsal.world.directory, file=sys.stderr)
         rehearsal.bring_up()
-        seen = {name: act(rehearsal, name, *ACTS[name]) for name in acts}
+        results = {name: act(rehearsal, name, *ACTS[name]) for name in acts}
         load = rehearsal.load.finish(quorum=rehearsal.observer.snapshot().has_quorum)
-        watched = rehearsal.observer.finish()
+        observed = rehearsal.observer.finish()
     return {
         "program": str(rehearsal.program),
-        "acts": seen,
+        "acts": results,
         "acknowledged": load.acknowledged,
         "lost": load.lost + load.unreadable,
         "failed": load.failed,
-        "quorumLost": watched.quorum_lost_seconds,
-        "longestElection": watched.longest_gap_seconds,
+        "quorumLost": observed.quorum_lost_seconds,
+        "longestElection": observed.longest_gap_seconds,
     }
 
 
-def act(rehearsal, name, behaviour, fault, who):
+def act(rehearsal, name, behaviour, fault, deployer):
+    """Push and deploy an image. In the result, ``runs`` says which image runs afterwards: ``new``,
+    ``old`` or ``both``."""
     now, world = rehearsal.running, rehearsal.world
     repository = now.configuration.names.repository
     before, began = set(read_instances(world.directory).values()), world.events.now()
@@ -91,7 +98,7 @@ def act(rehearsal, name, behaviour, fault, who):
     if joins and fault == "kill-blue-leader":  # by the first lock, the new node leads
         fault += "@before"
     now = replace(now, request={"image": f"{repository}:{name}"})
-    deploying = Guarded(now) if who == "ours" else Outside(now, name)
+    deploying = Guarded(now) if deployer == "ours" else Outside(now, name)
     injector = _Injector(
         world,
         now.configuration,
@@ -108,15 +115,15 @@ def act(rehearsal, name, behaviour, fault, who):
 
     def have_exited():  # ECS no longer counts a task that has got SIGTERM
         return read_instances(world.directory).keys() <= {
-            one.address for one in now.ecs.tasks() if one.wanted
+            task.address for task in now.ecs.tasks() if task.wanted
         }
 
     wait_for(world, have_exited, "the end of the stopped tasks", 60)
-    runs = set(read_instances(world.directory).values())
+    digests = set(read_instances(world.directory).values())
     return {
         "outcome": outcome.value,
         "cause": cause,
-        "runs": "new" if runs == {new} else "old" if runs == before else "both",
+        "runs": "new" if digests == {new} else "old" if digests == before else "both",
         "seconds": round(world.events.now() - began, 1),
     }
 

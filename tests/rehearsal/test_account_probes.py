@@ -1,5 +1,8 @@
-"""A probe asks the embedded AWS as it asks an account: it reports the setting that is switched on
-there, and leaves nothing behind."""
+"""Tests that ``quorumshift probe`` detects how an AWS account behaves, and deletes its resources.
+
+Each probe investigates one undocumented AWS behaviour. The simulator has a setting of the same name
+in ``account.uncertain``, so the probe's answer must equal that setting.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +38,7 @@ pytestmark = pytest.mark.slow
 
 
 class Interrupted(Hurried):
-    """Somebody presses Ctrl-C at the first wait for the service."""
+    """Simulates Ctrl-C during the first wait for the service."""
 
     struck = False
 
@@ -57,27 +60,27 @@ class Account:
         return Client(lambda: self.world.client(service))
 
     def left(self) -> list[str]:
-        """The names of all that probes have made."""
-        ask = self.world.client
+        """Return the names of the probe resources that still exist."""
+        client = self.world.client
         listed: list[tuple[list[Any], str]] = [
-            (ask("iam").list_roles()["Roles"], "RoleName"),
-            (ask("lambda").list_functions()["Functions"], "FunctionName"),
-            (ask("logs").describe_log_groups()["logGroups"], "logGroupName"),
-            (ask("ec2").describe_security_groups()["SecurityGroups"], "GroupName"),
-            (ask("elbv2").describe_load_balancers()["LoadBalancers"], "LoadBalancerName"),
-            (ask("elbv2").describe_target_groups()["TargetGroups"], "TargetGroupName"),
-            (ask("cloudwatch").describe_alarms()["MetricAlarms"], "AlarmName"),
+            (client("iam").list_roles()["Roles"], "RoleName"),
+            (client("lambda").list_functions()["Functions"], "FunctionName"),
+            (client("logs").describe_log_groups()["logGroups"], "logGroupName"),
+            (client("ec2").describe_security_groups()["SecurityGroups"], "GroupName"),
+            (client("elbv2").describe_load_balancers()["LoadBalancers"], "LoadBalancerName"),
+            (client("elbv2").describe_target_groups()["TargetGroups"], "TargetGroupName"),
+            (client("cloudwatch").describe_alarms()["MetricAlarms"], "AlarmName"),
         ]
-        names = [str(one[key]) for found, key in listed for one in found]
-        names += ask("codedeploy").list_applications()["applications"]
-        names += ask("ecs").list_task_definitions()["taskDefinitionArns"]
-        running = ask("ecs").list_tasks(cluster=self.cluster)["taskArns"]
+        names = [str(resource[key]) for resources, key in listed for resource in resources]
+        names += client("codedeploy").list_applications()["applications"]
+        names += client("ecs").list_task_definitions()["taskDefinitionArns"]
+        running = client("ecs").list_tasks(cluster=self.cluster)["taskArns"]
         return [*(name for name in names if PREFIX in name), *running]
 
 
 @pytest.fixture
 def account(aws: EmbeddedAws, world: World, monkeypatch: pytest.MonkeyPatch) -> Account:
-    """With a cluster, and nothing in it."""
+    """A simulated account with an empty ECS cluster."""
     monkeypatch.setattr(world, "speed", SPEED)
     for limit in LIMITS:
         monkeypatch.setattr(limit, 24 * 60)
@@ -90,7 +93,7 @@ def account(aws: EmbeddedAws, world: World, monkeypatch: pytest.MonkeyPatch) -> 
         for n, z in enumerate("ab")
     ]
     world.client("ecs").create_cluster(clusterName="probed")
-    ids = [one["Subnet"]["SubnetId"] for one in subnets]
+    ids = [subnet["Subnet"]["SubnetId"] for subnet in subnets]
     return Account(world, engine.deployments.uncertain, "probed", ids)
 
 
@@ -101,11 +104,11 @@ SIDE_BY_SIDE = (
     ("rollback", "shows_hook_details", "guards_rollback"),
     ("alarms_wait_for_hooks",),
 )
-"""A service for each, as most of the time is spent waiting. No setting changes what the others
-do at the same time."""
+"""Each group gets its own service, because probes mostly wait. No setting affects another group's
+probes."""
 
 
-def test_each_probe_reports_the_setting_that_is_switched_on(account: Account) -> None:
+def test_each_probe_detects_every_value_of_its_simulator_setting(account: Account) -> None:
     assert sorted(itertools.chain(*SIDE_BY_SIDE, [OF_CODEDEPLOY], ROLLING)) == sorted(QUESTIONS)
     with ThreadPoolExecutor() as pool:
         each = pool.map(lambda number: reported(account, number), range(len(SIDE_BY_SIDE)))
@@ -115,13 +118,14 @@ def test_each_probe_reports_the_setting_that_is_switched_on(account: Account) ->
 
 
 def reported(account: Account, number: int) -> list[tuple[tuple[str, str], str]]:
-    """((switch, setting), what its probe says), of every setting of one row."""
+    """Return ``((probe, simulated value), probe's answer)`` for every value of each probe in a
+    group."""
     clock = Hurried()
     removals = Removals(clock, print)
     which = (account.cluster, f"{PREFIX}-{number}")
     sandbox = EcsSandbox(account.ask, *which, removals, clock, PORT + number)
     probes = AccountProbes(sandbox, clock, print)
-    found = []
+    results = []
     try:
         sandbox.build(account.subnets)
         for name in SIDE_BY_SIDE[number]:
@@ -129,14 +133,16 @@ def reported(account: Account, number: int) -> list[tuple[tuple[str, str], str]]
             for answer in QUESTIONS[name].answers:
                 setting = {"true": True, "false": False}.get(answer.value, answer.value)
                 setattr(account.uncertain, name, setting)
-                found.append(((name, answer.value), probes.run_probe(name).answer))
+                results.append(((name, answer.value), probes.run_probe(name).answer))
             setattr(account.uncertain, name, before)
     finally:
         assert removals.delete_all() == ()
-    return found
+    return results
 
 
-def test_the_probes_of_the_guard_see_what_the_other_settings_do_to_it(account: Account) -> None:
+def test_rollback_protection_probes_reflect_related_simulator_settings(account: Account) -> None:
+    """With ``leave``, ECS leaves protected tasks running. With ``end`` it stops them, and with
+    ``move-end-ask`` a rollback stops the tasks before it calls the hook."""
     clock, uncertain = Hurried(), account.uncertain
     removals = Removals(clock, print)
     sandbox = EcsSandbox(account.ask, account.cluster, f"{PREFIX}-guard", removals, clock)
@@ -198,7 +204,7 @@ def command(
 
 
 @pytest.mark.parametrize("protects", [True, False])
-def test_the_command_drains_an_empty_instance_and_makes_it_active_again(
+def test_draining_probe_requires_an_empty_instance_and_reactivates_it(
     aws, account: Account, monkeypatch: pytest.MonkeyPatch, capsys, protects: bool
 ) -> None:
     engine = next(one for one in aws.engines if isinstance(one, EcsEngine))
@@ -215,7 +221,7 @@ def test_the_command_drains_an_empty_instance_and_makes_it_active_again(
     engine.terminate(instance)
 
 
-def test_the_command_answers_and_removes_what_it_made(
+def test_probe_command_prints_the_answer_and_deletes_its_resources(
     account: Account, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     account.uncertain.protected = "leave"
@@ -227,7 +233,7 @@ def test_the_command_answers_and_removes_what_it_made(
     assert account.left() == []
 
 
-def test_the_command_asks_about_rolling_deployments(
+def test_probe_command_runs_the_rolling_hooks_probe(
     account: Account, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert command(account, monkeypatch, Hurried(), "rolling_hooks") == 0
@@ -235,7 +241,7 @@ def test_the_command_asks_about_rolling_deployments(
 
 
 @pytest.mark.parametrize("spared", [True, False])
-def test_the_command_finds_out_whether_codedeploy_spares_protected_tasks(
+def test_probe_command_detects_whether_codedeploy_spares_protected_tasks(
     account: Account,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
@@ -247,7 +253,7 @@ def test_the_command_finds_out_whether_codedeploy_spares_protected_tasks(
     assert account.left() == []
 
 
-def test_an_interrupt_removes_what_was_made(
+def test_interrupted_probe_deletes_its_resources(
     account: Account, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert command(account, monkeypatch, Interrupted()) == 130
@@ -257,8 +263,10 @@ def test_an_interrupt_removes_what_was_made(
     assert account.left() == []
 
 
-def test_what_is_left_is_named_with_a_command_that_removes_it(account: Account) -> None:
-    """After a second interrupt, while it is removed."""
+def test_interrupted_cleanup_lists_a_valid_delete_command_for_each_leftover(
+    account: Account,
+) -> None:
+    """The user presses Ctrl-C a second time, while the probe is deleting its resources."""
     said: list[str] = []
 
     def tell(text: str) -> None:

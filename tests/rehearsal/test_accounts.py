@@ -1,5 +1,7 @@
-"""Five teams run real servers, each in its own way. They follow the README: ``init``, the fixes
-that ``doctor`` prints, and ``install``. No task restarts, and then their own tool deploys.
+"""Tests installing a guard on real servers in five differently configured accounts.
+
+Each team follows the README: ``init``, the fixes that ``doctor`` prints, and ``install``. No task
+may restart. Then the team deploys with its own tool.
 
 python -m tests.rehearsal.test_accounts NAME FOLDER [PROGRAM]
 """
@@ -36,14 +38,14 @@ class BehindBalancer(NodeServices):
     def service(self, name, registry):
         elb, port = self.world.client("elbv2"), self.server.ports[0]
         if name == self.names[0]:
-            made = elb.create_load_balancer(
+            balancer = elb.create_load_balancer(
                 Name="team", Subnets=self.network.subnets, Type="network", Scheme="internal"
             )
             (group,) = elb.create_target_group(
                 Name="team", Protocol="TCP", Port=port, VpcId=self.network.vpc, TargetType="ip"
             )["TargetGroups"]
             elb.create_listener(
-                LoadBalancerArn=made["LoadBalancers"][0]["LoadBalancerArn"],
+                LoadBalancerArn=balancer["LoadBalancers"][0]["LoadBalancerArn"],
                 Protocol="TCP",
                 Port=port,
                 DefaultActions=[{"Type": "forward", "TargetGroupArn": group["TargetGroupArn"]}],
@@ -71,14 +73,15 @@ ACCOUNTS = {
     "sidecar": ("nats", WithSidecar, None, nats.USER, 1),
     "efs": ("rabbitmq", NodeServices, None, {"username": "guard", "password": "guard"}, 1),
 }
-"""Name → server, services, network mode on EC2, the guard's user, and commands to paste."""
+"""Maps an account to its server, service layout, EC2 network mode, the guard's login, and the
+number of fix commands that ``doctor`` should print."""
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("name", ACCOUNTS, ids=lambda name: f"{ACCOUNTS[name][0]}-{name}")
 def test_a_running_cluster_is_guarded_without_a_restart(name, tmp_path):
-    """In a process of its own, because a process can have only one stage."""
+    """Runs ``run_scenario`` in a subprocess, because a process can have only one simulated AWS."""
     try:
         stock_server(ACCOUNTS[name][0]).version()
     except CannotStart as error:
@@ -95,7 +98,7 @@ def bring_up(stage, kind, server, ec2):
     services.create(push(world, server, "1"), stage.ecs)
 
     def is_set_up():
-        addresses = sorted(one.address for one in tasks(stage) if one.last_status == "RUNNING")
+        addresses = sorted(task.address for task in tasks(stage) if task.last_status == "RUNNING")
         with contextlib.suppress(OSError):
             return len(addresses) == len(NODES) and server.set_up(world, None, addresses)
         return False
@@ -113,19 +116,23 @@ def push(world, server, version):
 
 
 def tasks(stage):
-    return {one for one in stage.ecs.tasks() if one.last_status != "STOPPED"}
+    return {task for task in stage.ecs.tasks() if task.last_status != "STOPPED"}
 
 
 def is_whole(stage, observer):
-    found = stage.client("ecs").describe_services(cluster="main", services=NODES)["services"]
-    states = [each["rolloutState"] for one in found for each in one["deployments"]]
-    seen = observer.snapshot()
-    answering = sum(one.answering for one in seen.members)
-    return bool(seen.leader) and answering == len(NODES) and states == ["COMPLETED"] * len(NODES)
+    services = stage.client("ecs").describe_services(cluster="main", services=NODES)["services"]
+    states = [
+        deployment["rolloutState"] for service in services for deployment in service["deployments"]
+    ]
+    snapshot = observer.snapshot()
+    answering = sum(member.answering for member in snapshot.members)
+    return (
+        bool(snapshot.leader) and answering == len(NODES) and states == ["COMPLETED"] * len(NODES)
+    )
 
 
 def deploy_commands(stage, services, image):
-    """What a pipeline does: a revision for each service, and all are updated at once."""
+    """Register a revision for each service, and yield the commands that update them all at once."""
     ecs = stage.client("ecs")
     volume = stage.client("efs").describe_file_systems()["FileSystems"][0]["FileSystemId"]
     for name in NODES:
@@ -144,22 +151,25 @@ def play(name, folder, program):
         variables = {**os.environ, **NO_ACCOUNT, **stage.variables, "PATH": path}
 
         def typed(line, codes=(0,)):
-            ran = subprocess.run(
+            process = subprocess.run(
                 line, shell=True, cwd=home, env=variables, capture_output=True, text=True
             )
-            print(f"$ {line}\n{ran.stdout[-3000:]}{ran.stderr[-3000:]}", flush=True)
-            assert ran.returncode in codes
-            return ran.stdout
+            print(f"$ {line}\n{process.stdout[-3000:]}{process.stderr[-3000:]}", flush=True)
+            assert process.returncode in codes
+            return process.stdout
 
         services, observer = bring_up(stage, kind, server, ec2)
         before = tasks(stage)
         typed("quorumshift init --from-service main/node-1")
         report = json.loads(typed("quorumshift doctor --output json", (0, 4)))
         failed = [
-            one for all_ in report["groups"] for one in all_["checks"] if one["state"] == "ng"
+            check
+            for group in report["groups"]
+            for check in group["checks"]
+            if check["state"] == "ng"
         ]
-        assert [one for one in failed if not (one["commands"] and one["terraform"])] == []
-        pasted = [line for one in failed for line in one["commands"]]
+        assert [check for check in failed if not (check["commands"] and check["terraform"])] == []
+        pasted = [line for check in failed for line in check["commands"]]
         assert len(pasted) == to_paste, pasted
         (home / "secret.json").write_text(json.dumps(user))
         for line in pasted:
@@ -175,11 +185,11 @@ def play(name, folder, program):
         assert tasks(stage) == before
 
         lines = deploy_commands(stage, services, push(stage.world, server, "2"))
-        (home / "deploy.sh").write_text("".join(f"{one} >/dev/null\n" for one in lines))
+        (home / "deploy.sh").write_text("".join(f"{command} >/dev/null\n" for command in lines))
         assert "Deployed" in typed("quorumshift wait -- sh -e deploy.sh")
         assert (tasks(stage) & before, len(tasks(stage))) == (set(), len(NODES))
         assert observer.finish().quorum_lost_seconds == 0
-        assert [one.text for kind in ("error", "network") for one in stage.events(kind)] == []
+        assert [event.text for kind in ("error", "network") for event in stage.events(kind)] == []
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
-"""A service that CodeDeploy deploys is adopted with its deployment group, under load: from
-``init --from-service`` through the first deployment to ``uninstall``."""
+"""Tests adopting an existing CodeDeploy service and its deployment group under load, from ``init
+--from-service`` through the first deployment to ``uninstall``."""
 
 from __future__ import annotations
 
@@ -37,12 +37,14 @@ ALARM = "failed payments"
 CANARY = "CodeDeployDefault.ECSCanary10Percent5Minutes"
 
 
-def provision_as_a_team(world: World, made: Path) -> dict[str, str]:
+def provision_as_a_team(world: World, assembly: Path) -> dict[str, str]:
     """Network and service, and a deployment group with an alarm and without automatic rollback."""
-    folder = shutil.copytree(made, world.directory / "team")
+    folder = shutil.copytree(assembly, world.directory / "team")
     manifest = json.loads((folder / "manifest.json").read_text())
     stacks = manifest["artifacts"]
-    manifest["artifacts"] = {name: one for name, one in stacks.items() if "-deployment" not in name}
+    manifest["artifacts"] = {
+        name: stack for name, stack in stacks.items() if "-deployment" not in name
+    }
     (folder / "manifest.json").write_text(json.dumps(manifest))
     outputs = provision(world, folder)
     world.client("cloudwatch").put_metric_alarm(
@@ -58,19 +60,21 @@ def provision_as_a_team(world: World, made: Path) -> dict[str, str]:
     elb, codedeploy, iam = map(world.client, ("elbv2", "codedeploy", "iam"))
     (balancer,) = elb.describe_load_balancers()["LoadBalancers"]
     listeners = elb.describe_listeners(LoadBalancerArn=balancer["LoadBalancerArn"])["Listeners"]
-    routes = {one["Port"]: {"listenerArns": [one["ListenerArn"]]} for one in listeners}
+    routes = {
+        listener["Port"]: {"listenerArns": [listener["ListenerArn"]]} for listener in listeners
+    }
     if "rules" in sys.argv:
         for listener in listeners:
             move_behind_rule(elb, listener)
     trusts = {"Effect": "Allow", "Principal": {"Service": "codedeploy.amazonaws.com"}}
-    may = {"Effect": "Allow", "Action": "*", "Resource": "*"}
+    allow_all = {"Effect": "Allow", "Action": "*", "Resource": "*"}
     iam.create_role(
         RoleName="shop", AssumeRolePolicyDocument=policy(trusts, Action="sts:AssumeRole")
     )
-    iam.put_role_policy(RoleName="shop", PolicyName="all", PolicyDocument=policy(may))
+    iam.put_role_policy(RoleName="shop", PolicyName="all", PolicyDocument=policy(allow_all))
     pair = {"targetGroups": [{"name": "sample-blue"}, {"name": "sample-green"}]}
     pair |= {"prodTrafficRoute": routes[8080], "testTrafficRoute": routes[9090]}
-    ends = {"action": "TERMINATE", "terminationWaitTimeInMinutes": 2}
+    termination = {"action": "TERMINATE", "terminationWaitTimeInMinutes": 2}
     codedeploy.create_application(applicationName="shop", computePlatform="ECS")
     codedeploy.create_deployment_group(
         **GROUP,
@@ -79,7 +83,7 @@ def provision_as_a_team(world: World, made: Path) -> dict[str, str]:
         ecsServices=[{"clusterName": "sample-cluster", "serviceName": "ledger"}],
         loadBalancerInfo={"targetGroupPairInfoList": [pair]},
         alarmConfiguration={"enabled": True, "alarms": [{"name": ALARM}]},
-        blueGreenDeploymentConfiguration={"terminateBlueInstancesOnDeploymentSuccess": ends},
+        blueGreenDeploymentConfiguration={"terminateBlueInstancesOnDeploymentSuccess": termination},
     )
     return outputs
 
@@ -99,15 +103,15 @@ def policy(statement: dict, **more: str) -> str:
 
 
 def command(*words: str) -> str:
-    """Run the command, which must succeed; what it wrote to standard error."""
-    done = subprocess.run(
+    """Run a command that must succeed, and return its stderr."""
+    process = subprocess.run(
         [sys.executable, "-m", "quorumshift.cli.main", *words],
         capture_output=True,
         text=True,
         check=False,
     )
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stderr
+    assert process.returncode == 0, process.stdout + process.stderr
+    return process.stderr
 
 
 class Adoption(Rehearsal):
@@ -184,8 +188,8 @@ def adopt_and_deploy(file: Path) -> None:
         codedeploy = adoption.world.client("codedeploy")
         applications = codedeploy.list_applications()["applications"]
         group = codedeploy.get_deployment_group(**GROUP)["deploymentGroupInfo"]
-        (made,) = codedeploy.list_deployments(**GROUP)["deployments"]
-        deployment = codedeploy.get_deployment(deploymentId=made)["deploymentInfo"]
+        (deployment_id,) = codedeploy.list_deployments(**GROUP)["deployments"]
+        deployment = codedeploy.get_deployment(deploymentId=deployment_id)["deploymentInfo"]
         if "rules" not in sys.argv:
             adoption.move_to_ecs()
         adoption.uninstall()
@@ -194,14 +198,17 @@ def adopt_and_deploy(file: Path) -> None:
     assert (applications, group["alarmConfiguration"]["alarms"]) == (["shop"], [{"name": ALARM}])
     assert deployment["deploymentConfigName"] == CANARY
     assert deployment["autoRollbackConfiguration"]["enabled"]
-    watched = {one["name"] for one in deployment["overrideAlarmConfiguration"]["alarms"]}
+    watched = {alarm["name"] for alarm in deployment["overrideAlarmConfiguration"]["alarms"]}
     assert watched == {ALARM, *adoption.configuration.names.alarms}
     shutil.rmtree(result.logs)
 
 
 @pytest.mark.parametrize("routing", ["default-actions", "rules"])
-def test_a_service_is_adopted_with_its_group_and_deployed(tmp_path: Path, routing: str) -> None:
-    """In a process of its own: the stage has names and ports that other tests use too."""
+def test_existing_codedeploy_service_is_adopted_deployed_and_uninstalled(
+    tmp_path: Path, routing: str
+) -> None:
+    """Runs ``adopt_and_deploy`` in a subprocess, because other tests use the same names and
+    ports."""
     file = tmp_path / "team.toml"
     file.write_text(calm(ETCD.read_text()) + '\n[names]\nservice = "ledger"\n')
     done = subprocess.run(

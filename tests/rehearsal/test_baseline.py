@@ -1,4 +1,8 @@
-"""The baseline: nodes that join by themselves, and both ways to deploy side by side."""
+"""Tests ``rehearse --baseline``, which compares deployments without and with quorumshift.
+
+Each of the two runs is a subprocess, called an *arm*. In the baseline arm, new nodes join the
+cluster on their own.
+"""
 
 from __future__ import annotations
 
@@ -30,10 +34,10 @@ ARM = [
 ]
 
 
-# What is told of it
+# Quorum messages
 
 
-def test_a_lost_quorum_is_news_once_and_so_is_its_return() -> None:
+def test_quorum_loss_and_recovery_are_each_reported_once() -> None:
     good, bad = seen(answering=4, lost=0.0), seen(answering=3, lost=0.1)
     lost = changes(good, bad)
     assert lost == ["quorum lost: 3 of 6 voters responding (4 required)"]
@@ -43,14 +47,16 @@ def test_a_lost_quorum_is_news_once_and_so_is_its_return() -> None:
     ]
 
 
-def test_a_cluster_that_was_just_founded_has_found_no_quorum_again() -> None:
+def test_first_quorum_of_a_new_cluster_is_not_reported_as_restored() -> None:
     assert changes(seen(answering=3, lost=0.0), seen(answering=4, lost=0.0)) == []
 
 
 def seen(answering: int, lost: float) -> ObserverSnapshot:
+    """Return a snapshot of six voters, of which ``answering`` respond, after ``lost`` seconds
+    without a quorum."""
     members = tuple(
-        MemberSeen(f"127.0.0.{at}", RaftRole.VOTER, is_leader=False, answering=at < answering)
-        for at in range(6)
+        MemberSeen(f"127.0.0.{index}", RaftRole.VOTER, is_leader=False, answering=index < answering)
+        for index in range(6)
     )
     return ObserverSnapshot(
         at=1.0,
@@ -64,29 +70,29 @@ def seen(answering: int, lost: float) -> ObserverSnapshot:
     )
 
 
-# Whole
+# Full rehearsals
 
 
 @pytest.mark.slow
 def test_the_baseline_loses_the_quorum() -> None:
-    """The first arm alone. That the second keeps the quorum is what every other rehearsal shows."""
+    """Runs only the arm without quorumshift. Every other rehearsal covers the arm with it."""
     run = subprocess.run([*ARM, "--rate", "50"], capture_output=True, text=True, check=False)
     assert run.stdout, run.stderr[-4000:]
-    today: dict[str, Any] = json.loads(run.stdout)
+    result: dict[str, Any] = json.loads(run.stdout)
     assert run.returncode == 0
-    assert today["outcome"] == "Deployed", today  # CodeDeploy knows of no quorum
-    assert today["quorum"]["lostSeconds"] > 5
-    assert today["quorum"]["lostAtEnd"]
-    assert today["requests"]["failed"] > today["writes"]["failed"] > 0
-    assert today["writes"]["unreadable"] == today["writes"]["acknowledged"] > 0
-    assert (today["hooks"], today["states"], today["apiCalls"]) == ([], [], 0)
+    assert result["outcome"] == "Deployed", result  # CodeDeploy knows of no quorum
+    assert result["quorum"]["lostSeconds"] > 5
+    assert result["quorum"]["lostAtEnd"]
+    assert result["requests"]["failed"] > result["writes"]["failed"] > 0
+    assert result["writes"]["unreadable"] == result["writes"]["acknowledged"] > 0
+    assert (result["hooks"], result["states"], result["apiCalls"]) == ([], [], 0)
     assert "(6 voters)" in run.stderr
     assert "quorum lost: 3 of 6 voters responding (4 required)" in run.stderr
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
-def test_nothing_is_left_of_an_arm(number: signal.Signals) -> None:
+def test_interrupted_or_killed_baseline_leaves_no_processes(number: signal.Signals) -> None:
     with subprocess.Popen(
         [*COMMAND, "--rate", "20"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
     ) as run:
@@ -105,7 +111,6 @@ def test_nothing_is_left_of_an_arm(number: signal.Signals) -> None:
 
 
 def children(parent: int) -> Iterator[int]:
-    """The process ids of the direct children of ``parent``."""
     for stat in Path("/proc").glob("[0-9]*/stat"):
         try:
             fields = stat.read_text().rpartition(")")[2].split()

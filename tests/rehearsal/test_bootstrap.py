@@ -1,7 +1,7 @@
-"""The bootstrap with both real ends: the stacks on a stage, the packaged functions with their
-roles, the table, and tasks that answer over HTTP.
+"""Tests cluster bootstrap end to end: the stacks, the packaged Lambda functions with their roles,
+the DynamoDB table, and tasks that respond over HTTP.
 
-The stage runs in a process of its own, because its stacks have names that other tests use too.
+The simulated AWS runs in a subprocess, because other tests use the same stack names.
 """
 
 import json
@@ -25,7 +25,7 @@ NAMES = Names("sample")
 
 @pytest.mark.slow
 @pytest.mark.parametrize("engine", [{}, BY_ECS], ids=["codedeploy", "ecs"])
-def test_the_stacks_bootstrap_once_and_only_recover_does_it_again(engine):
+def test_cluster_is_bootstrapped_once_and_only_recover_bootstraps_it_again(engine):
     assembly = synthesized(HTTP, BOOTSTRAPPED | engine)
     command = [sys.executable, "-m", __name__, str(assembly)]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
@@ -39,17 +39,19 @@ def scenario(stage, assembly):
     store = BootstrapTable(table, bootstrap_table(NAMES.service))
 
     def until(condition):
-        while not (found := condition()):
+        while not (result := condition()):
             assert not stage.events("error"), stage.events("error")
             time.sleep(0.1)
-        return found
+        return result
 
     def tasks():
         return ecs.list_tasks(cluster=NAMES.cluster, serviceName=NAMES.service)["taskArns"]
 
     def locked():
-        found = ecs.get_task_protection(cluster=NAMES.cluster, tasks=tasks())["protectedTasks"]
-        return sum(one["protectionEnabled"] for one in found)
+        protections = ecs.get_task_protection(cluster=NAMES.cluster, tasks=tasks())[
+            "protectedTasks"
+        ]
+        return sum(protection["protectionEnabled"] for protection in protections)
 
     def running():
         record = store.read()
@@ -61,15 +63,15 @@ def scenario(stage, assembly):
         return json.load(answer["Payload"])
 
     def used(*functions):
-        names = [NAMES.function(one) for one in functions]
-        return {one.action for one in stage.calls() if one.caller in names}
+        names = [NAMES.function(function) for function in functions]
+        return {call.action for call in stage.calls() if call.caller in names}
 
     stage.push(NAMES.repository, "v1", "tests.rehearsal.bootstrap_node")
     provision(stage.world, assembly)
     first = until(running)
     assert len(first.nodes) == 3
     until(lambda: locked() == 3)
-    assert not any(one.action == "sns:Publish" for one in stage.calls() if one.caller)
+    assert not any(call.action == "sns:Publish" for call in stage.calls() if call.caller)
 
     for task in tasks():
         ecs.stop_task(cluster=NAMES.cluster, task=task)
@@ -79,7 +81,7 @@ def scenario(stage, assembly):
     assert "until you run `quorumshift recover`" in invoke(KEEP)["failed"][0]
     assert store.read() == first
     assert invoke(RECOVER, way=f"bootstrap-{plan['recordVersion']}")["done"]
-    assert not {one.node for one in running().nodes} & {one.node for one in first.nodes}
+    assert not {node.node for node in running().nodes} & {node.node for node in first.nodes}
     until(lambda: locked() == 3)
 
     assert used(RECONCILE, KEEP) >= {*BOOTSTRAP[RECONCILE], *BOOTSTRAP[KEEP]}

@@ -1,4 +1,7 @@
-"""Builds of the embedded CodeBuild, as the product's own adapter sees them."""
+"""Tests quorumshift's CodeBuild adapter against the simulated CodeBuild.
+
+A value such as ``mark-1`` identifies a build request, so that it can be repeated or stopped.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +63,7 @@ def source(commit: str) -> Source:
 
 
 class Clock:
-    """That of the builds. It moves only between two looks, so that no phase passes unseen."""
+    """The simulated CodeBuild's clock. It advances only between polls, so no phase is missed."""
 
     def __init__(self, step: float) -> None:
         self._now, self._step = 0.0, step
@@ -68,33 +71,33 @@ class Clock:
     def monotonic(self) -> float:
         return self._now
 
-    def until(self, look: Callable[[], BuildStatus], phase: str = "") -> BuildStatus:
-        """The first look at which it has ended, or is in a phase."""
-        while (seen := look()).running and seen.phase != phase:
-            assert self._now < 60, seen
+    def until(self, describe: Callable[[], BuildStatus], phase: str = "") -> BuildStatus:
+        """Poll until the build ends or reaches ``phase``, and return its status."""
+        while (status := describe()).running and status.phase != phase:
+            assert self._now < 60, status
             self._now += self._step
-        return seen
+        return status
 
 
 @pytest.fixture
 def clock(aws: EmbeddedAws, monkeypatch: pytest.MonkeyPatch) -> Clock:
-    made = Clock(aws.world.real(10))
-    monkeypatch.setattr("awsstage.codebuild.builds.time", made)
-    return made
+    manual_clock = Clock(aws.world.real(10))
+    monkeypatch.setattr("awsstage.codebuild.builds.time", manual_clock)
+    return manual_clock
 
 
-def test_a_commit_becomes_an_image_under_its_whole_name(
+def test_short_commit_is_built_once_and_tagged_with_its_full_hash(
     builds: CodeBuilds, pushed: list[str], clock: Clock
 ) -> None:
     build = builds.start(source(COMMIT[:7]), "mark-1")
     assert builds.start(source(COMMIT[:7]), "mark-1") == build
     first = builds.describe(build)
     assert (first.running, first.commit, first.image) == (True, "", "")
-    seen = clock.until(lambda: builds.describe(build))
-    assert check_image_ready(seen, COMMIT[:7], 0, 3600)
-    assert (seen.commit, seen.image) == (COMMIT, f"{REPOSITORY}@{DIGEST}")
+    status = clock.until(lambda: builds.describe(build))
+    assert check_image_ready(status, COMMIT[:7], 0, 3600)
+    assert (status.commit, status.image) == (COMMIT, f"{REPOSITORY}@{DIGEST}")
     assert pushed == [COMMIT]
-    assert "/codebuild/123456789012/projects/" in seen.log
+    assert "/codebuild/123456789012/projects/" in status.log
 
 
 @pytest.mark.parametrize(
@@ -104,14 +107,14 @@ def test_a_commit_becomes_an_image_under_its_whole_name(
         ("f" * 40, "DOWNLOAD_SOURCE", "reference not found for primary source"),
     ],
 )
-def test_a_build_that_fails_says_where_and_why(
+def test_failed_build_reports_its_phase_and_reason(
     builds: CodeBuilds, clock: Clock, commit: str, phase: str, says: str
 ) -> None:
     build = builds.start(source(commit), uuid.uuid4().hex)
-    seen = clock.until(lambda: builds.describe(build))
-    assert (seen.succeeded, seen.phase) == (False, phase)
+    status = clock.until(lambda: builds.describe(build))
+    assert (status.succeeded, status.phase) == (False, phase)
     with pytest.raises(BuildFailed, match=says):
-        check_image_ready(seen, commit, 0, 3600)
+        check_image_ready(status, commit, 0, 3600)
 
 
 def test_a_build_that_is_stopped_pushes_nothing(
@@ -121,8 +124,8 @@ def test_a_build_that_is_stopped_pushes_nothing(
     clock.until(lambda: builds.describe(build), "BUILD")
     assert builds.stop("mark-2") == build
     assert builds.stop("mark-2") is None
-    seen = builds.describe(build)
-    assert (seen.running, seen.phase, seen.failure_reason) == (
+    status = builds.describe(build)
+    assert (status.running, status.phase, status.failure_reason) == (
         False,
         "BUILD",
         "the build was stopped",
@@ -130,6 +133,6 @@ def test_a_build_that_is_stopped_pushes_nothing(
     assert pushed == []
 
 
-def test_another_repository_is_refused(builds: CodeBuilds) -> None:
+def test_source_from_another_repository_is_rejected(builds: CodeBuilds) -> None:
     with pytest.raises(InvalidRequest, match="not somebody/else"):
         builds.start(Source("somebody/else", COMMIT), "mark-3")

@@ -1,4 +1,4 @@
-"""ECS itself replaces the tasks: the same verbs, answers and promises as with CodeDeploy."""
+"""Tests that the CLI commands behave the same with the ``ecs`` engine as with CodeDeploy."""
 
 from __future__ import annotations
 
@@ -52,8 +52,8 @@ STEPS = (
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory):
     options = ("--engine", "ecs", *(["--web"] if CHROMIUM else []))
-    with contextlib.closing(SharedStage(STEPS, tmp_path_factory, *options)) as found:
-        yield found
+    with contextlib.closing(SharedStage(STEPS, tmp_path_factory, *options)) as shared_stage:
+        yield shared_stage
 
 
 @pytest.fixture(scope="module")
@@ -63,7 +63,7 @@ def template():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("step", cases(STEPS))
-def test_a_service_that_ecs_deploys_is_used_like_any_other(
+def test_cli_step_passes_on_the_ecs_engine_using_only_granted_iam_actions(
     step, shared, template, tmp_path, capsys
 ):
     stage = shared.run(step, tmp_path, capsys)
@@ -72,10 +72,11 @@ def test_a_service_that_ecs_deploys_is_used_like_any_other(
 
 
 def ungranted(used: dict[str, list[str]], template: Template) -> dict[str, set[str]]:
-    """What functions used and were not granted: the embedded AWS lets them."""
-    found = {}
+    """Return the IAM actions that each Lambda function used but its role doesn't grant. The
+    simulated AWS allows them."""
+    missing_by_function = {}
     for state, actions in used.items():
         role = functions(template)[NAMES.function(state)]["Role"]
         if lacking := set(actions) - set(template.granted(template.target(role))):
-            found[state] = lacking
-    return found
+            missing_by_function[state] = lacking
+    return missing_by_function

@@ -1,5 +1,7 @@
-"""``watch``, ``stop`` and ``history`` through AWS's own API, on small state machines whose states
-have the names and the data of ours."""
+"""Tests ``watch``, ``stop`` and ``history`` against the simulated Step Functions API.
+
+Each test builds a small state machine with the same state names and data as the real one.
+"""
 
 from __future__ import annotations
 
@@ -59,12 +61,12 @@ class Deployed:
         self.configuration = described(self.name, folder)
 
     def machine(self, *states: tuple[str, dict[str, Any]]) -> None:
-        """``<service>-deploy`` with these states, one after the other."""
+        """Create the ``<service>-deploy`` state machine, which runs these states in order."""
         names = [name for name, _ in states]
         chained = {}
-        for at, (name, state) in enumerate(states):
+        for index, (name, state) in enumerate(states):
             ends = state["Type"] in ("Succeed", "Fail")
-            chained[name] = state if ends else {**state, "Next": names[at + 1]}
+            chained[name] = state if ends else {**state, "Next": names[index + 1]}
         self.world.client("stepfunctions").create_state_machine(
             name=f"{self.name}-deploy",
             definition=json.dumps({"StartAt": names[0], "States": chained}),
@@ -94,8 +96,8 @@ Run = tuple[int, str, str]
 
 def run(service: Deployed, capsys: pytest.CaptureFixture[str], verb: str, *arguments: str) -> Run:
     code = main([verb, "--config", str(service.configuration), *arguments])
-    spoken = capsys.readouterr()
-    return code, spoken.out, spoken.err
+    output = capsys.readouterr()
+    return code, output.out, output.err
 
 
 def state(name: str, put: Any = None, at: str = "$.x") -> tuple[str, dict[str, Any]]:
@@ -113,14 +115,14 @@ BACK = ("RolledBack", {"Type": "Fail", "Error": "AlarmRang", "Cause": "an alarm 
 BAD = ("Failed", {"Type": "Fail", "Error": "InvalidRequest", "Cause": "image: no such image"})
 
 
-def test_watch_follows_one_to_its_end(
+def test_watch_follows_an_execution_until_it_ends(
     service: Deployed, capsys: pytest.CaptureFixture[str]
 ) -> None:
     service.machine(REGISTERED, wait("WaitForDeployment", 30), GOOD)
     service.start("first", initiator="me")
-    code, page, progress = run(service, capsys, "watch", "first")
+    code, stdout, progress = run(service, capsys, "watch", "first")
     assert code == 0
-    assert page.startswith("Deployed\n  execution  first\n")
+    assert stdout.startswith("Deployed\n  execution  first\n")
     assert "revision    app:1 → app:2 (registered), app:v2" in progress
     assert "WaitForDeployment" not in progress
 
@@ -134,7 +136,7 @@ def test_watch_follows_one_to_its_end(
         (BAD, CREATED, 1, "failed"),
     ],
 )
-def test_the_exit_code_is_how_it_ended(
+def test_watch_exit_code_reflects_the_outcome(
     end: Any,
     created: Any,
     code: int,
@@ -142,6 +144,7 @@ def test_the_exit_code_is_how_it_ended(
     service: Deployed,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
+    """A failure before the deployment was created counts as a refusal."""
     service.machine(state("VerifyRaft"), created, end)
     service.start("one")
     found, text, _ = run(service, capsys, "watch", "--output", "json")
@@ -151,23 +154,23 @@ def test_the_exit_code_is_how_it_ended(
     assert document["timeline"][0]["kind"] == "state"
 
 
-def test_an_execution_is_named_by_arn_name_or_latest(
+def test_watch_selects_an_execution_by_arn_name_or_latest(
     service: Deployed, capsys: pytest.CaptureFixture[str]
 ) -> None:
     service.machine(state("VerifyRaft"), GOOD)
-    code, _, said = run(service, capsys, "watch")
+    code, _, stderr = run(service, capsys, "watch")
     assert code == 1
-    assert "has no executions yet" in said
+    assert "has no executions yet" in stderr
     arn = service.start("named")
     for text in (arn, "named", "latest"):
         assert "execution  named" in run(service, capsys, "watch", text)[1]
-    code, _, said = run(service, capsys, "watch", "nobody")
+    code, _, stderr = run(service, capsys, "watch", "nobody")
     assert code == 1
-    assert "execution 'nobody' not found" in said
-    assert len(said.splitlines()) == 1
+    assert "execution 'nobody' not found" in stderr
+    assert len(stderr.splitlines()) == 1
 
 
-def test_another_state_machines_execution_is_not_touched(
+def test_watch_and_stop_reject_an_execution_of_another_state_machine(
     service: Deployed, capsys: pytest.CaptureFixture[str], machine: Machines
 ) -> None:
     service.machine(state("VerifyRaft"), GOOD)
@@ -175,14 +178,14 @@ def test_another_state_machines_execution_is_not_touched(
     other = machine({"Wait": {"Type": "Wait", "Seconds": 3600, "End": True}})
     arn = client.start_execution(stateMachineArn=other)["executionArn"]
     for verb in ("watch", "stop"):
-        code, page, said = run(service, capsys, verb, arn)
-        assert (code, page) == (1, "")
-        assert f"in state machine {service.name}-deploy" in said
+        code, stdout, stderr = run(service, capsys, verb, arn)
+        assert (code, stdout) == (1, "")
+        assert f"in state machine {service.name}-deploy" in stderr
     assert client.describe_execution(executionArn=arn)["status"] == "RUNNING"
     client.stop_execution(executionArn=arn)
 
 
-def test_a_lost_reply_does_not_end_the_watching(
+def test_watch_retries_after_a_transient_aws_error(
     service: Deployed, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     service.machine(state("VerifyRaft"), GOOD)
@@ -195,10 +198,10 @@ def test_a_lost_reply_does_not_end_the_watching(
         return read(self, arn, after)
 
     monkeypatch.setattr(StepFunctionsExecutions, "history", history)
-    code, _, said = run(service, capsys, "watch")
+    code, _, stderr = run(service, capsys, "watch")
     assert code == 0
-    assert said.count("no reply from AWS; try again (retrying;") == 2
-    assert said.count("state       VerifyRaft") == 1
+    assert stderr.count("no reply from AWS; try again (retrying;") == 2
+    assert stderr.count("state       VerifyRaft") == 1
 
 
 def test_history_lists_the_newest_first(
@@ -209,8 +212,8 @@ def test_history_lists_the_newest_first(
     for name in ("one", "two", "three"):
         service.start(name, image="v2", initiator=f"by {name}")
         run(service, capsys, "watch", name)
-    code, page, _ = run(service, capsys, "history", "--limit", "2")
-    head, *rows = page.splitlines()
+    code, stdout, _ = run(service, capsys, "history", "--limit", "2")
+    head, *rows = stdout.splitlines()
     assert code == 0
     assert head.split() == ["started", "outcome", "revision", "took", "started", "by", "execution"]
     assert [row.split()[-1] for row in rows] == ["three", "two"]
@@ -219,34 +222,34 @@ def test_history_lists_the_newest_first(
     assert [one["request"]["initiator"] for one in records] == ["by three", "by two", "by one"]
 
 
-def test_before_a_deployment_exists_the_execution_is_stopped(
+def test_stop_aborts_an_execution_that_has_not_created_a_deployment(
     service: Deployed, capsys: pytest.CaptureFixture[str]
 ) -> None:
     service.machine(wait("VerifyRaft", 3600), GOOD)
     service.start("early")
-    code, page, said = run(service, capsys, "stop", "--no-wait")
+    code, stdout, stderr = run(service, capsys, "stop", "--no-wait")
     assert code == 0
-    assert "stopped execution early before it created a deployment; nothing was changed" in page
-    code, page, _ = run(service, capsys, "watch", "early")
+    assert "stopped execution early before it created a deployment; nothing was changed" in stdout
+    code, stdout, _ = run(service, capsys, "watch", "early")
     assert code == 4
-    assert re.search(r"stopped by \S+ before a deployment existed", page)
-    code, text, said = run(service, capsys, "stop", "early", "--output", "json")
+    assert re.search(r"stopped by \S+ before a deployment existed", stdout)
+    code, text, stderr = run(service, capsys, "stop", "early", "--output", "json")
     document = fitting("stop", text)
     assert (code, document["deed"]) == (0, "nothing")
     assert "has already ended without deploying anything" in document["text"]
-    assert said == ""
+    assert stderr == ""
 
 
-def test_the_one_that_runs_is_meant_and_not_a_later_one_that_has_ended(
+def test_stop_prefers_the_running_execution_to_a_newer_finished_one(
     service: Deployed, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Such as one that was refused, or skipped, because the first one runs."""
+    """The newer execution may have been refused or skipped because the first is running."""
     service.machine(wait("VerifyRaft", 3600), GOOD)
     service.start("runs")
     service.world.client("stepfunctions").stop_execution(executionArn=service.start("later"))
-    code, page, _ = run(service, capsys, "stop", "--no-wait")
+    code, stdout, _ = run(service, capsys, "stop", "--no-wait")
     assert code == 0
-    assert "stopped execution runs" in page
+    assert "stopped execution runs" in stdout
     assert "later has already ended" in run(service, capsys, "stop")[1], (
         "if none runs, the last one"
     )
@@ -265,17 +268,17 @@ def test_ctrl_c_stops_the_watching_and_not_the_deployment(service: Deployed) -> 
         assert process.stderr is not None
         assert "watching long" in process.stderr.readline()
         process.send_signal(signal.SIGINT)
-        said = process.stderr.read()
+        stderr = process.stderr.read()
     assert process.returncode == 130
-    assert "the deployment is still running" in said
-    assert "quorumshift stop long" in said
-    assert "Traceback" not in said
+    assert "the deployment is still running" in stderr
+    assert "quorumshift stop long" in stderr
+    assert "Traceback" not in stderr
     client = service.world.client("stepfunctions")
     assert client.describe_execution(executionArn=arn)["status"] == "RUNNING"
     client.stop_execution(executionArn=arn)
 
 
-def test_on_a_terminal_there_is_a_picture_which_leaves_the_terminal_clean(
+def test_watch_live_view_restores_the_cursor_and_screen_after_ctrl_c(
     service: Deployed,
 ) -> None:
     service.machine(REGISTERED, wait("WaitForDeployment", 3600), GOOD)
@@ -302,18 +305,18 @@ def test_on_a_terminal_there_is_a_picture_which_leaves_the_terminal_clean(
 
 
 def read_until(terminal: int, text: str) -> str:
-    """What comes from the terminal, up to ``text``, which may be folded."""
+    """Read the terminal's output up to ``text``, which may be wrapped across lines."""
     shown = b""
     while text.encode() not in b" ".join(shown.split()):
         shown += os.read(terminal, 65536)
     return shown.decode()
 
 
-def test_a_service_that_is_not_there_gets_one_line(
+def test_commands_print_a_one_line_error_if_the_service_is_not_deployed(
     service: Deployed, capsys: pytest.CaptureFixture[str]
 ) -> None:
     for verb in ("watch", "stop", "history"):
-        code, page, said = run(service, capsys, verb)
-        assert (code, page) == (1, "")
-        assert f"service {service.name} is not deployed in this account" in said
-        assert len(said.splitlines()) == 1
+        code, stdout, stderr = run(service, capsys, verb)
+        assert (code, stdout) == (1, "")
+        assert f"service {service.name} is not deployed in this account" in stderr
+        assert len(stderr.splitlines()) == 1

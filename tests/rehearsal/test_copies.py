@@ -1,4 +1,4 @@
-"""Real servers under load: sound copies raise no false alarm, and a damaged one does not spread."""
+"""Tests the check that compares the nodes' data, with real servers under load."""
 
 import json
 import subprocess
@@ -13,6 +13,7 @@ pytestmark = pytest.mark.slow
 
 
 def rehearse(arguments):
+    """Run a rehearsal, assert that it lost no write, and return its result."""
     run = subprocess.run([*COMMAND, *arguments.split()], capture_output=True, text=True)
     assert run.stdout, run.stderr[-4000:]
     result = json.loads(run.stdout)
@@ -22,7 +23,7 @@ def rehearse(arguments):
 
 
 @pytest.mark.parametrize("server", ["etcd", "zookeeper", "nats"])
-def test_sound_copies_are_deployed(server):
+def test_deployment_succeeds_and_reports_matching_data_on_healthy_nodes(server):
     try:
         server == "etcd" or stock_server(server).version()
     except CannotStart as error:
@@ -35,7 +36,7 @@ def test_sound_copies_are_deployed(server):
 @pytest.mark.parametrize(
     ("engine", "ends"), [("rolling", ["Deployed"]), ("codedeploy", ["RolledBack", "Deployed"])]
 )
-def test_every_write_outlives_a_damaged_leader(engine, ends):
+def test_no_write_is_lost_when_the_leaders_data_is_corrupted(engine, ends):
     result = rehearse(f"--engine {engine} --service etcd --rate 20 --fault damaged-copy")
     assert result["outcome"] in ends, result["cause"]
     assert result["outcome"] == "Deployed" or "differs from the majority" in result["cause"]

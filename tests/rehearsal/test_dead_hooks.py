@@ -1,4 +1,4 @@
-"""Hooks that give no answer, as a rehearsal makes them."""
+"""Tests the rehearsal fault that keeps a lifecycle hook from ever finishing."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from quorumshift.names import Names, get_handler_module
 from quorumshift_rehearsal.faults.dead_hooks import SILENT_HOOK, silence_hook
 
 
-def test_a_silent_hook_asks_for_more_time_from_its_next_call_on(world: World, role: str) -> None:
+def test_silenced_hook_returns_in_progress_on_every_later_call(world: World, role: str) -> None:
     names, client = Names("silent"), world.client("lambda")
     function, file = (
         names.function(SILENT_HOOK),

@@ -1,4 +1,5 @@
-"""Real servers that are only declared. ``test_stock.py`` has their bad days."""
+"""Tests rehearsals of real declared servers. ``test_stock.py`` has more of their failure
+scenarios."""
 
 from __future__ import annotations
 
@@ -46,12 +47,14 @@ def rehearse(server, *options, **variables):
     needs(server)
     program = Path(sys.executable).with_name("quorumshift")
     command = [program, "rehearse", "--rate", "20", "--output", "json", *options]
-    ran = subprocess.run(command, capture_output=True, text=True, env=os.environ | variables)
-    assert ran.stdout, ran.stderr[-6000:]
-    return json.loads(ran.stdout)
+    process = subprocess.run(command, capture_output=True, text=True, env=os.environ | variables)
+    assert process.stdout, process.stderr[-6000:]
+    return json.loads(process.stdout)
 
 
 def kept(result):
+    """Return the outcome, the number of lost or unreadable writes, and the seconds without a
+    quorum."""
     writes = result["writes"]
     assert writes["acknowledged"] > 100
     return result["outcome"], writes["lost"] + writes["unreadable"], result["quorum"]["lostSeconds"]
@@ -68,7 +71,7 @@ def test_rabbitmq_is_upgraded_from_4_1_to_4_2():
     )
     assert kept(result) == ("Deployed", 0, 0)
     logs = sorted(Path(result["logs"], "tasks").glob("*.log"))
-    assert ["RabbitMQ 4.1.3" in one.read_text() for one in logs] == [True] * 3 + [False] * 3
+    assert ["RabbitMQ 4.1.3" in log.read_text() for log in logs] == [True] * 3 + [False] * 3
 
 
 @pytest.mark.slow
@@ -95,8 +98,8 @@ def test_opensearch_is_upgraded_from_2_19_while_indexes_are_created():
     options = ("--service", "opensearch", "--engine", "rolling", "--deployed-by", "outside")
     result = rehearse("opensearch", *options, QUORUMSHIFT_TEST_OLD_SERVER=str(old))
     assert kept(result) == ("Deployed", 0, 0)
-    logs = [one.read_text() for one in sorted(Path(result["logs"], "tasks").glob("*.log"))]
-    assert ["version[2.19.1" in one for one in logs] == [True] * 3 + [False] * 3
+    logs = [log.read_text() for log in sorted(Path(result["logs"], "tasks").glob("*.log"))]
+    assert ["version[2.19.1" in log for log in logs] == [True] * 3 + [False] * 3
     first_new_started = min(logged_at(logs[3:], "started"))
     last_old_stopped = max(logged_at(logs[:3], "stopping"))
     created = logged_at(logs, "creating index")
@@ -111,13 +114,14 @@ def test_patroni_keeps_every_write_with_tls_and_a_password(fault, end):
     options = ("--service", "patroni", "--engine", "rolling", "--deployed-by", "outside")
     result = rehearse("patroni", *options, *fault)
     assert kept(result) == (end, 0, 0)
-    logs = "".join(one.read_text() for one in Path(result["logs"], "tasks").glob("*.log"))
+    logs = "".join(log.read_text() for log in Path(result["logs"], "tasks").glob("*.log"))
     assert ("received switchover request" in logs) == (not fault)
 
 
 @pytest.mark.slow
 def test_patroni_keeps_every_write_with_only_two_nodes():
-    """The command takes no such size, because its judge counts a majority. Patroni needs none."""
+    """Bypasses the CLI, which rejects two nodes because its quorum check counts a majority. Patroni
+    doesn't need one."""
     needs("patroni")
     sample = SAMPLES["patroni"]
     how = {"engine": ROLLING, "shape": SERVICE_PER_NODE, "way": OUTSIDE}
@@ -136,12 +140,12 @@ def test_zookeeper_is_guarded_through_container_health_alone(tmp_path):
     assert kept(result) == ("Deployed", 0, 0)
 
 
-def test_a_server_without_a_stand_in_is_refused_with_what_to_do(tmp_path, capsys):
+def test_config_that_cannot_be_rehearsed_is_rejected_with_a_raft_check_hint(tmp_path, capsys):
     (file := tmp_path / "quorumshift.toml").write_text(presets.render_example_file("kafka", "log"))
     assert main(["rehearse", "--config", str(file)]) == 2
     assert "raft check" in capsys.readouterr().err
 
 
-def test_a_server_that_needs_its_name_has_one_shape(capsys):
+def test_server_that_needs_stable_node_names_requires_a_service_per_node(capsys):
     assert main(["rehearse", "--service", "rabbitmq", "--shape", "one-service"]) == 2
     assert "requires --shape service-per-node" in capsys.readouterr().err

@@ -1,4 +1,4 @@
-"""A full disk is called that."""
+"""Tests that a rehearsal reports a full disk as the cause of a failure."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def disk_with(monkeypatch: pytest.MonkeyPatch, free: int) -> None:
     monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=free))
 
 
-def test_too_little_room_is_told_before_anything_is_started(
+def test_rehearse_refuses_to_start_with_too_little_disk_space(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     disk_with(monkeypatch, MIN_FREE_BYTES - 1)
@@ -26,7 +26,7 @@ def test_too_little_room_is_told_before_anything_is_started(
     assert len(said.splitlines()) == 1
 
 
-def test_what_a_full_disk_brings_about_names_the_disk(tmp_path: Path) -> None:
+def test_error_caused_by_enospc_is_explained_as_a_full_disk(tmp_path: Path) -> None:
     broken = RuntimeError("the load told nothing")
     try:
         Path("/dev/full").write_text("a log line")
@@ -37,7 +37,7 @@ def test_what_a_full_disk_brings_about_names_the_disk(tmp_path: Path) -> None:
     )
 
 
-def test_a_child_that_a_full_disk_ended_raises_no_error_of_the_disks(
+def test_child_process_failure_is_blamed_on_the_disk_only_if_space_is_low(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     disk_with(monkeypatch, 4096)

@@ -18,7 +18,11 @@ from tests.docs.blocks import ROOT, blocks, is_excerpt, shown
 
 pytestmark = pytest.mark.slow
 
-GUIDE = {one.language: one for one in blocks() if one.page == "docs/blue-green/getting-started.md"}
+GUIDE = {
+    block.language: block
+    for block in blocks()
+    if block.page == "docs/blue-green/getting-started.md"
+}
 ((COMMAND, TRANSCRIPT),) = shown(GUIDE["console"])
 
 

@@ -1,4 +1,5 @@
-"""ECS: tasks are processes that live, fall ill, die, are protected and are replaced."""
+"""Tests the simulated ECS, whose tasks are real processes: startup, health, protection and
+replacement."""
 
 from __future__ import annotations
 
@@ -36,7 +37,7 @@ def environment(task: dict[str, Any]) -> dict[str, str]:
         return dict(json.load(answer))
 
 
-def test_a_new_service_gets_its_tasks(
+def test_new_service_starts_healthy_registered_tasks_with_variables_and_secrets(
     service: SampleService, engine: EcsEngine, world: World
 ) -> None:
     os.environ["SHOULD_NOT_LEAK"] = "x"
@@ -68,26 +69,26 @@ def test_a_new_service_gets_its_tasks(
         assert task["startedBy"] == task_set["id"]
         assert task["group"] == f"service:{service.name}"
         assert task["containers"][0]["imageDigest"].startswith("sha256:")
-    seen = environment(first)
-    assert seen["COLOUR"] == "blue"
-    assert seen["PASSWORD"] == "hunter2"
-    assert json.loads(seen["WHOLE"]) == {"password": "hunter2"}
-    assert seen["AWSSTAGE_TASK_ADDRESS"] == address(first)
-    assert seen["AWSSTAGE_TASK_ARN"] == first["taskArn"]
-    assert os.path.isdir(seen["AWSSTAGE_TASK_DIRECTORY"])
-    assert seen["BEHAVIOUR"] == "normal"
-    assert "SHOULD_NOT_LEAK" not in seen
+    variables = environment(first)
+    assert variables["COLOUR"] == "blue"
+    assert variables["PASSWORD"] == "hunter2"
+    assert json.loads(variables["WHOLE"]) == {"password": "hunter2"}
+    assert variables["AWSSTAGE_TASK_ADDRESS"] == address(first)
+    assert variables["AWSSTAGE_TASK_ARN"] == first["taskArn"]
+    assert os.path.isdir(variables["AWSSTAGE_TASK_DIRECTORY"])
+    assert variables["BEHAVIOUR"] == "normal"
+    assert "SHOULD_NOT_LEAK" not in variables
     del os.environ["SHOULD_NOT_LEAK"]
 
     instances = json.loads(engine.instances_path(service.name).read_text())["instances"]
-    assert seen["AWSSTAGE_INSTANCES"] == str(engine.instances_path(service.name))
+    assert variables["AWSSTAGE_INSTANCES"] == str(engine.instances_path(service.name))
     assert {i["address"] for i in instances} == {address(first), address(second)}
     assert sorted(i["sequence"] for i in instances) == [1, 2]
     health = service.elb.describe_target_health(TargetGroupArn=service.blue)
     assert len(health["TargetHealthDescriptions"]) == 2
 
 
-def test_a_crashed_task_is_replaced_and_takes_its_tree_along(
+def test_crashed_task_is_replaced_and_its_child_processes_are_killed(
     service: SampleService, engine: EcsEngine
 ) -> None:
     service.create()
@@ -117,7 +118,7 @@ def test_a_crashed_task_is_replaced_and_takes_its_tree_along(
         engine.task_at(address(task))
 
 
-def test_a_signal_for_the_server_spares_its_supervisor(
+def test_signal_server_signals_the_child_process_but_not_its_supervisor(
     service: SampleService, engine: EcsEngine
 ) -> None:
     def is_frozen(pid: int) -> bool:
@@ -142,7 +143,7 @@ def test_an_unhealthy_task_is_replaced_even_if_protected(
         watch(*watched)
 
     monkeypatch.setattr(health, "watch", later)
-    monkeypatch.setattr(targets, "register", lambda *_: None)  # the container's check alone judges
+    monkeypatch.setattr(targets, "register", lambda *_: None)  # no load balancer health check
     service.create(behaviour="unhealthy")
     (task,) = until(service.tasks)
     until(lambda: service.tasks()[0]["lastStatus"] == "RUNNING")
@@ -155,7 +156,7 @@ def test_an_unhealthy_task_is_replaced_even_if_protected(
     assert service.task_sets()[0]["stabilityStatus"] == "STABILIZING"
 
 
-def test_starts_that_fail_become_rarer(service: SampleService, world: World) -> None:
+def test_failed_task_starts_back_off_exponentially(service: SampleService, world: World) -> None:
     world.speed = 60  # the fixture's monkeypatch puts it back
     service.create(behaviour="exit")
 
@@ -171,14 +172,18 @@ def test_starts_that_fail_become_rarer(service: SampleService, world: World) -> 
     assert over()[0]["containers"][0]["exitCode"] == 1
 
 
-def test_an_image_that_is_not_there_is_told(service: SampleService) -> None:
+def test_missing_image_stops_the_task_with_cannot_pull_container_error(
+    service: SampleService,
+) -> None:
     service.create(image=f"{service.name}:absent")
     (task, *_) = until(lambda: service.tasks(desiredStatus="STOPPED"))
     assert task["stopCode"] == "TaskFailedToStart"
     assert task["stoppedReason"].startswith("CannotPullContainerError")
 
 
-def test_protection_has_a_budget_and_an_end(service: SampleService, world: World) -> None:
+def test_task_protection_is_limited_to_the_desired_count_and_expires(
+    service: SampleService, world: World
+) -> None:
     service.create(desired=1)
     service.steady()
     task_set = service.add_task_set()
@@ -192,7 +197,7 @@ def test_protection_has_a_budget_and_an_end(service: SampleService, world: World
     assert protected["protectedTasks"][0]["protectionEnabled"] is True
     left = protected["protectedTasks"][0]["expirationDate"].timestamp() - answered
     passed = (answered - asked) * world.speed
-    assert 2880 * 60 - passed <= left <= 2880 * 60  # told in AWS's time, although it ends sooner
+    assert 2880 * 60 - passed <= left <= 2880 * 60  # in simulated time; it really ends sooner
     refused = service.protect([green["taskArn"], "0" * 32])
     assert [f["reason"] for f in refused["failures"]] == ["DEPLOYMENT_BLOCKED", "MISSING"]
     assert not service.protect([blue["taskArn"]], minutes=20)["failures"]  # renewed
@@ -215,22 +220,22 @@ def test_protection_has_a_budget_and_an_end(service: SampleService, world: World
 
 
 def a_lock_and_its_end(service: SampleService, task: str) -> None:
-    """By the product's own adapter, over a protection that is not its."""
-    ours = EcsTaskProtection(service.ecs, service.name, SystemClock())
-    (seen,) = EcsService(service.ecs, service.name, service.name, "app").roster(None).tasks
-    assert seen.locked_until is None
+    """Lock and release a task that another tool has protected, then check ECS's tagging errors."""
+    adapter = EcsTaskProtection(service.ecs, service.name, SystemClock())
+    (observed_task,) = EcsService(service.ecs, service.name, service.name, "app").roster(None).tasks
+    assert observed_task.locked_until is None
     service.protect([task], minutes=300)
-    ours.lock([task], 1000)
+    adapter.lock([task], 1000)
     tagged = service.ecs.describe_tasks(cluster=service.name, tasks=[task], include=["TAGS"])
     assert [tag["key"].rpartition(":")[0] for tag in tagged["tasks"][0]["tags"]] == [TAG]
     assert "tags" not in service.tasks()[0]
-    (seen,) = EcsService(service.ecs, service.name, service.name, "app").roster(None).tasks
-    assert seen.locked_until is not None
-    assert seen.foreign_until is not None
-    assert seen.locked_until > seen.foreign_until + 3600
-    ours.release([task])
-    (seen,) = EcsService(service.ecs, service.name, service.name, "app").roster(None).tasks
-    assert seen.locked_until == seen.foreign_until is not None
+    (observed_task,) = EcsService(service.ecs, service.name, service.name, "app").roster(None).tasks
+    assert observed_task.locked_until is not None
+    assert observed_task.foreign_until is not None
+    assert observed_task.locked_until > observed_task.foreign_until + 3600
+    adapter.release([task])
+    (observed_task,) = EcsService(service.ecs, service.name, service.name, "app").roster(None).tasks
+    assert observed_task.locked_until == observed_task.foreign_until is not None
     service.protect([task], on=False)
     keys = [f"key-{number}" for number in range(51)]
     with pytest.raises(ClientError, match="at most 50 tags"):

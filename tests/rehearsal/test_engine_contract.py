@@ -1,4 +1,8 @@
-"""The embedded engines keep what the crash matrix's do, asked in the same words."""
+"""Tests that the simulated CodeDeploy and ECS pass the same contract as the fakes in
+``tests/crash``.
+
+Each ``promise`` is a function in ``tests/crash/engine_contract.py`` that asserts one AWS behaviour.
+"""
 
 from __future__ import annotations
 
@@ -19,12 +23,12 @@ HOOKS = ("BeforeInstall", "AfterAllowTraffic")
 
 
 class Embedded:
-    """See :class:`Bench`."""
+    """Implements the contract's :class:`Bench` interface on the simulated AWS."""
 
-    def __init__(self, made: DeploymentGroup, asked: HookCalls) -> None:
-        self._group, self._questions = made, asked
-        made.create()
-        made.hooks = {stage: stage for stage in HOOKS}
+    def __init__(self, deployment_group: DeploymentGroup, asked: HookCalls) -> None:
+        self._group, self._questions = deployment_group, asked
+        deployment_group.create()
+        deployment_group.hooks = {stage: stage for stage in HOOKS}
 
     @property
     def held(self) -> set[str]:
@@ -51,7 +55,11 @@ class Embedded:
         self._questions.answer(ids, status)
 
     def tasks(self, status: str) -> list[str]:
-        named = {one["id"] for one in self._group.stage.task_sets() if one["status"] == status}
+        named = {
+            task_set["id"]
+            for task_set in self._group.stage.task_sets()
+            if task_set["status"] == status
+        }
         return [t["taskArn"] for t in self._group.stage.tasks() if t["startedBy"] in named]
 
     def protect(self, tasks: list[str], on: bool) -> list[dict[str, Any]]:
@@ -62,7 +70,7 @@ class Embedded:
 
 
 @pytest.mark.parametrize("promise", PROMISES, ids=lambda promise: promise.__name__)
-def test_the_embedded_engines_keep_it(
+def test_simulated_codedeploy_and_ecs_satisfy_the_engine_contract(
     promise: Callable[[Bench], None], group: DeploymentGroup, questions: HookCalls
 ) -> None:
     promise(Embedded(group, questions))

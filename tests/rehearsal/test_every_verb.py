@@ -1,7 +1,8 @@
-"""Every verb of the command, with every option, against one stage that runs what is packaged.
+"""Tests every CLI command and option against a live rehearsal (the *stage*).
 
-No function has a stand-in here, and the verbs know nothing of a rehearsal but AWS's endpoint. The
-steps share one stage and stand in the order in which a person would do them. Each also runs alone:
+The stage runs the packaged Lambda functions, and the commands know only its AWS endpoint.
+``stage.run(4, "deploy")`` runs a command, asserts exit code 4, and returns stdout and stderr.
+The steps share one stage, in the order in which an operator would run them. Each also runs alone:
 
     make unit ARGS="tests/rehearsal/test_every_verb.py -k a_node_is_replaced"
 
@@ -46,9 +47,10 @@ from tests.report.matching import misfits
 from tests.selftest.options import BLUE_GREEN, CLEAN, WITH_OPTIONS
 
 OF_THE_REHEARSAL = {"rehearse"}
-"""Its other options make another stage each: test_rehearsal.py and test_rehearse_usage.py."""
+"""Each of its other options needs a separate stage. See test_rehearsal.py and
+test_rehearse_usage.py."""
 WITHOUT_A_SERVICE = {"synth", "package", "raft", "schema", "complete", "manual"}
-"""They ask nothing of AWS: tests/wheels, tests/report/test_documents.py, and in tests/cli
+"""These don't call AWS. See tests/wheels, tests/report/test_documents.py, and in tests/cli
 test_raft_check.py, test_complete.py and test_manual.py."""
 
 ENDS_AS_THE_PAGES_SAY = {
@@ -59,13 +61,13 @@ ENDS_AS_THE_PAGES_SAY = {
     "recover": 0,
     "reject": 4,
     "report": 0,
-    "replace": 2,  # the address on the page is nobody's
+    "replace": 2,  # no node has the address in the manual
     "rollback": 4,
     "stop": 0,
     "watch": 3,
 }
-"""After a deployment that was rolled back, and where a person says no. What ``doctor`` ends with
-depends on the zone of a replaced task's successor."""
+"""The exit codes after a rolled-back deployment, if the user declines every prompt. The code of
+``doctor`` depends on the zone of a replacement task."""
 
 
 def the_rehearsal_has_deployed(stage: Stage) -> None:
@@ -74,19 +76,19 @@ def the_rehearsal_has_deployed(stage: Stage) -> None:
 
 
 def a_description_of_what_runs(stage: Stage) -> None:
-    """Drafted from the service, it is all that ``doctor`` needs."""
+    """``init --from-service`` drafts a configuration that passes ``doctor``."""
     target = str(stage.folder / "drafted.toml")
     profile = ("--profile", "stage", "--region", REGION, "--debug")
     which = ("--from-service", "sample-cluster/sample")
-    said, todo = stage.run(0, "init", *which, *profile, "--config", target)
+    init_output, todo = stage.run(0, "init", *which, *profile, "--config", target)
     advised = f"`quorumshift doctor --config {target} --region {REGION} --profile stage`"
-    assert said.strip().endswith(advised)
+    assert init_output.strip().endswith(advised)
     assert todo.startswith(
         "to do: adopt.service: this service appears to be managed by quorumshift"
     )
     assert todo.count("to do:") == 1
-    page, _ = stage.run(0, "doctor", "--config", target)
-    assert "FAIL " not in page
+    stdout, _ = stage.run(0, "doctor", "--config", target)
+    assert "FAIL " not in stdout
     new = ("--name", "sample", "--server", "etcd", "--engine", "rolling")
     _, why = stage.run(2, "init", *new, "--config", target)
     assert "already exists and was not overwritten" in why
@@ -96,26 +98,29 @@ def a_description_of_what_runs(stage: Stage) -> None:
 
 
 def users_that_are_led_to_nobody(stage: Stage) -> None:
-    """Somebody changes the production listener. No page may say then that a revision serves."""
+    """``status`` reports that no traffic is served if the listener points at the empty target
+    group."""
     pair = deployment_group(stage)["loadBalancerInfo"]["targetGroupPairInfoList"][0]
     (listener,) = pair["prodTrafficRoute"]["listenerArns"]
     balancer = stage.client("elbv2")
     (now,) = balancer.describe_listeners(ListenerArns=[listener])["Listeners"]
     weights = now["DefaultActions"][0]["ForwardConfig"]["TargetGroups"]
-    turned = [{**one, "Weight": 100 - one["Weight"]} for one in weights]
-    for groups, says in (
-        (turned, "users      No traffic is being served: "),
+    swapped = [{**group, "Weight": 100 - group["Weight"]} for group in weights]
+    for groups, expected in (
+        (swapped, "users      No traffic is being served: "),
         (weights, "is serving all traffic"),
     ):
         forward = {"Type": "forward", "ForwardConfig": {"TargetGroups": groups}}
         balancer.modify_listener(ListenerArn=listener, DefaultActions=[forward])
-        page, _ = stage.run(0, "status")
-        assert says in page
+        stdout, _ = stage.run(0, "status")
+        assert expected in stdout
 
 
 def what_was_deployed(stage: Stage) -> None:
-    page, _ = stage.run(0, "history", "--limit", "1", "--profile", "stage", "--region", REGION)
-    _, row = page.splitlines()
+    """``history``, ``watch`` and ``report`` show the finished deployment, and repeating ``deploy``
+    reattaches to it."""
+    stdout, _ = stage.run(0, "history", "--limit", "1", "--profile", "stage", "--region", REGION)
+    _, row = stdout.splitlines()
     assert "Deployed" in row
     (record,) = stage.json(0, "history", "--debug")
     name, arn = record["execution"], record["executionArn"]
@@ -131,13 +136,13 @@ def what_was_deployed(stage: Stage) -> None:
     assert "live page (this machine only): http://127.0.0.1:" in progress
     a_report(stage, name)
     same = ("--image", "sample:v2", "--initiator", "rehearsal", "--execution-name", name)
-    page, said = stage.run(0, "deploy", *same, "--yes", "--wait")
-    assert "already started: arn:aws:states:" in said
-    assert page.startswith("Deployed\n")
-    page, _ = stage.run(0, "deploy", *same, "--yes", "--no-wait", "--web")
-    assert page.startswith("Deployed\n")
-    _, said = stage.run(2, "deploy", "--yes", "--execution-name", name)
-    assert "choose another --execution-name" in said
+    stdout, stderr = stage.run(0, "deploy", *same, "--yes", "--wait")
+    assert "already started: arn:aws:states:" in stderr
+    assert stdout.startswith("Deployed\n")
+    stdout, _ = stage.run(0, "deploy", *same, "--yes", "--no-wait", "--web")
+    assert stdout.startswith("Deployed\n")
+    _, stderr = stage.run(2, "deploy", "--yes", "--execution-name", name)
+    assert "choose another --execution-name" in stderr
     through_botocore = StepFunctionsExecutions(
         Client(lambda: stage.client("stepfunctions")), ""
     ).history(arn)
@@ -145,44 +150,46 @@ def what_was_deployed(stage: Stage) -> None:
 
 
 def a_report(stage: Stage, name: str) -> None:
-    """Of the deployment and of its handover, with and without what names somebody."""
+    """Check the HTML report, both complete and redacted by ``--share``."""
     file = Path(stage.result["logs"]) / "again.html"
-    where = ("--region", REGION, "--profile", "stage", "--debug")
-    page, _ = stage.run(0, "report", name, "-o", str(file), *where)
-    assert page == f"Deployed: sample:2: {file}\n"
+    aws_options = ("--region", REGION, "--profile", "stage", "--debug")
+    stdout, _ = stage.run(0, "report", name, "-o", str(file), *aws_options)
+    assert stdout == f"Deployed: sample:2: {file}\n"
     assert file.stat().st_size < 1_000_000
     whole = story_in(file)
     rehearsed = story_in(Path(stage.result["report"]))
     assert rehearsed.pop("load")
     assert whole == rehearsed
-    told = stage.json(0, "report", "--file", str(file), "--share")
-    assert told == {"file": str(file), "execution": name, "ending": "deployed"}
+    result = stage.json(0, "report", "--file", str(file), "--share")
+    assert result == {"file": str(file), "execution": name, "ending": "deployed"}
     everything = json.dumps(story_in(file))
     assert not re.search("127[.]7|123456789012", everything)
-    _, said = stage.run(1, "report", "--file", "/nowhere/page.html")
-    assert "cannot write /nowhere/page.html: No such file or directory" in said
+    _, stderr = stage.run(1, "report", "--file", "/nowhere/page.html")
+    assert "cannot write /nowhere/page.html: No such file or directory" in stderr
 
 
 def what_is_refused(stage: Stage) -> None:
+    """``deploy`` and ``rollback`` reject invalid requests, and ``deploy`` refuses to start during
+    an alarm."""
     before = stage.json(0, "history")
-    for arguments, says in (
+    for arguments, expected in (
         (("--task-definition", "sample:99"), "revision 'sample:99' was not found"),
         (("--image", "nowhere"), "image: 'nowhere' was not found in repository"),
         (("--deployment-config", "Mine"), "CodeDeploy configuration 'Mine' was not found"),
         (("--wait-until", "approval"), "add --approval-at before-traffic"),
     ):
-        page, said = stage.run(2, "deploy", "--yes", *arguments)
-        assert (page, len(said.splitlines())) == ("", 1)
-        assert says in said
+        stdout, stderr = stage.run(2, "deploy", "--yes", *arguments)
+        assert (stdout, len(stderr.splitlines())) == ("", 1)
+        assert expected in stderr
     ring(stage, "ALARM")
     refused = stage.json(4, "deploy", "--yes")
     assert "is in ALARM state (test)" in refused["preview"]["refusals"][0]
     with stage.on_a_terminal("no\n"):
-        _, said = stage.run(4, "rollback")
+        _, stderr = stage.run(4, "rollback")
     assert "ignores all alarms, so monitor it yourself. Currently in ALARM state:" in " ".join(
-        said.split()
+        stderr.split()
     )
-    assert "Start this rollback with all alarms ignored? [y/N] " in said
+    assert "Start this rollback with all alarms ignored? [y/N] " in stderr
     ring(stage, "OK")
     for verb in ("deploy", "rollback"):
         other = ("--approval-at", "before-traffic", "--wait-until", "handover-approval")
@@ -190,23 +197,24 @@ def what_is_refused(stage: Stage) -> None:
             "does not wait for approval before the votes move"
             in stage.run(2, verb, "--yes", *other)[1]
         )
-    _, said = stage.run(2, "rollback", "--yes", "--no-approval", "--to", "sample:99")
-    assert "revision 'sample:99' was not found" in said
+    _, stderr = stage.run(2, "rollback", "--yes", "--no-approval", "--to", "sample:99")
+    assert "revision 'sample:99' was not found" in stderr
     assert stage.json(0, "history") == before
     source = ("--source", "somebody/else@0123456", "--description", "why")
     source = (*source, "--override-freeze", "a test", "--ignore-firing-alarms", "--allow-degraded")
-    where = ("--region", REGION, "--profile", "stage")
-    page, said = stage.run(4, "deploy", *source, "--irreversible", "--yes", *where)
-    assert "CAUTION    this deployment is irreversible" in said
+    aws_options = ("--region", REGION, "--profile", "stage")
+    stdout, stderr = stage.run(4, "deploy", *source, "--irreversible", "--yes", *aws_options)
+    assert "CAUTION    this deployment is irreversible" in stderr
     usual = ("--no-irreversible", "--no-approval")
-    document = stage.json(4, "deploy", *source, *usual, "--yes", *where)
+    document = stage.json(4, "deploy", *source, *usual, "--yes", *aws_options)
     assert document["ending"] == "refused"
     assert "builds https://github.com/example-org/sample.git" in document["cause"]
     assert document["request"]["description"] == "why"
 
 
 def what_a_dry_run_shows(stage: Stage) -> None:
-    """Of a file and of a rollback, also once the old revision's tag has moved."""
+    """``--dry-run`` previews a task definition file or a rollback and changes nothing, even if the
+    old tag has moved."""
     ecs, ecr = stage.client("ecs"), stage.client("ecr")
     before = ecs.list_task_definitions()["taskDefinitionArns"], stage.json(0, "history")
     described = ecs.describe_task_definition(taskDefinition="sample:2", include=["TAGS"])
@@ -214,14 +222,14 @@ def what_a_dry_run_shows(stage: Stage) -> None:
     file.write_text(json.dumps(described, default=str))
     dry = ("deploy", "--dry-run", "--timeout", "20m", "--task-definition", str(file))
     assert stage.json(0, *dry)["preview"]["changes"] == []
-    _, said = stage.run(0, *dry, "--image", "v1", "--description", "Fix it\n\nWhy.")
-    assert f"account    123456789012 in {REGION}\nrequest    image v1 in" in said
+    _, stderr = stage.run(0, *dry, "--image", "v1", "--description", "Fix it\n\nWhy.")
+    assert f"account    123456789012 in {REGION}\nrequest    image v1 in" in stderr
     assert stage.json(0, "deploy", "--dry-run", "--apply-settings")["preview"]["changes"] == []
     stage.run(0, "deploy", "--dry-run", "--apply-settings", "--skip-pre-deploy")
     stage.run(4, *dry, "--image", "v1", "--skip-pre-deploy")
     slow = ("--deployment-config", "CodeDeployDefault.ECSLinear10PercentEvery1Minutes")
-    _, said = stage.run(0, "rollback", "--dry-run", *slow)
-    assert "shifting traffic back takes 9 min; add --now" in said
+    _, stderr = stage.run(0, "rollback", "--dry-run", *slow)
+    assert "shifting traffic back takes 9 min; add --now" in stderr
     ecr.put_image_tag_mutability(repositoryName="sample", imageTagMutability="MUTABLE")
     old, new = (
         ecr.batch_get_image(repositoryName="sample", imageIds=[{"imageTag": tag}])["images"][0]
@@ -237,12 +245,12 @@ def what_a_dry_run_shows(stage: Stage) -> None:
 
 
 def the_account_is_asked(stage: Stage) -> None:
-    """With a service beside ours, and in its subnets."""
+    """``probe`` runs a temporary service in the sample service's cluster and subnets."""
     assert "protected" in stage.run(0, "probe")[0]
     with stage.monkeypatch.context() as patched:
         patched.setattr("quorumshift.adapters.clock.SystemClock", Hurried)
-        found = stage.json(0, "probe", "protected", "--yes", "--region", REGION, "--debug")
-    assert (found["answer"], found["left"]) == ("wait", [])
+        result = stage.json(0, "probe", "protected", "--yes", "--region", REGION, "--debug")
+    assert (result["answer"], result["left"]) == ("wait", [])
     elsewhere = ("--cluster", "other", "--subnets", "subnet-a,subnet-b", "--profile", "stage")
     with stage.on_a_terminal("no\n"):
         _, why = stage.run(4, "probe", "protects_draining", "--instance", "i-1", *elsewhere)
@@ -250,14 +258,14 @@ def the_account_is_asked(stage: Stage) -> None:
 
 
 def deployment_group(stage: Stage) -> dict[str, Any]:
-    found = stage.client("codedeploy").get_deployment_group(
+    response = stage.client("codedeploy").get_deployment_group(
         applicationName="sample", deploymentGroupName="sample"
     )
-    return dict(found["deploymentGroupInfo"])
+    return dict(response["deploymentGroupInfo"])
 
 
 def ring(stage: Stage, state: str) -> None:
-    """One of the group's alarms, on a metric that nobody writes."""
+    """Set one of the deployment group's alarms, after moving it to a metric that has no data."""
     name = deployment_group(stage)["alarmConfiguration"]["alarms"][0]["name"]
     alarms = stage.client("cloudwatch")
     alarms.put_metric_alarm(
@@ -275,9 +283,9 @@ def ring(stage: Stage, state: str) -> None:
 
 
 def what_the_pages_say(stage: Stage) -> None:
-    """Every command on the page about operations, as it stands there; whoever is asked says no."""
-    seen = stage.json(0, "plan")["observation"]
-    (stage.folder / "seen.json").write_text(json.dumps(seen))
+    """The commands in operations.md run as written, with every prompt declined."""
+    observation = stage.json(0, "plan")["observation"]
+    (stage.folder / "seen.json").write_text(json.dumps(observation))
     stage.monkeypatch.chdir(stage.folder)
     typed = [
         words[1:]
@@ -287,53 +295,57 @@ def what_the_pages_say(stage: Stage) -> None:
         if words[0] == "quorumshift" and words[1] not in OF_THE_REHEARSAL | WITHOUT_A_SERVICE
     ]
     assert {verb for verb, *_ in typed} == {"doctor", *ENDS_AS_THE_PAGES_SAY}
-    amiss = found_by_doctor(stage)
-    assert amiss <= SUCCESSORS_ZONE
-    ends = ENDS_AS_THE_PAGES_SAY | {"doctor": 4 if amiss else 0}
+    failed_checks = found_by_doctor(stage)
+    assert failed_checks <= SUCCESSORS_ZONE
+    exit_codes = ENDS_AS_THE_PAGES_SAY | {"doctor": 4 if failed_checks else 0}
     for verb, *arguments in typed:
         with stage.on_a_terminal("no\n"):
-            stage.run(ends[verb], verb, *arguments)
+            stage.run(exit_codes[verb], verb, *arguments)
 
 
 def when_the_cluster_is_not_well(stage: Stage) -> None:
-    """By a policy that asks for more than three voters can give."""
+    """The commands report a configuration that is stricter than the cluster or its deployed
+    stacks."""
     asks = {"desired_count = 3": "desired_count = 5", "[raft]": "[raft]\ntolerance = 2"}
     stricter = ("--config", str(quick(ETCD, stage.folder, asks)))
-    page, _ = stage.run(4, "verify", *stricter)
-    assert page.startswith("Not healthy: All 3 voters are healthy, but the cluster can tolerate 1")
+    stdout, _ = stage.run(4, "verify", *stricter)
+    assert stdout.startswith(
+        "Not healthy: All 3 voters are healthy, but the cluster can tolerate 1"
+    )
     serving = stage.json(0, "deploy", "--image", "v1", "--dry-run")["preview"]["changes"] == []
     new_version = ("deploy", "--yes", "--image", "v2" if serving else "v1")
-    _, said = stage.run(4, *new_version, *stricter)
-    assert "safeguards that the deployed stacks lack: raft.tolerance" in " ".join(said.split())
-    page, _ = stage.run(0, "status", *stricter)
-    assert "can tolerate 1 failure (raft.tolerance is 2)" in " ".join(page.split())
-    page, _ = stage.run(4, "doctor", *stricter)
-    assert "FAIL health: All 3 voters are healthy, but the cluster can tolerate 1" in page
+    _, stderr = stage.run(4, *new_version, *stricter)
+    assert "safeguards that the deployed stacks lack: raft.tolerance" in " ".join(stderr.split())
+    stdout, _ = stage.run(0, "status", *stricter)
+    assert "can tolerate 1 failure (raft.tolerance is 2)" in " ".join(stdout.split())
+    stdout, _ = stage.run(4, "doctor", *stricter)
+    assert "FAIL health: All 3 voters are healthy, but the cluster can tolerate 1" in stdout
     always = '[deployment]\nfreeze = ["Mon 00:00 - Thu 00:00", "Thu 00:00 - Mon 00:00"]'
     frozen = ("--config", str(quick(ETCD, stage.folder, {"[deployment]": always})))
-    _, said = stage.run(4, *new_version, *frozen)
-    assert "safeguards that the deployed stacks lack: deployment.freeze" in " ".join(said.split())
+    _, stderr = stage.run(4, *new_version, *frozen)
+    assert "safeguards that the deployed stacks lack: deployment.freeze" in " ".join(stderr.split())
 
 
 def what_is_not_deployed(stage: Stage) -> None:
-    _, said = stage.run(1, "plan", "--deployment", "d-NONE")
+    """The commands report a missing deployment, Lambda function or service."""
+    _, stderr = stage.run(1, "plan", "--deployment", "d-NONE")
     assert (
-        "sample-observe failed with MissingResource: CodeDeploy deployment d-NONE was not" in said
+        "sample-observe failed with MissingResource: CodeDeploy deployment d-NONE was not" in stderr
     )
-    assert "/aws/lambda/sample-observe" in said
+    assert "/aws/lambda/sample-observe" in stderr
     stage.client("lambda").delete_function(FunctionName="sample-observe")
-    page, _ = stage.run(1, "status")
-    assert "cluster    unknown: service sample is not deployed" in page
-    _, said = stage.run(1, "plan")
+    stdout, _ = stage.run(1, "status")
+    assert "cluster    unknown: service sample is not deployed" in stdout
+    _, stderr = stage.run(1, "plan")
     assert (
         "service sample is not deployed in this account and region (Invoke: ResourceNotFound"
-        in said
+        in stderr
     )
     other = quick(ETCD, stage.folder, {'name = "sample"': 'name = "unheard-of"'})
     for verb in ("plan", "status", "verify", "watch", "stop", "history"):
-        _, said = stage.run(1, verb, "--config", str(other))
-        assert "service unheard-of is not deployed in this account" in said
-        assert len(said.splitlines()) == 1 or verb == "verify"
+        _, stderr = stage.run(1, verb, "--config", str(other))
+        assert "service unheard-of is not deployed in this account" in stderr
+        assert len(stderr.splitlines()) == 1 or verb == "verify"
 
 
 WHERE = "--config --region --profile --debug"
@@ -411,25 +423,27 @@ STEPS = (
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory):
-    with contextlib.closing(SharedStage(STEPS, tmp_path_factory)) as found:
-        yield found
+    with contextlib.closing(SharedStage(STEPS, tmp_path_factory)) as shared_stage:
+        yield shared_stage
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("step", cases(STEPS))
-def test_against_what_is_packaged(step, shared, tmp_path, capsys):
+def test_cli_step_passes_against_the_packaged_lambda_functions(step, shared, tmp_path, capsys):
     shared.run(step, tmp_path, capsys)
 
 
-def test_every_verb_and_every_option_is_used_by_a_step():
-    """That a step calls what it names is checked when it runs."""
+def test_every_command_and_option_is_covered_by_a_step():
+    """This trusts each step's ``uses`` list, which is verified when the step runs."""
     (verbs,) = (
-        one for one in build_parser()._actions if isinstance(one, argparse._SubParsersAction)
+        action
+        for action in build_parser()._actions
+        if isinstance(action, argparse._SubParsersAction)
     )
     offered = [
         " ".join((verb, *action.option_strings))
-        for verb, its in verbs.choices.items()
-        for action in its._actions
+        for verb, subparser in verbs.choices.items()
+        for action in subparser._actions
         if verb not in OF_THE_REHEARSAL | WITHOUT_A_SERVICE and action.dest != "help"
     ]
     assert "deploy --image" in offered

@@ -1,4 +1,9 @@
-"""Faults and their moments: what can be typed, which event is which moment, and all of them."""
+"""Tests the parsing, timing and expected outcomes of ``rehearse --fault NAME@MOMENT``.
+
+A *moment* is when the fault is injected: a phase (``before``), a traffic share (``30%``), or a
+handover step (``promote-2`` is the second promotion). The *fault matrix*, ``all_faults``, lists the
+combinations to rehearse.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +36,9 @@ from quorumshift_rehearsal.samples import ETCD
         ("handover-killed@release-12", Moment(Phase.STEP, 12, StepKind.RELEASE)),
     ],
 )
-def test_what_can_be_typed(text: str, moment: Moment | None) -> None:
+def test_fault_is_parsed_with_its_explicit_or_default_moment(
+    text: str, moment: Moment | None
+) -> None:
     fault = parse_fault(text)
     assert (fault.name, fault.moment) == (text, moment)
 
@@ -55,7 +62,7 @@ def test_what_can_be_typed(text: str, moment: Moment | None) -> None:
         ("stop@replaceAll-1", "promote-1"),
     ],
 )
-def test_what_cannot_be_typed_is_answered_in_a_line(text: str, said: str) -> None:
+def test_invalid_fault_is_rejected_with_a_one_line_hint(text: str, said: str) -> None:
     with pytest.raises(ValueError, match=re.escape(said)) as refused:
         parse_fault(text)
     assert "\n" not in str(refused.value)
@@ -89,21 +96,23 @@ def event(kind: str, **data: object) -> Event:
         ("handed-over", event("hook", event="AfterAllowTraffic", status="Succeeded"), event("x")),
     ],
 )
-def test_which_event_is_the_moment(moment: str, comes: Event, does_not: Event) -> None:
+def test_moment_is_triggered_only_by_its_matching_event(
+    moment: str, comes: Event, does_not: Event
+) -> None:
     found = read_moment(moment)
     assert found is not None
     assert found.comes_with(comes)
     assert not found.comes_with(does_not)
 
 
-def test_no_event_is_a_step_of_the_handover() -> None:
+def test_traffic_event_does_not_trigger_a_handover_step_moment() -> None:
     step = read_moment("promote-2")
     assert step is not None
     assert not step.comes_with(event("traffic", green=50))
     assert str(step) == "promote-2"
 
 
-def test_the_steps_are_those_of_the_planner() -> None:
+def test_handover_step_moments_are_listed_in_the_planned_order() -> None:
     assert " ".join(map(str, handover_steps(3))) == (
         "lock-1 admit-1 promote-1 remove-1 release-1 lock-2 admit-2 promote-2 remove-2 "
         "transfer-1 release-2 lock-3 admit-3 promote-3 remove-3"
@@ -113,7 +122,7 @@ def test_the_steps_are_those_of_the_planner() -> None:
 
 
 @pytest.mark.parametrize("nodes", [3, 5])
-def test_all_faults_can_be_typed_and_are_complete(nodes: int) -> None:
+def test_fault_matrix_is_parsable_and_covers_every_engine_independent_fault(nodes: int) -> None:
     names = all_faults(nodes)
     assert len(set(names)) == len(names)
     assert [parse_fault(name).name for name in names] == names
@@ -127,7 +136,7 @@ def test_all_faults_can_be_typed_and_are_complete(nodes: int) -> None:
     assert "kill-blue-leader@transfer-1" in names
 
 
-def test_a_blue_node_can_be_killed_as_long_as_one_votes() -> None:
+def test_fault_matrix_kills_a_blue_leader_or_follower_only_while_one_exists() -> None:
     names = all_faults(3)
     assert "kill-blue-leader@remove-3" not in names
     assert "kill-blue-follower@remove-2" in names
@@ -135,7 +144,7 @@ def test_a_blue_node_can_be_killed_as_long_as_one_votes() -> None:
     assert "kill-blue-follower@transfer-1" not in names
 
 
-def test_what_is_expected() -> None:
+def test_expected_outcome_is_looked_up_by_fault_and_moment() -> None:
     assert expected("kill-green@promote-2") == (Outcome.DEPLOYED,)
     assert expected("kill-blue-leader@before") == (Outcome.ROLLED_BACK,)
     assert expected("stop@admit-3") == (Outcome.ROLLED_BACK,)
@@ -143,13 +152,13 @@ def test_what_is_expected() -> None:
     assert expected("partition-leader@promote-2") != (Outcome.DEPLOYED,)
 
 
-def test_what_nobody_wrote_down_has_no_end(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_fault_without_a_declared_outcome_raises_key_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(FAULTS, "new", Fault("new", "something new", Action.STOP))
     with pytest.raises(KeyError):
         expected("new")
 
 
-def test_the_help_names_every_fault_and_its_moment() -> None:
+def test_help_lists_every_fault_and_its_default_moment() -> None:
     text = table()
     assert all(f"\n  {name} " in text for name in FAULTS)
     assert "\n  kill-green             during     a green task dies" in text
@@ -161,9 +170,9 @@ def test_the_help_names_every_fault_and_its_moment() -> None:
     ("fault", "engine", "minutes"),
     [("stop@handed-over", "ecs", 5), ("stop@after", "ecs", None), ("stop@handed-over", None, None)],
 )
-def test_ecs_keeps_blue_for_a_fault_after_the_handover(
+def test_fault_after_the_handover_adds_bake_time_with_the_ecs_engine(
     fault: str, engine: str | None, minutes: int | None
 ) -> None:
-    """It ended blue at once: the alarm came too late, and the stop broke the rehearsal."""
+    """Without a bake time, ECS stops blue at once, so an alarm or a stop would come too late."""
     options = Options(3, 1, 50, 60, parse_fault(fault), ETCD.configuration, engine=engine)
     assert options.overrides.get("deployment.bake_minutes") == minutes

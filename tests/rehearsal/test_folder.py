@@ -1,4 +1,4 @@
-"""A killed rehearsal's disks go, its logs stay, and a running one is left alone."""
+"""Tests the cleanup of folders that killed rehearsals leave behind."""
 
 from __future__ import annotations
 
@@ -9,9 +9,10 @@ import pytest
 from quorumshift_rehearsal.folder import new_folder
 
 
-def test_only_what_the_dead_left_is_removed(
+def test_new_folder_deletes_the_data_of_dead_rehearsals_but_keeps_their_logs(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """A rehearsal counts as running for as long as it holds its folder's lock."""
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     dead, dead_lock = new_folder()
     alive, alive_lock = new_folder()

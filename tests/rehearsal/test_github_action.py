@@ -1,4 +1,8 @@
-"""The action's step, as a runner runs it, against the embedded AWS."""
+"""Tests the GitHub action against stub state machines in the simulated AWS.
+
+``runner.run(arn, **inputs)`` runs the action and returns its exit code, and ``runner.told`` is the
+job's log. The workflow's run ID is 4711.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,8 @@ CREATED = {**VERIFIED, "deployment": {"id": "d-ABC", "adopted": False}}
 
 
 def states(end: dict[str, Any], name: str, seconds: int = 1) -> dict[str, Any]:
-    """A deployment that takes some of AWS's seconds and ends in state ``name``."""
+    """Return the states of a deployment that waits ``seconds`` of simulated time, and ends in
+    ``name``."""
     return {
         "VerifyRaft": {"Type": "Pass", "Result": VERIFIED, "Next": "CreateDeployment"},
         "CreateDeployment": {"Type": "Pass", "Result": CREATED, "Next": "WaitForDeployment"},
@@ -44,27 +49,30 @@ def runner(tmp_path: Path, world: World) -> Runner:
 
 @pytest.fixture
 def good(machine: Machines) -> str:
+    """The ARN of a state machine whose deployments succeed."""
     return machine(states({"Type": "Succeed"}, "Deployed"))
 
 
 def executions(world: World, arn: str) -> list[dict[str, Any]]:
     listed = world.client("stepfunctions").list_executions(stateMachineArn=arn)["executions"]
-    return [dict(each) for each in listed]
+    return [dict(execution) for execution in listed]
 
 
 def fail(cause: str = "an alarm rang") -> dict[str, Any]:
     return {"Type": "Fail", "Error": "AlarmActive", "Cause": cause}
 
 
-def until(is_so: Callable[[], bool]) -> None:
+def until(condition: Callable[[], bool]) -> None:
     deadline = time.monotonic() + 60
-    while not is_so():
+    while not condition():
         assert time.monotonic() < deadline
         time.sleep(0.02)
 
 
 @pytest.mark.seam("action")
-def test_a_deployment_that_goes_well(runner: Runner, world: World, good: str) -> None:
+def test_successful_deployment_produces_the_outputs_log_summary_and_report(
+    runner: Runner, world: World, good: str
+) -> None:
     more = {"irreversible": "true", "override-freeze": "a fix"}
     assert runner.run(good, image="v2", description="why", **more) == 0
     (execution,) = executions(world, good)
@@ -95,7 +103,7 @@ def test_a_deployment_that_goes_well(runner: Runner, world: World, good: str) ->
     ("name", "code", "ending"),
     [("RolledBack", 3, "rolledBack"), ("Failed", 1, "failed")],
 )
-def test_it_ends_as_the_execution_ended(
+def test_exit_code_and_ending_output_reflect_a_rollback_or_failure(
     runner: Runner, machine: Machines, name: str, code: int, ending: str
 ) -> None:
     assert runner.run(machine(states(fail(), name))) == code
@@ -121,12 +129,14 @@ def test_the_image_output_is_a_deployed_digest_or_empty(runner, machine, image, 
     assert runner.outputs.get("image", "") == expected
 
 
-def test_without_anything_to_deploy_the_run_gets_a_warning(runner, good):
+def test_empty_image_input_warns_that_the_current_revision_is_redeployed(runner, good):
     assert runner.run(good, image="") == 0
     assert "::warning title=Redeploying the current revision::" in runner.told
 
 
-def test_a_file_is_registered_once_and_a_commit_message_is_a_description(runner, world, good):
+def test_task_definition_file_is_registered_once_and_description_is_cut_to_one_line(
+    runner, world, good
+):
     container = {"name": "app", "image": "app:v2", "memory": 64}
     file = {
         "taskDefinition": {"family": "filed", "revision": 7, "containerDefinitions": [container]}
@@ -141,7 +151,7 @@ def test_a_file_is_registered_once_and_a_commit_message_is_a_description(runner,
 
 
 @pytest.mark.parametrize("config", ["", "quorumshift.toml"])
-def test_the_configuration_file_is_compared_once_and_sent_only_with_config(
+def test_missing_safeguards_are_reported_once_and_required_only_with_the_config_input(
     runner, world, machine, config
 ):
     (runner.folder / "quorumshift.toml").write_bytes((ROOT / "quorumshift.toml").read_bytes())
@@ -153,12 +163,12 @@ def test_the_configuration_file_is_compared_once_and_sent_only_with_config(
     assert ("requireSafeguards" in request) is bool(config)
 
 
-def test_a_refusal_has_its_own_code(runner: Runner, machine: Machines) -> None:
+def test_refused_deployment_exits_with_code_4(runner: Runner, machine: Machines) -> None:
     assert runner.run(machine({"Failed": fail("2 of 3 voters are healthy")})) == 4
     assert "(AlarmActive; nothing was changed)::2 of 3 voters" in runner.told
 
 
-def test_a_re_run_deploys_nothing_and_reports_the_same(
+def test_re_run_reports_the_earlier_rollback_without_deploying_again(
     runner: Runner, world: World, machine: Machines
 ) -> None:
     arn = machine(states(fail(), "RolledBack"))
@@ -199,7 +209,9 @@ def test_a_skipped_deployment_passes_the_job_and_can_be_re_run(runner, world, ma
         assert (runner.outputs["ending"], len(executions(world, arn))) == ("skipped", number)
 
 
-def test_a_re_run_adopts_what_still_runs(runner: Runner, world: World, machine: Machines) -> None:
+def test_re_run_reattaches_to_the_running_execution(
+    runner: Runner, world: World, machine: Machines
+) -> None:
     arn = machine(states({"Type": "Succeed"}, "Deployed", seconds=240))
     first = runner.start(arn)
     until(lambda: bool(executions(world, arn)))
@@ -209,7 +221,7 @@ def test_a_re_run_adopts_what_still_runs(runner: Runner, world: World, machine: 
     assert len(executions(world, arn)) == 1
 
 
-def test_another_request_under_the_same_name_is_not_taken_for_the_same(
+def test_different_input_is_rejected_in_the_same_job_but_deployed_in_another(
     runner: Runner, world: World, good: str
 ) -> None:
     assert runner.run(good, image="v2") == 0
@@ -220,7 +232,7 @@ def test_another_request_under_the_same_name_is_not_taken_for_the_same(
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_cancelling_stops_the_waiting_alone_and_says_how_to_stop_the_rest(
+def test_cancelled_job_leaves_the_deployment_running_and_prints_the_stop_command(
     runner: Runner, world: World, machine: Machines, number: signal.Signals
 ) -> None:
     arn = machine(states({"Type": "Succeed"}, "Deployed", seconds=36_000))
@@ -229,7 +241,7 @@ def test_cancelling_stops_the_waiting_alone_and_says_how_to_stop_the_rest(
     asked = time.monotonic()
     step.send_signal(number)
     assert step.wait(60) == 130
-    assert time.monotonic() - asked < 7.5  # then the runner insists
+    assert time.monotonic() - asked < 7.5  # after that, GitHub sends a stronger signal
     (execution,) = executions(world, arn)
     assert execution["status"] == "RUNNING"
     for where in (runner.told, runner.summary):
@@ -238,7 +250,7 @@ def test_cancelling_stops_the_waiting_alone_and_says_how_to_stop_the_rest(
     world.client("stepfunctions").stop_execution(executionArn=execution["executionArn"])
 
 
-def test_an_execution_that_somebody_stops_is_told_as_such(
+def test_aborted_execution_is_reported_as_stopped_with_an_unknown_result(
     runner: Runner, world: World, machine: Machines
 ) -> None:
     arn = machine(states({"Type": "Succeed"}, "Deployed", seconds=36_000))
@@ -253,7 +265,7 @@ def test_an_execution_that_somebody_stops_is_told_as_such(
     assert "(the deployment's result is unknown%2C so check its status)::e" in runner.told
 
 
-def test_an_execution_that_cannot_be_seen_any_more_is_left_with_a_word(
+def test_action_fails_with_an_explanation_if_the_state_machine_is_deleted(
     runner: Runner, world: World, machine: Machines
 ) -> None:
     arn = machine(states({"Type": "Succeed"}, "Deployed", seconds=36_000))
@@ -266,7 +278,7 @@ def test_an_execution_that_cannot_be_seen_any_more_is_left_with_a_word(
     assert "quorumshift stop github-4711-deploy" in runner.summary
 
 
-def test_more_events_than_one_reading_asks_for_are_all_told(
+def test_summary_includes_every_state_of_a_history_with_several_pages(
     runner: Runner, world: World, machine: Machines
 ) -> None:
     many: dict[str, Any] = {
@@ -281,9 +293,7 @@ def test_more_events_than_one_reading_asks_for_are_all_told(
     wait_for_execution(world, runner.outputs["execution-arn"])
 
 
-def test_what_the_execution_says_is_no_command_to_the_runner(
-    runner: Runner, machine: Machines
-) -> None:
+def test_failure_cause_cannot_inject_workflow_commands(runner: Runner, machine: Machines) -> None:
     cause = "bad\n::add-mask::x\n##[set-output name=ending]deployed 100%"
     assert runner.run(machine(states(fail(cause), "RolledBack"))) == 3
     assert not any(line.startswith("::add-mask") for line in runner.told.splitlines())
@@ -299,28 +309,30 @@ def test_what_the_execution_says_is_no_command_to_the_runner(
         ({"irreversible": "yes"}, "use true or false"),
     ],
 )
-def test_an_input_that_cannot_be_meant_is_bad_usage(
+def test_invalid_input_exits_with_a_usage_error(
     runner: Runner, good: str, inputs: dict[str, str], says: str
 ) -> None:
     assert runner.run(inputs.pop("state-machine", good), **inputs) == 2
     assert says in runner.told
 
 
-def test_what_cannot_be_started_is_not_said_to_go_on(runner: Runner, good: str) -> None:
+def test_deployment_that_fails_to_start_is_not_reported_as_still_running(
+    runner: Runner, good: str
+) -> None:
     assert runner.run(f"{good}-not") == 1
     assert "::error title=Deployment not started::" in runner.told
     assert "StateMachineDoesNotExist" in runner.told
     assert "is still running" not in runner.told
 
 
-def test_nothing_of_the_jobs_own_checkout_is_imported(runner: Runner, good: str) -> None:
+def test_action_imports_no_modules_from_the_jobs_checkout(runner: Runner, good: str) -> None:
     (runner.folder / "json.py").write_text("raise SystemExit(99)")
     (runner.folder / "quorumshift").mkdir()
     (runner.folder / "quorumshift" / "__init__.py").write_text("raise SystemExit(99)")
     assert runner.run(good) == 0
 
 
-def test_it_needs_nothing_that_would_have_to_be_installed() -> None:
+def test_action_imports_without_third_party_packages() -> None:
     done = subprocess.run(
         [sys.executable, "-S", "-P", "-c", "import quorumshift.cli.action.main"],
         env={**os.environ, "PYTHONPATH": str(ROOT)},

@@ -1,4 +1,8 @@
-"""A service that adopts is rehearsed as one for which everything is made."""
+"""Tests the configuration overrides that let a production service be rehearsed locally.
+
+For example, ``greenfield`` clears the ``[adopt]`` table, so that the rehearsal creates the
+resources that already exist in production.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +27,7 @@ def options(configuration: Path) -> Options:
     return Options(nodes=3, rate=1, writes=50, speed=60, fault=None, configuration=configuration)
 
 
-def test_nothing_that_can_be_adopted_is_left() -> None:
+def test_greenfield_overrides_clear_every_adopt_key() -> None:
     everything = {f"adopt.{name}": value for name, value in ALL.items()}
     everything["adopt.secrets"] = {"TOKEN": "prod/token"}
     everything["discovery.cloud_map"] = ""
@@ -32,7 +36,7 @@ def test_nothing_that_can_be_adopted_is_left() -> None:
     assert load(ETCD, {**everything, **greenfield(described)}).adopt == Adopt()
 
 
-def test_names_and_variables_stay_and_secrets_are_made() -> None:
+def test_rehearsal_keeps_resource_names_and_replaces_adopted_secrets() -> None:
     plain, rehearsed = load(ADOPT), load(ADOPT, options(ADOPT).overrides)
     assert rehearsed.adopt == Adopt()
     assert rehearsed.names == plain.names
@@ -40,7 +44,7 @@ def test_names_and_variables_stay_and_secrets_are_made() -> None:
     assert options(ADOPT).adopts
 
 
-def test_listeners_speak_http_on_ports_that_anybody_may_open(tmp_path: Path) -> None:
+def test_https_listener_is_rehearsed_as_http_on_an_unprivileged_port(tmp_path: Path) -> None:
     described = tmp_path / "quorumshift.toml"
     text = ETCD.read_text().replace("listener_port = 8080", "listener_port = 443", 1)
     plain = "plain_http = true"
@@ -51,7 +55,7 @@ def test_listeners_speak_http_on_ports_that_anybody_may_open(tmp_path: Path) -> 
     assert (plainly.listener_port, plainly.test_listener_port) == (8443, 9090)
 
 
-def test_the_samples_etcds_are_asked_in_plain_http(tmp_path: Path) -> None:
+def test_rehearsal_turns_off_raft_tls_and_credentials(tmp_path: Path) -> None:
     described = tmp_path / "quorumshift.toml"
     secured = '[raft]\ntls = "verify-full"\ntls_name = "etcd"\nsecret = "etcd"'
     described.write_text(ETCD.read_text().replace("[raft]", secured, 1))
@@ -59,40 +63,43 @@ def test_the_samples_etcds_are_asked_in_plain_http(tmp_path: Path) -> None:
     assert (raft.tls, raft.tls_name, raft.secret) == ("off", "", "")
 
 
-def test_alarms_that_are_not_on_this_machine_watch_nothing(tmp_path: Path) -> None:
+def test_rehearsal_drops_the_teams_own_alarms(tmp_path: Path) -> None:
     described = tmp_path / "quorumshift.toml"
     described.write_text(ETCD.read_text() + '\n[alarms]\nown = ["orders-errors"]\n')
     assert load(described).alarms.own == ("orders-errors",)
     assert load(described, options(described).overrides).alarms.own == ()
 
 
-def test_the_command_line_says_who_deploys_and_how(tmp_path: Path) -> None:
-    said = replace(options(ETCD), engine="ecs", strategy="canary:10%/5m")
+def test_engine_and_strategy_options_override_the_configuration_file(tmp_path: Path) -> None:
+    cli_options = replace(options(ETCD), engine="ecs", strategy="canary:10%/5m")
     for described in (
-        load(ETCD, said.overrides),
-        load(said.described(tmp_path)),  # for the other verbs
+        load(ETCD, cli_options.overrides),
+        load(cli_options.described(tmp_path)),  # for the other verbs
     ):
         assert described.deployment.engine == "ecs"
         assert described.deployment.config == "canary:10%/5m"
-    as_the_file_says = replace(said, engine="codedeploy", strategy=load(ETCD).deployment.config)
+    as_the_file_says = replace(
+        cli_options, engine="codedeploy", strategy=load(ETCD).deployment.config
+    )
     assert as_the_file_says.overrides == {}
     assert as_the_file_says.described(tmp_path) == ETCD
 
 
-def test_the_other_verbs_are_told_what_runs(tmp_path: Path) -> None:
-    """The listeners of this file speak HTTPS, and those of a rehearsal HTTP."""
+def test_config_file_written_for_other_commands_includes_the_overrides(tmp_path: Path) -> None:
+    """The original file has HTTPS listeners, and a rehearsal uses HTTP."""
     rehearsed = options(ROOT / "quorumshift.toml")
-    told = load(rehearsed.described(tmp_path))
-    assert told == load(rehearsed.configuration, rehearsed.overrides)
-    assert told.load_balancer.scheme == "http"
+    written = load(rehearsed.described(tmp_path))
+    assert written == load(rehearsed.configuration, rehearsed.overrides)
+    assert written.load_balancer.scheme == "http"
 
 
-def test_a_service_that_adopts_nothing_is_rehearsed_as_it_stands() -> None:
+def test_sample_that_adopts_nothing_needs_no_overrides() -> None:
     assert options(ETCD).overrides == {}
     assert not options(ETCD).adopts
 
 
-def test_only_checks_that_can_be_asked_on_this_machine_are_asked(tmp_path: Path) -> None:
+def test_rehearsal_skips_checks_that_cannot_run_locally(tmp_path: Path) -> None:
+    """``prices`` is given local code, and the sample service serves ``/kv`` but not ``/cart``."""
     described = tmp_path / "quorumshift.toml"
     prices = "arn:aws:lambda:eu-west-1:210987654321:function:prices:live"
     checks = {

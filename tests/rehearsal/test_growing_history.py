@@ -1,4 +1,4 @@
-"""The command reads a history of the embedded AWS while the execution goes on."""
+"""Tests reading a Step Functions execution history that grows between pages."""
 
 from __future__ import annotations
 
@@ -13,7 +13,9 @@ from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecu
 from quorumshift.report.timeline import Timeline
 
 
-def test_no_event_is_read_twice(world: World, machine: Machines) -> None:
+def test_no_event_is_read_twice_if_the_history_grows_between_pages(
+    world: World, machine: Machines
+) -> None:
     """The first page begins with the wait's timeout, and three events are added before the second.
     Read again after the poll has begun, that timeout would count as the poll's failure."""
     steps, sqs = world.client("stepfunctions"), world.client("sqs")

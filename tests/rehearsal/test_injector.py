@@ -1,4 +1,10 @@
-"""Deeds are done at their moment, once, and nothing that goes wrong with one is swallowed."""
+"""Tests that a rehearsal injects each fault once, at the right moment, and reports injection
+errors.
+
+``stop@30%`` stops the deployment when green has 30% of the traffic, and ``@admit-1`` means the
+handover's first admit step (see ``parse_fault``). The ``sample-act`` Lambda function performs each
+step, and the injector wraps its invocations.
+"""
 
 from __future__ import annotations
 
@@ -33,19 +39,19 @@ CONFIGURATION = load(ETCD.configuration)
 
 @pytest.fixture
 def injector(aws: EmbeddedAws, tmp_path: Path) -> FaultInjector:
-    """In a world without the service: there is no deployment to interrupt."""
+    """An injector in an account without the service, so there is no deployment to interrupt."""
     observer = Observer(aws.world, tmp_path / "instances.json")
     return FaultInjector(aws.world, CONFIGURATION, EcsEngine(aws.world), observer, aws, Path)
 
 
 def play(world: World, injector: FaultInjector, fault: str, *events: dict[str, Any]) -> None:
-    """A deployment of which the story tells no more than this."""
+    """Arm the fault, and emit these deployment events."""
     with injector.during(parse_fault(fault)):
         for event in events:
             world.events.say("traffic", "said", **event)
 
 
-def test_a_moment_that_never_came_is_an_error_that_tells_what_did(
+def test_unreached_traffic_share_raises_an_error_listing_the_shares_reached(
     world: World, injector: FaultInjector
 ) -> None:
     moved = [{"deployment": "d-1", "green": share, "blue": 100 - share} for share in (30, 40)]
@@ -54,13 +60,16 @@ def test_a_moment_that_never_came_is_an_error_that_tells_what_did(
     assert not injector.failed
 
 
-def test_a_moment_of_a_rollback_is_not_meant(world: World, injector: FaultInjector) -> None:
+def test_events_of_the_rollback_deployment_do_not_trigger_the_fault(
+    world: World, injector: FaultInjector
+) -> None:
+    """``d-1`` is the deployment, and ``d-2`` is its rollback."""
     done = {"event": "AllowTraffic", "status": "Succeeded"}
     with pytest.raises(NeverCame):
         play(world, injector, "stop@after", {"deployment": "d-1"}, {"deployment": "d-2", **done})
 
 
-def test_a_deed_that_cannot_be_done_ends_the_rehearsal(
+def test_error_while_injecting_a_fault_fails_the_rehearsal(
     world: World, injector: FaultInjector
 ) -> None:
     with pytest.raises(RuntimeError, match=r"stop@30%: .*ApplicationDoesNotExist"):
@@ -68,7 +77,7 @@ def test_a_deed_that_cannot_be_done_ends_the_rehearsal(
     assert injector.failed
 
 
-def test_a_hook_that_cannot_be_killed_is_no_rehearsal(
+def test_hook_killed_fault_fails_if_the_hook_never_runs(
     world: World, injector: FaultInjector, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("quorumshift_rehearsal.faults.dead_hooks.BEGIN_SECONDS", 0.1)
@@ -79,15 +88,15 @@ def test_a_hook_that_cannot_be_killed_is_no_rehearsal(
         play(world, injector, "hook-killed", asked)
 
 
-def test_the_aftermath_is_waited_for_though_the_deployment_ends_during_the_deed(
+def test_injector_waits_for_recovery_even_if_the_deployment_ends_mid_injection(
     injector: FaultInjector, aws: EmbeddedAws, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    begun, goes_on = threading.Event(), threading.Event()
+    begun, may_continue = threading.Event(), threading.Event()
     waited: list[str] = []
 
     def kills(self: Interruptions) -> None:
         begun.set()
-        assert goes_on.wait(30)
+        assert may_continue.wait(30)
 
     monkeypatch.setattr(Interruptions, "kill_deploy", kills)
     monkeypatch.setattr(Aftermath, "wait", lambda self: waited.append("until all is in order"))
@@ -95,18 +104,19 @@ def test_the_aftermath_is_waited_for_though_the_deployment_ends_during_the_deed(
         step = (act(StepKind.ADMIT, "a"), lambda: DONE)
         threading.Thread(target=aws.lambdas._around["sample-act"], args=step).start()
         assert begun.wait(30)
-        threading.Timer(0.2, goes_on.set).start()
+        threading.Timer(0.2, may_continue.set).start()
     assert waited
 
 
-def test_without_a_fault_nothing_is_waited_for(injector: FaultInjector) -> None:
+def test_injector_exits_cleanly_without_a_timed_fault(injector: FaultInjector) -> None:
+    """``slow-green`` is a property of the new image, so it has no moment to wait for."""
     with injector.during(None), injector.during(parse_fault("slow-green")):
         pass
     assert not injector.failed
 
 
 class OneFunction(LambdaEngine):
-    """Remembers who stands around Act."""
+    """Stores in ``act`` the wrapper that is installed around the Act function."""
 
     def __init__(self) -> None:
         self.act: Any = None
@@ -117,7 +127,7 @@ class OneFunction(LambdaEngine):
 
 
 def act(kind: StepKind, address: str, *tasks: str) -> dict[str, Any]:
-    """What the function Act is given, as far as it is read."""
+    """Return the parts of the Act function's input that the injector reads."""
     step = Step(kind, address, "1", tasks[0] if tasks else None, "why", tasks)
     return {"deploymentId": "d-1", "goal": "green", "plan": {"plan": {"step": to_json(step)}}}
 
@@ -150,8 +160,9 @@ def test_steps_are_counted_once_however_often_they_are_tried() -> None:
 
 
 @pytest.mark.parametrize("deployment", ["", "d-1"])
-def test_steps_that_put_the_votes_in_order_beforehand_do_not_count(deployment: str) -> None:
-    """An alarm at lock-1 rang before the deployment began, which then succeeded."""
+def test_handover_steps_toward_blue_do_not_trigger_the_fault(deployment: str) -> None:
+    """Such steps repair the membership beforehand. If they counted, ``alarm@lock-1`` would fire
+    before the deployment began."""
     engine = OneFunction()
     steps = StepsDone(Moment(Phase.STEP, 1, StepKind.LOCK), lambda *_: pytest.fail("it struck"))
     steps.watch(engine, "sample-act")
@@ -159,7 +170,9 @@ def test_steps_that_put_the_votes_in_order_beforehand_do_not_count(deployment: s
     assert (engine.act(event, lambda: DONE), steps.labels) == (DONE, [])
 
 
-def test_a_step_without_its_moment_is_told(injector: FaultInjector, aws: EmbeddedAws) -> None:
+def test_unreached_handover_step_raises_an_error_listing_the_steps_reached(
+    injector: FaultInjector, aws: EmbeddedAws
+) -> None:
     def play_steps() -> None:
         with injector.during(parse_fault("lost-reply@promote-9")):
             aws.lambdas._around["sample-act"](act(StepKind.ADMIT, "a"), lambda: DONE)
@@ -168,7 +181,7 @@ def test_a_step_without_its_moment_is_told(injector: FaultInjector, aws: Embedde
         play_steps()
 
 
-def test_a_lost_reply_is_one_of_a_step_that_was_done(
+def test_lost_reply_fault_runs_the_step_but_fails_its_first_invocation(
     injector: FaultInjector, aws: EmbeddedAws
 ) -> None:
     done: list[str] = []
@@ -185,7 +198,7 @@ def test_a_lost_reply_is_one_of_a_step_that_was_done(
 
 
 @pytest.mark.extended
-def test_a_changed_stack_changes_the_service_and_its_task_definition() -> None:
+def test_injected_stack_update_changes_the_service_and_its_task_definition() -> None:
     """Either alone would begin no deployment."""
     template = merged(synthesized(ETCD.configuration, BY_ECS))
     before, after = template["Resources"], changed(template)["Resources"]

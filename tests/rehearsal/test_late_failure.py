@@ -1,4 +1,4 @@
-"""When a version that fails late is struck."""
+"""Tests the timing of the rehearsal fault that crashes new servers after they become voters."""
 
 import signal
 from dataclasses import dataclass
@@ -22,16 +22,18 @@ class Task:
 
 
 def test_each_new_server_fails_a_minute_after_it_votes_and_again_after_its_restart(monkeypatch):
-    tasks, members, struck = [Task("a", "good", "first")], [], []
+    """``at(second)`` polls at that time, and returns the number of crashes so far. At 60 times real
+    speed, the delay is still three seconds."""
+    tasks, members, signals = [Task("a", "good", "first")], [], []
     world = SimpleNamespace(real=lambda seconds: seconds, events=SimpleNamespace(say=Mock()))
-    ecs = SimpleNamespace(tasks=lambda: tasks, signal_server=lambda *call: struck.append(call))
+    ecs = SimpleNamespace(tasks=lambda: tasks, signal_server=lambda *call: signals.append(call))
     observer = SimpleNamespace(snapshot=lambda: SimpleNamespace(members=members))
     failure = LateFailure(world, ecs, observer, CRASH)
     tasks += [Task("b", "bad", "new"), Task("c", "good", "rolled back")]
 
     def at(second, role=RaftRole.VOTER, answering=True):
         monkeypatch.setattr(late_failure, "time", SimpleNamespace(monotonic=lambda: second))
-        members[:] = [MemberSeen(one.address, role, False, answering) for one in tasks]
+        members[:] = [MemberSeen(task.address, role, False, answering) for task in tasks]
         failure._poll()
         return failure.count
 
@@ -42,4 +44,4 @@ def test_each_new_server_fails_a_minute_after_it_votes_and_again_after_its_resta
     assert [at(401), at(460), at(461)] == [2, 2, 3]
     world.real = lambda seconds: seconds / 60
     assert [at(501), at(503), at(504)] == [3, 3, 4]
-    assert struck == [("new", signal.SIGKILL)] * 4
+    assert signals == [("new", signal.SIGKILL)] * 4

@@ -1,4 +1,5 @@
-"""The load: what it counts, against servers that misbehave and against the real service."""
+"""Tests the rehearsal's load generator and its statistics, with faulty servers and with real
+etcd."""
 
 from __future__ import annotations
 
@@ -62,7 +63,7 @@ def test_the_tally_counts_by_version_and_by_second() -> None:
     assert [(f.at, f.what, f.count) for f in result.errors] == [(1.2, "GET: refused", 1)]
 
 
-def test_a_second_tells_its_longest_write_also_when_that_ends_late() -> None:
+def test_slow_write_counts_toward_the_second_in_which_it_was_due() -> None:
     tally = Tally()
     tally.began = 1_700_000_000.0
     tally.add(due=0.5, took=0.0042, write=True, version="1", error=None)
@@ -77,7 +78,7 @@ def test_a_second_tells_its_longest_write_also_when_that_ends_late() -> None:
     assert result.began == seen.began == 1_700_000_000.0
 
 
-def test_the_version_served_is_that_of_the_last_answers() -> None:
+def test_version_served_is_the_most_common_among_recent_responses() -> None:
     tally = Tally()
     for version in ["1"] * 500 + ["2"] * 60 + ["1"] * 40:
         tally.add(due=0, took=0, write=True, version=version, error=None)
@@ -88,7 +89,8 @@ def test_the_version_served_is_that_of_the_last_answers() -> None:
 
 
 class Keeper(BaseHTTPRequestHandler):
-    """Keeps what it is given, but for what ``spoil`` changes."""
+    """A key-value server. Tests inject faults with ``spoil(request, key)``, which returns true if
+    it handled the request."""
 
     protocol_version = "HTTP/1.1"
     store: ClassVar[dict[str, str]]
@@ -121,7 +123,7 @@ class Keeper(BaseHTTPRequestHandler):
         self.wfile.write(text)
 
     def log_message(self, format: str, *args: object) -> None:
-        """Says nothing."""
+        """Suppress the access log."""
 
 
 @pytest.fixture
@@ -134,6 +136,7 @@ def world(tmp_path: Path) -> Iterator[World]:
 
 @pytest.fixture
 def keeper(world: World) -> Iterator[tuple[str, type[Keeper]]]:
+    """The URL and handler class of a running key-value server."""
     handler = type("Spoiled", (Keeper,), {"store": {}, "spoil": lambda *_: False})
     with ThreadingHTTPServer((world.block.balancer, 0), handler) as server:
         thread = threading.Thread(target=server.serve_forever, args=(0.05,))
@@ -147,12 +150,12 @@ def number(key: str) -> int:
     return int(key.rpartition("-")[2])
 
 
-def test_the_client_lets_go_of_a_connection_before_the_load_balancer_does() -> None:
+def test_client_keep_alive_is_shorter_than_the_load_balancer_idle_timeout() -> None:
     assert KEEP_ALIVE_SECONDS <= IDLE_TIMEOUT / 2
 
 
 @pytest.mark.slow
-def test_every_misbehaviour_counts_and_nothing_is_tried_twice(
+def test_errors_disconnects_and_wrong_values_are_counted_and_not_retried(
     world: World, keeper: tuple[str, type[Keeper]]
 ) -> None:
     url, handler = keeper
@@ -202,9 +205,11 @@ def test_acknowledged_writes_that_are_missing_or_wrong_are_lost(
 
 
 @pytest.mark.slow
-def test_what_cannot_be_read_back_is_unreadable_and_not_lost(
+def test_writes_that_cannot_be_read_back_count_as_unreadable_instead_of_lost(
     world: World, keeper: tuple[str, type[Keeper]]
 ) -> None:
+    """The server returns one page of ten keys, which shows that the deleted key is lost, and then
+    fails."""
     url, handler = keeper
 
     def only_the_first_page(request: Keeper) -> None:
@@ -225,7 +230,7 @@ def test_what_cannot_be_read_back_is_unreadable_and_not_lost(
 
 
 @pytest.mark.slow
-def test_the_rate_holds_however_slow_the_answers_are(
+def test_slow_responses_do_not_reduce_the_request_rate(
     world: World, keeper: tuple[str, type[Keeper]]
 ) -> None:
     url, handler = keeper
@@ -245,7 +250,7 @@ def test_the_rate_holds_however_slow_the_answers_are(
 
 
 @pytest.mark.slow
-def test_a_load_that_died_is_an_error_with_its_log(
+def test_killed_load_generator_raises_an_error_with_its_exit_code(
     world: World, keeper: tuple[str, type[Keeper]]
 ) -> None:
     url, _ = keeper
@@ -266,7 +271,7 @@ def test_a_load_that_died_is_an_error_with_its_log(
         load.finish()
 
 
-def test_nobody_answers_is_said_at_the_start(world: World) -> None:
+def test_load_fails_to_start_if_the_service_is_unreachable(world: World) -> None:
     load = Load(world, f"http://{world.block.balancer}:1", 100)
     with pytest.raises(ReporterFailed, match="check that the service is running"):
         load.start()
@@ -276,9 +281,8 @@ def test_nobody_answers_is_said_at_the_start(world: World) -> None:
 
 
 @pytest.mark.slow
-def test_neither_a_hung_nor_a_dead_leader_costs_a_request(tmp_path: Path) -> None:
-    """Nor a lost write; the observer sees the elections, and no loss of the quorum until another
-    voter dies."""
+def test_hung_or_killed_leader_causes_no_failed_request_or_lost_write(tmp_path: Path) -> None:
+    """The observer sees both elections, and no quorum loss until a second voter dies."""
     with running(tmp_path, size=3) as fleet:
         observer = Observer(fleet.world, fleet.instances)
         observer.start()
@@ -319,14 +323,15 @@ def test_neither_a_hung_nor_a_dead_leader_costs_a_request(tmp_path: Path) -> Non
 # Keys that are overwritten
 
 
-def overwritten(url, until_):
-    """What is found when keys are overwritten until the event is set."""
+def overwritten(url, done):
+    """Overwrite and read a few keys until ``done`` is set. Return the counts of stale reads and
+    lost updates."""
 
     async def run():
         async with aiohttp.ClientSession() as session:
             hot = HotKeys(session, url, KeyValues())
             writing = asyncio.create_task(hot.overwrite())
-            await asyncio.to_thread(until_.wait)
+            await asyncio.to_thread(done.wait)
             writing.cancel()
             return await hot.finish(60)
 
@@ -334,7 +339,8 @@ def overwritten(url, until_):
 
 
 def spoiled(handler, spoil, writes=9):
-    """Let ``spoil(request, key, number of the write)`` act. Gives an event for the last write."""
+    """Call ``spoil(request, key, writes so far)`` on each request. Return an event that is set
+    after ``writes`` writes."""
     done, count = threading.Event(), [0]
 
     def each(request, key):
@@ -347,7 +353,7 @@ def spoiled(handler, spoil, writes=9):
     return done
 
 
-def test_a_write_that_failed_may_take_effect_at_any_time(keeper):
+def test_failed_write_that_is_applied_late_is_not_a_stale_read_or_lost_update(keeper):
     url, handler = keeper
 
     def late(request, key, write):
@@ -363,7 +369,7 @@ def test_a_write_that_failed_may_take_effect_at_any_time(keeper):
     assert found.reads >= 7
 
 
-def test_a_stale_window_of_three_tenths_of_a_second_is_found(keeper):
+def test_stale_reads_lasting_300_ms_are_detected(keeper):
     url, handler = keeper
     frozen = {}
 

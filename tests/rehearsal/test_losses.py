@@ -1,4 +1,4 @@
-"""A rehearsal that lost something says so, also with its exit code."""
+"""Tests that a rehearsal reports lost data or a lost quorum in its output and exit code."""
 
 from __future__ import annotations
 
@@ -25,12 +25,13 @@ from tests.report.sample_results import GOOD
         ({"grpc": GrpcClient(9, 0, 0, 0, False)}, "expired: 1"),
     ],
 )
-def test_a_loss_has_an_exit_code_of_its_own(changed, says, outcome):
+def test_each_kind_of_loss_is_printed_and_exits_with_code_5(changed, says, outcome):
     result = replace(GOOD, outcome=outcome, **changed)
     result = replace(result, losses=losses(result))
     assert exit_code(result) == 5
     assert says in as_text(result)
 
 
-def test_a_request_that_failed_is_no_loss():
+def test_failed_grpc_requests_do_not_count_as_a_loss():
+    """The client had nine acknowledged writes and two failed ones."""
     assert losses(replace(GOOD, grpc=GrpcClient(9, 2, 0, 0, True))) == ()

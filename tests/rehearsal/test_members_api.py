@@ -1,4 +1,4 @@
-"""The sample service's five calls, before real etcds."""
+"""Tests the sample service's HTTP membership API against real etcd."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ pytestmark = pytest.mark.slow
 
 
 async def answer_to_removal(address: str, raft_id: str) -> int:
+    """Ask the node at ``address`` to remove a member, and return the HTTP status."""
     async with contextlib.AsyncExitStack() as stack:
         gateway = Gateway(2379)
         stack.callback(gateway.close)
@@ -26,16 +27,17 @@ async def answer_to_removal(address: str, raft_id: str) -> int:
         stack.push_async_callback(api.close)
         await api.start()
         path = f"/raft/members/{raft_id}"
-        said = await asyncio.to_thread(
+        response = await asyncio.to_thread(
             post, address, PORT, path, {}, 30, method="DELETE", strict=False
         )
-        return said.status
+        return response.status
 
 
-def test_no_node_has_its_etcd_remove_the_leader(tmp_path: Path) -> None:
+def test_request_to_remove_the_leader_is_rejected_by_follower_and_leader(tmp_path: Path) -> None:
+    """Admitting a spare node first shows that etcd itself is ready to accept membership changes."""
     with contextlib.closing(EtcdBench(tmp_path)) as etcd:
         etcd.wait_ready()
-        persist(etcd, lambda: etcd.control.admit(etcd.spare(0), etcd.voters))  # etcd would now
+        persist(etcd, lambda: etcd.control.admit(etcd.spare(0), etcd.voters))
         view = etcd.control.observe(etcd.voters)
         follower, _, leads = sorted(etcd.voters, key=lambda one: one == leader(view))
         assert asyncio.run(answer_to_removal(follower, ids(view)[leads])) == 421

@@ -1,4 +1,4 @@
-"""A service of CodeDeploy's moves to ECS's own deployments: nobody notices, and no vote is lost."""
+"""Tests moving a service from CodeDeploy to the ``ecs`` engine under load."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.rehearsal.stage import Stage, kept
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1200)]
 
 
-def test_codedeploy_deploys_and_then_ecs_does_under_the_same_load(
+def test_move_from_codedeploy_to_ecs_loses_no_request_write_or_quorum(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with kept(tmp_path, monkeypatch, capsys, "--engine", "codedeploy-to-ecs") as stage:
@@ -26,8 +26,11 @@ def test_codedeploy_deploys_and_then_ecs_does_under_the_same_load(
 
 
 def without_our_hooks_it_is_adopted(stage: Stage, file: Path) -> None:
-    """Then it is what a team has that starts with ECS's own deployments. Its deployments begin
-    as the move did: tests/engines/ecs/test_takeover.py."""
+    """Remove quorumshift's hooks, and check that ``init`` adopts the resulting plain ECS blue/green
+    service.
+
+    Its deployments begin in the same way as the move. See tests/engines/ecs/test_takeover.py.
+    """
     plain = {
         "strategy": "BLUE_GREEN",
         "bakeTimeInMinutes": 15,

@@ -1,4 +1,8 @@
-"""What the observer makes of its samples, and what it sees of real members."""
+"""Tests the rehearsal's observer, which polls the nodes to measure quorum loss and leader changes.
+
+A *sample* is one poll of the voters a, b and c. ``A2`` is a node's report that a is the leader in
+term 2. A *gap* is a period without a leader.
+"""
 
 from __future__ import annotations
 
@@ -22,14 +26,18 @@ B3 = LeaderView("b", 3)
 
 def sample(
     at: float,
-    said: dict[str, LeaderView],
+    reports: dict[str, LeaderView],
     heard: dict[str, float] | None = None,
     voters: tuple[str, ...] = VOTERS,
     blind: float = 0.0,
 ) -> Sample:
-    """``heard``: when those that are down were last heard; just now, if it is not said."""
-    down = {voter: (heard or {}).get(voter, at) for voter in voters if voter not in said}
-    return Sample(at, frozenset(voters), said, down, blind)
+    """Return a poll at second ``at``, in which only the voters in ``reports`` responded.
+
+    ``heard`` is when each of the others last responded (by default, just now). ``blind`` is how
+    long the observer itself was stalled.
+    """
+    down = {voter: (heard or {}).get(voter, at) for voter in voters if voter not in reports}
+    return Sample(at, frozenset(voters), reports, down, blind)
 
 
 def good(at: float, leader: LeaderView = A2) -> Sample:
@@ -38,17 +46,17 @@ def good(at: float, leader: LeaderView = A2) -> Sample:
 
 def recorded(*samples: Sample) -> Record:
     record = Record()
-    for each in samples:
-        record.add(each)
+    for next_sample in samples:
+        record.add(next_sample)
     return record
 
 
-def test_a_cluster_that_is_being_founded_has_lost_nothing() -> None:
+def test_time_before_the_first_quorum_is_not_an_outage() -> None:
     record = recorded(sample(0, {}), sample(1, {"a": LeaderView(None, 1)}), good(2), good(3))
     assert (record.quorum_lost_seconds, record.longest_gap_seconds) == (0, 0)
 
 
-def test_one_of_three_may_be_down() -> None:
+def test_one_follower_down_out_of_three_voters_is_not_an_outage() -> None:
     record = recorded(good(1), sample(1.1, {"a": A2, "b": A2}), good(1.2))
     assert (record.quorum_lost_seconds, record.longest_gap_seconds) == (0, 0)
 
@@ -58,19 +66,19 @@ def test_a_lost_quorum_lasts_from_the_last_good_sample_to_the_next() -> None:
     assert record.quorum_lost_seconds == 1.5
 
 
-def test_a_lost_quorum_that_lasts_is_counted_up_to_now() -> None:
+def test_ongoing_quorum_loss_is_counted_up_to_the_latest_sample() -> None:
     assert recorded(good(1), sample(1.5, {"a": A2}), sample(3, {})).quorum_lost_seconds == 2
 
 
-def test_a_silent_voter_has_been_lost_since_it_was_last_heard() -> None:
+def test_quorum_loss_starts_at_the_last_response_of_the_voter_that_broke_it() -> None:
     """Of the two that are down the second one broke the quorum."""
     heard = {"b": 1.0, "c": 4.0}
     record = recorded(good(4.9), sample(5, {"a": A2}, heard), good(6))
     assert record.quorum_lost_seconds == 2
 
 
-def test_a_voter_that_is_slow_and_listens_has_not_gone() -> None:
-    """The busy machine runs the observer, and no voter for a while."""
+def test_slow_voter_that_accepts_connections_still_counts_toward_the_quorum() -> None:
+    """A busy machine may schedule the observer but none of the voters for a while."""
     nobody = replace(sample(2, {}, dict.fromkeys(VOTERS, 1.0)), slow=frozenset(VOTERS))
     record = recorded(good(1), nobody, good(3))
     assert (record.quorum_lost_seconds, record.longest_gap_seconds) == (0, 2)
@@ -80,7 +88,7 @@ def test_a_voter_that_is_slow_and_listens_has_not_gone() -> None:
     assert record.quorum_lost_seconds == 3
 
 
-def test_two_losses_add_up() -> None:
+def test_durations_of_two_quorum_losses_add_up() -> None:
     bad = {"a": A2}
     record = recorded(good(1), sample(1.1, bad), good(1.2), good(2), sample(2.1, bad), good(2.2))
     assert record.quorum_lost_seconds == 0.4
@@ -96,14 +104,14 @@ def test_terminating_half_of_six_loses_the_quorum() -> None:
     assert record.quorum_lost_seconds == 2
 
 
-def test_an_election_is_a_gap_but_no_lost_quorum() -> None:
+def test_election_counts_as_a_leader_gap_but_not_as_quorum_loss() -> None:
     nobody = LeaderView(None, 3)
     record = recorded(good(1), sample(1.1, dict.fromkeys("bc", nobody)), good(2, B3))
     assert (record.quorum_lost_seconds, record.longest_gap_seconds) == (0, 1)
     assert record.leader_changes == 1
 
 
-def test_a_dead_leader_leads_no_more_although_it_is_named() -> None:
+def test_dead_node_is_not_the_leader_even_if_followers_still_report_it() -> None:
     record = recorded(good(1), sample(1.1, {"b": A2, "c": A2}, {"a": 0.9}))
     assert record.leader is None
     record.add(good(2, B3))
@@ -121,7 +129,7 @@ def test_a_dead_leader_leads_no_more_although_it_is_named() -> None:
         ({"a": LeaderView("x", 2), "b": LeaderView("x", 2), "c": LeaderView("x", 2)}, False),
     ],
 )
-def test_a_leader_is_one_that_a_quorum_names_in_one_term(
+def test_leader_must_be_a_voter_that_a_quorum_reports_in_the_same_term(
     said: dict[str, LeaderView], leads: bool
 ) -> None:
     assert (sample(1, said).leader is not None) is leads
@@ -135,7 +143,7 @@ def test_a_new_term_of_the_same_leader_is_a_change() -> None:
     assert record.longest_gap_seconds == 0
 
 
-def test_what_was_not_measured_is_not_called_lost() -> None:
+def test_time_while_the_observer_was_stalled_is_not_counted_as_quorum_loss() -> None:
     asleep = recorded(good(1), sample(6, dict.fromkeys(VOTERS, A2), blind=5))
     assert (asleep.quorum_lost_seconds, asleep.unmeasured) == (0, 5)
     woke_to_a_loss = recorded(good(1), sample(6, {"a": A2}, blind=4.9), good(6.5))
@@ -145,7 +153,7 @@ def test_what_was_not_measured_is_not_called_lost() -> None:
 
 
 @pytest.mark.slow
-def test_it_sees_the_nodes_as_they_come_and_change(tmp_path: Path) -> None:
+def test_observer_tracks_a_real_node_that_starts_joins_leaves_and_stops(tmp_path: Path) -> None:
     fleet = Fleet(tmp_path, size=1)
     try:
         observer = Observer(fleet.world, fleet.instances)
@@ -205,7 +213,7 @@ def test_a_slow_answer_is_not_a_lost_quorum_but_silence_is(tmp_path: Path) -> No
 
 
 def test_a_second_outage_does_not_count_the_first_again():
-    """It may be put down to a voter that was last heard before the first one."""
+    """The second outage may be attributed to a voter that last responded before the first."""
     outages = Outages()
     for at, good in ((1, True), (2, False), (10, True), (11, False), (12, True)):
         outages.add(at, good=good, since=1, blind=0)

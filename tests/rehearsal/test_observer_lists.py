@@ -1,4 +1,4 @@
-"""Whose member list the observer believes."""
+"""Tests which node's member list the rehearsal's observer trusts."""
 
 import asyncio
 
@@ -11,10 +11,12 @@ from quorumshift_rehearsal.stock.base import ListedMember, NodeView, StockServer
 
 class Scripted(StockServer):
     def serve(self, leader, *numbers):
-        members = [ListedMember(str(one), f"10.0.0.{one}") for one in numbers]
+        """Make the nodes ``numbers`` the only ones that respond. Without a ``leader``, they list no
+        members."""
+        members = [ListedMember(str(number), f"10.0.0.{number}") for number in numbers]
         self.views = {
-            one.address: NodeView(one.raft_id, 0, leader, members if leader else ())
-            for one in members
+            member.address: NodeView(member.raft_id, 0, leader, members if leader else ())
+            for member in members
         }
 
     def look(self, folder, address, seconds):
@@ -23,7 +25,7 @@ class Scripted(StockServer):
         return self.views[address]
 
 
-def test_the_last_answer_of_a_removed_node_does_not_count_during_an_election(tmp_path):
+def test_stale_member_list_of_a_removed_node_is_ignored_during_an_election(tmp_path):
     listed = '{"instances": [{"address": "10.0.0.1"}]}'
     (tmp_path / "instances.json").write_text(listed)
     server = Scripted()
@@ -41,13 +43,13 @@ def test_the_last_answer_of_a_removed_node_does_not_count_during_an_election(tmp
         await watch._sample(30)
         server.serve(None, 1, 2, 4)
         await watch._sample(30)
-        return [one.raft_id for one in watch.members]
+        return [member.raft_id for member in watch.members]
 
     assert asyncio.run(watched()) == ["1", "2", "4"]
 
 
 @pytest.mark.parametrize("answer", [True, False])
-def test_voters_that_join_together_are_asked_before_they_count_as_down(answer, tmp_path):
+def test_voters_that_join_together_are_polled_before_they_count_as_down(answer, tmp_path):
     (tmp_path / "instances.json").write_text('{"instances": [{"address": "10.0.0.1"}]}')
     server = Scripted()
 

@@ -1,4 +1,4 @@
-"""A team observes the playground's real etcd under load, guards it, and goes back and forth.
+"""Tests switching between observe-only mode and an active guard, with real etcd under load.
 
 python -m tests.rehearsal.test_observing FOLDER
 """
@@ -34,8 +34,8 @@ READS = ("Describe", "Get", "List")
 
 @pytest.mark.slow
 @pytest.mark.timeout(1800)
-def test_an_observer_reports_the_outage_that_a_guard_then_prevents(tmp_path):
-    """In a process of its own, because a process can have only one stage."""
+def test_observe_only_mode_reports_the_outage_that_an_active_guard_prevents(tmp_path):
+    """Runs ``run_scenario`` in a subprocess, because a process can have only one simulated AWS."""
     command = [sys.executable, "-m", "tests.rehearsal.test_observing", tmp_path]
     assert subprocess.run(command, cwd=ROOT, check=False).returncode == 0
 
@@ -50,26 +50,28 @@ class Team:
         (folder / "libraries" / "python").mkdir(parents=True)
 
     def run(self, line, code=0):
-        ran = subprocess.run(
+        process = subprocess.run(
             [sys.executable, "-m", "quorumshift.cli.main", *line.split()],
             cwd=self.folder,
             env={**os.environ, **NO_ACCOUNT, **self.stage.variables},
             capture_output=True,
             text=True,
         )
-        print(f"$ {line}\n{ran.stdout}", flush=True)
-        assert ran.returncode == code, ran.stderr
-        assert "FAIL roles" not in ran.stderr
-        return " ".join(ran.stdout.split())
+        print(f"$ {line}\n{process.stdout}", flush=True)
+        assert process.returncode == code, process.stderr
+        assert "FAIL roles" not in process.stderr
+        return " ".join(process.stdout.split())
 
     def install(self, *, observes, code=0):
         self.file.write_text(self.draft if observes else self.draft.replace(KEY, ""))
         return self.run("install --yes --libraries libraries", code)
 
     def switch(self, *, observes):
+        """Install in the given mode, and check the locks, the IAM permissions, and that no task
+        restarted."""
         tasks = self.tasks()
-        said = self.install(observes=observes)
-        assert (NOT_GUARDED if observes else "Guarded: 3 of 3") in said
+        output = self.install(observes=observes)
+        assert (NOT_GUARDED if observes else "Guarded: 3 of 3") in output
         assert self.tasks() == tasks
         locks = self.ecs.get_task_protection(cluster=CLUSTER, tasks=[*tasks])["protectedTasks"]
         assert sum(lock["protectionEnabled"] for lock in locks) == (0 if observes else 3)
@@ -99,7 +101,7 @@ class Team:
         began = world.events.now()
         hosts = [f"{name}.{CLUSTER}.internal" for name in NODES]
         described = self.ecs.describe_tasks(cluster=CLUSTER, tasks=[*tasks])["tasks"]
-        witness = Observer(world, world.directory, etcd=True)
+        observer = Observer(world, world.directory, etcd=True)
         load = Load(
             world,
             f"http://{hosts[0]}:{CLIENT_PORT}",
@@ -110,7 +112,7 @@ class Team:
             hosts=self.stage.ecs.cloud_map.hosts,
             names=",".join(hosts),
         )
-        witness.start()
+        observer.start()
         load.start()
         self.run("status")
         deploy_all_at_once(self.stage)
@@ -122,30 +124,30 @@ class Team:
 
         wait_for(world, messages, f"the message {title!r}", 600)
         message = messages()[0].data["message"]
-        counted, outage = load.finish(), witness.finish().quorum_lost_seconds
-        print(f"{message}{counted.acknowledged} writes, {counted.failed} failed, outage {outage} s")
+        counts, outage = load.finish(), observer.finish().quorum_lost_seconds
+        print(f"{message}{counts.acknowledged} writes, {counts.failed} failed, outage {outage} s")
         assert self.tasks().isdisjoint(tasks)
-        assert counted.acknowledged > 100
-        return " ".join(message.split()), counted, outage
+        assert counts.acknowledged > 100
+        return " ".join(message.split()), counts, outage
 
 
 def play(team):
     team.switch(observes=True)
     assert NOT_GUARDED in team.run("list")
-    message, counted, outage = team.deploy_all_at_once("observed a deployment")
+    message, counts, outage = team.deploy_all_at_once("observed a deployment")
     assert NOT_GUARDED in message
     assert "3 of 3 nodes were down at the same time" in message
     assert re.search("An active guard would have waited for [^;]+ before replacing node-", message)
     assert 0 < int(re.search(r"NO QUORUM for at least (\d+) s", message)[1]) <= outage + 1
-    assert counted.failed
+    assert counts.failed
     assert team.calls_that_change_ecs() == []
 
     def cannot_go_back():
         assert "Cannot switch to observe-only mode" in team.install(observes=True, code=4)
 
     team.switch(observes=False)
-    _, counted, outage = team.deploy_all_at_once(": deployed", cannot_go_back)
-    assert (counted.lost, counted.unreadable, outage) == (0, 0, 0)
+    _, counts, outage = team.deploy_all_at_once(": deployed", cannot_go_back)
+    assert (counts.lost, counts.unreadable, outage) == (0, 0, 0)
     assert team.calls_that_change_ecs()
 
     assert team.stage.events("error") == []

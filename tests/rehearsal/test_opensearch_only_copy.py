@@ -1,4 +1,5 @@
-"""The only-copy checks, against a real OpenSearch node that has nowhere to put a replica."""
+"""Tests the preset checks that protect a shard's only copy, against a real single-node
+OpenSearch."""
 
 import contextlib
 import os
@@ -56,7 +57,7 @@ def address(version, tmp_path):
 @pytest.mark.parametrize(
     ("preset", "version"), [("opensearch", "3.5.0"), ("elasticsearch", "2.19.1")]
 )
-def test_a_node_may_stop_only_while_it_holds_no_only_copy(preset, address):
+def test_node_may_not_stop_once_it_holds_the_only_copy_of_a_shard(preset, address):
     table = declaration_of(preset, empty_disks=True)
     nodes = DeclaredNodes(table, PORT, Access(), KIND.full_capabilities)
     until(lambda: nodes.run_checks("spare", address).passed, seconds=180)

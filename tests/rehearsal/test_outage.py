@@ -1,4 +1,4 @@
-"""AWS out of order: functions get no answer, others do, and it ends."""
+"""Tests the ``api-outage`` fault, which makes AWS APIs unavailable to the Lambda functions."""
 
 from __future__ import annotations
 
@@ -22,13 +22,16 @@ from tests.rehearsal.fleet import Fleet
         ("stop@promote-2", 0, "stop@promote-2"),
     ],
 )
-def test_how_long_it_lasts_can_be_said(text: str, seconds: int, name: str) -> None:
+def test_outage_duration_is_parsed_and_defaults_to_600_seconds(
+    text: str, seconds: int, name: str
+) -> None:
     fault = parse_fault(text)
     assert (fault.seconds, fault.name) == (seconds, name)
 
 
 @pytest.mark.slow
-def test_functions_alone_get_no_answer_until_it_is_over(tmp_path: Path) -> None:
+def test_outage_fails_only_calls_from_lambda_functions_until_it_ends(tmp_path: Path) -> None:
+    """``answer(caller)`` returns the injected error, or ``None`` if the call goes through."""
     fleet = Fleet(tmp_path)
     try:
         world = fleet.world

@@ -1,4 +1,5 @@
-"""A team's own checks see what nothing else sees: a version that is only bad for its users."""
+"""Tests that user-defined ``[[checks]]`` roll back a version that is healthy but slow for its
+users."""
 
 from __future__ import annotations
 
@@ -45,13 +46,13 @@ def handler(event, context):
 '''
 
 
-def test_a_bad_version_is_caught_when_a_tenth_of_the_users_has_it(tmp_path: Path) -> None:
-    """No alarm rings: those of the quick samples take a minute's wait for normal."""
-    described, smoke = quick(ETCD, tmp_path, CANARY), tmp_path / "smoke.py"
-    described.write_text(described.read_text(encoding="utf-8") + CHECKS, encoding="utf-8")
+def test_function_check_rolls_back_a_slow_version_at_a_tenth_of_the_traffic(tmp_path: Path) -> None:
+    """No alarm fires, because this configuration's response time threshold is a minute."""
+    config_file, smoke = quick(ETCD, tmp_path, CANARY), tmp_path / "smoke.py"
+    config_file.write_text(config_file.read_text(encoding="utf-8") + CHECKS, encoding="utf-8")
     smoke.write_text(SMOKE, encoding="utf-8")
-    given = ("--config", str(described), "--function", f"orders-smoke={smoke}")
-    code, result = rehearse("--fault", "slow-green", *given)
+    arguments = ("--config", str(config_file), "--function", f"orders-smoke={smoke}")
+    code, result = rehearse("--fault", "slow-green", *arguments)
     assert (code, result["outcome"]) == (3, "RolledBack"), result
     why = 'your check "waiting time" failed with 10% of traffic on green: a user of version 2'
     assert result["cause"].startswith(why)
@@ -64,13 +65,13 @@ def test_a_bad_version_is_caught_when_a_tenth_of_the_users_has_it(tmp_path: Path
 
 
 def test_a_metric_check_catches_a_slow_version_at_a_tenth_of_the_traffic(tmp_path: Path) -> None:
-    """With the check on the page, and what the load balancer measures. The functions ask etcd over
-    gRPC here, so that their packages are seen to have all that this needs."""
-    described = quick(ETCD, tmp_path, {"[raft]": "[raft]\ngrpc = true"})
+    """Uses the check from the manual, with the load balancer's metrics. The Lambda functions call
+    etcd over gRPC here, to show that their packages include what gRPC needs."""
+    config_file = quick(ETCD, tmp_path, {"[raft]": "[raft]\ngrpc = true"})
     (block,) = (one for one in blocks() if one.heading == "Compare green with blue")
-    described.write_text(described.read_text(encoding="utf-8") + block.text, encoding="utf-8")
-    given = ("--config", str(described), "--engine", "ecs", "--strategy", "canary:10%/120m")
-    code, result = rehearse("--fault", "slow-green", "--rate", "50", *given)
+    config_file.write_text(config_file.read_text(encoding="utf-8") + block.text, encoding="utf-8")
+    arguments = ("--config", str(config_file), "--engine", "ecs", "--strategy", "canary:10%/120m")
+    code, result = rehearse("--fault", "slow-green", "--rate", "50", *arguments)
     why = 'your check "response time" failed with 10% of traffic on green: '
     why += "the condition was false for 2 min"
     assert result["cause"].startswith(why), result

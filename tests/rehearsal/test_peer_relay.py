@@ -1,4 +1,5 @@
-"""Faults between the members of the sample service: partitions, and a learner that stays behind."""
+"""Tests the relay that injects network faults between etcd members: partitions and a lagging
+learner."""
 
 from __future__ import annotations
 
@@ -31,7 +32,7 @@ from tests.rehearsal.fleet import (
 async def answer(
     reader: asyncio.StreamReader, writer: asyncio.StreamWriter, question: bytes = b""
 ) -> bytes | None:
-    """What comes back; ``None`` for silence."""
+    """Return the reply, or ``None`` after a timeout."""
     writer.write(question)
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(0.3):
@@ -44,13 +45,15 @@ async def answer(
 
 @pytest.fixture
 def relayed(tmp_path: Path) -> Iterator[Fleet]:
-    """Three founders, each behind a relay."""
+    """A three-node cluster in which each node's peer traffic passes through a relay."""
     with running(tmp_path, behaviour="relayed") as fleet:
         yield fleet
 
 
 @pytest.mark.slow
-def test_a_partitioned_leader_steps_down_and_follows_another_when_mended(relayed: Fleet) -> None:
+def test_partitioned_leader_steps_down_and_follows_the_new_leader_after_healing(
+    relayed: Fleet,
+) -> None:
     nodes = list(relayed.tasks)
     old = until(lambda: leader(nodes))
     rest = [address for address in nodes if address != old]
@@ -77,24 +80,25 @@ def test_a_node_without_a_relay_cannot_be_cut_off(tmp_path: Path) -> None:
 
 
 def said_by(address: str) -> Status:
-    said = status(address)
-    assert said is not None
-    return said
+    node_status = status(address)
+    assert node_status is not None
+    return node_status
 
 
 def metric(address: str, name: str) -> dict[str, float]:
-    """The figures of one metric, by the last of its labels: a peer's Raft id in hexadecimal."""
+    """Return a metric's values, keyed by its last label, which is a peer's Raft ID in
+    hexadecimal."""
     with request.urlopen(f"http://{address}:2379/metrics", timeout=5) as answer:
         lines = answer.read().decode().splitlines()
-    told = (line.rpartition(" ") for line in lines if line.startswith(f"{name}{{"))
-    return {series.split('"')[-2]: float(figure) for series, _, figure in told}
+    samples = (line.rpartition(" ") for line in lines if line.startswith(f"{name}{{"))
+    return {series.split('"')[-2]: float(value) for series, _, value in samples}
 
 
 # A learner that stays behind
 
 
 @pytest.mark.slow
-def test_a_slow_learner_joins_and_is_never_fit_to_vote(relayed: Fleet) -> None:
+def test_slow_learner_joins_but_never_catches_up_enough_to_be_promoted(relayed: Fleet) -> None:
     via = until(lambda: leader(list(relayed.tasks)))
     write(via, 0, 300)
     green = relayed.start(version="2", behaviour="slow-learner")
@@ -113,7 +117,7 @@ def test_a_slow_learner_joins_and_is_never_fit_to_vote(relayed: Fleet) -> None:
 
 
 def write(address: str, first: int, count: int) -> None:
-    """Write as many keys of the size that the load writes."""
+    """Write ``count`` keys of the size that the load generator uses."""
 
     async def put(gateway: Gateway) -> None:
         for number in range(first, first + count):
@@ -127,7 +131,7 @@ def write(address: str, first: int, count: int) -> None:
 
 
 async def is_behind(gateway: Gateway, via: str, raft_id: str) -> bool:
-    """The leader refuses the learner a vote, because of what it knows of its log."""
+    """Return whether the leader refuses to promote the learner because its log is behind."""
     try:
         body = json.dumps({"ID": raft_id}).encode()
         await gateway.call(via, "/v3/cluster/member/promote", body, 3.0)

@@ -1,4 +1,9 @@
-"""The players: what they count, with a server that misbehaves."""
+"""Tests the simulated WebSocket players of a SnakeTron rehearsal, and their statistics.
+
+A *gap* is a period in which a player has no connection. ``tally.opened(1, "2", "g", 5.0, cause)``
+records that player 1 connected to version 2 on node g at second 5. ``told`` counts reconnects that
+the server requested, and ``broken`` counts those after a failure.
+"""
 
 from __future__ import annotations
 
@@ -29,9 +34,9 @@ def test_a_gap_is_the_time_without_any_connection() -> None:
     tally.opened(2, "1", "a", 0.0, None)
     tally.opened(1, "2", "g", 5.0, Cause.TOLD)
     tally.closed(1, "1", "a", 5.5, wanted=False)
-    seen = tally.snapshot(6.0, 0)
-    assert (seen.longest_gap_seconds, seen.told, seen.connected) == (0.0, 1, 2)
-    assert (seen.versions, seen.nodes) == ({"1": 1, "2": 1}, {"a": 1, "g": 1})
+    snapshot = tally.snapshot(6.0, 0)
+    assert (snapshot.longest_gap_seconds, snapshot.told, snapshot.connected) == (0.0, 1, 2)
+    assert (snapshot.versions, snapshot.nodes) == ({"1": 1, "2": 1}, {"a": 1, "g": 1})
 
     tally.closed(2, "1", "a", 7.0, wanted=False)
     assert tally.snapshot(7.5, 0).longest_gap_seconds == 0.5
@@ -40,8 +45,13 @@ def test_a_gap_is_the_time_without_any_connection() -> None:
     tally.opened(2, "2", "g", 9.5, Cause.BROKEN)
     tally.closed(1, "2", "g", 10.0, wanted=False)
     tally.opened(1, "2", "g", 10.25, Cause.BROKEN)
-    seen = tally.snapshot(20.0, 0)
-    assert (seen.longest_gap_seconds, seen.long_gaps, seen.broken, seen.reconnects) == (
+    snapshot = tally.snapshot(20.0, 0)
+    assert (
+        snapshot.longest_gap_seconds,
+        snapshot.long_gaps,
+        snapshot.broken,
+        snapshot.reconnects,
+    ) == (
         2.5,
         1,
         2,
@@ -49,7 +59,7 @@ def test_a_gap_is_the_time_without_any_connection() -> None:
     )
 
 
-def test_who_leaves_by_itself_has_no_gap() -> None:
+def test_player_that_leaves_the_game_causes_no_gap() -> None:
     tally = Tally(2, 0.0)
     tally.opened(1, "1", "a", 0.0, None)
     tally.gone(1)
@@ -57,8 +67,13 @@ def test_who_leaves_by_itself_has_no_gap() -> None:
     tally.opened(2, "1", "a", 1.0, None)
     tally.closed(2, "1", "a", 2.0, wanted=False)
     tally.gone(2)
-    seen = tally.snapshot(9.0, 0)
-    assert (seen.left, seen.longest_gap_seconds, seen.connected, seen.versions) == (2, 0.0, 0, {})
+    snapshot = tally.snapshot(9.0, 0)
+    assert (snapshot.left, snapshot.longest_gap_seconds, snapshot.connected, snapshot.versions) == (
+        2,
+        0.0,
+        0,
+        {},
+    )
 
 
 # Against a server that misbehaves
@@ -74,6 +89,7 @@ def world(tmp_path: Path) -> Iterator[World]:
 
 @pytest.fixture
 def arcade(world: World) -> Iterator[Arcade]:
+    """A fake game server. Its ``spoil`` function picks a fault for each command."""
     with Arcade(world.block.balancer) as arcade:
         yield arcade
 
@@ -104,7 +120,9 @@ def check_exactly_once(arcade: Arcade, result: PlayersResult) -> None:
 
 
 @pytest.mark.slow
-def test_a_broken_connection_is_a_gap(world: World, arcade: Arcade) -> None:
+def test_dropped_players_reconnect_and_record_a_gap_without_losing_commands(
+    world: World, arcade: Arcade
+) -> None:
     players = started(world, arcade)
     until(lambda: players.snapshot().at > 1.5)  # all are settled
     began = time.monotonic()
@@ -121,7 +139,9 @@ def test_a_broken_connection_is_a_gap(world: World, arcade: Arcade) -> None:
 
 
 @pytest.mark.slow
-def test_refusals_losses_and_wrong_values_count(world: World, arcade: Arcade) -> None:
+def test_rejected_dropped_and_corrupted_commands_are_counted(world: World, arcade: Arcade) -> None:
+    """Dropped and corrupted commands count as lost. Duplicate acknowledgements and unrelated
+    messages are ignored."""
     how = {7: "nack", 11: "lose", 13: "garble", 17: "twice", 19: "noise", 23: "nack"}
     arcade.spoil = lambda number, _id: how.get(number, "")
     players = started(world, arcade)
@@ -134,9 +154,11 @@ def test_refusals_losses_and_wrong_values_count(world: World, arcade: Arcade) ->
 
 
 @pytest.mark.slow
-def test_a_connection_that_does_not_answer_is_given_up(world: World, arcade: Arcade) -> None:
+def test_player_reconnects_and_resends_after_a_response_timeout(
+    world: World, arcade: Arcade
+) -> None:
     arcade.spoil = lambda number, _id: "mute" if number == 5 else ""
-    players = started(world, arcade, count=60, pace=10, timeout=2)  # its next word: 6 s later
+    players = started(world, arcade, count=60, pace=10, timeout=2)  # each sends every 6 s
     until(lambda: players.snapshot().broken)
     result = players.finish()
     check_exactly_once(arcade, result)
@@ -145,7 +167,9 @@ def test_a_connection_that_does_not_answer_is_given_up(world: World, arcade: Arc
 
 
 @pytest.mark.slow
-def test_what_is_never_answered_is_said(world: World, arcade: Arcade) -> None:
+def test_commands_without_a_response_are_counted_as_unanswered(
+    world: World, arcade: Arcade
+) -> None:
     players = started(world, arcade)
     arcade.spoil = lambda _number, _id: "mute"
     until(lambda: players.snapshot().waiting >= 6)
@@ -155,7 +179,9 @@ def test_what_is_never_answered_is_said(world: World, arcade: Arcade) -> None:
 
 
 @pytest.mark.slow
-def test_what_cannot_be_read_back_is_unreadable_and_not_lost(world: World) -> None:
+def test_commands_that_cannot_be_read_back_count_as_unreadable_instead_of_lost(
+    world: World,
+) -> None:
     with Arcade(world.block.balancer) as arcade:
         players = started(world, arcade)
         until(lambda: players.snapshot().acknowledged >= 10)

@@ -1,4 +1,4 @@
-"""How busy the machine was."""
+"""Tests a rehearsal's CPU usage measurement, and the size of its default load."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ from quorumshift_rehearsal.processors import Processors
 from quorumshift_rehearsal.samples import SNAKETRON
 
 
-def test_all_but_waiting_counts_on_the_usable_processors(tmp_path: Path, monkeypatch) -> None:
+def test_busy_percent_excludes_idle_time_and_respects_cpu_affinity_and_quota(
+    tmp_path: Path, monkeypatch
+) -> None:
+    """In this fake ``/proc/stat``, cpu1 spends 25 of 100 ticks idle or waiting for I/O."""
     monkeypatch.setattr("os.sched_getaffinity", lambda _: {1})
     monkeypatch.setattr("quorumshift_rehearsal.processors.cpu_quota", lambda: 4)
     stat = tmp_path / "stat"
@@ -35,7 +38,10 @@ def test_all_but_waiting_counts_on_the_usable_processors(tmp_path: Path, monkeyp
         ("--players 9", 25, (9, 50)),
     ],
 )
-def test_the_load_is_light_unless_more_is_asked_for(asked, rate, crowd) -> None:
+def test_load_is_light_by_default_and_follows_the_rate_and_players_options(
+    asked, rate, crowd
+) -> None:
+    """``crowd`` is the number of simulated players and their total commands per second."""
     scale = arguments.scale_of(build_parser().parse_args(["rehearse", *asked.split()]))
     options = Options(**scale, fault=None)
     assert (options.rate, options.crowd(SNAKETRON)) == (rate, crowd)

@@ -1,4 +1,5 @@
-"""What plays the service in a rehearsal: a sample, the files of a Dockerfile, or a command."""
+"""Tests which program a rehearsal runs as the service: a Dockerfile's files, a ``--command``, or a
+sample (a *stand-in*)."""
 
 from __future__ import annotations
 
@@ -44,10 +45,10 @@ def started(tmp_path):
     return tmp_path / starter.CONFIGURATION
 
 
-def test_the_files_of_init_run_as_they_are_configured(started):
-    asked = options(started, "stop@promote-2")
-    assert not asked.program.stand_in
-    assert asked.overrides == {}
+def test_project_from_init_is_rehearsed_without_a_stand_in_or_overrides(started):
+    rehearsal_options = options(started, "stop@promote-2")
+    assert not rehearsal_options.program.stand_in
+    assert rehearsal_options.overrides == {}
 
 
 @pytest.mark.parametrize(
@@ -58,16 +59,18 @@ def test_the_files_of_init_run_as_they_are_configured(started):
         (OWN_SUPERVISOR, None, "To run your own program, use --command"),
     ],
 )
-def test_a_stand_in_says_so_and_gets_its_peers_from_the_template(started, file, fault, says):
-    asked = options(file or started, fault)
-    assert asked.program.stand_in
-    assert says in str(asked.program)
-    rehearsed = load(asked.configuration, asked.overrides)
+def test_stand_in_is_announced_and_gets_peer_discovery_and_a_bootstrap_port(
+    started, file, fault, says
+):
+    rehearsal_options = options(file or started, fault)
+    assert rehearsal_options.program.stand_in
+    assert says in str(rehearsal_options.program)
+    rehearsed = load(rehearsal_options.configuration, rehearsal_options.overrides)
     assert rehearsed.peers_name
     assert rehearsed.raft.bootstrap_port
 
 
-def test_a_dockerfile_is_read_as_people_write_it(tmp_path):
+def test_dockerfile_parser_handles_stages_comments_continuations_and_crlf(tmp_path):
     (tmp_path / "my file").touch()
     text = (
         "\ufeff# a comment\r\nFROM a AS etcd\r\nENV GONE=1\r\nfrom b\r\n"
@@ -85,7 +88,7 @@ def test_a_dockerfile_is_read_as_people_write_it(tmp_path):
     assert (layout.entrypoint, layout.command) == (["/opt/run"], ["x"])
 
 
-def test_a_file_that_the_dockerfile_copies_must_be_there(started):
+def test_missing_copy_source_is_reported_with_its_dockerfile_line(started):
     started.with_name(starter.LAUNCHER).unlink()
     with pytest.raises(CannotStart, match=r"Dockerfile:7: COPY: .*launcher\.pyz is missing"):
         options(started).program  # noqa: B018 # it raises
@@ -99,9 +102,10 @@ def test_a_file_that_the_dockerfile_copies_must_be_there(started):
         ("exit 132", "3.5.1", "did not report its version"),
     ],
 )
-def test_the_etcd_on_the_path_is_taken_if_it_is_new_enough(
+def test_etcd_on_the_path_is_used_only_if_it_is_new_enough(
     tmp_path, monkeypatch, prints, version, origin
 ):
+    """Otherwise the rehearsal uses the bundled etcd, which is version 3.5.1."""
     script(tmp_path / "etcd", prints)
     monkeypatch.setenv("PATH", os.pathsep.join([os.path.dirname(sys.executable), str(tmp_path)]))
     found = find_etcd.__wrapped__()
@@ -119,7 +123,7 @@ def test_the_etcd_on_the_path_is_taken_if_it_is_new_enough(
         ("./node.sh", "slow-green", "works only with the sample services"),
     ],
 )
-def test_a_command_that_cannot_be_rehearsed(tmp_path, monkeypatch, command, fault, says):
+def test_unusable_command_is_rejected_with_the_reason(tmp_path, monkeypatch, command, fault, says):
     script(tmp_path / "node.sh", "")
     script(tmp_path / "plain", "", 0o644)
     monkeypatch.chdir(tmp_path)
@@ -127,7 +131,7 @@ def test_a_command_that_cannot_be_rehearsed(tmp_path, monkeypatch, command, faul
         options(HTTP.configuration, fault, (command,)).program  # noqa: B018 # it raises
 
 
-def test_the_key_names_files_beside_the_configuration(tmp_path):
+def test_rehearsal_command_paths_are_relative_to_the_configuration_file(tmp_path):
     node, settings = script(tmp_path / "node", ""), script(tmp_path / "node.conf", "")
     file = quick(
         HTTP, tmp_path, {"[raft]": '[rehearsal]\ncommand = ["./node", "node.conf"]\n[raft]'}
@@ -141,23 +145,23 @@ def rehearse(file, command):
 
 
 @pytest.mark.slow
-def test_a_program_that_dies_at_its_start_ends_the_rehearsal_with_its_last_words(tmp_path):
+def test_program_that_exits_at_startup_fails_the_rehearsal_with_its_output(tmp_path):
     dying = script(tmp_path / "node", "env | grep AWSSTAGE_[TIF]; echo no licence found; exit 7")
-    ran = rehearse(HTTP.configuration, [str(dying)])
-    assert ran.returncode == 2
-    assert "exited with code 7" in ran.stderr
-    assert "no licence found" in ran.stderr
-    assert "AWSSTAGE_" not in ran.stderr, "AWS gives a task no such variable"
+    process = rehearse(HTTP.configuration, [str(dying)])
+    assert process.returncode == 2
+    assert "exited with code 7" in process.stderr
+    assert "no licence found" in process.stderr
+    assert "AWSSTAGE_" not in process.stderr, "AWS gives a task no such variable"
 
 
 @pytest.mark.slow
-def test_a_command_is_deployed_and_its_writes_are_not_measured(tmp_path):
+def test_custom_command_is_deployed_without_measuring_writes(tmp_path):
     (tmp_path / "node.pyz").write_bytes(starter.build_launcher("etcd"))
     # etcd's /health is a linearizable read, which a leadership transfer may fail.
     own = quick(ETCD, tmp_path, {"launcher = true": "", '"/health"': '"/version"'})
-    ran = rehearse(own, [sys.executable, str(tmp_path / "node.pyz"), "etcd"])
-    assert ran.returncode == 0, ran.stderr[-4000:]
-    result = json.loads(ran.stdout)
+    process = rehearse(own, [sys.executable, str(tmp_path / "node.pyz"), "etcd"])
+    assert process.returncode == 0, process.stderr[-4000:]
+    result = json.loads(process.stdout)
     assert (result["standIn"], result["versionServed"]) == (False, "2")
     assert (result["writes"]["measured"], result["quorum"]["measured"]) == (False, True)
-    assert (result["requests"]["failed"], result["quorum"]["lostSeconds"]) == (0, 0), ran.stderr
+    assert (result["requests"]["failed"], result["quorum"]["lostSeconds"]) == (0, 0), process.stderr

@@ -1,4 +1,4 @@
-"""The CDK app's own template comes up, whole."""
+"""Tests provisioning CDK stacks in the simulated AWS, and what ``doctor`` reports about them."""
 
 from __future__ import annotations
 
@@ -19,20 +19,26 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(scope="module")
 def came_up() -> dict[str, Any]:
-    """The errors of provisioning the sample service, and what the doctor found."""
+    """The sample service's provisioning ``errors``, and ``doctor``'s findings at three points.
+
+    ``bare`` is before provisioning, ``fit`` is after it, and ``spoilt`` is after four resources
+    were broken. In each, ``ng`` has the failed checks and ``skip`` the skipped ones.
+    """
     command = [sys.executable, "-m", "tests.rehearsal.provisioned", synthesized(ETCD, {}), ETCD]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
-    answer = dict(json.loads(done.stdout))
-    assert "failed" not in answer, answer["failed"]
-    return answer
+    process = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert process.returncode == 0, process.stderr
+    result = dict(json.loads(process.stdout))
+    assert "failed" not in result, result["failed"]
+    return result
 
 
-def test_nothing_was_refused(came_up: dict[str, Any]) -> None:
+def test_sample_stacks_are_provisioned_without_errors(came_up: dict[str, Any]) -> None:
     assert came_up["errors"] == []
 
 
-def test_a_stack_that_cannot_come_up_says_why(world: World, tmp_path: Path) -> None:
+def test_unsupported_resource_fails_provisioning_with_its_stack_and_type(
+    world: World, tmp_path: Path
+) -> None:
     manifest = {
         "version": "1.0",
         "artifacts": {
@@ -49,7 +55,7 @@ def test_a_stack_that_cannot_come_up_says_why(world: World, tmp_path: Path) -> N
         provision(world, tmp_path)
 
 
-def test_stacks_come_up_in_the_order_of_their_dependencies(world: World, tmp_path: Path) -> None:
+def test_stacks_are_provisioned_in_dependency_order(world: World, tmp_path: Path) -> None:
     def stack(name: str, topic: Any, *needs: str, export: str = "") -> dict[str, Any]:
         output: dict[str, Any] = {"Value": {"Ref": "Topic"}}
         if export:
@@ -83,41 +89,44 @@ def test_stacks_come_up_in_the_order_of_their_dependencies(world: World, tmp_pat
     assert made["Tags"] == [{"Key": "service", "Value": "second"}]
 
 
-def test_the_doctor_misses_nothing_but_what_must_be_there_before_the_stack(
+def test_doctor_before_provisioning_fails_only_prerequisites_and_skips_stack_checks(
     came_up: dict[str, Any],
 ) -> None:
-    told = came_up["doctor"]["bare"]
-    assert told["code"] == 4
-    assert told["ng"].keys() == {"images/tags"}
-    assert "`cdk deploy` needs one" in told["skip"]["account/CDK bootstrap"]
-    not_yet = [name for name, text in told["skip"].items() if "not provisioned yet" in text]
+    findings = came_up["doctor"]["bare"]
+    assert findings["code"] == 4
+    assert findings["ng"].keys() == {"images/tags"}
+    assert "`cdk deploy` needs one" in findings["skip"]["account/CDK bootstrap"]
+    not_yet = [name for name, text in findings["skip"].items() if "not provisioned yet" in text]
     assert {"service/service", "deployment/application", "secrets/sample/api-token"} <= {*not_yet}
 
 
 EXPECTED = {"images/tags"}
-"""What is wrong with the stack as it comes up here."""
+"""The checks that always fail in this setup."""
 OF_TASKS = {"service/steady", "traffic/healthy targets"}
-"""What changes from look to look, as the tasks end at once and are started again."""
+"""These vary from run to run, because the tasks here exit immediately and are restarted."""
 
 
-def wrong(told: dict[str, Any]) -> set[str]:
-    """The checks that are FAIL, without what tasks that end at once leave of their cluster, and of
-    the listener's targets."""
+def wrong(findings: dict[str, Any]) -> set[str]:
+    """Return the failed checks, except those that fail because the tasks exit immediately."""
     return {
         name
-        for name, text in told["ng"].items()
+        for name, text in findings["ng"].items()
         if not name.startswith("Raft/") and "has no healthy target" not in text
     } - OF_TASKS
 
 
-def test_the_doctor_finds_the_whole_stack_as_it_should_be(came_up: dict[str, Any]) -> None:
-    told = came_up["doctor"]["fit"]
-    assert wrong(told) == EXPECTED
-    assert not [name for name, text in told["skip"].items() if "SimulatePrincipalPolicy" in text]
+def test_doctor_finds_no_unexpected_failure_after_provisioning(came_up: dict[str, Any]) -> None:
+    findings = came_up["doctor"]["fit"]
+    assert wrong(findings) == EXPECTED
+    assert not [
+        name for name, text in findings["skip"].items() if "SimulatePrincipalPolicy" in text
+    ]
 
 
-def test_the_doctor_names_what_was_spoilt(came_up: dict[str, Any]) -> None:
-    told = came_up["doctor"]["spoilt"]["ng"]
+def test_doctor_reports_a_broken_health_check_listener_hook_and_role(
+    came_up: dict[str, Any],
+) -> None:
+    findings = came_up["doctor"]["spoilt"]["ng"]
     assert wrong(came_up["doctor"]["spoilt"]) - EXPECTED == {
         "traffic/health check of sample-blue",
         "traffic/test listener",
@@ -127,10 +136,11 @@ def test_the_doctor_names_what_was_spoilt(came_up: dict[str, Any]) -> None:
     }
     assert (
         "quorumshift.toml expects /health on port 8080"
-        in told["traffic/health check of sample-blue"]
+        in findings["traffic/health check of sample-blue"]
     )
-    assert "no listener on port 9090; found listeners on 8080" in told["traffic/test listener"]
-    assert "not found: sample-after-install" in told["deployment/functions of the hooks"]
+    assert "no listener on port 9090; found listeners on 8080" in findings["traffic/test listener"]
+    assert "not found: sample-after-install" in findings["deployment/functions of the hooks"]
     assert (
-        "add codedeploy.amazonaws.com to the role's trust policy" in told["roles/deployment role"]
+        "add codedeploy.amazonaws.com to the role's trust policy"
+        in findings["roles/deployment role"]
     )

@@ -1,6 +1,6 @@
-"""The product against a Raft without learners that somebody else wrote: real nodes of PySyncObj.
+"""Tests a handover on real nodes of PySyncObj, a third-party Raft library without learners.
 
-Elections may happen at any time on a busy machine, so nothing here depends on who leads.
+Elections may happen at any time on a busy machine, so nothing here depends on which node leads.
 """
 
 from __future__ import annotations
@@ -30,38 +30,42 @@ pytestmark = pytest.mark.slow
 
 SIZE = 4
 PATIENT = Policy(stabilisation_seconds=600, settle_deadline_seconds=600)
-"""A node that is late is waited for."""
+"""A policy that waits for slow nodes."""
 
 
 @pytest.fixture
 def fleet(tmp_path: Path) -> Iterator[Fleet]:
-    with contextlib.closing(Fleet(tmp_path, SIZE)) as found:
-        found.module = sample_of(load(PYSYNCOBJ.configuration)).module
+    with contextlib.closing(Fleet(tmp_path, SIZE)) as nodes:
+        nodes.module = sample_of(load(PYSYNCOBJ.configuration)).module
         for number in range(1, 2 * SIZE + 1):
-            found.start(QUORUMSHIFT_RAFT_PORT="8081")
+            nodes.start(QUORUMSHIFT_RAFT_PORT="8081")
             if number == SIZE:
-                found.bootstrap()
-        until(lambda: all(sees_leader(one) for one in found.tasks), 300)
-        yield found
+                nodes.bootstrap()
+        until(lambda: all(sees_leader(address) for address in nodes.tasks), 300)
+        yield nodes
 
 
 @pytest.mark.seam("http")
-def test_four_votes_move_and_what_blue_acknowledged_outlives_it(fleet: Fleet) -> None:
+def test_write_to_blue_survives_a_four_node_handover_and_the_loss_of_blue(fleet: Fleet) -> None:
     blue, green = list(fleet.tasks)[:SIZE], list(fleet.tasks)[SIZE:]
     ecs, clock = MemoryService(SIZE), SystemClock()
     ecs.cluster.now = clock.now()  # its locks expire by this time
     ecs.tasks = {
-        one: Task(f"task/{one}", one, Colour.BLUE if one in blue else Colour.GREEN, ready=True)
-        for one in fleet.tasks
+        address: Task(
+            f"task/{address}", address, Colour.BLUE if address in blue else Colour.GREEN, ready=True
+        )
+        for address in fleet.tasks
     }
 
     def end_task(task: str, reason: str) -> None:
         del ecs.tasks[task]
         fleet.kill(task)
 
-    told = load(PYSYNCOBJ.configuration).raft
+    raft_config = load(PYSYNCOBJ.configuration).raft
     raft = HttpRaft(
-        told.port, timeout=10, dialect=server_kind(told.dialect).capabilities(told.without)
+        raft_config.port,
+        timeout=10,
+        dialect=server_kind(raft_config.dialect).capabilities(raft_config.without),
     )
     observer = Observer(ecs, raft, clock, PATIENT)
     locks = VoteLocks(observer, ecs, PATIENT)
@@ -69,14 +73,14 @@ def test_four_votes_move_and_what_blue_acknowledged_outlives_it(fleet: Fleet) ->
     until(lambda: http("PUT", blue[0], "/kv/before", "kept")[0] == 200)
 
     def turn() -> bool:
-        look = handover.observe(DEPLOYMENT)
-        planned = next_iteration(look, Colour.GREEN, None, None, raft.dialect, PATIENT)
+        observation = handover.observe(DEPLOYMENT)
+        planned = next_iteration(observation, Colour.GREEN, None, None, raft.dialect, PATIENT)
         if planned.decision is IterationDecision.STEP:
-            handover.act(planned, look, DEPLOYMENT)
+            handover.act(planned, observation, DEPLOYMENT)
         return planned.decision is IterationDecision.DONE and planned.goal is Colour.GREEN
 
     until(turn, 300)
     assert len(fleet.tasks) >= 2 * SIZE - 1
-    for one in {*blue, green[0]} & fleet.tasks.keys():
-        fleet.kill(one)
+    for address in {*blue, green[0]} & fleet.tasks.keys():
+        fleet.kill(address)
     assert until(lambda: http("GET", green[1], "/kv/before")[1].get("value")) == "kept"

@@ -1,4 +1,4 @@
-"""Whole rehearsals through the command: each fault ends as documented, and nothing is left."""
+"""Tests ``quorumshift rehearse`` end to end: the outcome after a fault, and process cleanup."""
 
 from __future__ import annotations
 
@@ -23,11 +23,14 @@ from tests.rehearsal.quick import quick
 pytestmark = pytest.mark.slow
 
 
-def test_a_rehearsal_ends_as_documented(tmp_path: Path) -> None:
-    """Its schedule starts it, which deploys what serves; and its nodes are asked about their Raft
-    as those of a team's own service are. The one without a fault is the stage of
-    test_every_verb.py; the one with a lost task runs from the wheels (tests/wheels). A schedule
-    that comes due while a deployment runs: the crash matrix's ``skip``, and the bench."""
+def test_scheduled_deployment_succeeds_although_its_handover_is_killed(tmp_path: Path) -> None:
+    """The schedule redeploys the running version, 1. The nodes use the ``http`` dialect, like a
+    team's own service.
+
+    test_every_verb.py covers a rehearsal without a fault, and tests/wheels covers a lost task. The
+    crash matrix's ``skip`` scenario and the benchmarks cover a schedule that fires during a
+    deployment.
+    """
     described = ("--config", str(quick(HTTP, tmp_path)), "--start", "schedule")
     code, result = rehearse("--fault", "handover-killed", *described)
     ended_as_documented("handover-killed", result, version="1")
@@ -35,8 +38,10 @@ def test_a_rehearsal_ends_as_documented(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("signal_number", [signal.SIGINT, signal.SIGKILL])
-def test_nothing_is_left_behind(signal_number: signal.Signals, tmp_path: Path) -> None:
-    """After SIGTERM: test_every_verb.py."""
+def test_interrupted_or_killed_rehearsal_leaves_no_processes(
+    signal_number: signal.Signals, tmp_path: Path
+) -> None:
+    """test_every_verb.py covers SIGTERM."""
     mark = f"QUORUMSHIFT_TEST_MARK={tmp_path.name}"
     environment = {**os.environ, **dict([mark.split("=")])}
     with subprocess.Popen(

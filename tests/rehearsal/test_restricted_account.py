@@ -1,6 +1,8 @@
-"""One company's account: staging and production with the same names, a security group for each
-node, two zones, an endpoint beside the NAT gateway, and a policy on regions. Each person has only
-the policy that ``quorumshift policy`` prints.
+"""Tests two guards in one locked-down AWS account.
+
+Staging and production use the same service names. The account has a security group for each node,
+two zones, a VPC endpoint as well as a NAT gateway, and a policy that denies other regions. Each
+role has only the policy that ``quorumshift policy`` prints.
 
 python -m tests.rehearsal.test_restricted_account FOLDER [PROGRAM]
 """
@@ -39,8 +41,8 @@ ROLE = f"arn:aws:iam::{ACCOUNT}:role/{{}}"
 
 @pytest.mark.slow
 @pytest.mark.timeout(1500)
-def test_two_guards_in_one_account(tmp_path):
-    """In a process of its own, because a process can have only one stage."""
+def test_two_guards_work_independently_with_only_the_printed_iam_policies(tmp_path):
+    """Runs ``run_scenario`` in a subprocess, because a process can have only one simulated AWS."""
     command = [sys.executable, "-m", "tests.rehearsal.test_restricted_account", tmp_path]
     assert subprocess.run(command, cwd=ROOT, check=False).returncode == 0
 
@@ -62,17 +64,17 @@ class GroupForEachNode(NodeServices):
         }
 
     def service(self, name, registry):
-        given = super().service(name, registry)
+        arguments = super().service(name, registry)
         own = self.groups[self.names.index(name)]
-        given["networkConfiguration"]["awsvpcConfiguration"]["securityGroups"] = [own]
-        return given
+        arguments["networkConfiguration"]["awsvpcConfiguration"]["securityGroups"] = [own]
+        return arguments
 
     def definition(self, name, image, volume):
-        given = super().definition(name, image, volume)
-        patient = {"ETCD_ELECTION_TIMEOUT": "3000", "ETCD_HEARTBEAT_INTERVAL": "300"}
-        variables = given["containerDefinitions"][0]["environment"]
-        variables += ({"name": key, "value": value} for key, value in patient.items())
-        return given | {"family": f"{self.cluster}-{name}"}
+        task_definition = super().definition(name, image, volume)
+        long_timeouts = {"ETCD_ELECTION_TIMEOUT": "3000", "ETCD_HEARTBEAT_INTERVAL": "300"}
+        variables = task_definition["containerDefinitions"][0]["environment"]
+        variables += ({"name": key, "value": value} for key, value in long_timeouts.items())
+        return task_definition | {"family": f"{self.cluster}-{name}"}
 
 
 class Company:
@@ -89,7 +91,7 @@ class Company:
         network = create_network(self.world)
         self.network = replace(network, subnets=network.subnets[:2])
         self.images = [push_stock_etcd(self.world, "etcd", f"v{n}", str(n)) for n in (1, 2)]
-        groups = [one for cluster in CLUSTERS for one in self._start(cluster)]
+        groups = [group for cluster in CLUSTERS for group in self._start(cluster)]
         self.ec2.create_vpc_endpoint(
             VpcId=network.vpc,
             ServiceName=f"com.amazonaws.{REGION}.logs",
@@ -99,46 +101,52 @@ class Company:
             PrivateDnsEnabled=True,
         )
         for cluster in CLUSTERS:
-            wait_for(self.world, lambda one=cluster: self._is_up(one), cluster, SECONDS)
+            wait_for(self.world, lambda name=cluster: self._is_up(name), cluster, SECONDS)
 
     def _group(self, name):
-        made = self.ec2.create_security_group(
+        response = self.ec2.create_security_group(
             GroupName=name, Description=name, VpcId=self.network.vpc
         )
-        return made["GroupId"]
+        return response["GroupId"]
 
     def _admitting(self, group, sources):
-        rule = {"IpProtocol": "-1", "UserIdGroupPairs": [{"GroupId": one} for one in sources]}
+        """Allow all traffic from the ``sources`` security groups into ``group``, and return
+        ``group``."""
+        rule = {"IpProtocol": "-1", "UserIdGroupPairs": [{"GroupId": source} for source in sources]}
         self.ec2.authorize_security_group_ingress(GroupId=group, IpPermissions=[rule])
         return group
 
     def _start(self, cluster):
         (self.folder / cluster).mkdir()
         groups = tuple(self._group(f"{cluster}-{name}") for name in NODES)
-        for one in groups:
-            self._admitting(one, groups)
+        for group in groups:
+            self._admitting(group, groups)
         where = (self.world, self.network, cluster, NODES, f"{cluster}.internal")
         GroupForEachNode(*where, groups=groups).create(self.images[0], self.stage.ecs)
         return groups
 
     def _is_up(self, cluster):
-        addresses = [one.address for one in self.tasks(cluster)]
+        addresses = [task.address for task in self.tasks(cluster)]
         return len(addresses) == len(NODES) and are_healthy(addresses)
 
     def tasks(self, cluster):
-        return {one for one in self.stage.ecs.tasks() if f"/{cluster}/" in one.arn and one.pid}
+        return {task for task in self.stage.ecs.tasks() if f"/{cluster}/" in task.arn and task.pid}
 
     def locks(self, cluster):
-        return sum(one.protected for one in self.tasks(cluster))
+        return sum(task.protected for task in self.tasks(cluster))
 
     def typed(self, where, line, codes=(0,), by="administrator"):
+        """Run a shell command in the directory ``where`` as the role ``by``. Check its exit code,
+        and return its output."""
         variables = self.variables | {"AWS_ACCESS_KEY_ID": by}
-        ran = subprocess.run(
+        process = subprocess.run(
             line, shell=True, cwd=self.folder / where, env=variables, capture_output=True, text=True
         )
-        print(f"{by} in {where}$ {line}\n{ran.stdout[-2000:]}{ran.stderr[-2000:]}", flush=True)
-        assert ran.returncode in codes
-        return " ".join(f"{ran.stdout} {ran.stderr * ('json' not in line)}".split())
+        print(
+            f"{by} in {where}$ {line}\n{process.stdout[-2000:]}{process.stderr[-2000:]}", flush=True
+        )
+        assert process.returncode in codes
+        return " ".join(f"{process.stdout} {process.stderr * ('json' not in line)}".split())
 
     def grant(self, cluster, kind):
         """Give a role the printed policy. Its access key has the role's name."""
@@ -166,7 +174,12 @@ class Company:
         rules = f'tags = {{ Environment = "a" }}\ncloudformation_role = "{ROLE.format(role)}"\n'
         self.edit(cluster, "[environment]\n", f"[environment]\n{rules}")
         report = json.loads(self.typed(cluster, "quorumshift doctor --output json", (0, 4)))
-        pasted = [line for g in report["groups"] for one in g["checks"] for line in one["commands"]]
+        pasted = [
+            line
+            for group in report["groups"]
+            for check in group["checks"]
+            for line in check["commands"]
+        ]
         assert bool(pasted) is (cluster == CLUSTERS[0]), "the endpoint admits only the tasks"
         self.typed(cluster, " && ".join(pasted))
         self.grant(cluster, "install")
@@ -200,7 +213,7 @@ class Writer(threading.Thread):
         self.start()
 
     def call(self, number, verb, **keys):
-        addresses = sorted(one.address for one in self.company.tasks(self.cluster))
+        addresses = sorted(task.address for task in self.company.tasks(self.cluster))
         body = {name: base64.b64encode(text.encode()).decode() for name, text in keys.items()}
         url = f"http://{addresses[number % len(addresses)]}:2379/v3/kv/{verb}"
         with urllib.request.urlopen(url, json.dumps(body).encode(), 10) as answer:
@@ -213,12 +226,13 @@ class Writer(threading.Thread):
                 self.acknowledged.add(f"k{number}")
 
     def lost(self):
+        """Stop writing, and return the acknowledged keys that are missing."""
         self.over.set()
         self.join()
         stored = self.call(0, "range", key="k", range_end="l")["kvs"]
         print(f"{self.cluster}: {len(self.acknowledged)} acknowledged writes")
         assert len(self.acknowledged) > 100
-        return self.acknowledged - {base64.b64decode(one["key"]).decode() for one in stored}
+        return self.acknowledged - {base64.b64decode(entry["key"]).decode() for entry in stored}
 
 
 def play(company):
@@ -232,16 +246,16 @@ def play(company):
         company.stage.client("kms"),
         company.typed("prod", "quorumshift policy cloudformation"),
     )
-    (key,) = (one["KeyId"] for one in kms.list_keys()["Keys"] if one["KeyId"] in policy)
+    (key,) = (entry["KeyId"] for entry in kms.list_keys()["Keys"] if entry["KeyId"] in policy)
     assert "prod-cloudformation" in kms.get_key_policy(KeyId=key, PolicyName="default")["Policy"]
 
     with ThreadPoolExecutor() as pool:
-        assert all("Deployed" in said for said in pool.map(company.deploy, CLUSTERS))
+        assert all("Deployed" in output for output in pool.map(company.deploy, CLUSTERS))
     second = {cluster: company.tasks(cluster) for cluster in CLUSTERS}
     assert [first[cluster] & second[cluster] for cluster in CLUSTERS] == [set(), set()]
 
-    messages = (one.data["message"] for one in company.stage.events("notification"))
-    message = next(one for one in messages if "ECS cluster: staging" in one)
+    messages = (event.data["message"] for event in company.stage.events("notification"))
+    message = next(text for text in messages if "ECS cluster: staging" in text)
     pasted = re.search(r"^Next: .*?`(.+?)`", message, re.M)[1]
     without_region = f"env -u AWS_REGION -u AWS_DEFAULT_REGION {pasted}"
     assert "staging-node-1:2" in company.typed(".", without_region, by="staging-on-call")
@@ -257,14 +271,16 @@ def play(company):
         "Healthy"
     )
 
-    said = company.typed("staging", "quorumshift uninstall --yes", by="staging-install")
-    assert said.index("Released 3 locks") < said.index("DELETE_IN_PROGRESS")
+    output = company.typed("staging", "quorumshift uninstall --yes", by="staging-install")
+    assert output.index("Released 3 locks") < output.index("DELETE_IN_PROGRESS")
     assert [company.locks(cluster) for cluster in CLUSTERS] == [3, 0]
     assert "3 of 3 voters are locked" in company.install("staging")
     assert [company.locks(cluster) for cluster in CLUSTERS] == [3, 3]
     assert {cluster: company.tasks(cluster) for cluster in CLUSTERS} == second
     assert [writer.lost() for writer in writers] == [set(), set()]
-    assert [one.text for kind in ("error", "network") for one in company.stage.events(kind)] == []
+    assert [
+        event.text for kind in ("error", "network") for event in company.stage.events(kind)
+    ] == []
 
 
 if __name__ == "__main__":

@@ -1,4 +1,8 @@
-"""Rolling deployments through the command, with real etcds, templates and functions."""
+"""Tests ``rehearse --engine rolling`` with real servers, templates and Lambda functions.
+
+A rehearsal deploys version 2 over version 1. It exits with 0 if deployed, 3 if rolled back, and 1
+if failed or held. ``--baseline`` adds a run without the guard.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,7 @@ CRASHES = "twice during the bake|after it became a voter|new tasks stopped"
 def rehearse(arguments):
     run = subprocess.run([*COMMAND, *ROLLING, *arguments.split()], capture_output=True, text=True)
     assert run.stdout, run.stderr[-4000:]
-    assert " ERROR " not in run.stderr, run.stderr[-4000:]  # as a call that a role does not grant
+    assert " ERROR " not in run.stderr, run.stderr[-4000:]  # such as a call that IAM denied
     return run.returncode, json.loads(run.stdout)
 
 
@@ -47,9 +51,11 @@ def rehearse(arguments):
         ("--fault alarm", 3, "1", "sample-errors"),
     ],
 )
-def test_nothing_is_lost(arguments, code, version, cause):
-    ended, result = rehearse(arguments)
-    assert (ended, result["versionServed"], result["losses"]) == (code, version, []), result
+def test_deployment_ends_as_expected_under_each_fault_without_losses(
+    arguments, code, version, cause
+):
+    exit_code, result = rehearse(arguments)
+    assert (exit_code, result["versionServed"], result["losses"]) == (code, version, []), result
     assert re.search(cause, result["cause"])
     assert result["writes"]["acknowledged"] > 100
     assert result["bake"] == {"seconds": 5, "configuredSeconds": 300}
@@ -60,47 +66,47 @@ def test_nothing_is_lost(arguments, code, version, cause):
 @pytest.mark.parametrize(
     "which", ["etcd one-service", "etcd service-per-node", "zookeeper service-per-node"]
 )
-def test_a_bad_image_under_the_tag_reaches_one_node_and_its_fix_all(which):
+def test_bad_image_pushed_to_the_running_tag_reaches_one_node_and_the_fix_reaches_all(which):
     command = [sys.executable, "-m", "tests.rehearsal.moved_tag", *which.split()]
-    ran = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
-    assert ran.returncode == 0, ran.stderr[-6000:]
-    assert " ERROR " not in ran.stderr, ran.stderr[-6000:]
+    process = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+    assert process.returncode == 0, process.stderr[-6000:]
+    assert " ERROR " not in process.stderr, process.stderr[-6000:]
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(1500)
 @pytest.mark.parametrize("shape", SHAPES)
-def test_a_retirement_takes_a_bad_secret_to_one_node_and_the_mended_one_to_all(shape):
+def test_task_retirement_with_a_bad_secret_is_held_after_one_node_until_fixed(shape):
     command = [sys.executable, "-m", "tests.rehearsal.bad_secret", shape]
-    ran = subprocess.run(command, cwd=ROOT, stderr=subprocess.PIPE, text=True)
-    assert ran.returncode == 0, ran.stderr[-6000:]
-    assert " ERROR " not in ran.stderr, ran.stderr[-6000:]
+    process = subprocess.run(command, cwd=ROOT, stderr=subprocess.PIPE, text=True)
+    assert process.returncode == 0, process.stderr[-6000:]
+    assert " ERROR " not in process.stderr, process.stderr[-6000:]
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
-def test_the_printed_steps_bring_back_the_daily_snapshot_after_all_volumes_are_lost():
+def test_steps_printed_by_recover_restore_the_snapshot_after_all_volumes_are_lost():
     command = [sys.executable, "-m", "tests.rehearsal.lost_volumes"]
-    ran = subprocess.run(command, cwd=ROOT, stderr=subprocess.PIPE, text=True)
-    print(ran.stderr)
-    assert ran.returncode == 0, ran.stderr[-6000:]
-    assert ran.stderr.index("the guard works again") > ran.stderr.rindex("quorum restored")
-    assert " ERROR " not in ran.stderr, ran.stderr[-6000:]
+    process = subprocess.run(command, cwd=ROOT, stderr=subprocess.PIPE, text=True)
+    print(process.stderr)
+    assert process.returncode == 0, process.stderr[-6000:]
+    assert process.stderr.index("the guard works again") > process.stderr.rindex("quorum restored")
+    assert " ERROR " not in process.stderr, process.stderr[-6000:]
 
 
 @pytest.mark.slow
-def test_updating_all_services_at_once_costs_the_quorum_only_without_the_guard():
+def test_updating_all_services_at_once_loses_the_quorum_only_without_the_guard():
     code, both = rehearse(f"{PER_NODE} {OUTSIDE} --baseline")
-    assert (code, [one["outcome"] for one in both.values()]) == (0, ["Deployed", "Deployed"])
+    assert (code, [result["outcome"] for result in both.values()]) == (0, ["Deployed", "Deployed"])
     assert both["baseline"]["quorum"]["lostSeconds"] > 0
     assert both["quorumshift"]["quorum"]["lostSeconds"] == 0
-    assert [one["writes"]["lost"] for one in both.values()] == [0, 0]  # the volumes stay
+    assert [result["writes"]["lost"] for result in both.values()] == [0, 0]  # the volumes stay
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("arguments", ["--baseline", "--service zookeeper"])
-def test_a_fix_gets_in_while_most_nodes_hang(arguments):
+def test_fix_is_deployed_while_a_majority_of_nodes_is_hung(arguments):
     code, found = rehearse(f"{PER_NODE} {OUTSIDE} --fault hung-majority {arguments}")
     for result in found.values() if "baseline" in found else [found]:
         assert (code, result["outcome"], result["versionServed"]) == (0, "Deployed", "2"), result
@@ -122,17 +128,17 @@ def test_a_fix_gets_in_while_most_nodes_hang(arguments):
         f"--between draining --service zookeeper {PER_NODE} --ec2 host",
     ],
 )
-def test_each_node_is_replaced_once_before_aws_stops_it(arguments):
-    ended, result = rehearse(arguments)
-    assert (ended, result["outcome"], result["losses"]) == (0, "Settled", []), result
+def test_task_retirement_and_instance_draining_lose_no_write_or_quorum(arguments):
+    exit_code, result = rehearse(arguments)
+    assert (exit_code, result["outcome"], result["losses"]) == (0, "Settled", []), result
     assert (result["quorum"]["lostSeconds"], result["writes"]["lost"]) == (0, 0)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("scenario", ["retirement-of-all", "draining --ec2 host"])
-def test_aws_stops_all_nodes_at_once_only_without_the_guard(scenario):
+def test_retirement_and_draining_lose_the_quorum_only_without_the_guard(scenario):
     code, both = rehearse(f"{PER_NODE} --between {scenario} --baseline")
-    lost = [one["quorum"]["lostSeconds"] > 0 for one in both.values()]
+    lost = [result["quorum"]["lostSeconds"] > 0 for result in both.values()]
     assert (code, lost) == (0, [True, False]), both
 
 
@@ -159,7 +165,7 @@ def test_aws_stops_all_nodes_at_once_only_without_the_guard(scenario):
         (f"{OUTSIDE} --build", "can't be combined with --between, --build or --start"),
     ],
 )
-def test_what_does_not_apply_is_refused_by_name(arguments, said, capsys):
+def test_incompatible_options_are_rejected_with_the_reason(arguments, said, capsys):
     assert main(["rehearse", *ROLLING, *arguments.split()]) == 2
     assert said in " ".join(capsys.readouterr().err.split())
 

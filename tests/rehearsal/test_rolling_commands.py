@@ -1,5 +1,9 @@
-"""The commands with the engine ``rolling``, against a stage of each shape that runs what is
-packaged. tests/engines/rolling/test_commands.py has the cases that need no stage."""
+"""Tests the CLI commands against a live rolling rehearsal, with one service and with a service per
+node.
+
+The steps and their assertions are in ``rolling_steps.py``. tests/engines/rolling/test_commands.py
+has the cases that need no rehearsal.
+"""
 
 from __future__ import annotations
 
@@ -15,11 +19,11 @@ from tests.rehearsal.stage import SharedStage, cases
 @pytest.fixture(scope="module", params=SHAPES)
 def shared(request, tmp_path_factory):
     options = ("--engine", "rolling", "--shape", request.param)
-    with contextlib.closing(SharedStage(STEPS, tmp_path_factory, *options)) as found:
-        yield found
+    with contextlib.closing(SharedStage(STEPS, tmp_path_factory, *options)) as shared_stage:
+        yield shared_stage
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("step", cases(STEPS))
-def test_against_what_is_packaged(step, shared, tmp_path, capsys):
+def test_cli_step_passes_against_the_packaged_lambda_functions(step, shared, tmp_path, capsys):
     shared.run(step, tmp_path, capsys)

@@ -1,4 +1,8 @@
-"""Schedules fire when AWS's would, and reach their targets."""
+"""Tests the simulated EventBridge Scheduler: when schedules fire, and how they reach their targets.
+
+``schedules.hold(name)`` suspends a schedule. ``schedules.approach(name, seconds)`` resumes it, and
+moves the clock to that many seconds before it's due.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +44,9 @@ FRIDAY = datetime(2026, 3, 27, 12, 0, tzinfo=UTC)
         ("at(2026-03-01T08:00:00)", "UTC", None),
     ],
 )
-def test_the_next_time(expression: str, zone: str, then: str | None) -> None:
+def test_next_firing_time_of_cron_rate_and_at_expressions(
+    expression: str, zone: str, then: str | None
+) -> None:
     found = parse_schedule_expression(expression, zone).after(FRIDAY)
     expected = datetime.fromisoformat(then).replace(tzinfo=UTC) if then else None
     assert found == expected
@@ -58,7 +64,7 @@ def test_the_next_time(expression: str, zone: str, then: str | None) -> None:
         ("cron(0 4 29 2 ? *)", "UTC", "2096-03-01T00:00", "2104-02-29T04:00"),
     ],
 )
-def test_a_missing_hour_is_skipped_and_one_that_comes_twice_counts_once(
+def test_cron_skips_nonexistent_times_and_fires_once_in_a_repeated_hour(
     expression: str, zone: str, after: str, then: str
 ) -> None:
     """As the User Guide has it ("Daylight savings time on EventBridge Scheduler")."""
@@ -66,7 +72,7 @@ def test_a_missing_hour_is_skipped_and_one_that_comes_twice_counts_once(
     assert parse_schedule_expression(expression, zone).after(moment) == expected
 
 
-def test_a_rate_begins_at_once_and_a_cron_does_not() -> None:
+def test_rate_schedule_fires_immediately_but_cron_waits_for_its_next_time() -> None:
     assert parse_schedule_expression("rate(1 hour)").first(FRIDAY) == FRIDAY
     assert parse_schedule_expression("cron(0 12 * * ? *)").first(FRIDAY) == FRIDAY.replace(day=28)
 
@@ -78,7 +84,7 @@ def test_a_rate_begins_at_once_and_a_cron_does_not() -> None:
         *("rate(2 weeks)", "rate(0 minutes)", "rate(1.5 hours)", "rate(minute)", "at(tomorrow)"),
     ],
 )
-def test_what_is_no_schedule_is_refused(expression: str) -> None:
+def test_invalid_schedule_expression_is_rejected(expression: str) -> None:
     with pytest.raises(Refused):
         parse_schedule_expression(expression)
 
@@ -109,7 +115,7 @@ def test_a_schedule_fires_and_a_disabled_one_does_not(
         scheduler.delete_schedule(Name=loud)
 
 
-def test_a_clock_can_be_set() -> None:
+def test_schedule_clock_runs_from_the_time_it_is_set_to() -> None:
     clock = ScheduleClock(60.0)
     clock.run_from(FRIDAY)
     assert FRIDAY <= clock.now() < FRIDAY + timedelta(hours=1)
@@ -119,8 +125,8 @@ def test_a_clock_can_be_set() -> None:
 def test_a_held_schedule_does_not_fire_and_others_do(
     aws: EmbeddedAws, world: World, role: str, functions: Functions
 ) -> None:
-    """As the canary and the keeper in a rehearsal: a rate is due at once, and both are made
-    before the one that fires."""
+    """A rate schedule is due immediately, and the held one is created first, so it would otherwise
+    fire first. Rehearsals hold the canary's and the periodic reconciler's schedules like this."""
     target, scheduler = functions(ECHO, "echo")["echo"], world.client("scheduler")
     held, free = (f"schedule-{uuid.uuid4().hex[:8]}" for _ in range(2))
     aws.schedules.hold(held)
@@ -141,10 +147,10 @@ def test_a_held_schedule_does_not_fire_and_others_do(
             scheduler.delete_schedule(Name=name)
 
 
-def test_nothing_fires_until_the_time_of_a_schedule_is_approached(
+def test_approach_moves_the_clock_to_a_held_schedule_and_fires_it_once(
     aws: EmbeddedAws, world: World, role: str, functions: Functions
 ) -> None:
-    """The time is the schedule's own: 4 o'clock in Tokyo, or within two minutes after."""
+    """The schedule is due at 04:00 in Tokyo (19:00 UTC), with a flexible window of two minutes."""
     target, scheduler = functions(ECHO, "echo")["echo"], world.client("scheduler")
     name = f"schedule-{uuid.uuid4().hex[:8]}"
     aws.schedules.hold(name)
@@ -169,7 +175,7 @@ def test_nothing_fires_until_the_time_of_a_schedule_is_approached(
 
 
 @pytest.mark.parametrize("state", ["DISABLED", None])
-def test_a_schedule_that_will_not_fire_has_no_time_to_approach(
+def test_approach_rejects_a_disabled_or_missing_schedule(
     aws: EmbeddedAws, world: World, role: str, state: str | None
 ) -> None:
     name, scheduler = f"schedule-{uuid.uuid4().hex[:8]}", world.client("scheduler")
@@ -186,9 +192,10 @@ def test_a_schedule_that_will_not_fire_has_no_time_to_approach(
 
 
 @pytest.mark.parametrize("end", ["Skipped", "Deployed"])
-def test_a_second_deployment_that_is_not_skipped_is_an_error(
+def test_skipped_check_raises_unless_the_scheduled_execution_was_skipped(
     aws: EmbeddedAws, world: World, role: str, end: str
 ) -> None:
+    """A rehearsal uses this check when a schedule fires during another deployment."""
     names = Names(f"service-{uuid.uuid4().hex[:8]}")
     machine = world.client("stepfunctions").create_state_machine(
         name=names.deploy,
@@ -222,7 +229,7 @@ def test_a_second_deployment_that_is_not_skipped_is_an_error(
         (("states:*",), "not authorized to perform: sqs:SendMessage", False),
     ],
 )
-def test_a_schedule_that_cannot_deliver_says_so_and_keeps_its_message(
+def test_failed_delivery_is_logged_and_dead_lettered_if_the_role_allows(
     world: World, actions: tuple[str, ...], says: str, kept: bool
 ) -> None:
     scheduler, sqs = world.client("scheduler"), world.client("sqs")
@@ -250,7 +257,7 @@ def test_a_schedule_that_cannot_deliver_says_so_and_keeps_its_message(
         scheduler.delete_schedule(Name=name)
 
 
-def test_an_expression_that_would_never_fire_is_refused(world: World, role: str) -> None:
+def test_create_schedule_rejects_an_invalid_expression(world: World, role: str) -> None:
     with pytest.raises(ClientError, match="none of rate, cron and at"):
         world.client("scheduler").create_schedule(
             Name="never",

@@ -12,6 +12,8 @@ from tests.config.files import ROOT
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("variant", ["first-attempt", "after-forced-deployment"])
 def test_a_serial_script_restores_the_quorum_without_losing_a_write(variant):
+    """Two of three nodes are down. The script updates one service at a time, starting with the
+    healthy node."""
     command = [sys.executable, "-m", "tests.rehearsal.serial_hotfix", variant]
     result = subprocess.run(command, cwd=ROOT, stderr=subprocess.PIPE, text=True)
     print(result.stderr)

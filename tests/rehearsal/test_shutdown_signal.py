@@ -1,4 +1,5 @@
-"""A rehearsal that stays up ends with a signal, whichever of its threads gets that."""
+"""Tests that a rehearsal kept running by ``--keep`` exits on a signal, whichever thread receives
+it."""
 
 import subprocess
 import sys
@@ -28,5 +29,5 @@ with Rehearsal(Options(3, 20, 50, 60, None, ETCD.configuration)) as rehearsal:
 """
 
 
-def test_a_signal_to_another_thread_ends_it():
+def test_rehearsal_exits_when_a_background_thread_receives_sigterm():
     assert subprocess.run([sys.executable, "-c", PROGRAM], timeout=120).returncode == 0

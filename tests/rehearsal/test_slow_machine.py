@@ -41,7 +41,7 @@ def reporter(bare_world, tmp_path, monkeypatch):
     return child
 
 
-def test_time_without_a_cpu_does_not_count_against_a_child(reporter, monkeypatch):
+def test_child_process_does_not_time_out_while_starved_of_cpu(reporter, monkeypatch):
     monkeypatch.setattr(
         limits, "LoadAwareTimeout", functools.partial(limits.LoadAwareTimeout, share=lambda: 0)
     )
@@ -55,7 +55,9 @@ def test_a_child_that_has_a_cpu_still_times_out(reporter):
         reporter.wait_for(lambda report: report == 2, "a second report", INSTANT)
 
 
-def test_the_live_view_leaves_a_dead_child_for_the_rehearsal_to_report(bare_world, monkeypatch):
+def test_live_view_neither_raises_nor_prints_if_the_load_generator_has_died(
+    bare_world, monkeypatch
+):
     load = Load(bare_world, "http://127.0.0.1:1", 1, unknown_option=True)
     with pytest.raises(ReporterFailed, match="exited with code 2"):
         load.start()

@@ -1,4 +1,4 @@
-"""How the sample SnakeTron asks its peers."""
+"""Tests the gRPC calls that the sample SnakeTron server makes to its peers."""
 
 from __future__ import annotations
 
@@ -13,22 +13,23 @@ from quorumshift_rehearsal.snaketron import peers
 from quorumshift_rehearsal.snaketron.table import Row
 
 
-def test_a_peer_that_does_not_answer_spoils_no_later_timeout(
+def test_timed_out_peer_call_does_not_break_a_later_asyncio_timeout(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """With Python 3.11.2 the node ended itself a few seconds after such a call."""
+    """On Python 3.11.2, a broken timeout would make the node exit a few seconds after such a
+    call."""
     monkeypatch.setattr(peers, "_CHANGE_SECONDS", 0.1)
 
     async def ask(port: int) -> None:
-        asked = peers.Peers(mock.Mock())
+        client = peers.Peers(mock.Mock())
         row = Row("1", "127.0.0.1", f"127.0.0.1:{port}", alive=True)
         reply = pb.JoinAsLearnerResponse
         with pytest.raises(peers.NoPeer, match="Deadline exceeded"):
-            await asked.change(row, "RequestJoinAsLearner", pb.JoinAsLearnerRequest(), reply)
+            await client.change(row, "RequestJoinAsLearner", pb.JoinAsLearnerRequest(), reply)
         with pytest.raises(TimeoutError):
             async with asyncio.timeout(0.01):
                 await asyncio.Event().wait()
-        asked.close()
+        client.close()
 
     with socket.create_server(("127.0.0.1", 0)) as silent:
         asyncio.run(ask(silent.getsockname()[1]))

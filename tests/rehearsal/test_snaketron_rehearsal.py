@@ -1,4 +1,5 @@
-"""Whole rehearsals of SnakeTron through the command: players, contracts, and the move between."""
+"""Tests full blue/green rehearsals of the SnakeTron game server, with connected players and
+database migrations."""
 
 from __future__ import annotations
 
@@ -33,7 +34,7 @@ def rehearse(*arguments: str) -> tuple[int, dict[str, Any]]:
     return run.returncode, result
 
 
-def test_players_are_carried_over_to_green(tmp_path: Path) -> None:
+def test_players_move_to_green_with_at_most_a_second_disconnected(tmp_path: Path) -> None:
     code, result = rehearse("--config", str(quick(SNAKETRON, tmp_path)))
     assert (code, result["outcome"], result["versionServed"]) == (0, "Deployed", "2"), result
     assert result["requests"]["failed"] == 0
@@ -46,7 +47,7 @@ def test_players_are_carried_over_to_green(tmp_path: Path) -> None:
     assert set(last["versions"]) == {"2"}
 
 
-def test_today_s_contract_is_refused_before_anything_is_touched() -> None:
+def test_server_with_the_legacy_grpc_api_is_refused_before_a_deployment_is_created() -> None:
     code, result = rehearse("--contract", "legacy")
     assert (code, result["outcome"], result["versionServed"]) == (4, "Failed", "1"), result
     assert "CreateDeployment" not in result["states"]
@@ -56,7 +57,7 @@ def test_today_s_contract_is_refused_before_anything_is_touched() -> None:
     assert result["quorum"]["lostSeconds"] == 0
 
 
-def test_a_stop_in_the_middle_brings_everybody_back_to_blue(tmp_path: Path) -> None:
+def test_stop_during_the_handover_rolls_back_and_returns_players_to_blue(tmp_path: Path) -> None:
     described = ("--config", str(quick(SNAKETRON, tmp_path)))
     code, result = rehearse("--fault", "stop@promote-2", *described)
     assert (code, result["outcome"], result["versionServed"]) == (3, "RolledBack", "1"), result
@@ -64,7 +65,8 @@ def test_a_stop_in_the_middle_brings_everybody_back_to_blue(tmp_path: Path) -> N
     assert result["players"]["longestGapSeconds"] <= 1.0
 
 
-def test_a_stall_that_is_shorter_than_a_poll_on_aws_rolls_nothing_back() -> None:
+def test_brief_voter_stall_during_the_traffic_shift_causes_no_rollback() -> None:
+    """A follower is suspended for six seconds, which is less than a poll interval on real AWS."""
     command = [sys.executable, "-m", "tests.rehearsal.late_voter"]
     result = json.loads(subprocess.check_output(command))
     assert (result["outcome"], result["requests"]["failed"]) == ("Deployed", 0), result["cause"]

@@ -14,7 +14,7 @@ from quorumshift_rehearsal.snaketron.settings import read_settings
 from quorumshift_rehearsal.snaketron.table import Table, Unreachable
 from tests.rehearsal.fleet import Fleet
 
-# What a task is told
+# The task's environment variables
 
 ENVIRONMENT = {
     "QUORUMSHIFT_IMAGE_VERSION": "7",
@@ -49,7 +49,9 @@ def _of_aws(tmp_path_factory):
         ("SNAKETRON_DB_CA", "/nowhere/ca.pem", "SNAKETRON_DB_CA is '/nowhere/ca.pem'"),
     ],
 )
-def test_an_unusable_environment_is_named(name: str, value: str, said: str) -> None:
+def test_missing_or_invalid_variable_is_reported_without_leaking_secrets(
+    name: str, value: str, said: str
+) -> None:
     with pytest.raises(InvalidNode, match=said) as raised:
         read_settings({**ENVIRONMENT, name: value})
     assert "secret" not in str(raised.value).lower().replace("snaketron_jwt_secret", "")
@@ -66,8 +68,13 @@ def test_an_unusable_environment_is_named(name: str, value: str, said: str) -> N
         pytest.param(b"", False, "closed the connection", False, id="no-answer"),
     ],
 )
-def test_who_is_spoken_to_in_the_clear(offers: bytes, ca: bool, said: str, spoken_to: bool) -> None:
-    heard = []
+def test_database_login_is_sent_in_plain_text_only_if_no_ca_is_configured(
+    offers: bytes, ca: bool, said: str, spoken_to: bool
+) -> None:
+    """``offers`` is the fake PostgreSQL server's reply to the TLS request, where ``N`` declines.
+    ``said`` is the expected error, and ``spoken_to`` is whether the client still sends its user
+    name."""
+    received = []
     with socket.create_server(("127.0.0.1", 0)) as server:
 
         def serve() -> None:
@@ -75,16 +82,16 @@ def test_who_is_spoken_to_in_the_clear(offers: bytes, ca: bool, said: str, spoke
             with connection:
                 connection.recv(8)
                 connection.sendall(offers)
-                heard.append(connection.recv(1000) if offers else b"")
+                received.append(connection.recv(1000) if offers else b"")
 
         thread = threading.Thread(target=serve)
         thread.start()
-        told = {
+        variables = {
             "SNAKETRON_DB_HOST": "127.0.0.1",
             "SNAKETRON_DB_PORT": str(server.getsockname()[1]),
             "SNAKETRON_DB_CA": str(ca_file()) if ca else "",
         }
         with pytest.raises(Unreachable, match=said):
-            Table(read_settings({**ENVIRONMENT, **told})).rows()
+            Table(read_settings({**ENVIRONMENT, **variables})).rows()
         thread.join(5)
-    assert [b"snaketron" in each for each in heard] == [spoken_to]
+    assert [b"snaketron" in data for data in received] == [spoken_to]

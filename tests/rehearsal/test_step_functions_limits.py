@@ -1,4 +1,5 @@
-"""The history and the data of a state end where AWS ends them, and cost what it counts."""
+"""Tests that the simulated Step Functions enforces AWS's limits on history length and payload
+size."""
 
 from __future__ import annotations
 
@@ -34,9 +35,11 @@ ROUND = {
 }
 
 
-def test_every_kind_of_state_costs_what_the_budget_counts(
+def test_each_state_type_adds_the_predicted_number_of_history_events(
     world: World, machine: Machines, functions: Functions
 ) -> None:
+    """The prediction is the sum for the visited states, plus the execution's start and end
+    events."""
     names = functions(SOURCE, "echo", "refuse")
     retry = {"ErrorEquals": ["Transient"], "IntervalSeconds": 1, "MaxAttempts": 2}
     catch = {"ErrorEquals": ["States.ALL"], "ResultPath": "$.failure", "Next": "Pause"}
@@ -63,7 +66,7 @@ def test_every_kind_of_state_costs_what_the_budget_counts(
     assert len(list_event_types(world, well)) == BOTH_ENDS + cost(states["Well"])
 
 
-def test_an_execution_fails_where_its_history_is_full(
+def test_execution_fails_at_the_history_event_limit(
     world: World, machine: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(step_functions_history, "MAX_HISTORY_EVENTS", 60)
@@ -76,7 +79,7 @@ def test_an_execution_fails_where_its_history_is_full(
 
 
 @pytest.mark.parametrize("most", [10, 11, 12, 13])
-def test_no_catch_holds_an_execution_whose_history_is_full(
+def test_catch_cannot_handle_the_history_limit_error(
     world: World,
     machine: Machines,
     functions: Functions,
@@ -94,7 +97,7 @@ def test_no_catch_holds_an_execution_whose_history_is_full(
     assert len(list_event_types(world, execution)) == most
 
 
-def test_a_state_may_hold_what_aws_allows_and_no_byte_more(
+def test_state_output_may_reach_but_not_exceed_the_payload_limit(
     world: World, machine: Machines, functions: Functions
 ) -> None:
     name = functions(SOURCE, "much")["much"]
@@ -105,12 +108,12 @@ def test_a_state_may_hold_what_aws_allows_and_no_byte_more(
     assert (result["status"], result["error"]) == ("FAILED", "States.DataLimitExceeded")
 
 
-def test_the_data_is_measured_as_its_compact_text_in_utf_8() -> None:
+def test_payload_size_is_measured_as_compact_utf_8_json() -> None:
     assert measure_json_bytes({"a": [1, 2]}) == len('{"a":[1,2]}')
     assert measure_json_bytes("ä") == 4
 
 
-def test_an_input_that_is_too_large_starts_nothing(world: World, machine: Machines) -> None:
+def test_oversized_input_starts_no_execution(world: World, machine: Machines) -> None:
     arn = machine({"Nothing": {"Type": "Pass", "End": True}})
     with pytest.raises(ClientError, match=f"may have {MAX_PAYLOAD_BYTES}"):
         start(world, arn, {"description": "x" * MAX_PAYLOAD_BYTES})

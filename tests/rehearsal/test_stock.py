@@ -29,14 +29,20 @@ ENDS = {
     "second-failure": ("Deployed", "new"),
     "good": ("Deployed", "new"),
 }
+"""Maps a scenario in ``stock.py`` to its outcome and the image that runs afterwards.
+
+``bad`` deploys an image that exits, ``stopped`` is stopped by an operator, ``leader`` kills the
+leader, and ``second-failure`` kills it before a restarted node votes again.
+"""
 
 
 def stories():
-    """Each server plays its story once, shared between its shapes."""
+    """Yield ``(server, shape, scenarios)``, dividing each server's scenarios between its service
+    layouts."""
     for name in NAMES:
         if name == "kafka":  # test_kafka.py rehearses it
             continue
-        if name not in registry.SERVERS:  # it has one shape; test_declared.py has its good day
+        if name not in registry.SERVERS:  # it has one shape; test_declared.py covers success
             yield name, SERVICE_PER_NODE, "bad stopped leader"
             continue
         yield name, SERVICE_PER_NODE, "bad leader"
@@ -49,32 +55,36 @@ def stories():
 @pytest.mark.slow
 @pytest.mark.timeout(1500)
 @pytest.mark.parametrize(("server", "shape", "acts"), list(stories()))
-def test_a_story_loses_no_write_and_no_quorum(server, shape, acts):
+def test_consecutive_deployments_end_as_expected_and_lose_no_write_or_quorum(server, shape, acts):
     try:
         stock_server(server).version()
     except CannotStart as error:
         pytest.skip(str(error))
     command = [sys.executable, "-m", "tests.rehearsal.stock", server, shape, *acts.split()]
-    ran = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
-    print(ran.stderr, ran.stdout)
-    assert ran.returncode == 0, ran.stderr[-6000:]
-    assert " ERROR " not in ran.stderr, ran.stderr[-6000:]  # as a call that a role does not grant
-    seen = json.loads(ran.stdout)
-    assert {name: (one["outcome"], one["runs"]) for name, one in seen["acts"].items()} == {
-        name: ENDS[name] for name in acts.split()
-    }
-    assert (seen["lost"], seen["quorumLost"]) == (0, 0)
-    assert seen["acknowledged"] > 300
+    process = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+    print(process.stderr, process.stdout)
+    assert process.returncode == 0, process.stderr[-6000:]
+    assert " ERROR " not in process.stderr, process.stderr[-6000:]  # such as a call that IAM denied
+    result = json.loads(process.stdout)
+    assert {
+        name: (deployment["outcome"], deployment["runs"])
+        for name, deployment in result["acts"].items()
+    } == {name: ENDS[name] for name in acts.split()}
+    assert (result["lost"], result["quorumLost"]) == (0, 0)
+    assert result["acknowledged"] > 300
 
 
 @pytest.mark.parametrize("server", NAMES)
-def test_without_the_binary_it_says_how_to_install_it(server, monkeypatch, tmp_path, capsys):
+def test_rehearse_prints_install_instructions_if_the_server_is_missing(
+    server, monkeypatch, tmp_path, capsys
+):
     monkeypatch.setenv("PATH", str(tmp_path))
     assert main(["rehearse", "--service", server, "--rate", "20"]) == 2
     assert stock_server(server).install in " ".join(capsys.readouterr().err.split())
 
 
-def test_a_write_that_one_node_has_lost_counts_though_the_last_read_finds_it(monkeypatch, tmp_path):
+def test_write_missing_from_one_read_counts_as_lost_even_if_found_at_the_end(monkeypatch, tmp_path):
+    """``read_back`` returns the numbers of lost and unreadable writes."""
     answers = iter([None, value_of("key")])
 
     async def get(key):

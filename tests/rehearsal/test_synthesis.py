@@ -1,4 +1,4 @@
-"""The cached cloud assembly: made once, also when two ask at once, without Node on the PATH."""
+"""Tests how rehearsals synthesize the CDK cloud assembly and cache it."""
 
 from __future__ import annotations
 
@@ -46,17 +46,17 @@ def checkout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.mark.slow
-def test_two_at_once_synthesize_once_without_node_on_the_path(
+def test_concurrent_callers_synthesize_once_without_nodejs_on_the_path(
     cache: Path, checkout: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("PATH", "/nowhere")
     monkeypatch.delenv("JSII_NODE", raising=False)
     overrides = {"service.desired_count": 5}
-    said: list[str] = []
-    found: list[Path] = []
+    messages: list[str] = []
+    assemblies: list[Path] = []
 
     def ask() -> None:
-        found.append(synthesis.assembly(CONFIG, overrides, said.append))
+        assemblies.append(synthesis.assembly(CONFIG, overrides, messages.append))
 
     threads = [threading.Thread(target=ask) for _ in range(2)]
     for thread in threads:
@@ -64,27 +64,27 @@ def test_two_at_once_synthesize_once_without_node_on_the_path(
     for thread in threads:
         thread.join()
 
-    assert len(found) == 2
-    assert found[0] == found[1]
-    assert sum("synthesizing the infrastructure" in text for text in said) == 1
-    template = json.loads((found[0] / "sample-service.template.json").read_text())
+    assert len(assemblies) == 2
+    assert assemblies[0] == assemblies[1]
+    assert sum("synthesizing the infrastructure" in text for text in messages) == 1
+    template = json.loads((assemblies[0] / "sample-service.template.json").read_text())
     (service,) = [
-        each["Properties"]
-        for each in template["Resources"].values()
-        if each["Type"] == "AWS::ECS::Service"
+        resource["Properties"]
+        for resource in template["Resources"].values()
+        if resource["Type"] == "AWS::ECS::Service"
     ]
     assert service["DesiredCount"] == 5
     left = {entry.name for entry in cache.iterdir() if entry.suffix != ".lock"}
-    assert left == {found[0].name}
+    assert left == {assemblies[0].name}
 
-    said.clear()
-    manifest = (found[0] / "manifest.json").stat().st_mtime_ns
-    assert synthesis.assembly(CONFIG, overrides, said.append) == found[0]
-    assert said == []
-    assert (found[0] / "manifest.json").stat().st_mtime_ns == manifest
+    messages.clear()
+    manifest = (assemblies[0] / "manifest.json").stat().st_mtime_ns
+    assert synthesis.assembly(CONFIG, overrides, messages.append) == assemblies[0]
+    assert messages == []
+    assert (assemblies[0] / "manifest.json").stat().st_mtime_ns == manifest
 
 
-def test_the_key_follows_configuration_and_overrides(tmp_path: Path) -> None:
+def test_cache_key_depends_on_the_configuration_and_overrides(tmp_path: Path) -> None:
     other = tmp_path / "quorumshift.toml"
     other.write_text(CONFIG.read_text() + "\n# a remark\n")
     keys = {
@@ -97,7 +97,7 @@ def test_the_key_follows_configuration_and_overrides(tmp_path: Path) -> None:
     assert synthesis.content_key(CONFIG, {}) in keys
 
 
-def test_the_key_follows_the_certificates(tmp_path: Path) -> None:
+def test_cache_key_depends_on_the_ca_file_contents(tmp_path: Path) -> None:
     certificates = tmp_path / "authority.pem"
     overrides = {"database.ca_file": str(certificates)}
     keys = set()
@@ -121,13 +121,13 @@ def test_the_key_follows_the_certificates(tmp_path: Path) -> None:
         "workflows/golden/deploy.asl.json",
     ],
 )
-def test_the_key_follows_the_sources(checkout: Path, changed: str) -> None:
+def test_cache_key_depends_on_the_source_files(checkout: Path, changed: str) -> None:
     before = synthesis.content_key(CONFIG, {})
     (checkout / changed).write_bytes((checkout / changed).read_bytes() + b"\n")
     assert synthesis.content_key(CONFIG, {}) != before
 
 
-def test_an_assembly_of_sources_that_changed_meanwhile_is_not_kept(
+def test_assembly_is_rebuilt_if_the_sources_change_during_synthesis(
     cache: Path, checkout: Path
 ) -> None:
     # What runs in place of the CDK app edits a source, once, and writes an assembly.
@@ -155,7 +155,7 @@ def test_bad_configuration_is_refused_before_anything_is_started(cache: Path) ->
 
 
 @pytest.mark.slow
-def test_an_app_that_fails_says_why_and_leaves_nothing(
+def test_failing_cdk_app_reports_its_error_and_caches_nothing(
     cache: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     broken = tmp_path / "checkout"
@@ -167,7 +167,7 @@ def test_an_app_that_fails_says_why_and_leaves_nothing(
     assert [entry.suffix for entry in cache.iterdir()] == [".lock"]
 
 
-def test_only_the_assemblies_used_last_are_kept(cache: Path) -> None:
+def test_pruning_keeps_only_the_current_and_most_recently_used_assemblies(cache: Path) -> None:
     cache.mkdir(parents=True)
     for number in range(synthesis.KEPT + 3):
         folder = cache / f"{number:032x}"
@@ -181,7 +181,8 @@ def test_only_the_assemblies_used_last_are_kept(cache: Path) -> None:
     assert left == {0, *range(3, synthesis.KEPT + 3)}
 
 
-def test_an_assembly_that_may_be_in_use_is_kept(cache: Path) -> None:
+def test_pruning_keeps_fresh_assemblies_even_above_the_limit(cache: Path) -> None:
+    """Another rehearsal may still be using them."""
     folders = [cache / f"{number:032x}" for number in range(synthesis.KEPT + 3)]
     for folder in folders:
         folder.mkdir(parents=True)
@@ -189,7 +190,7 @@ def test_an_assembly_that_may_be_in_use_is_kept(cache: Path) -> None:
     assert all(folder.exists() for folder in folders)
 
 
-def test_two_may_tidy_up_at_once(cache: Path) -> None:
+def test_concurrent_pruning_is_safe(cache: Path) -> None:
     for number in range(synthesis.KEPT + 500):
         folder = cache / f"{number:032x}"
         folder.mkdir(parents=True)
@@ -208,7 +209,7 @@ def test_two_may_tidy_up_at_once(cache: Path) -> None:
         ({"XDG_CACHE_HOME": "", "HOME": "/dev/null"}, f"{ROOT}/.cache"),
     ],
 )
-def test_where_the_cache_is(
+def test_cache_folder_falls_back_from_xdg_to_home_to_the_checkout(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     environment: Mapping[str, Any],
@@ -235,7 +236,7 @@ def app_pipe(checkout: Path) -> Path:
     return checkout / "pipe"
 
 
-def test_other_work_overlaps_the_app_and_is_skipped_on_a_cache_hit(cache, app_pipe) -> None:
+def test_callback_runs_during_synthesis_and_is_skipped_on_a_cache_hit(cache, app_pipe) -> None:
     pids = []
     found = synthesis.assembly(CONFIG, {}, silent, lambda: pids.append(app_pipe.read_text()))
     assert len(pids) == 1
@@ -243,7 +244,7 @@ def test_other_work_overlaps_the_app_and_is_skipped_on_a_cache_hit(cache, app_pi
 
 
 @pytest.mark.parametrize("error", [KeyboardInterrupt, RuntimeError])
-def test_the_app_is_stopped_if_the_overlapping_work_fails(cache, app_pipe, error) -> None:
+def test_cdk_app_is_stopped_if_the_callback_raises(cache, app_pipe, error) -> None:
     app_pipe.with_name("hang").touch()
     pids = []
 

@@ -1,4 +1,8 @@
-"""Goes from one real version of Vault to the next under load, and then tries to go back."""
+"""Tests upgrading real Vault under load (``up``), and then attempting a downgrade (``down``).
+
+In a deployment's result, ``runs`` is ``new`` if its image runs afterwards, and ``old`` if the
+previous image does.
+"""
 
 from __future__ import annotations
 
@@ -28,16 +32,16 @@ from tests.servers.vault.cluster import NEW, OLD, program
 def test_an_upgrade_loses_nothing_and_the_older_version_never_leads_again():
     program(OLD), program(NEW)
     command = [sys.executable, "-m", "tests.rehearsal.test_vault_upgrade", ONE_SERVICE]
-    ran = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
-    assert ran.returncode == 0, ran.stderr[-6000:]
-    print(ran.stdout)
-    seen = json.loads(ran.stdout)
-    assert (seen["up"]["outcome"], seen["up"]["runs"]) == ("Deployed", "new")
-    assert (seen["down"]["outcome"], seen["down"]["runs"]) == ("RolledBack", "old")
-    assert f"runs Vault {OLD}, but the active node runs {NEW}" in seen["down"]["cause"]
-    assert seen["active"] == [OLD, NEW]
-    assert (seen["lost"], seen["quorumLost"]) == (0, 0)
-    assert seen["acknowledged"] > 300
+    process = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+    assert process.returncode == 0, process.stderr[-6000:]
+    print(process.stdout)
+    results = json.loads(process.stdout)
+    assert (results["up"]["outcome"], results["up"]["runs"]) == ("Deployed", "new")
+    assert (results["down"]["outcome"], results["down"]["runs"]) == ("RolledBack", "old")
+    assert f"runs Vault {OLD}, but the active node runs {NEW}" in results["down"]["cause"]
+    assert results["active"] == [OLD, NEW]
+    assert (results["lost"], results["quorumLost"]) == (0, 0)
+    assert results["acknowledged"] > 300
 
 
 def play(shape):
@@ -53,18 +57,18 @@ def play(shape):
         rehearsal.bring_up()
         watch = threading.Thread(target=_note_versions, args=(rehearsal, active), daemon=True)
         watch.start()
-        seen = {}
+        results = {}
         for name, version in (("up", NEW), ("down", OLD)):
             use(version)
-            seen[name] = stock.act(rehearsal, name, "normal", None, "ours")
+            results[name] = stock.act(rehearsal, name, "normal", None, "ours")
         load = rehearsal.load.finish(quorum=rehearsal.observer.snapshot().has_quorum)
-        watched = rehearsal.observer.finish()
-    return seen | {
+        observed = rehearsal.observer.finish()
+    return results | {
         "active": active,
         "acknowledged": load.acknowledged,
         "lost": load.lost + load.unreadable,
         "failed": load.failed,
-        "quorumLost": watched.quorum_lost_seconds,
+        "quorumLost": observed.quorum_lost_seconds,
     }
 
 
@@ -74,8 +78,10 @@ def _note_versions(rehearsal, active):
     while not rehearsal.world.stopping.wait(0.5):
         for task in rehearsal.ecs.tasks():
             try:
-                with opener.open(f"http://{task.address}:8200/v1/sys/health", timeout=2) as said:
-                    version = json.load(said)["version"]
+                with opener.open(
+                    f"http://{task.address}:8200/v1/sys/health", timeout=2
+                ) as response:
+                    version = json.load(response)["version"]
             except OSError:
                 continue
             active += [version] * (active[-1:] != [version])

@@ -1,4 +1,4 @@
-"""Who is struck: found from what runs and from what the cluster's observer sees."""
+"""Tests how a rehearsal chooses the node that a fault hits (the *victim*)."""
 
 from __future__ import annotations
 
@@ -59,10 +59,11 @@ class Service:
 
 @pytest.fixture
 def service() -> Service:
-    made = Service()
+    """Three blue voters, of which ``blue-1`` is the leader."""
+    cluster = Service()
     for number, leads in enumerate((False, True, False)):
-        made.run(f"blue-{number}", "set-1", VOTER, leads=leads)
-    return made
+        cluster.run(f"blue-{number}", "set-1", VOTER, leads=leads)
+    return cluster
 
 
 @pytest.fixture
@@ -75,7 +76,9 @@ def step(address: str) -> Step:
     return Step(StepKind.PROMOTE, address, "1", None, "why")
 
 
-def test_blue_is_what_ran_first(service: Service, victims: Victims) -> None:
+def test_first_task_set_counts_as_blue_and_a_later_one_as_green(
+    service: Service, victims: Victims
+) -> None:
     service.run("blue-9", "set-1", OUTSIDE)  # ECS's replacement of a dead one
     service.run("green-0", "set-2", OUTSIDE)
     assert victims.leader() == victims.blue_leader() == "blue-1"
@@ -83,7 +86,7 @@ def test_blue_is_what_ran_first(service: Service, victims: Victims) -> None:
     assert victims.green(None) == "green-0"
 
 
-def test_the_green_node_of_the_step_goes_first_then_voters(
+def test_green_victim_is_the_steps_target_or_else_a_voter_or_else_a_learner(
     service: Service, victims: Victims
 ) -> None:
     service.run("green-0", "set-2", OUTSIDE)
@@ -94,7 +97,7 @@ def test_the_green_node_of_the_step_goes_first_then_voters(
     assert victims.green(step("green-0")) == "green-0"
 
 
-def test_who_is_not_there_any_more_is_said(service: Service, victims: Victims) -> None:
+def test_error_explains_why_no_suitable_victim_exists(service: Service, victims: Victims) -> None:
     with pytest.raises(NotSeen, match="no green task is running yet; inject the fault later"):
         victims.green(None)
     service.members = []
@@ -105,13 +108,13 @@ def test_who_is_not_there_any_more_is_said(service: Service, victims: Victims) -
         victims.blue_follower()
 
 
-def test_a_kill_is_over_when_it_is_seen(service: Service, victims: Victims) -> None:
+def test_killed_follower_is_not_chosen_again(service: Service, victims: Victims) -> None:
     victims.kill("blue-0", "a follower")
     assert service.records[0].pid is None
     assert victims.blue_follower() == "blue-2"
 
 
-def test_waiting_ends(tmp_path: Path) -> None:
+def test_wait_for_raises_on_timeout_or_when_the_rehearsal_stops(tmp_path: Path) -> None:
     world = World(block=cast("Any", None), speed=60, directory=tmp_path)
     with pytest.raises(NotSeen, match="timed out after 0 s waiting for a leader: all of it"):
         wait_for(world, lambda: False, "a leader", 0.0, lambda: "all of it")

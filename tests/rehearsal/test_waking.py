@@ -1,4 +1,8 @@
-"""The wait of ``deploy`` as it is rendered, and the adapter that ends it, on the embedded AWS."""
+"""Tests the deploy state machine's wait between polls, and waking it early, in the simulated AWS.
+
+The ``WaitForDeployment`` state sends its task token to an SQS queue, and ``Waits.wake`` uses the
+token to end the wait.
+"""
 
 from __future__ import annotations
 
@@ -25,14 +29,16 @@ A_DAY = 86_400
 
 
 class Waiting:
-    """A machine that waits once, and its queue."""
+    """A state machine that runs the real wait states once, and its SQS queue."""
 
     def __init__(self, world: World, machine: Machines) -> None:
         self.world, self.sqs = world, world.client("sqs")
         name, hidden = uuid.uuid4().hex, {"VisibilityTimeout": "3600"}
         self.queue = self.sqs.create_queue(QueueName=name, Attributes=hidden)["QueueUrl"]
         self.waits = waits.Waits(self.sqs, world.client("stepfunctions"), self.queue, SystemClock())
-        text = json.dumps({one: STATES[one] for one in ("WaitForDeployment", "PauseForDeployment")})
+        text = json.dumps(
+            {state: STATES[state] for state in ("WaitForDeployment", "PauseForDeployment")}
+        )
         text = text.replace("${SendToken}", "arn:aws:states:::sqs:sendMessage.waitForTaskToken")
         states = json.loads(text.replace("${Waits}", self.queue))
         self.machine = machine({**states, "PollDeployment": {"Type": "Succeed"}})
@@ -42,17 +48,22 @@ class Waiting:
         return start(self.world, self.machine, {"timing": timing})
 
     def saved(self, execution: str) -> int:
-        """Wait for its end; by how many seconds the wait was shorter."""
+        """Wait for the execution to end, and return how many seconds early its wait ended."""
         return PollIntervals.from_state(
             DeployState.read(json.loads(wait_for_execution(self.world, execution)["output"]))
         ).seconds_saved
 
     def news(self, execution: str) -> list[str]:
+        """Return the lines of the execution's timeline."""
         steps: Any = self.world.client("stepfunctions")
         events = map(read_event, steps.get_execution_history(executionArn=execution)["events"])
         timeline = Timeline()
         return [
-            one.text for event in events if event for one in timeline.add_event(event) if one.text
+            entry.text
+            for event in events
+            if event
+            for entry in timeline.add_event(event)
+            if entry.text
         ]
 
 
@@ -62,7 +73,9 @@ def waiting(world: World, machine: Machines, monkeypatch: pytest.MonkeyPatch) ->
     return Waiting(world, machine)
 
 
-def test_without_an_event_it_ends_in_time_and_nobody_is_told_of_an_error(waiting: Waiting) -> None:
+def test_wait_that_is_not_woken_times_out_without_an_error_in_the_timeline(
+    waiting: Waiting,
+) -> None:
     execution = waiting.begin(15)
     assert waiting.saved(execution) == 0
     assert waiting.news(execution) == ["WaitForDeployment", "PollDeployment"]
@@ -74,7 +87,7 @@ def test_without_an_event_it_ends_in_time_and_nobody_is_told_of_an_error(waiting
 
 
 @pytest.mark.slow
-def test_an_event_ends_the_wait_behind_the_tokens_of_earlier_ones(waiting: Waiting) -> None:
+def test_wake_ends_the_current_wait_despite_expired_tokens_in_the_queue(waiting: Waiting) -> None:
     for over in [waiting.begin(15) for _ in range(11)]:
         wait_for_execution(waiting.world, over)
     execution = waiting.begin(A_DAY)
@@ -83,7 +96,7 @@ def test_an_event_ends_the_wait_behind_the_tokens_of_earlier_ones(waiting: Waiti
     assert waiting.saved(execution) > A_DAY / 2
 
 
-def test_without_its_queue_it_pauses(waiting: Waiting) -> None:
+def test_wait_falls_back_to_a_fixed_pause_if_the_queue_is_missing(waiting: Waiting) -> None:
     waiting.sqs.delete_queue(QueueUrl=waiting.queue)
     execution = waiting.begin(15)
     assert waiting.saved(execution) == 0

@@ -1,6 +1,7 @@
-"""The watchdog as it is packaged, at the other end of its rule: what is stopped is resumed once.
+"""Tests that the packaged watchdog Lambda function redrives an aborted handover, but only once.
 
-The definition is the one that is deployed; the functions of its states are stand-ins.
+An EventBridge rule invokes the watchdog. The state machine definition is the real one, with stubs
+for its Lambda functions.
 """
 
 from __future__ import annotations
@@ -53,13 +54,13 @@ def hold(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def handover(world: World, role: str, functions: Functions, hold: Path) -> str:
-    """The state machine ``handover``, watched; its ARN."""
+    """The ARN of a handover state machine that the watchdog monitors."""
     name = f"handover-{uuid.uuid4().hex[:8]}"
-    made = functions(STAND_INS, "observe", "plan", "conclude", HOLD=str(hold))
+    stubs = functions(STAND_INS, "observe", "plan", "conclude", HOLD=str(hold))
     definition = GOLDEN.read_text(encoding="utf-8")
     for state in list_function_names(HANDOVER):
         stand_in = {"Observe": "observe", "Plan": "plan"}.get(state, "conclude")
-        definition = definition.replace(f"${{{state}}}", function_arn(made[stand_in]))
+        definition = definition.replace(f"${{{state}}}", function_arn(stubs[stand_in]))
     arn = world.client("stepfunctions").create_state_machine(
         name=name, definition=definition, roleArn=role
     )["stateMachineArn"]
@@ -86,7 +87,6 @@ def handover(world: World, role: str, functions: Functions, hold: Path) -> str:
 
 
 def package() -> bytes:
-    """What goes to Lambda."""
     file = io.BytesIO()
     with zipfile.ZipFile(file, "w") as archive:
         for name, path in list_lambda_sources(ROOT).items():
@@ -95,11 +95,11 @@ def package() -> bytes:
 
 
 def start(world: World, handover: str) -> str:
-    """Call votes home; the execution's ARN."""
-    asked = {"deploymentId": "d-9", "lifecycleEventHookExecutionId": "", "goal": "blue"}
+    """Return the execution's ARN."""
+    request = {"deploymentId": "d-9", "lifecycleEventHookExecutionId": "", "goal": "blue"}
     return str(
         world.client("stepfunctions").start_execution(
-            stateMachineArn=handover, name="d-9-blue-1", input=json.dumps(asked)
+            stateMachineArn=handover, name="d-9-blue-1", input=json.dumps(request)
         )["executionArn"]
     )
 
@@ -110,7 +110,7 @@ def stop_and_see_it_resumed(world: World, execution: str) -> None:
     until(lambda: client.describe_execution(executionArn=execution)["redriveCount"] == 1)
 
 
-def test_a_handover_that_is_stopped_is_resumed_and_ends_well(
+def test_watchdog_redrives_a_stopped_handover_and_sends_a_notification(
     world: World, handover: str, hold: Path
 ) -> None:
     execution = start(world, handover)
@@ -119,15 +119,15 @@ def test_a_handover_that_is_stopped_is_resumed_and_ends_well(
     hold.unlink()
     result = wait_for_execution(world, execution)
     assert (result["status"], result["redriveCount"]) == ("SUCCEEDED", 1)
-    found = list_event_types(world, execution)
+    event_types = list_event_types(world, execution)
     resumed = ["ExecutionAborted", "ExecutionRedriven", "TaskStateEntered"]
-    at = found.index("ExecutionAborted")
-    assert found[at : at + 3] == resumed
+    index = event_types.index("ExecutionAborted")
+    assert event_types[index : index + 3] == resumed
     topic = handover.rpartition(":")[2]
-    (told,) = until(
+    (notification,) = until(
         lambda: [e for e in world.events.all("notification") if e.data["topic"] == topic]
     )
-    assert "quorumshift has resumed it" in told.data["message"]
+    assert "quorumshift has resumed it" in notification.data["message"]
 
 
 def test_a_handover_that_is_stopped_twice_stays_stopped(

@@ -1,4 +1,5 @@
-"""What is measured of a scenario, and when its end has come."""
+"""Tests the measurements of a ``rehearse --between`` scenario. Times are in seconds, and write
+stalls in milliseconds."""
 
 from __future__ import annotations
 
@@ -9,10 +10,10 @@ from quorumshift_rehearsal.load import Second
 from quorumshift_rehearsal.observer import VotersAt
 
 
-def test_the_last_vote_that_left_since_it_happened() -> None:
+def test_last_vote_left_is_the_time_from_the_trigger_to_the_last_voter_removal() -> None:
     voters = (
         VotersAt(1.0, ("a", "b")),
-        VotersAt(2.0, ("a",)),  # before it happened
+        VotersAt(2.0, ("a",)),  # before the scenario's trigger at 4.0
         VotersAt(5.0, ("a", "c", "d")),
         VotersAt(6.5, ("a", "c")),
         VotersAt(7.25, ("c",)),
@@ -23,7 +24,7 @@ def test_the_last_vote_that_left_since_it_happened() -> None:
     assert last_vote_left((), 0.0) is None
 
 
-def test_a_stall_counts_from_what_happened_until_the_vote_has_left() -> None:
+def test_longest_stall_counts_only_the_writes_within_the_time_window() -> None:
     writes = enumerate((900.0, 20.0, 70.0, 60.0, 800.0))
     timeline = tuple(Second(at, 100, 0, {}, longest) for at, longest in writes)
     assert longest_stall(timeline, 1.6, 3.9) == 70.0

@@ -1,4 +1,8 @@
-"""The table of scenarios: what can be typed, what is changed for one, what people are told."""
+"""Tests the ``rehearse --between`` scenarios: their names, configuration overrides and end states.
+
+``End(3)`` is an expected end state with three tasks. Its ``lacks`` method describes how a cluster
+differs from that state, or returns "" if they match.
+"""
 
 from __future__ import annotations
 
@@ -19,14 +23,15 @@ ZONES = "abc"
 
 
 def picture(*addresses: str, leader: str | None = "", **changed: object) -> Picture:
-    """All run, vote and are locked, in turns in three zones; the first leads."""
-    tasks = [Task(each, ZONES[n % 3], locked=True) for n, each in enumerate(addresses)]
+    """Return a cluster of locked voters, spread over three zones. The first is the leader by
+    default."""
+    tasks = [Task(address, ZONES[n % 3], locked=True) for n, address in enumerate(addresses)]
     leader = addresses[0] if leader == "" else leader
     values = {"tasks": tuple(tasks), "voters": frozenset(addresses), "leader": leader}
     return Picture(**(values | changed))
 
 
-def test_the_expected_end_lacks_nothing() -> None:
+def test_healthy_cluster_matches_the_expected_end_state() -> None:
     assert End(3, spread=True).lacks(picture("1", "2", "3")) == ""
 
 
@@ -48,11 +53,11 @@ def test_the_expected_end_lacks_nothing() -> None:
         ),
     ],
 )
-def test_what_an_end_lacks(seen: Picture, lacks: str) -> None:
+def test_each_difference_from_the_end_state_is_described(seen: Picture, lacks: str) -> None:
     assert End(3).lacks(seen) == lacks
 
 
-def test_some_tasks_may_be_no_voters() -> None:
+def test_end_state_can_require_an_unlocked_non_voting_task() -> None:
     some = End(4, voters=3)
     tasks = tuple(Task(address, "a", address != "4") for address in "1234")
     assert some.lacks(picture(*"1234", tasks=tasks, voters=frozenset("123"))) == ""
@@ -63,7 +68,7 @@ def test_some_tasks_may_be_no_voters() -> None:
     assert some.lacks(idle) == "4 is locked but is not a voter"
 
 
-def test_a_zone_can_hold_too_many_voters() -> None:
+def test_majority_in_one_zone_fails_the_end_state_only_if_spread_is_required() -> None:
     crowded = tuple(Task(address, zone, True) for address, zone in ("1a", "2b", "3b"))
     seen = picture("1", "2", "3", tasks=crowded)
     assert End(3, spread=True).lacks(seen) == "the cluster would lose quorum if b failed"
@@ -74,12 +79,12 @@ def test_seven_voters_are_spread_over_three_zones() -> None:
     assert End(7, spread=True).lacks(picture(*"1234567")) == ""
 
 
-def test_a_scenario_that_is_not_there_is_answered_in_a_line() -> None:
+def test_unknown_scenario_is_rejected_with_a_suggestion() -> None:
     with pytest.raises(ValueError, match=r"did you mean scale-in\? choose one of scale-in, "):
         parse_scenario("scalein")
 
 
-def test_the_help_names_every_scenario() -> None:
+def test_help_lists_every_scenario() -> None:
     text = table()
     assert all(f"\n  {name} " in text for name in SCENARIOS)
     assert max(map(len, text.splitlines())) < 80
@@ -95,8 +100,8 @@ def test_the_help_names_every_scenario() -> None:
         if scenario.sample in ("", sample.name)
     ],
 )
-def test_each_sample_can_play_each_scenario(name: str, sample: Sample) -> None:
-    """Its description stays valid, and automatic scaling allows every count that a person sets."""
+def test_scenario_overrides_are_valid_for_each_sample_service(name: str, sample: Sample) -> None:
+    """The auto scaling limits must also allow every desired count that the scenario sets."""
     scenario = SCENARIOS[name]
     options = Options(
         scenario.tasks, 1, 50, 60, None, sample.configuration, without_deployment(scenario)
@@ -108,7 +113,7 @@ def test_each_sample_can_play_each_scenario(name: str, sample: Sample) -> None:
         assert described.scaling.maximum >= max(scenario.tasks, *scenario.wanted, 0)
 
 
-def test_limits_of_scaling_give_way_to_a_person() -> None:
+def test_scenario_raises_the_scaling_maximum_to_fit_its_task_count() -> None:
     narrow = load(SNAKETRON.configuration, overrides={"scaling.minimum": 3, "scaling.maximum": 5})
     assert SCENARIOS["scale-in"].overrides(narrow) == {"scaling.maximum": 7}
 

@@ -1,4 +1,5 @@
-"""The Hazelcast and Keycloak presets guard real servers."""
+"""Tests the Hazelcast and Keycloak presets against real servers. ``__main__.py`` has the
+assertions."""
 
 import subprocess
 import sys
@@ -13,7 +14,7 @@ from tests.rehearsal.without_http.servers import INSTALLED
 @pytest.mark.slow
 @pytest.mark.timeout(2400)
 @pytest.mark.parametrize("name", SERVERS)
-def test_the_data_survives_a_deployment_and_the_rollback_of_a_lone_node(name, tmp_path):
+def test_data_survives_a_deployment_and_the_rollback_of_a_node_that_cannot_join(name, tmp_path):
     for version in SERVERS[name].versions:
         assert (INSTALLED / f"{name}-{version}").exists(), f"run scripts/servers.sh {name}"
     # A process can have only one stage.

@@ -1,4 +1,4 @@
-"""A team guards a server without HTTP, by what ``init``, ``doctor`` and ``install`` print.
+"""Guards a server that has no HTTP API, following the output of ``init`` and ``doctor``.
 
 python -m tests.rehearsal.without_http SERVER FOLDER
 """
@@ -33,7 +33,8 @@ SHORTER_WAITS = {
 
 
 class Team:
-    """``pasted``: service → the containers that the team has added."""
+    """Runs a three-node cluster and the CLI. ``pasted`` maps each service to the check containers
+    copied from ``doctor``'s output."""
 
     def __init__(self, stage, folder, server):
         self.stage, self.folder, self.server = stage, folder, server
@@ -55,16 +56,22 @@ class Team:
         self.wait(self._is_steady, "the first deployments")
 
     def _create_secret(self):
-        made = self.stage.client("secretsmanager").create_secret(Name="db", SecretString=PASSWORD)
-        may = {"Effect": "Allow", "Action": "secretsmanager:GetSecretValue", "Resource": "*"}
-        policy = json.dumps({"Version": "2012-10-17", "Statement": [may]})
+        response = self.stage.client("secretsmanager").create_secret(
+            Name="db", SecretString=PASSWORD
+        )
+        statement = {"Effect": "Allow", "Action": "secretsmanager:GetSecretValue", "Resource": "*"}
+        policy = json.dumps({"Version": "2012-10-17", "Statement": [statement]})
         iam = self.stage.client("iam")
         iam.put_role_policy(RoleName="execution", PolicyName="secret", PolicyDocument=policy)
-        return made["ARN"]
+        return response["ARN"]
 
     def _is_steady(self):
-        found = self.ecs.describe_services(cluster="main", services=NODES)["services"]
-        return {d["rolloutState"] for each in found for d in each["deployments"]} == {"COMPLETED"}
+        services = self.ecs.describe_services(cluster="main", services=NODES)["services"]
+        return {
+            deployment["rolloutState"]
+            for service in services
+            for deployment in service["deployments"]
+        } == {"COMPLETED"}
 
     def wait(self, holds, what):
         def answered():
@@ -87,11 +94,11 @@ class Team:
         secret = {"name": self.server.password_variable, "valueFrom": self.secret}
         containers[0] |= {"secrets": [secret], "stopTimeout": 120}
         containers += self.pasted.get(name, ())
-        made = self.ecs.register_task_definition(**definition)
-        return made["taskDefinition"]["taskDefinitionArn"]
+        response = self.ecs.register_task_definition(**definition)
+        return response["taskDefinition"]["taskDefinitionArn"]
 
     def run(self, code, *words):
-        ran = subprocess.run(
+        process = subprocess.run(
             [Path(sys.executable).with_name("quorumshift"), *words],
             cwd=self.folder,
             env={**os.environ, **NO_ACCOUNT, **self.stage.variables},
@@ -99,10 +106,10 @@ class Team:
             stderr=subprocess.STDOUT,
             text=True,
         )
-        print(f"$ quorumshift {words[0]}\n{ran.stdout}", flush=True)
-        assert ran.returncode == code
-        assert PASSWORD not in ran.stdout
-        return ran.stdout
+        print(f"$ quorumshift {words[0]}\n{process.stdout}", flush=True)
+        assert process.returncode == code
+        assert PASSWORD not in process.stdout
+        return process.stdout
 
     def deploy(self, code, image):
         """Update all services at once. Returns how many of the tasks from before are left."""
@@ -119,7 +126,8 @@ class Team:
 
 
 class Writer(threading.Thread):
-    """``leaders``: each acknowledged write → who led. ``fewest``: how many tasks ran at least."""
+    """Writes continuously. ``leaders`` maps each acknowledged write to the leader at the time, and
+    ``fewest`` is the lowest number of running tasks seen."""
 
     def __init__(self, team):
         super().__init__(daemon=True)
@@ -134,7 +142,8 @@ class Writer(threading.Thread):
                     self.leaders[number] = leader
 
     def failovers(self):
-        """Check that writes go on and none is lost. Returns the failovers since the last call."""
+        """Check that writes continue and none is lost. Return the number of failovers since the
+        last call."""
         count = len(self.leaders)
         self.team.wait(lambda: len(self.leaders) > count + 5, "more writes")
         acknowledged = dict(self.leaders)

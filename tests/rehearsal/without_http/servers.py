@@ -1,6 +1,6 @@
-"""Valkey and MongoDB as a team runs them: with a password, a volume, and no check of ours.
+"""Runs Valkey and MongoDB as a team would: with a password, a volume, and no check containers.
 
-In a bad version the server lives and answers a ping, but has the wrong secret for its peers.
+A bad version starts and responds to pings, but has the wrong secret for its peers.
 """
 
 import json
@@ -81,15 +81,15 @@ class Valkey:
 
         def know_all():
             views = [sentinel.sentinel_master("shop") for sentinel in sentinels.sentinels]
-            known = {(view["num-slaves"], view["num-other-sentinels"]) for view in views}
-            return known == {(2, 2)} and self.write(-1, replicas=2)
+            peer_counts = {(view["num-slaves"], view["num-other-sentinels"]) for view in views}
+            return peer_counts == {(2, 2)} and self.write(-1, replicas=2)
 
         wait(know_all, "two replicas and three Sentinels")
 
     def write(self, number, replicas=1):
-        """Return who leads, if a majority has acknowledged the write."""
-        together = self._client.pipeline(transaction=False)
-        _, copies, server = together.set(number, "x").wait(replicas, 2000).info("server").execute()
+        """Return the primary's run ID if enough replicas acknowledged the write."""
+        pipeline = self._client.pipeline(transaction=False)
+        _, copies, server = pipeline.set(number, "x").wait(replicas, 2000).info("server").execute()
         return copies >= replicas and server["run_id"]
 
     def stored(self):
@@ -103,7 +103,7 @@ class MongoDb:
     entrypoint = OWN_ADDRESS + _MONGOD
 
     def image_variables(self, folder):
-        """The tasks share this machine's /tmp. The shell must not call its makers."""
+        """Disable mongosh's telemetry, and avoid ``/tmp``, which all the tasks share."""
         quiet = {"forceDisableTelemetry": True, "updateURL": "", "snippetIndexSourceURLs": ""}
         (file := folder / "mongosh.conf").write_text(f"mongosh: {json.dumps(quiet)}")
         return {

@@ -1,4 +1,7 @@
-"""Real servers without HTTP get their containers under the guard, and then two new versions."""
+"""Tests guarding real Valkey and MongoDB clusters, which have no HTTP API.
+
+``__main__.py`` installs the guard, adds the check containers, and deploys a good and a bad version.
+"""
 
 import subprocess
 import sys
@@ -13,9 +16,9 @@ from tests.rehearsal.without_http.servers import INSTALLED, SERVERS
 @pytest.mark.timeout(2000)
 @pytest.mark.parametrize("name", SERVERS)
 def test_no_write_is_lost_and_a_good_version_has_one_failover(name, tmp_path):
-    """In a process of its own, because a process can have only one stage."""
+    """Runs in a subprocess, because a process can have only one simulated AWS."""
     server = SERVERS[name]
-    if not all((INSTALLED / f"{server.package}-{each}").exists() for each in server.versions):
+    if not all((INSTALLED / f"{server.package}-{version}").exists() for version in server.versions):
         pytest.skip("run scripts/servers.sh")
     command = [sys.executable, "-m", "tests.rehearsal.without_http", name, tmp_path]
     assert subprocess.run(command, cwd=ROOT, check=False).returncode == 0

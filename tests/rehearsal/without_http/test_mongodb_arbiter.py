@@ -1,4 +1,8 @@
-"""The containers that ``doctor`` prints, against a real replica set with an arbiter and a user."""
+"""Tests the check containers that ``doctor`` prints, on a real MongoDB replica set with an arbiter.
+
+The ``ready`` container is healthy while its member is, and ``spare`` while its member may be
+stopped.
+"""
 
 import contextlib
 import os

@@ -1,4 +1,8 @@
-"""The checks that ``doctor`` prints, against a real Redis whose first copy is held back."""
+"""Tests the check containers that ``doctor`` prints, on real Redis with a delayed initial sync.
+
+``ready`` passes on a node that is in sync, ``spare`` on a node that may be stopped, and ``leader``
+on the primary.
+"""
 
 import contextlib
 import os
@@ -36,23 +40,32 @@ def sentinels(tmp_path):
             return process
 
         primary, started = block.task(0), {}
-        for at in map(block.task, range(3)):
-            role = "repl-diskless-sync-delay 600" if at == primary else f"replicaof {primary} 6379"
-            start(at, "server.conf", f"replica-announce-ip {at}\n{role}")
-            watch = f"sentinel announce-ip {at}\nsentinel monitor shop {primary} 6379 2\n"
+        for host in map(block.task, range(3)):
+            role = (
+                "repl-diskless-sync-delay 600" if host == primary else f"replicaof {primary} 6379"
+            )
+            start(host, "server.conf", f"replica-announce-ip {host}\n{role}")
+            watch = f"sentinel announce-ip {host}\nsentinel monitor shop {primary} 6379 2\n"
             watch += "sentinel down-after-milliseconds shop 5000"
-            started[at] = start(at, "sentinel.conf", watch, "--sentinel")
+            started[host] = start(host, "sentinel.conf", watch, "--sentinel")
         yield started
 
 
 @pytest.mark.slow
-def test_an_empty_replica_is_not_ready_and_two_sentinels_spare_no_node(sentinels, tmp_path):
+def test_replica_is_not_ready_until_synced_and_may_not_stop_while_a_sentinel_is_down(
+    sentinels, tmp_path
+):
     account, file = running("redis:7.4", 6379), tmp_path / "quorumshift.toml"
     account.init(file, ALL)
-    checks = {each["name"]: each["healthCheck"]["command"][1] for each in printed(account, file)[0]}
+    checks = {
+        container["name"]: container["healthCheck"]["command"][1]
+        for container in printed(account, file)[0]
+    }
 
-    def healthy(at):
-        return {name for name, check in checks.items() if passes(check.replace("localhost", at))}
+    def healthy(address):
+        return {
+            name for name, check in checks.items() if passes(check.replace("localhost", address))
+        }
 
     primary, replica, other = sentinels
     until(lambda: passes(f"redis-cli -h {replica} -p 26379 info | grep slaves=2,sentinels=3"))
