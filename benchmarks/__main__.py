@@ -1,4 +1,4 @@
-"""``make bench``: measures, and prints the rows. benchmarks/README.md keeps a few of them.
+"""``make bench``: runs the benchmarks and prints their results. Some are in benchmarks/README.md.
 
 python -m benchmarks --only handover --runs 50 --kills 10
 python -m benchmarks --only faults --match kill-green
@@ -34,21 +34,21 @@ from tests.crash.quiet_week import MOST, quiet_week
 
 
 def main() -> int:
-    """Measure and print. 1: a goal was missed."""
-    options = _options()
+    """Run the selected benchmarks and print their results. Return 1 if any missed a goal."""
+    options = _parse_options()
     missed = False
     for name, measure in SECTIONS.items():
         if options.only not in (None, name):
             continue
-        measured = measure(options)
-        print(measured.text, flush=True)
-        for goal in measured.missed:
+        result = measure(options)
+        print(result.text, flush=True)
+        for goal in result.missed:
             print(f"{name}: missed: {goal}", file=sys.stderr, flush=True)
             missed = True
     return 1 if missed else 0
 
 
-def _options() -> argparse.Namespace:
+def _parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m benchmarks")
     parser.add_argument("--only", choices=list(SECTIONS), help="one section alone")
     parser.add_argument(
@@ -89,7 +89,7 @@ def _options() -> argparse.Namespace:
 
 
 def handovers(options: argparse.Namespace) -> Section:
-    """The product against the bare script and against killed leaders, in one run."""
+    """Compare quorumshift's handover with a bare script and with killing the leader."""
     counts = {
         Arm.PRODUCT: options.runs or 50,
         Arm.BARE: options.bare,
@@ -105,104 +105,106 @@ def handovers(options: argparse.Namespace) -> Section:
 
 
 def plans(_options: argparse.Namespace) -> Section:
-    """The planner and its model check."""
+    """Time the handover planner and its model check."""
     return planner.measure("make bench ARGS='--only planner'")
 
 
 def packaging(_options: argparse.Namespace) -> Section:
-    """Templates and packages."""
+    """Measure the build time of the templates and Lambda packages, and the packages' size."""
     return packages.measure("make bench ARGS='--only package'")
 
 
 def launchers(_options: argparse.Namespace) -> Section:
-    """The launcher's memory, and what forwarding adds to a write."""
+    """Measure the launcher's memory, and the latency that it adds to a forwarded write."""
     return launcher.measure("make bench ARGS='--only launcher'")
 
 
 def comparisons(_options: argparse.Namespace) -> Section:
-    """What it costs to compare the members' copies."""
+    """Measure the cost of checking that all members have the same data."""
     return copies.measure("make bench ARGS='--only copies'")
 
 
 def many_streams(_options: argparse.Namespace) -> Section:
-    """What a poll and a comparison of NATS cost with 1,000 streams."""
+    """Time a poll and a replica comparison of a NATS cluster with 1,000 streams."""
     return streams.measure("make bench ARGS='--only streams'")
 
 
 def many_partitions(_options: argparse.Namespace) -> Section:
-    """What a poll of Kafka costs with 1,000 and 10,000 partitions."""
+    """Measure a poll of a Kafka cluster with 1,000 and with 10,000 partitions."""
     return partitions.measure("make bench ARGS='--only partitions'")
 
 
 def all_faults(options: argparse.Namespace) -> Section:
-    """Every fault at every moment."""
+    """Rehearse every fault at every point of a deployment at which it can be injected."""
     command = f"make bench ARGS='--only faults --jobs {options.jobs}'"
     return faults.measure(options.match, options.jobs, command)
 
 
 def scenarios(options: argparse.Namespace) -> Section:
-    """What happens between deployments."""
+    """Rehearse the events that can happen between deployments, such as a scale-in."""
     return between.measure(options.match, options.runs, "make bench ARGS='--only between'")
 
 
 def rolling_deployments(options: argparse.Namespace) -> Section:
-    """Rolling deployments of each shape in a row, beside a bare script."""
-    runs, bare, nine = options.runs or 20, options.bare, options.nine
-    command = f"make bench ARGS='--only rolling --runs {runs} --bare {bare} --nine {nine}'"
-    return rolling.measure(options.match, runs, bare, nine, command)
+    """Compare consecutive rolling deployments of each service layout with a bare script."""
+    runs, bare_runs, nine_node_runs = options.runs or 20, options.bare, options.nine
+    command = (
+        f"make bench ARGS='--only rolling --runs {runs} --bare {bare_runs} --nine {nine_node_runs}'"
+    )
+    return rolling.measure(options.match, runs, bare_runs, nine_node_runs, command)
 
 
 def stock_servers(options: argparse.Namespace) -> Section:
-    """Each stock server in each shape: guarded, by a bare script, and unguarded."""
+    """Deploy each stock server in each service layout: guarded, by a script, and unguarded."""
     runs = options.runs or 1
     command = f"make bench ARGS='--only servers --runs {runs} --jobs {options.jobs}'"
     return rolling.measure_servers(options.match, runs, options.jobs, command)
 
 
 def bad_days(_options: argparse.Namespace) -> Section:
-    """How long a bad version leaves each shape without tolerance, in virtual time."""
+    """Measure how long a bad version leaves a cluster without failure tolerance, in simulation."""
     return bad_versions.measure("make bench ARGS='--only bad-versions'")
 
 
 def week(_options: argparse.Namespace) -> Section:
-    """What a week costs in which nothing happens, in virtual time."""
-    seen = quiet_week()
-    counted = {"function calls": sum(seen.calls.values()), "state transitions": seen.transitions}
-    each = ", ".join(f"{state} {count:,}" for state, count in seen.calls.items())
-    rows = [(what, f"{count:,}") for what, count in counted.items()]
+    """Count the Lambda calls and state transitions in a simulated week in which nothing happens."""
+    usage = quiet_week()
+    totals = {"function calls": sum(usage.calls.values()), "state transitions": usage.transitions}
+    calls_by_state = ", ".join(f"{state} {count:,}" for state, count in usage.calls.items())
+    rows = [(label, f"{count:,}") for label, count in totals.items()]
     missed = [
-        f"{count:,} {what} (goal {MOST:,})" for what, count in counted.items() if count > MOST
+        f"{count:,} {label} (goal {MOST:,})" for label, count in totals.items() if count > MOST
     ]
-    text = section("make bench ARGS='--only week'", [*rows, ("the calls", each)])
-    return Section(text, (*seen.wrong, *missed))
+    text = section("make bench ARGS='--only week'", [*rows, ("the calls", calls_by_state)])
+    return Section(text, (*usage.wrong, *missed))
 
 
 def costs(_options: argparse.Namespace) -> Section:
-    """What a guard costs at AWS's list prices."""
+    """Estimate what a guard costs at AWS's list prices."""
     return cost.measure("make bench ARGS='--only cost'")
 
 
 def many_guards(_options: argparse.Namespace) -> Section:
-    """``quorumshift list`` with 100 guards."""
+    """Time ``quorumshift list`` with 100 guards."""
     return listing.measure("make bench ARGS='--only list'")
 
 
 def services_in_turn(_options: argparse.Namespace) -> Section:
-    """How long five services take one after the other, in virtual time."""
+    """Time a simulated deployment that updates five services one after the other."""
     return in_turn.measure("make bench ARGS='--only in-turn'")
 
 
 def at_fargate_pace(_options: argparse.Namespace) -> Section:
-    """A guarded deployment against a bare script when a task takes two minutes, in simulation."""
+    """Compare the guard with a bare script in a simulation where each task takes two minutes."""
     return fargate_pace.measure("make bench ARGS='--only fargate-pace'")
 
 
 def compare_approaches(options: argparse.Namespace) -> Section:
-    """Plain ECS, two serial scripts and the guard on the same simulated scenarios."""
-    measured = comparison.measure(comparison.select(options.match))
+    """Compare plain ECS, two serial scripts and the guard on the same simulated scenarios."""
+    result = comparison.measure(comparison.select(options.match))
     if options.publish:
-        comparison.publish(measured.text)
-    return measured
+        comparison.publish(result.text)
+    return result
 
 
 SECTIONS = {

@@ -1,4 +1,8 @@
-"""What a bad version costs a rolling deployment of three nodes, in the crash matrix's time."""
+"""Measures the impact of a bad version on a rolling deployment of three nodes, in virtual time.
+
+A *shape* is a layout of ECS services and membership in the ``tests/crash`` simulation. The
+*verdict* is the guard's decision that the deployment has failed.
+"""
 
 from __future__ import annotations
 
@@ -13,17 +17,23 @@ from tests.crash.rolling.scheduler import JOINING, SHAPES
 from tests.crash.rolling.world import KINDS, RollingWorld
 
 MOST_SECONDS = 10.0
-"""From the verdict to the rollback, at the 95th percentile."""
+"""The goal for the time from the verdict to the rollback, at the 95th percentile."""
 FLAWS = {
     "crashes at its start": ("bad:crashes@0",),
     "crashes as a voter": tuple(f"bad:voter@0+{seconds}" for seconds in (20, 60, 180)),
     "hangs as a voter": tuple(f"bad:hangs@0+{seconds}" for seconds in (20, 60, 180)),
 }
+"""The fault schedules to simulate for each column of the table."""
 
 
 @dataclass(frozen=True, slots=True)
 class Cost:
-    """In seconds. The verdict counts from the observation that led to it."""
+    """The impact of one bad version.
+
+    ``until_rollback``: seconds from the observation that led to the verdict until the rollback.
+    ``without_tolerance``: seconds during which the cluster couldn't spare another voter.
+    ``wrong``: the invariant violations that the simulation found.
+    """
 
     until_rollback: float
     without_tolerance: float
@@ -31,36 +41,47 @@ class Cost:
 
 
 def cost(shape: str, flaw: str) -> Cost:
-    """Let another tool deploy a version with this flaw."""
+    """Simulate an external tool deploying a version with this flaw, and return the impact."""
     world = RollingWorld(read(flaw, KINDS), 3, engine=f"rolling:{shape},outside")
-    judge, exposed, since = world.watcher.look, 0.0, None
+    check_invariants, exposed_seconds, exposed_since = world.watcher.look, 0.0, None
 
-    def look() -> None:
-        nonlocal exposed, since
-        judge()
+    def track_tolerance() -> None:
+        nonlocal exposed_seconds, exposed_since
+        check_invariants()
         voters = world.cluster.voters()
-        exposed += world.hub.now - since if since else 0
-        since = world.hub.now if sum(one.up for one in voters) <= quorum(len(voters)) else None
+        exposed_seconds += world.hub.now - exposed_since if exposed_since else 0
+        exposed_since = (
+            world.hub.now if sum(voter.up for voter in voters) <= quorum(len(voters)) else None
+        )
 
-    world.hub.looks = look
-    wrong = world.run().wrong
-    verdict = max(c.at for c in world.calls.made if (c.by, c.api) == (POLL_DEPLOYMENT, "raft"))
-    back = ("update_service", "stop_service_deployment")
-    restored = (one.at for one in world.calls.made if one.operation in back)
-    return Cost(min(at for at in restored if at > verdict) - verdict, exposed, wrong)
+    world.hub.looks = track_tolerance
+    violations = world.run().wrong
+    verdict_at = max(
+        call.at for call in world.calls.made if (call.by, call.api) == (POLL_DEPLOYMENT, "raft")
+    )
+    rollback_operations = ("update_service", "stop_service_deployment")
+    update_times = (call.at for call in world.calls.made if call.operation in rollback_operations)
+    return Cost(
+        min(at for at in update_times if at > verdict_at) - verdict_at, exposed_seconds, violations
+    )
 
 
 def measure(command: str) -> Section:
-    """Each flaw in each shape."""
+    """Simulate each flaw in each shape, and tabulate the longest time without tolerance."""
     rows, costs = [], []
     for shape in SHAPES | JOINING:
-        each = [[cost(shape, flaw) for flaw in flaws] for flaws in FLAWS.values()]
-        rows.append([shape, *(f"{max(c.without_tolerance for c in its):.0f}" for its in each)])
-        costs += [one for its in each for one in its]
-    p95 = statistics.quantiles([one.until_rollback for one in costs], n=20)[-1]
+        costs_by_flaw = [[cost(shape, flaw) for flaw in flaws] for flaws in FLAWS.values()]
+        rows.append(
+            [
+                shape,
+                *(f"{max(run.without_tolerance for run in runs):.0f}" for runs in costs_by_flaw),
+            ]
+        )
+        costs += [run for runs in costs_by_flaw for run in runs]
+    p95 = statistics.quantiles([run.until_rollback for run in costs], n=20)[-1]
     text = (
         f"{measured_by(command)}\n\n{table(['seconds without tolerance, at most', *FLAWS], rows)}\n"
         f"From the verdict to the rollback: {p95:.1f} s (p95 of {len(costs)} runs).\n"
     )
-    late = [f"{p95:.1f} s until the rollback (goal {MOST_SECONDS:g})"] * (p95 > MOST_SECONDS)
-    return Section(text, (*late, *(why for one in costs for why in one.wrong)))
+    missed = [f"{p95:.1f} s until the rollback (goal {MOST_SECONDS:g})"] * (p95 > MOST_SECONDS)
+    return Section(text, (*missed, *(violation for run in costs for violation in run.wrong)))

@@ -1,6 +1,7 @@
-"""Every scenario between deployments: its end, and what users noticed of it.
+"""Rehearses each scenario between deployments, and reports its outcome and its impact on clients.
 
-Each run is a whole rehearsal at the scenario's own speed, one after another.
+Each run is a complete rehearsal at the scenario's own speed, and runs don't overlap. A vote has
+*left* once the departing task is no longer a voter.
 """
 
 from __future__ import annotations
@@ -27,114 +28,117 @@ HEAD = (
     "expected end after, s",
 )
 IN_FLIGHT = 10
-"""Requests that may break with a zone's two tasks, which die while they serve them."""
+"""How many requests may fail because a zone's two tasks are killed while serving them."""
 LONGEST_MOVE = 10.0
-"""Seconds from AWS's notice to the vote that leaves."""
+"""The goal for the time from AWS's interruption notice until the task is no longer a voter."""
 PLANNED, KILLED = "spot-leader", "zone-lost"
 LONGEST_SHARE = 0.1
-"""The stall of a write when the leader leaves as planned, of that when it is killed. The medians
-are compared, because any other process on the machine can delay a single write."""
+"""The goal for the write stall when the leader leaves as planned, divided by the stall when it is
+killed. The medians are compared, because any other process on the machine can delay a single write.
+"""
 RUNS = {"scale-in": 20, PLANNED: 20, KILLED: 5}
-"""How often a scenario is rehearsed, if not once. These have goals under a load of writes only."""
+"""Run counts for the scenarios that are repeated. Their goals apply to a write-only load."""
 RATE = 200
 """Requests a second."""
 HALF, ALL = 50, 100
-"""Percent of them that write."""
+"""The percentage of requests that are writes."""
 
 Row = tuple[str, ...]
 Result = Mapping[str, Any]
 
 
-def measure(match: str, wanted: int | None, command: str) -> page.Section:
-    """Rehearse all scenarios whose names hold ``match``, as often as ``wanted`` or as ``RUNS``
-    says."""
+def measure(match: str, run_count: int | None, command: str) -> page.Section:
+    """Rehearse each scenario whose name contains ``match``. ``run_count`` overrides ``RUNS``."""
     rows: dict[str, Row] = {}
-    seen: dict[str, list[Result]] = {name: [] for name in SCENARIOS if match in name}
-    for name, results in seen.items():
-        runs = wanted or RUNS.get(name, 1)
+    results_by_name: dict[str, list[Result]] = {name: [] for name in SCENARIOS if match in name}
+    for name, results in results_by_name.items():
+        runs = run_count or RUNS.get(name, 1)
         for number in range(1, runs + 1):
             results.append(_rehearse(name))
-            said = f"{', '.join(read(results[-1:]))} {results[-1]['cause']}"
-            print(f"{number} of {runs}: {said}", file=sys.stderr, flush=True)
+            summary = f"{', '.join(read(results[-1:]))} {results[-1]['cause']}"
+            print(f"{number} of {runs}: {summary}", file=sys.stderr, flush=True)
         rows[name] = read(results)
-    return page.Section(text(rows, command), tuple(missed(seen)))
+    return page.Section(text(rows, command), tuple(missed(results_by_name)))
 
 
 def _rehearse(name: str) -> Result:
-    load = "--rate", str(RATE), "--writes", str(_writes(name))
+    load = "--rate", str(RATE), "--writes", str(_choose_write_percent(name))
     return rehearse("--service", "etcd", "--between", name, *load)
 
 
-def _writes(name: str) -> int:
+def _choose_write_percent(name: str) -> int:
     return ALL if name in RUNS else HALF
 
 
 def text(rows: Mapping[str, Row], command: str) -> str:
-    """The section: a row a scenario, in the order of their table."""
-    there = [rows[name] for name in SCENARIOS if name in rows]
-    return f"{page.measured_by(command)}\n\n{page.table(HEAD, there)}"
+    """Format a table with one row per scenario, in the order of ``SCENARIOS``."""
+    ordered_rows = [rows[name] for name in SCENARIOS if name in rows]
+    return f"{page.measured_by(command)}\n\n{page.table(HEAD, ordered_rows)}"
 
 
 def read(results: Sequence[Result]) -> Row:
-    """The row of a scenario's runs."""
-    settled = sum(one["outcome"] == "Settled" for one in results)
+    """Summarize all runs of one scenario in the columns of ``HEAD``."""
+    settled = sum(result["outcome"] == "Settled" for result in results)
     name = results[0]["between"]["scenario"]
     return (
         name,
         f"{settled} of {len(results)}",
-        str(RATE * _writes(name) // 100),
-        str(sum(one["requests"]["failed"] for one in results)),
-        str(sum(one["writes"]["lost"] for one in results)),
-        f"{sum(one['quorum']['lostSeconds'] for one in results):g}",
-        _spread([one["writes"]["longestStallMs"] for one in results], 0),
-        _spread(_stalls(results), 0),
-        _spread(_seconds(results, "voteLeftSeconds"), 1),
-        _spread(_seconds(results, "settledSeconds"), 1),
+        str(RATE * _choose_write_percent(name) // 100),
+        str(sum(result["requests"]["failed"] for result in results)),
+        str(sum(result["writes"]["lost"] for result in results)),
+        f"{sum(result['quorum']['lostSeconds'] for result in results):g}",
+        _format_values([result["writes"]["longestStallMs"] for result in results], 0),
+        _format_values(_list_stalls_ms(results), 0),
+        _format_values(_list_seconds(results, "voteLeftSeconds"), 1),
+        _format_values(_list_seconds(results, "settledSeconds"), 1),
     )
 
 
-def missed(seen: Mapping[str, Sequence[Result]]) -> Iterator[str]:
-    """The goals that were not reached."""
-    for name, results in seen.items():
-        for number, one in enumerate(results, 1):
-            yield from (f"{name}, run {number}: {said}" for said in _missed(name, one))
-    planned, killed = (_stalls(seen.get(name, ())) for name in (PLANNED, KILLED))
+def missed(results_by_name: Mapping[str, Sequence[Result]]) -> Iterator[str]:
+    """Yield a message for each missed goal, first per run and then across scenarios."""
+    for name, results in results_by_name.items():
+        for number, result in enumerate(results, 1):
+            yield from (
+                f"{name}, run {number}: {message}"
+                for message in _find_missed_goals_in_run(name, result)
+            )
+    planned, killed = (_list_stalls_ms(results_by_name.get(name, ())) for name in (PLANNED, KILLED))
     if planned and killed and median(planned) > median(killed) * LONGEST_SHARE:
         yield f"{PLANNED}: a write took {median(planned):g} ms, {median(killed):g} ms in {KILLED}"
 
 
-def _missed(name: str, one: Result) -> Iterator[str]:
-    if one["outcome"] != "Settled":
-        yield f"{one['outcome']} instead of Settled"
+def _find_missed_goals_in_run(name: str, result: Result) -> Iterator[str]:
+    if result["outcome"] != "Settled":
+        yield f"{result['outcome']} instead of Settled"
     if SCENARIOS[name].loses_quorum:
         return
-    if one["requests"]["failed"] > may_fail(name):
-        yield f"{one['requests']['failed']} requests failed"
-    if one["writes"]["lost"]:
-        yield f"{one['writes']['lost']} acknowledged writes were lost"
-    if one["quorum"]["lostSeconds"]:
-        yield f"{one['quorum']['lostSeconds']} s without quorum"
-    left = one["between"]["voteLeftSeconds"]
-    if name == PLANNED and (left is None or left > LONGEST_MOVE):
-        yield f"the vote left after {left} s"
+    if result["requests"]["failed"] > may_fail(name):
+        yield f"{result['requests']['failed']} requests failed"
+    if result["writes"]["lost"]:
+        yield f"{result['writes']['lost']} acknowledged writes were lost"
+    if result["quorum"]["lostSeconds"]:
+        yield f"{result['quorum']['lostSeconds']} s without quorum"
+    vote_left_seconds = result["between"]["voteLeftSeconds"]
+    if name == PLANNED and (vote_left_seconds is None or vote_left_seconds > LONGEST_MOVE):
+        yield f"the vote left after {vote_left_seconds} s"
 
 
 def may_fail(name: str) -> int:
-    """How many requests may fail: those that a task was serving when it was killed."""
-    killed = (Trigger.LOSE_ZONE, Trigger.REBALANCE)
-    return IN_FLIGHT if SCENARIOS[name].trigger in killed else 0
+    """Return how many requests may fail. Only requests in flight on a killed task may."""
+    killing_triggers = (Trigger.LOSE_ZONE, Trigger.REBALANCE)
+    return IN_FLIGHT if SCENARIOS[name].trigger in killing_triggers else 0
 
 
-def _stalls(results: Sequence[Result]) -> list[float]:
-    """From what happened until a second after the last vote had left."""
-    return [one["between"]["longestStallMs"] for one in results]
+def _list_stalls_ms(results: Sequence[Result]) -> list[float]:
+    """List each run's longest write between the trigger and a second after the last vote left."""
+    return [result["between"]["longestStallMs"] for result in results]
 
 
-def _seconds(results: Sequence[Result], what: str) -> list[float]:
-    """Of the runs in which it came."""
-    return [found for one in results if (found := one["between"][what]) is not None]
+def _list_seconds(results: Sequence[Result], key: str) -> list[float]:
+    """List the duration under ``key`` for each run, skipping runs that never reached that point."""
+    return [seconds for result in results if (seconds := result["between"][key]) is not None]
 
 
-def _spread(values: list[float], digits: int) -> str:
-    """The only value, or minimum / median / maximum."""
+def _format_values(values: list[float], digits: int) -> str:
+    """Format a single value as it is, and several as minimum / median / maximum."""
     return f"{values[0]:,.{digits}f}" if len(values) == 1 else page.spread(values, digits)

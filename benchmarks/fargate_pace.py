@@ -1,4 +1,4 @@
-"""A guarded deployment against a bare script, simulated with two minutes for each task.
+"""Compares a guarded deployment with a bare script, simulated with two minutes for each task.
 
 The script takes the same safe steps, with the same pause before and after each node. It sees the
 simulation directly, so its calls take no time. Neither bakes the first node.
@@ -17,72 +17,81 @@ from tests.crash.rolling.world import FIRST, KINDS, RollingWorld
 
 TASK_SECONDS, MOST_RATIO = 120, 1.1
 _SHAPES = {"one service": "double", "a service for each node": "static"}
-_POLL_SECONDS, _LONGEST_SECONDS = 0.2, 3600
+"""The simulation's name for each service layout, by its label in the table."""
+_POLL_SECONDS, _TIMEOUT_SECONDS = 0.2, 3600
 
 
-def _world(shape: str) -> Any:
+def _build_world(shape: str) -> Any:
+    """Build a simulation in which an external tool starts the deployment, with no bake."""
     return RollingWorld(
         read(f"pace@0+{TASK_SECONDS}", KINDS), engine=f"rolling:{shape},outside,unbaked"
     )
 
 
-def _guarded_seconds(shape: str) -> float:
-    world = _world(shape)
+def _time_guarded_deployment(shape: str) -> float:
+    world = _build_world(shape)
     if world.run().wrong or world.first.ended.at != "Deployed":
         raise RuntimeError(f"the guarded deployment of the shape {shape} has failed")
     return float(world.first.stopped - world.began)
 
 
-class _Script:
-    """Replaces the nodes of a world in which no function runs."""
+class _BareScript:
+    """Replaces the nodes one at a time, in a simulation where no Lambda function runs."""
 
     def __init__(self, shape: str) -> None:
-        self._world = _world(shape)
+        self._world = _build_world(shape)
         self._world.is_deaf = True
         self._service = self._world.service
         self._cluster = self._world.cluster
 
     def seconds(self) -> float:
-        """Deploy a new version, and return how long that has taken."""
+        """Deploy a new version, replacing the leader last, and return the simulated seconds."""
         world = self._world
         pause = world.settings.policy.stabilisation_seconds
         with world.patched():
-            old = sorted(self._service.tasks, key=self._leads)
+            old_tasks = sorted(self._service.tasks, key=self._is_leader)
             world.update_all(world.register(FIRST))
-            for task in old:
+            for task in old_tasks:
                 self._sleep(pause)
                 self._replace(task)
             self._sleep(pause)
-            self._until(lambda: not {*old} & {*self._service.tasks})
+            self._wait_until(lambda: not {*old_tasks} & {*self._service.tasks})
         return float(world.hub.now - world.began)
 
     def _replace(self, task: Any) -> None:
-        swaps = not self._service.shape.static
-        if swaps:
-            self._until(self._spares)
-            new = self._spares()[0].address
-            self._step("admit", new)
-            self._service.admitted(new)
-            self._step("promote", self._cluster.at(new).raft_id)
-        if self._leads(task):
+        """Replace one old task, and wait until the cluster has all its voters again.
+
+        With managed membership, a new task becomes a voter before the old member is removed.
+        """
+        changes_membership = not self._service.shape.static
+        if changes_membership:
+            self._wait_until(self._list_spare_tasks)
+            new_address = self._list_spare_tasks()[0].address
+            self._step("admit", new_address)
+            self._service.admitted(new_address)
+            self._step("promote", self._cluster.at(new_address).raft_id)
+        if self._is_leader(task):
             others = (node for node in self._cluster.voters() if node.address != task.address)
             self._step("transfer", next(others).raft_id)
-        if swaps:
+        if changes_membership:
             self._step("remove", self._cluster.at(task.address).raft_id)
         task.locked_until = None
         self._service.sweep()
-        self._until(lambda: len({*self._world.watcher.voting()} - {task}) == self._world.size)
+        self._wait_until(lambda: len({*self._world.watcher.voting()} - {task}) == self._world.size)
 
-    def _spares(self) -> list[Any]:
+    def _list_spare_tasks(self) -> list[Any]:
+        """List the healthy tasks of the new version that aren't members yet."""
         ready = (
             task for task in self._service.tasks if task.healthy and self._service.is_current(task)
         )
         return [task for task in ready if not self._cluster.at(task.address)]
 
-    def _leads(self, task: Any) -> bool:
+    def _is_leader(self, task: Any) -> bool:
         return bool(self._cluster.at(task.address).raft_id == self._cluster.leader)
 
     def _step(self, operation: str, whom: str) -> None:
+        """Ask the leader to apply ``operation`` to an address or member ID, until it accepts."""
+
         def is_accepted() -> bool:
             leader = self._cluster.nodes.get(self._cluster.leader)
             with contextlib.suppress(ChangeRefused, Transient):
@@ -90,27 +99,28 @@ class _Script:
                 return True
             return False
 
-        self._until(is_accepted)
+        self._wait_until(is_accepted)
 
-    def _until(self, holds: Callable[[], object]) -> None:
+    def _wait_until(self, holds: Callable[[], object]) -> None:
         while not holds():
-            if self._world.hub.now - self._world.began > _LONGEST_SECONDS:
+            if self._world.hub.now - self._world.began > _TIMEOUT_SECONDS:
                 raise RuntimeError("the bare script has not ended within an hour")
             self._sleep(_POLL_SECONDS)
 
     def _sleep(self, seconds: float) -> None:
+        """Run the simulation for this many simulated seconds."""
         hub = self._world.hub
         sleeper = hub.spawn(lambda: hub.sleep(seconds))
-        hub.run(lambda: sleeper.over, _LONGEST_SECONDS)
+        hub.run(lambda: sleeper.over, _TIMEOUT_SECONDS)
 
 
 def measure(command: str) -> Section:
-    """Deploy three nodes in each shape, in both ways."""
+    """Time a three-node deployment in each service layout, with the guard and with the script."""
     rows = []
     missed = []
     for name, shape in _SHAPES.items():
-        guarded = _guarded_seconds(shape)
-        bare = _Script(shape).seconds()
+        guarded = _time_guarded_deployment(shape)
+        bare = _BareScript(shape).seconds()
         rows.append((name, f"{guarded:.0f}", f"{bare:.0f}", f"{guarded / bare:.2f}"))
         if guarded / bare > MOST_RATIO:
             missed.append(f"{name}: {guarded / bare:.2f} times the bare script")

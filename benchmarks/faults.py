@@ -1,8 +1,9 @@
-"""Every fault at every moment: what should come of it, and what did.
+"""Rehearses every fault at every injection point, and compares the outcome with the expected one.
 
-The suite rehearses a few whole (tests/rehearsal/test_rehearsal.py); here all of them are, and what
-is too long for the suite. Each is a whole rehearsal. Its row goes to standard error
-as soon as it ends.
+The test suite rehearses only a few (tests/rehearsal/test_rehearsal.py). This benchmark runs them
+all, including those too slow for the suite, and prints each row to standard error when it's ready.
+
+A row's *name* is a fault followed by options for ``rehearse``: ``stop@remove-2 --engine ecs``.
 """
 
 from __future__ import annotations
@@ -41,38 +42,43 @@ BROKEN = "broken"
 RATE = 50
 """Requests a second: several rehearsals share the machine."""
 MIGRATION = "(migration)"
-"""SnakeTron's last careful deployment, which leads to the extended contract: no fault at all."""
+"""The row for the deployment that moves SnakeTron to the extended contract, with no fault."""
 SERVES = {Outcome.DEPLOYED: "2", Outcome.ROLLED_BACK: "1"}
 """The version that serves afterwards. After ``Failed`` it may be either."""
-_BY_ECS = f"--engine {ECS}"
+_ECS_OPTION = f"--engine {ECS}"
 _SNAKETRON = "--service snaketron --players 30"
-_VARIANTS = ("", _BY_ECS, "--service http", _SNAKETRON, f"{_BY_ECS} {_SNAKETRON}")
-"""What may follow a fault in the name of a row: options of ``rehearse``."""
-_DEPLOYS = ("move-leader@promote-2",)
-_GOES_BACK = ("stop@remove-2", "alarm@remove-2")
-"""By then blue alone has no quorum."""
+_VARIANTS = ("", _ECS_OPTION, "--service http", _SNAKETRON, f"{_ECS_OPTION} {_SNAKETRON}")
+"""The sets of ``rehearse`` options with which each fault runs."""
+_HARMLESS_FAULTS = ("move-leader@promote-2",)
+_ROLLBACK_FAULTS = ("stop@remove-2", "alarm@remove-2")
+"""Faults that cause a rollback when blue alone no longer has a quorum."""
 UNCERTAIN = {
-    "protected=leave asks_before_shift=false resets_weights=false": (*_DEPLOYS, *_GOES_BACK),
-    "protected=end alarms_wait_for_hooks=true shows_hook_details=false": (*_DEPLOYS, *_GOES_BACK),
-    "rollback=move-ask-end protects_in_rollback=false": _GOES_BACK,
-    "rollback=move-end-ask": _GOES_BACK,
-    "guards_rollback=false": _GOES_BACK,
-    "guards_rollback=false protected=leave": _GOES_BACK,
+    "protected=leave asks_before_shift=false resets_weights=false": (
+        *_HARMLESS_FAULTS,
+        *_ROLLBACK_FAULTS,
+    ),
+    "protected=end alarms_wait_for_hooks=true shows_hook_details=false": (
+        *_HARMLESS_FAULTS,
+        *_ROLLBACK_FAULTS,
+    ),
+    "rollback=move-ask-end protects_in_rollback=false": _ROLLBACK_FAULTS,
+    "rollback=move-end-ask": _ROLLBACK_FAULTS,
+    "guards_rollback=false": _ROLLBACK_FAULTS,
+    "guards_rollback=false protected=leave": _ROLLBACK_FAULTS,
     "survivor=completed": ("preempt@promote-2",),
 }
-"""Settings of the embedded ECS on which the quorum may depend → the faults that meet them."""
-_AT_A_STEP = re.compile(r"@[a-z]+-")
+"""Settings for undocumented ECS behaviour that may affect the quorum, and faults that test them."""
+_AT_HANDOVER_STEP = re.compile(r"@[a-z]+-")
 _ETCD = ("--service", "etcd")
-_MIGRATES = ("--service", "snaketron", "--players", "60", "--contract", "migration")
-_LONGEST_SECONDS = 900.0
-_HAS_RESULT = (0, 1, 3, 4, 5)
+_MIGRATION_OPTIONS = ("--service", "snaketron", "--players", "60", "--contract", "migration")
+_TIMEOUT_SECONDS = 900.0
+_EXIT_CODES_WITH_RESULT = (0, 1, 3, 4, 5)
 
 Row = tuple[str, ...]
 
 
 def measure(match: str, jobs: int, command: str) -> page.Section:
-    """Rehearse all faults in whose names the regular expression ``match`` is found, so many at
-    once."""
+    """Rehearse the rows whose names match the regular expression ``match``, ``jobs`` at a time."""
     names = all_names()
     rows: dict[str, Row] = {}
     chosen = [name for name in names if re.search(match, name)]
@@ -81,63 +87,67 @@ def measure(match: str, jobs: int, command: str) -> page.Section:
     for number, row in enumerate(_rehearse_all(chosen, jobs), 1):
         rows[row[0]] = row
         print(f"fault {number} of {len(chosen)}: {', '.join(row)}", file=sys.stderr, flush=True)
-    bad = [problem for name in chosen if (problem := wrong(rows[name]))]
-    return page.Section(text(names, rows, command), tuple(bad))
+    problems = [problem for name in chosen if (problem := wrong(rows[name]))]
+    return page.Section(text(names, rows, command), tuple(problems))
 
 
 def all_names() -> list[str]:
-    """What there is to rehearse."""
-    names = (f"{one} {more}" for more in _VARIANTS for one in all_faults(engine=_engine(more)))
-    return [*map(str.strip, names), *_uncertain(), MIGRATION]
+    names = (
+        f"{fault} {options}"
+        for options in _VARIANTS
+        for fault in all_faults(engine=_parse_engine(options))
+    )
+    return [*map(str.strip, names), *_list_uncertain_names(), MIGRATION]
 
 
-def _uncertain() -> Iterator[str]:
-    for settings, its in UNCERTAIN.items():
-        options = " ".join(f"--uncertain {one}" for one in settings.split())
-        yield from (f"{fault} {_BY_ECS} {options}" for fault in its)
+def _list_uncertain_names() -> Iterator[str]:
+    """Yield a row name for each combination of settings and fault in ``UNCERTAIN``."""
+    for settings, faults in UNCERTAIN.items():
+        options = " ".join(f"--uncertain {setting}" for setting in settings.split())
+        yield from (f"{fault} {_ECS_OPTION} {options}" for fault in faults)
 
 
-def _engine(name: str) -> str:
-    return ECS if _BY_ECS in name else CODEDEPLOY
+def _parse_engine(name: str) -> str:
+    return ECS if _ECS_OPTION in name else CODEDEPLOY
 
 
-def _fault(name: str) -> str:
+def _parse_fault(name: str) -> str:
     return name.partition(" ")[0]
 
 
 def text(names: Sequence[str], rows: Mapping[str, Row], command: str) -> str:
-    """The section: a row a fault, those that the rehearsal knows, in its order."""
-    there = [rows[name] for name in names if name in rows]
-    right = sum(not wrong(row) for row in there)
-    count = f"{right} of {len(there)} ended as expected, of {len(names)} there are."
-    return f"{page.measured_by(command)}\n\n{count}\n\n{page.table(HEAD, there)}"
+    """Format the number of rows that ended as expected, and a table in the order of ``names``."""
+    ordered_rows = [rows[name] for name in names if name in rows]
+    passed = sum(not wrong(row) for row in ordered_rows)
+    count = f"{passed} of {len(ordered_rows)} ended as expected, of {len(names)} there are."
+    return f"{page.measured_by(command)}\n\n{count}\n\n{page.table(HEAD, ordered_rows)}"
 
 
 def wrong(row: Row) -> str:
-    """What is wrong with a row; empty: nothing."""
-    name, should, seen, failed, lost, _, without_quorum = row
-    if seen == BROKEN or seen not in should.split(" or "):
-        return f"{name}: {seen} instead of {should}"
+    """Return how a row differs from what its fault should cause, or an empty string."""
+    name, expected_outcomes, outcome, failed, lost, _, without_quorum = row
+    if outcome == BROKEN or outcome not in expected_outcomes.split(" or "):
+        return f"{name}: {outcome} instead of {expected_outcomes}"
     if lost != "0":
         return f"{name}: {lost} acknowledged writes were lost"
-    if name != MIGRATION and loses_quorum(_fault(name)):
+    if name != MIGRATION and loses_quorum(_parse_fault(name)):
         return ""
     if float(without_quorum):
         return f"{name}: {without_quorum} s without quorum"
-    if int(failed) > _may_fail(name):
-        return f"{name}: {failed} requests failed, {_may_fail(name)} may"
+    if int(failed) > _count_allowed_failures(name):
+        return f"{name}: {failed} requests failed, {_count_allowed_failures(name)} may"
     return ""
 
 
 def read(name: str, result: Mapping[str, Any] | None) -> Row:
-    """The row of one rehearsal; ``None``: it broke."""
-    should = " or ".join(_expected(name))
+    """Build a rehearsal's table row. ``result`` is ``None`` if the rehearsal produced no result."""
+    expected_outcomes = " or ".join(_list_expected_outcomes(name))
     if result is None:
-        return (name, should, BROKEN, *("–",) * 4)
+        return (name, expected_outcomes, BROKEN, *("–",) * 4)
     return (
         name,
-        should,
-        _seen(name, result),
+        expected_outcomes,
+        _describe_outcome(name, result),
         str(result["requests"]["failed"]),
         str(result["writes"]["lost"]),
         f"{result['leader']['lostSeconds']:g}",
@@ -145,53 +155,62 @@ def read(name: str, result: Mapping[str, Any] | None) -> Row:
     )
 
 
-def _expected(name: str) -> tuple[Outcome, ...]:
-    return (Outcome.DEPLOYED,) if name == MIGRATION else expected(_fault(name), _engine(name))
+def _list_expected_outcomes(name: str) -> tuple[Outcome, ...]:
+    return (
+        (Outcome.DEPLOYED,)
+        if name == MIGRATION
+        else expected(_parse_fault(name), _parse_engine(name))
+    )
 
 
-def _may_fail(name: str) -> int:
-    return 0 if name == MIGRATION else may_fail(_fault(name))
+def _count_allowed_failures(name: str) -> int:
+    return 0 if name == MIGRATION else may_fail(_parse_fault(name))
 
 
-def _seen(name: str, result: Mapping[str, Any]) -> str:
-    """The outcome, with what contradicts it: then it is not the one that was expected."""
+def _describe_outcome(name: str, result: Mapping[str, Any]) -> str:
+    """Return the outcome, followed by any wrong version, wrong cause or losses.
+
+    With such an addition, the text no longer equals an expected outcome, so the row fails.
+    """
     outcome, version = Outcome(result["outcome"]), str(result["versionServed"])
-    seen = str(outcome)
-    last = Outcome.DEPLOYED if name.startswith("preempt") else outcome  # the other one succeeds
-    if version != SERVES.get(last, version):
-        seen += f", yet version {version} serves"
-    word = "" if name == MIGRATION else cause_of(_fault(name), _engine(name))
-    if outcome is not Outcome.DEPLOYED and word not in str(result["cause"]):
-        seen += f", whose cause does not say: {word}"
-    return ", and ".join((seen, *result["losses"]))
+    description = str(outcome)
+    final = Outcome.DEPLOYED if name.startswith("preempt") else outcome  # the newer one succeeds
+    if version != SERVES.get(final, version):
+        description += f", yet version {version} serves"
+    expected_cause = "" if name == MIGRATION else cause_of(_parse_fault(name), _parse_engine(name))
+    if outcome is not Outcome.DEPLOYED and expected_cause not in str(result["cause"]):
+        description += f", whose cause does not say: {expected_cause}"
+    return ", and ".join((description, *result["losses"]))
 
 
 def _rehearse_all(names: Sequence[str], jobs: int) -> Iterator[Row]:
+    """Run ``jobs`` rehearsals at a time, and yield each row as its rehearsal ends."""
     with ThreadPoolExecutor(jobs) as pool:
-        waiting = [pool.submit(_rehearse, name) for name in names]
+        futures = [pool.submit(_rehearse, name) for name in names]
         try:
-            for done in as_completed(waiting):
-                yield done.result()
+            for future in as_completed(futures):
+                yield future.result()
         finally:
             pool.shutdown(wait=True, cancel_futures=True)
 
 
 def _rehearse(name: str) -> Row:
+    """Run ``quorumshift rehearse`` and return its row. Print its output if anything went wrong."""
     program = str(Path(sys.executable).parent / "quorumshift")
     command = [program, "rehearse", "--output", "json", "--rate", str(RATE)]
-    command += _MIGRATES if name == MIGRATION else (*_ETCD, "--fault", *name.split())
-    if _BY_ECS in name and _AT_A_STEP.search(name):  # the traffic has moved by then
+    command += _MIGRATION_OPTIONS if name == MIGRATION else (*_ETCD, "--fault", *name.split())
+    if _ECS_OPTION in name and _AT_HANDOVER_STEP.search(name):  # the traffic has moved by then
         command += ["--strategy", "blue-green"]
     began = time.monotonic()
     with subprocess.Popen(
         command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
     ) as process:
         try:
-            output, progress = process.communicate(timeout=_LONGEST_SECONDS)
+            output, progress = process.communicate(timeout=_TIMEOUT_SECONDS)
         except subprocess.TimeoutExpired:
             process.terminate()  # it ends its own children
             output, progress = process.communicate()
-    if process.returncode in _HAS_RESULT and output.strip():
+    if process.returncode in _EXIT_CODES_WITH_RESULT and output.strip():
         row = read(name, json.loads(output))
         if wrong(row):
             print(f"{wrong(row)}\n{progress}{output}", file=sys.stderr, flush=True)

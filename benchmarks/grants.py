@@ -53,36 +53,41 @@ SCENARIOS = (
     f"{ETCD} --fault move-leader",
     f"{ETCD} --fault lost-reply",
 )
-"""Between them every fault there is, at the moment that reaches most, and every function that a
-deployment can come to."""
+"""Options for ``rehearse``. Together they cover every fault, at the point that exercises the most
+code, and every Lambda function that a deployment can reach."""
 
 Record = dict[str, dict[str, list[str]]]
 """Scenario → state or hook → IAM actions; functions that called nothing are left out."""
 
 
 def read(path: Path = RECORD) -> Record:
-    """What was recorded last."""
+    """Read the saved record, which is empty if the file doesn't exist."""
     return dict(json.loads(path.read_text(encoding="utf-8"))) if path.exists() else {}
 
 
 def write(record: Mapping[str, Mapping[str, Sequence[str]]], path: Path = RECORD) -> None:
-    """Keep the scenarios that there are, in their order."""
-    kept = {scenario: record[scenario] for scenario in SCENARIOS if scenario in record}
-    path.write_text(text(kept), encoding="utf-8")
+    """Save the record in the order of ``SCENARIOS``, dropping scenarios that no longer exist."""
+    ordered = {scenario: record[scenario] for scenario in SCENARIOS if scenario in record}
+    path.write_text(text(ordered), encoding="utf-8")
 
 
 def text(record: Mapping[str, Mapping[str, Sequence[str]]]) -> str:
-    """As JSON, with a line a function."""
+    """Format the record as JSON, with one line per Lambda function."""
     blocks = []
     for scenario, functions in record.items():
-        lines = [f"  {json.dumps(state)}: {json.dumps(used)}" for state, used in functions.items()]
+        lines = [
+            f"  {json.dumps(state)}: {json.dumps(actions)}" for state, actions in functions.items()
+        ]
         blocks.append(f" {json.dumps(scenario)}: {{\n" + ",\n".join(lines) + "\n }")
     return "{\n" + ",\n".join(blocks) + "\n}\n"
 
 
 def used_in(logs: Path) -> dict[str, list[str]]:
-    """What the functions of one rehearsal used, from its folder. The bootstrap's grants are not in
-    every template; tests/rehearsal/test_bootstrap.py sees them in use."""
+    """Read the IAM actions that each Lambda function used from a rehearsal's folder.
+
+    The bootstrap's DynamoDB actions are left out, because not every template grants them.
+    tests/rehearsal/test_bootstrap.py checks that they are used.
+    """
     used = json.loads((logs / FILE).read_text(encoding="utf-8"))
     for state in used.keys() & BOOTSTRAP:
         used[state] = [action for action in used[state] if "dynamodb:" not in action]
@@ -90,31 +95,31 @@ def used_in(logs: Path) -> dict[str, list[str]]:
 
 
 def main() -> int:
-    """Rehearse, and write what was used after each. 1: some of them broke."""
+    """Run the rehearsals, saving the record after each. Return 1 if any produced no result."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.grants", description=__doc__)
     parser.add_argument("--match", default="", help="only scenarios that hold this")
     parser.add_argument("--missing", action="store_true", help="only scenarios without a record")
     parser.add_argument("--jobs", type=int, default=2, help="side by side (default 2)")
     options = parser.parse_args()
-    record, broken = read(), 0
-    known = record if options.missing else {}
-    chosen = [each for each in SCENARIOS if options.match in each and each not in known]
+    record, failures = read(), 0
+    skipped = record if options.missing else {}
+    chosen = [name for name in SCENARIOS if options.match in name and name not in skipped]
     with ThreadPoolExecutor(options.jobs) as pool:
-        waiting = {pool.submit(_rehearse, scenario): scenario for scenario in chosen}
-        for number, done in enumerate(as_completed(waiting), 1):
-            scenario = waiting[done]
+        futures = {pool.submit(_rehearse, scenario): scenario for scenario in chosen}
+        for number, future in enumerate(as_completed(futures), 1):
+            scenario = futures[future]
             try:
-                said, record[scenario] = done.result()
+                summary, record[scenario] = future.result()
             except RuntimeError as error:
-                said, broken = f"broke: {error}", broken + 1
+                summary, failures = f"broke: {error}", failures + 1
             write(record)
-            text = f"{number} of {len(chosen)}: {scenario}: {said}"
+            text = f"{number} of {len(chosen)}: {scenario}: {summary}"
             print(text, file=sys.stderr, flush=True)
-    return 1 if broken else 0
+    return 1 if failures else 0
 
 
 def _rehearse(scenario: str) -> tuple[str, dict[str, list[str]]]:
-    """How it ended, and what was used."""
+    """Run a rehearsal, and return a summary of its outcome and the IAM actions that it used."""
     result = rehearse("--rate", RATE, *scenario.split())
     return f"{result['outcome']}, {result['duration']['seconds']} s", used_in(Path(result["logs"]))
 

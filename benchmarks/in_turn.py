@@ -11,24 +11,31 @@ _PAUSES = (5, 20)
 """Seconds from a stable service to the update of the next one."""
 
 
-def _minutes(tool: str) -> float:
-    schedule = read(f"pace@0+{TASK_SECONDS} {tool}", KINDS)
+def _simulate_deployment(tool_schedule: str) -> float:
+    """Return the simulated minutes until the guard's last "deployed" notification.
+
+    With ``chain@0+N`` as the schedule, services are updated one at a time with N-second pauses.
+    With an empty string, they are updated together.
+    """
+    schedule = read(f"pace@0+{TASK_SECONDS} {tool_schedule}", KINDS)
     world = RollingWorld(schedule, SERVICES, engine="rolling:static,outside")
     world.run()
-    ends = (at for at, subject, _ in world.aws.messages if subject.endswith(": deployed"))
-    return float(max(ends) - world.began) / 60
+    deployed_times = (at for at, subject, _ in world.aws.messages if subject.endswith(": deployed"))
+    return float(max(deployed_times) - world.began) / 60
 
 
 def measure(command: str) -> Section:
-    """Deploy five simulated services together, and in turn."""
-    together = _minutes("")
-    found = {f"in turn, {pause} s apart": _minutes(f"chain@0+{pause}") for pause in _PAUSES}
+    """Compare updating five simulated services together with updating them one at a time."""
+    together = _simulate_deployment("")
+    serial = {
+        f"in turn, {pause} s apart": _simulate_deployment(f"chain@0+{pause}") for pause in _PAUSES
+    }
     rows = [
-        (how, f"{minutes:.1f}", f"{minutes / together:.2f}")
-        for how, minutes in {"together": together, **found}.items()
+        (label, f"{minutes:.1f}", f"{minutes / together:.2f}")
+        for label, minutes in {"together": together, **serial}.items()
     ]
     missed = (
-        f"{how}: {ratio} times as long" for how, _, ratio in rows if float(ratio) > MOST_RATIO
+        f"{label}: {ratio} times as long" for label, _, ratio in rows if float(ratio) > MOST_RATIO
     )
     text = f"{measured_by(command)}\n\n{table(('services', 'minutes', 'ratio'), rows)}"
     return Section(text, tuple(missed))

@@ -1,4 +1,4 @@
-"""What the launcher costs: its memory, and the time of a forwarded write beside a direct one's."""
+"""Measures the launcher's memory use, and the latency of forwarded and direct writes."""
 
 from __future__ import annotations
 
@@ -21,16 +21,20 @@ MOST_RATIO = 2
 
 
 def measure(command: str) -> Section:
-    """Three voters, and a task outside that forwards. Both kinds of write take turns."""
+    """Start three voters and a non-member task, and alternate between writing directly to the
+    leader and writing through the non-member's launcher."""
     with tempfile.TemporaryDirectory() as folder, launched(Path(folder)) as fleet:
         connections = (
             HTTPConnection(until(lambda: leader(list(fleet.tasks))), 2379),
             HTTPConnection(fleet.listening(), 8080),
         )
-        taken = [[_write(each, number) for each in connections] for number in range(WRITES)]
-        megabytes = max(_peak_bytes(task.pid) for task in fleet.tasks.values()) / 1e6
+        timings = [
+            [_time_write(connection, number) for connection in connections]
+            for number in range(WRITES)
+        ]
+        megabytes = max(_read_peak_memory_bytes(task.pid) for task in fleet.tasks.values()) / 1e6
         kilobytes = fleet.launcher.stat().st_size / 1e3
-    direct, forwarded = (1000 * statistics.median(times) for times in zip(*taken, strict=True))
+    direct, forwarded = (1000 * statistics.median(times) for times in zip(*timings, strict=True))
     rows = [
         ("etcd", find_etcd().version),
         ("the launcher's file, kB", f"{kilobytes:.0f}"),
@@ -43,10 +47,12 @@ def measure(command: str) -> Section:
         f"more than {MOST_MEGABYTES} MB": megabytes > MOST_MEGABYTES,
         f"more than {MOST_RATIO} times a direct write": forwarded > MOST_RATIO * direct,
     }
-    return Section(section(command, rows), tuple(text for text, holds in missed.items() if holds))
+    return Section(
+        section(command, rows), tuple(text for text, is_missed in missed.items() if is_missed)
+    )
 
 
-def _write(connection: HTTPConnection, number: int) -> float:
+def _time_write(connection: HTTPConnection, number: int) -> float:
     body = json.dumps({"key": b64(f"key-{number}"), "value": b64("x" * 100)}).encode()
     began = time.perf_counter()
     connection.request("POST", "/v3/kv/put", body)
@@ -57,6 +63,6 @@ def _write(connection: HTTPConnection, number: int) -> float:
     return time.perf_counter() - began
 
 
-def _peak_bytes(pid: int) -> int:
+def _read_peak_memory_bytes(pid: int) -> int:
     (kibibytes,) = re.findall(r"VmHWM:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())
     return int(kibibytes) * 1024

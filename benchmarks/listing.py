@@ -11,14 +11,14 @@ GUARDS, CALL_SECONDS, GOAL_SECONDS, RUNS = 100, 0.05, 10.0, 5
 
 
 def measure(command: str) -> Section:
-    """The real command, against clients that only wait and answer."""
+    """Time the real command against fake AWS clients that respond after a fixed delay."""
     region, seconds = Region(GUARDS, CALL_SECONDS), []
     for _ in range(RUNS):
         began = time.perf_counter()
-        code, found = region.listed()
+        exit_code, output = region.listed()
         seconds.append(time.perf_counter() - began)
-        if code or len(found["guards"]) != GUARDS:
-            raise SystemExit(f"`list` has failed: {found}")
+        if exit_code or len(output["guards"]) != GUARDS:
+            raise SystemExit(f"`list` has failed: {output}")
     rows = [
         (f"seconds for {GUARDS} guards, at {CALL_SECONDS * 1000:g} ms a call", spread(seconds)),
         ("calls", f"{len(region.calls) // RUNS:,}"),

@@ -1,4 +1,4 @@
-"""How long templates and packages take to make, and how large the packages are."""
+"""Measures the build time of the templates and Lambda packages, and the packages' size."""
 
 from __future__ import annotations
 
@@ -19,47 +19,48 @@ MOST_BYTES, MOST_BYTES_WITH_LAYER = 1_500_000, 4_000_000
 
 
 def measure(command: str) -> Section:
-    """Everything is warm: the libraries are in uv's cache, modules are compiled."""
+    """Build the templates and packages several times, and check their speed, size and
+    reproducibility. Assumes that the libraries are in uv's cache and the modules are compiled."""
     with tempfile.TemporaryDirectory() as folder:
-        synths = [_timed("infra", Path(folder) / f"synth-{n}") for n in range(TIMES)]
+        synths = [_time_module("infra", Path(folder) / f"synth-{n}") for n in range(TIMES)]
         packagings = [
-            _timed("infra.packaging", Path(folder) / f"package-{n}") for n in range(TIMES)
+            _time_module("infra.packaging", Path(folder) / f"package-{n}") for n in range(TIMES)
         ]
-        made = [Path(folder) / f"package-{number}" for number in range(TIMES)]
-        alike = len({_bytes(one) for one in made}) == 1
-        size = _size(made[0] / "functions.zip")
-        layer = max(_size(file) for file in made[0].glob("libraries-*.zip"))
+        outputs = [Path(folder) / f"package-{number}" for number in range(TIMES)]
+        is_reproducible = len({_read_all_zips(output) for output in outputs}) == 1
+        size = _file_size(outputs[0] / "functions.zip")
+        layer_size = max(_file_size(file) for file in outputs[0].glob("libraries-*.zip"))
     rows = [
         ("synthesis of the templates, s", page.spread(synths)),
         ("make package, s", page.spread(packagings)),
         ("packages made", f"one for {len(PACKAGES)} functions, layers for 2 processors"),
-        ("the same bytes each time", "yes" if alike else "no"),
+        ("the same bytes each time", "yes" if is_reproducible else "no"),
         ("the functions' zip, kB", f"{size / 1000:,.1f}"),
-        ("with the larger layer, kB", f"{(size + layer) / 1000:,.1f}"),
+        ("with the larger layer, kB", f"{(size + layer_size) / 1000:,.1f}"),
         ("load average of the machine", f"{os.getloadavg()[0]:.1f}"),
     ]
     goals = {
         f"synthesis at most {SYNTH_SECONDS:g} s": max(synths) <= SYNTH_SECONDS,
         f"make package at most {PACKAGE_SECONDS:g} s": max(packagings) <= PACKAGE_SECONDS,
-        "the same bytes each time": alike,
+        "the same bytes each time": is_reproducible,
         "the zip at most 1.5 MB": size <= MOST_BYTES,
-        "with its layer at most 4 MB": size + layer <= MOST_BYTES_WITH_LAYER,
+        "with its layer at most 4 MB": size + layer_size <= MOST_BYTES_WITH_LAYER,
     }
     return Section(
         page.section(command, rows), tuple(goal for goal, met in goals.items() if not met)
     )
 
 
-def _timed(module: str, output: Path) -> float:
+def _time_module(module: str, output: Path) -> float:
     began = time.monotonic()
     command = [sys.executable, "-m", module, "--output", str(output)]
     subprocess.run(command, cwd=page.ROOT, stdout=subprocess.DEVNULL, check=True)
     return time.monotonic() - began
 
 
-def _bytes(folder: Path) -> bytes:
+def _read_all_zips(folder: Path) -> bytes:
     return b"".join(file.read_bytes() for file in sorted(folder.rglob("*.zip")))
 
 
-def _size(file: Path) -> int:
+def _file_size(file: Path) -> int:
     return file.stat().st_size

@@ -1,4 +1,4 @@
-"""What a benchmark prints: tables in Markdown, under the command and the machine."""
+"""Formats benchmark results as Markdown tables, headed by the command and the machine."""
 
 from __future__ import annotations
 
@@ -15,28 +15,28 @@ ROOT = Path(__file__).parent.parent
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """What was measured. ``missed``: the goals that were not reached, a sentence each."""
+    """A benchmark's report. ``missed`` has a sentence for each goal that wasn't reached."""
 
     text: str
     missed: tuple[str, ...] = ()
 
 
 def spread(values: Sequence[float], digits: int = 1) -> str:
-    """Minimum / median / maximum; a dash of nothing."""
+    """Format the values as minimum / median / maximum, or as a dash if there are none."""
     if not values:
         return "–"
-    three = (min(values), statistics.median(values), max(values))
-    return " / ".join(f"{value:,.{digits}f}" for value in three)
+    summary = (min(values), statistics.median(values), max(values))
+    return " / ".join(f"{value:,.{digits}f}" for value in summary)
 
 
 def section(command: str, rows: Iterable[tuple[str, str]]) -> str:
-    """One table of two columns under the command that measured it."""
+    """Format (label, value) rows as a table, below the command that measured them."""
     head = ("measured (three values: minimum / median / maximum)", "")
     return f"{measured_by(command)}\n\n{table(head, rows)}"
 
 
 def measured_by(command: str) -> str:
-    """The line above a table: how, when and where."""
+    """Format the line above a table: the command, today's date and the machine."""
     cores, day = os.cpu_count(), datetime.datetime.now(datetime.UTC).date()
     return (
         f"`{command}`, {day}, {platform.system()} on {cores} cores, "
@@ -45,6 +45,6 @@ def measured_by(command: str) -> str:
 
 
 def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    """A table in Markdown."""
+    """Format a Markdown table."""
     lines = [head, ["---"] * len(head), *rows]
     return "".join(f"| {' | '.join(line)} |\n" for line in lines).replace("|  |", "| |")

@@ -47,40 +47,42 @@ def _generate_responses(size: int) -> Any:
 
     names = [f"topic-{number}" for number in range(size // PER_TOPIC)]
 
-    def vary(original: Any, key: str, values: Any) -> list[Any]:
+    def copy_with_each(original: Any, key: str, values: Any) -> list[Any]:
         copies = [copy(original) for _ in values]
-        for each, value in zip(copies, values, strict=True):
-            setattr(each, key, value)
+        for item, value in zip(copies, values, strict=True):
+            setattr(item, key, value)
         return copies
 
-    def multiply(topics: Any) -> list[Any]:
+    def generate_topics(topics: Any) -> list[Any]:
         (topic,) = (topic for topic in topics if topic.name == "orders")
-        topic.partitions = vary(topic.partitions[0], "partition_index", range(PER_TOPIC))
-        return vary(topic, "name", names)
+        topic.partitions = copy_with_each(topic.partitions[0], "partition_index", range(PER_TOPIC))
+        return copy_with_each(topic, "name", names)
 
     resource = admin.DescribeConfigsRequest.DescribeConfigsResource(
         resource_type=2, configuration_keys=["min.insync.replicas"]
     )
-    asked = admin.DescribeConfigsRequest(resources=vary(resource, "resource_name", names))
+    configs_request = admin.DescribeConfigsRequest(
+        resources=copy_with_each(resource, "resource_name", names)
+    )
     responses = load("healthy")
-    found: Any
-    for own in responses.values():
-        for request, text in list(own.items()):
+    response: Any
+    for node_responses in responses.values():
+        for request, text in list(node_responses.items()):
             if b"orders" not in (body := bytes.fromhex(text)):
                 continue
             if request.startswith("Metadata"):
-                found = decode(MetadataResponse, body, version=7)
-                found.topics = multiply(found.topics)
-                own[request] = found.encode(version=7).hex()
+                response = decode(MetadataResponse, body, version=7)
+                response.topics = generate_topics(response.topics)
+                node_responses[request] = response.encode(version=7).hex()
             elif request.startswith("DescribeLogDirs"):  # its header has one more byte
-                found = decode(admin.DescribeLogDirsResponse, body[1:], version=3)
-                found.results[0].topics = multiply(found.results[0].topics)
-                own[request] = (body[:1] + found.encode(version=3)).hex()
+                response = decode(admin.DescribeLogDirsResponse, body[1:], version=3)
+                response.results[0].topics = generate_topics(response.results[0].topics)
+                node_responses[request] = (body[:1] + response.encode(version=3)).hex()
             else:
-                found = decode(admin.DescribeConfigsResponse, body, version=2)
-                found.results = vary(found.results[0], "resource_name", names)
-                key = f"DescribeConfigs v2 {asked.encode(version=2).hex()}"
-                own[key] = found.encode(version=2).hex()
+                response = decode(admin.DescribeConfigsResponse, body, version=2)
+                response.results = copy_with_each(response.results[0], "resource_name", names)
+                key = f"DescribeConfigs v2 {configs_request.encode(version=2).hex()}"
+                node_responses[key] = response.encode(version=2).hex()
     return responses
 
 

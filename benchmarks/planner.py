@@ -1,4 +1,4 @@
-"""How long the planner thinks, and how long the model check takes."""
+"""Times the handover planner and its model check."""
 
 from __future__ import annotations
 
@@ -30,23 +30,31 @@ VOTERS = 9
 MOST_MS = 50.0
 MOST_CHECK_SECONDS = 60.0
 TIMES = 3
-"""Each observation is planned so often, each time in a fresh process, as in a new function: the
-planner keeps searches for the next time. The median counts."""
+"""How often each plan is timed; the median counts. The planner caches its searches, so each run
+uses a new process, like a Lambda cold start."""
 _LOCKED_UNTIL = 1e9
 _POLICY = Policy()
 
 
 def measure(command: str) -> page.Section:
-    """The planner's section."""
+    """Time the planner at every step of a nine-voter handover, with and without an unresponsive
+    voter, and then time the model check."""
     with multiprocessing.get_context("fork").Pool(1, maxtasksperchild=1) as pool:
         healthy = pool.apply(journey, (VOTERS,))
-        ill = [sick for seen in healthy for sick in pool.apply(with_one_silent, (seen,))]
-        times = {"healthy": _times(pool, healthy), "ill": _times(pool, ill)}
-    check = _model_check()
-    way = f"{VOTERS} → {VOTERS}, {len(healthy)} configurations on the way"
+        degraded = [
+            variant
+            for observation in healthy
+            for variant in pool.apply(with_one_silent, (observation,))
+        ]
+        times = {"healthy": _time_plans(pool, healthy), "ill": _time_plans(pool, degraded)}
+    check = _run_model_check()
+    label = f"{VOTERS} → {VOTERS}, {len(healthy)} configurations on the way"
     rows = [
-        (f"{way}, to green and to blue, ms", page.spread(times["healthy"])),
-        (f"the same with any one voter silent, {len(ill)} of them, ms", page.spread(times["ill"])),
+        (f"{label}, to green and to blue, ms", page.spread(times["healthy"])),
+        (
+            f"the same with any one voter silent, {len(degraded)} of them, ms",
+            page.spread(times["ill"]),
+        ),
         (
             "model check (tests/domain/handover/model/test_model_check.py in one process), s",
             f"{check.seconds:.1f}",
@@ -65,96 +73,104 @@ def measure(command: str) -> page.Section:
 
 
 def start(voters: int) -> ClusterObservation:
-    """Blue votes and leads, and green's tasks are up."""
-    seen = before_the_handover(voters)
-    leader = next(node.report.leader for node in seen.voters if node.report)
-    return _reporting(seen, leader or "")
+    """Build a cluster in which blue votes and leads, and green's tasks are running."""
+    observation = before_the_handover(voters)
+    leader = next(node.report.leader for node in observation.voters if node.report)
+    return _with_leader(observation, leader or "")
 
 
 def journey(voters: int) -> list[ClusterObservation]:
-    """Every observation on the way of a whole handover, the first and the last included."""
-    seen = start(voters)
-    way = [seen]
-    while (planned := _plan(seen, Colour.GREEN)).decision is PlanDecision.STEP:
-        assert planned.step is not None
-        seen = after(seen, planned.step)
-        way.append(seen)
-    if planned.decision is not PlanDecision.DONE:
-        raise RuntimeError(f"the handover does not end: {planned.sentence}")
-    return way
+    """Return the observation before a handover to green, and the one after each step."""
+    observation = start(voters)
+    observations = [observation]
+    while (plan := _plan(observation, Colour.GREEN)).decision is PlanDecision.STEP:
+        assert plan.step is not None
+        observation = after(observation, plan.step)
+        observations.append(observation)
+    if plan.decision is not PlanDecision.DONE:
+        raise RuntimeError(f"the handover does not end: {plan.sentence}")
+    return observations
 
 
 def after(seen: ClusterObservation, step: Step) -> ClusterObservation:
-    """What is seen once the step is done."""
+    """Return the observation that would follow if the step succeeded."""
     leader = next(n.report.leader for n in seen.nodes if n.report and n.report.leader)
     if step.kind is StepKind.TRANSFER:
-        return _reporting(seen, step.raft_id or "")
-    changed = []
+        return _with_leader(seen, step.raft_id or "")
+    nodes = []
     for node in seen.nodes:
         if node.task in step.tasks:
             until = _LOCKED_UNTIL if step.kind is StepKind.LOCK else None
-            changed.append(replace(node, locked_until=until))
+            nodes.append(replace(node, locked_until=until))
         elif node.address != step.address:
-            changed.append(node)
+            nodes.append(node)
         elif step.kind is StepKind.ADMIT:
-            changed.append(replace(node, role=RaftRole.LEARNER, raft_id=f"id-{node.address}"))
+            nodes.append(replace(node, role=RaftRole.LEARNER, raft_id=f"id-{node.address}"))
         elif step.kind is StepKind.PROMOTE:
-            changed.append(replace(node, role=RaftRole.VOTER))
+            nodes.append(replace(node, role=RaftRole.VOTER))
         elif step.kind is StepKind.REMOVE:
-            changed.append(replace(node, role=RaftRole.NON_MEMBER, raft_id=None, report=None))
+            nodes.append(replace(node, role=RaftRole.NON_MEMBER, raft_id=None, report=None))
         else:
             raise ValueError(f"{step.kind} is not played here")
-    return _reporting(replace(seen, nodes=tuple(changed)), leader)
+    return _with_leader(replace(seen, nodes=tuple(nodes)), leader)
 
 
-def with_one_silent(seen: ClusterObservation) -> list[ClusterObservation]:
-    """The same with one voter silent, for each that does not lead."""
-    silent = [n for n in seen.voters if n.report and n.report.leader != n.raft_id]
+def with_one_silent(observation: ClusterObservation) -> list[ClusterObservation]:
+    """Return a copy of the observation for each follower, in which that voter doesn't respond."""
+    followers = [n for n in observation.voters if n.report and n.report.leader != n.raft_id]
     return [
-        replace(seen, nodes=tuple(replace(n, report=None) if n is one else n for n in seen.nodes))
-        for one in silent
+        replace(
+            observation,
+            nodes=tuple(replace(n, report=None) if n is follower else n for n in observation.nodes),
+        )
+        for follower in followers
     ]
 
 
-def _reporting(seen: ClusterObservation, leader: str) -> ClusterObservation:
+def _with_leader(observation: ClusterObservation, leader: str) -> ClusterObservation:
+    """Return the observation with every member caught up and reporting this leader's ID."""
     nodes = tuple(
         replace(node, report=MemberStatus(node.raft_id, 2, leader, 100, 100))
         if node.raft_id
         else node
-        for node in seen.nodes
+        for node in observation.nodes
     )
-    return replace(seen, nodes=nodes)
+    return replace(observation, nodes=nodes)
 
 
-def _plan(seen: ClusterObservation, goal: Colour) -> Plan:
-    return plan_handover(seen, goal_for(seen, goal), server_kind("etcd").capabilities(), _POLICY)
+def _plan(observation: ClusterObservation, goal: Colour) -> Plan:
+    return plan_handover(
+        observation, goal_for(observation, goal), server_kind("etcd").capabilities(), _POLICY
+    )
 
 
-def _times(pool: Pool, observations: list[ClusterObservation]) -> list[float]:
-    """Milliseconds of each, to green and to blue."""
-    jobs = [(seen, goal) for seen in observations for goal in (Colour.GREEN, Colour.BLUE)]
-    taken = [[pool.apply(_milliseconds, job) for _ in range(TIMES)] for job in jobs]
-    return [statistics.median(some) for some in taken]
+def _time_plans(pool: Pool, observations: list[ClusterObservation]) -> list[float]:
+    """Return the median milliseconds to plan from each observation, to green and to blue."""
+    jobs = [
+        (observation, goal) for observation in observations for goal in (Colour.GREEN, Colour.BLUE)
+    ]
+    timings = [[pool.apply(_time_plan_ms, job) for _ in range(TIMES)] for job in jobs]
+    return [statistics.median(runs) for runs in timings]
 
 
-def _milliseconds(seen: ClusterObservation, goal: Colour) -> float:
+def _time_plan_ms(observation: ClusterObservation, goal: Colour) -> float:
     began = time.perf_counter()
-    _plan(seen, goal)
+    _plan(observation, goal)
     return (time.perf_counter() - began) * 1000
 
 
 @dataclass(frozen=True, slots=True)
 class Checked:
-    """``seconds``: from start to end. ``processor``: seconds of processor time."""
+    """The model check's elapsed seconds, its CPU seconds, and how many states it visited."""
 
     seconds: float
     processor: float
     worlds: int
 
 
-def _model_check() -> Checked:
+def _run_model_check() -> Checked:
     began, before = time.monotonic(), os.times()
-    ran = subprocess.run(
+    result = subprocess.run(
         [
             sys.executable,
             "-m",
@@ -170,7 +186,7 @@ def _model_check() -> Checked:
         check=True,
     )
     seconds, now = time.monotonic() - began, os.times()
-    processor = now.children_user + now.children_system
-    processor -= before.children_user + before.children_system
-    worlds = sum(int(count) for count in re.findall(r"(?m): (\d+) worlds, ", ran.stdout))
-    return Checked(seconds, processor, worlds)
+    cpu_seconds = now.children_user + now.children_system
+    cpu_seconds -= before.children_user + before.children_system
+    worlds = sum(int(count) for count in re.findall(r"(?m): (\d+) worlds, ", result.stdout))
+    return Checked(seconds, cpu_seconds, worlds)

@@ -1,4 +1,4 @@
-"""What it costs to observe NATS and to compare its copies, with 1,000 streams under load."""
+"""Times observing NATS and comparing its replicas, with 1,000 streams under load."""
 
 from __future__ import annotations
 
@@ -21,52 +21,55 @@ TIMES = 9
 
 
 def measure(command: str) -> Section:
-    """Each stream has three replicas, and one client writes to them in turn."""
+    """Create the streams, then time polls and comparisons while one client writes to them."""
     with (
         tempfile.TemporaryDirectory() as folder,
         contextlib.closing(NatsBench(Path(folder), binary())) as bench,
     ):
         bench.wait_whole()
         for first in range(0, STREAMS, 20):
-            bench.do(lambda js, first=first: _create(js, range(first, first + 20)))
+            bench.do(lambda js, first=first: _create_streams(js, range(first, first + 20)))
         bench.wait_whole()
-        with _writing(bench) as writes:
-            polls, seconds, found = [], [], []
+        with _write_in_background(bench) as write_seconds:
+            poll_seconds, compare_seconds, comparisons = [], [], []
             for _ in range(TIMES):  # as in a deployment, each comparison follows a poll
-                polls.append(_timed(bench.view)[0])
-                took, comparison = _timed(lambda: bench.control.compare(bench.voters))
-                seconds.append(took)
-                found.append(comparison)
-    agreed = sum(one.agreement is Agreement.AGREE for one in found)
+                poll_seconds.append(_time_call(bench.view)[0])
+                took, comparison = _time_call(lambda: bench.control.compare(bench.voters))
+                compare_seconds.append(took)
+                comparisons.append(comparison)
+    agreed = sum(result.agreement is Agreement.AGREE for result in comparisons)
     rows = [
-        ("a poll under load, s", spread(polls, 2)),
-        ("a comparison under load, s", spread(seconds, 2)),
-        (f"comparisons of {found[-1].subjects:,} groups that agreed", f"{agreed} of {TIMES}"),
-        ("a write meanwhile, s", spread(writes, 3)),
+        ("a poll under load, s", spread(poll_seconds, 2)),
+        ("a comparison under load, s", spread(compare_seconds, 2)),
+        (f"comparisons of {comparisons[-1].subjects:,} groups that agreed", f"{agreed} of {TIMES}"),
+        ("a write meanwhile, s", spread(write_seconds, 3)),
     ]
-    missed = tuple(one.sentence for one in found if one.agreement is not Agreement.AGREE)
+    missed = tuple(
+        result.sentence for result in comparisons if result.agreement is not Agreement.AGREE
+    )
     return Section(section(command, rows), missed)
 
 
-async def _create(js: Any, numbers: range) -> None:
-    patient = js._nc.jetstream(timeout=20)
+async def _create_streams(js: Any, numbers: range) -> None:
+    """Create these streams concurrently. The first ``CONSUMERS`` streams also get a consumer."""
+    client = js._nc.jetstream(timeout=20)
 
     async def create(number: int) -> None:
-        await patient.add_stream(name=f"s{number}", num_replicas=3)
+        await client.add_stream(name=f"s{number}", num_replicas=3)
         if number < CONSUMERS:
-            await patient.add_consumer(f"s{number}", durable_name="worker")
+            await client.add_consumer(f"s{number}", durable_name="worker")
 
     await asyncio.gather(*map(create, numbers))
 
 
-def _timed(call: Callable[[], Any]) -> tuple[float, Any]:
+def _time_call(call: Callable[[], Any]) -> tuple[float, Any]:
     begun, result = time.perf_counter(), call()
     return time.perf_counter() - begun, result
 
 
 @contextlib.contextmanager
-def _writing(bench: NatsBench) -> Iterator[list[float]]:
-    """Yields the seconds that each write took, also one that failed."""
+def _write_in_background(bench: NatsBench) -> Iterator[list[float]]:
+    """Write to each stream in turn, and yield a growing list of durations, including timeouts."""
     done, seconds = threading.Event(), []
     names = itertools.cycle(f"s{number}" for number in range(STREAMS))
 

@@ -42,7 +42,8 @@ class _Output(io.StringIO):
 
 
 class Cluster:
-    """A node is identified by its service's name, and a version by its task definition's ARN."""
+    """The simulated cluster. A node is identified by its service's name, and a version by its task
+    definition's ARN."""
 
     def __init__(self, size: int, *, guarded: bool, circuit_breaker: bool) -> None:
         self.world = RollingWorld(read(_SETUP, KINDS), size, engine="rolling:static,outside")
@@ -58,7 +59,9 @@ class Cluster:
         self._stdout = _Output()
         self._patches = contextlib.ExitStack()
         self._ecs.breaker = circuit_breaker
-        self._hub.looks = self._measure  # replaces the invariant checks and their known exceptions
+        self._hub.looks = (
+            self._accumulate_downtime
+        )  # replaces the invariant checks and their known exceptions
         if guarded:
             self._hub.after(0, self.world._keep)
         else:
@@ -130,14 +133,16 @@ class Cluster:
         return self.all_up() and all(
             task.healthy
             and self._ecs.is_current(task)
-            and self._contents(task.set.revision) == self._contents(version)
+            and self._get_image_and_setting(task.set.revision)
+            == self._get_image_and_setting(version)
             for task in self._ecs.tasks
         )
 
-    def _contents(self, version: str) -> object:
+    def _get_image_and_setting(self, version: str) -> object:
         return self._source.resolve(version), self._source.labels.get(version, {}).get("setting")
 
-    def _measure(self) -> None:
+    def _accumulate_downtime(self) -> None:
+        """Add the time since the last sample to the downtime totals that applied, and resample."""
         since, had_quorum, was_up = self._sample
         now, has_quorum = self.now, self.has_quorum()
         if not had_quorum:
@@ -219,8 +224,9 @@ class Cluster:
         self._tools.append(tool)
         return self.quorumshift("wait", "--", "tool", str(len(self._tools) - 1))[0]
 
-    def _run_tool(self, words: list[str], **_: object) -> subprocess.CompletedProcess[str]:
-        return subprocess.CompletedProcess(words, self._tools[int(words[1])]())
+    def _run_tool(self, argv: list[str], **_: object) -> subprocess.CompletedProcess[str]:
+        """Stand in for ``subprocess.run``: call the tool whose index ``through_wait`` passed."""
+        return subprocess.CompletedProcess(argv, self._tools[int(argv[1])]())
 
     # Failures
 

@@ -29,9 +29,9 @@ class Result:
 
     def cell(self) -> str:
         """Format the result for a table."""
-        marks = {"O": self.operator_acted, "W": self.wrong_result, "stuck": not self.recovered}
+        flags = {"O": self.operator_acted, "W": self.wrong_result, "stuck": not self.recovered}
         seconds = f"{self.without_quorum:,} / {self.degraded:,}"
-        return " ".join([seconds, *(mark for mark, applies in marks.items() if applies)])
+        return " ".join([seconds, *(flag for flag, applies in flags.items() if applies)])
 
     def is_worse_than(self, other: Result) -> bool:
         """Compare the time without quorum first. If that's equal, any other disadvantage counts."""

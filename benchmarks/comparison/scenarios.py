@@ -21,7 +21,7 @@ from benchmarks.comparison.cluster import (
 from benchmarks.comparison.team import Team
 
 Script = Callable[[Team, Cluster], None]
-_FIRST_START = 90
+_FIRST_START_SECONDS = 90
 """Roughly the seconds from the start of a deployment until its first new task runs."""
 
 
@@ -39,6 +39,8 @@ SCENARIOS: list[Scenario] = []
 
 
 def _scenario(title: str, *, times: float) -> Callable[[Script], Script]:
+    """Return a decorator that adds a script to ``SCENARIOS`` with the next number."""
+
     def register(script: Script) -> Script:
         SCENARIOS.append(Scenario(len(SCENARIOS) + 1, title, times, script))
         return script
@@ -94,14 +96,14 @@ def _never_joins(team: Team, cluster: Cluster) -> None:
 @_scenario("New version crashes after 2 min, and is reverted", times=1)
 def _early_crash(team: Team, cluster: Cluster) -> None:
     team.deploy(cluster.new_image(CRASHES_LATER, after=2 * MINUTE))
-    cluster.sleep(_FIRST_START + 2 * MINUTE)
+    cluster.sleep(_FIRST_START_SECONDS + 2 * MINUTE)
     team.fix(cluster.original)
 
 
 @_scenario("New version crashes after 40 min, and is reverted", times=0.5)
 def _memory_leak(team: Team, cluster: Cluster) -> None:
     team.deploy(cluster.new_image(CRASHES_LATER, after=40 * MINUTE))
-    cluster.sleep(_FIRST_START + 40 * MINUTE)
+    cluster.sleep(_FIRST_START_SECONDS + 40 * MINUTE)
     team.fix(cluster.original)
 
 

@@ -10,8 +10,8 @@ from benchmarks.comparison.cluster import DAY, HOUR, MINUTE, Cluster
 REACTION_SECONDS = 15 * MINUTE
 _SERVICE_TIMEOUT = 20 * MINUTE
 _CANARY_SECONDS = 5 * MINUTE
-_MOST_ATTEMPTS = 4
-_UNATTENDED = {
+_MAX_ATTEMPTS = 4
+_UNATTENDED_OPTIONS = {
     "unlock": ("--yes",),
     "stop": ("--no-wait",),
     "resume": ("--yes", "--no-wait"),
@@ -115,7 +115,7 @@ class Team:
         self._follow_status()
 
     def restart_before_retirement(self) -> None:
-        """React to a notice for all tasks. Only the teams with a script do that."""
+        """Redeploy after AWS announces that it will retire all tasks, if the team has a script."""
         if self.approach.is_script:
             self.intervene("restarts the nodes before AWS retires them")
             self.deploy(self.cluster.original)
@@ -123,7 +123,7 @@ class Team:
     def finish(self) -> None:
         """Wait for the last deployed version to run everywhere, and intervene if it doesn't."""
         cluster = self.cluster
-        for _ in range(_MOST_ATTEMPTS):
+        for _ in range(_MAX_ATTEMPTS):
             cluster.sleep(MINUTE)
             idle = self.wait_for_jobs()
             if idle and cluster.wait_until(lambda: cluster.runs(self._wanted), REACTION_SECONDS):
@@ -140,8 +140,8 @@ class Team:
         self.cluster.sleep(2 * MINUTE)
         status = json.loads(self.cluster.quorumshift("status", "--output", "json")[1])
         words = (status["nextCommand"] or "").split()[1:]
-        if not words or words[0] not in _UNATTENDED:
+        if not words or words[0] not in _UNATTENDED_OPTIONS:
             return False
         self.intervene(f"runs `{status['nextCommand']}`")
-        self.cluster.quorumshift(*words, *_UNATTENDED[words[0]])
+        self.cluster.quorumshift(*words, *_UNATTENDED_OPTIONS[words[0]])
         return True

@@ -1,4 +1,8 @@
-"""What the handover costs: the product against a bare script and against a killed leader."""
+"""Measures how a handover affects clients, compared with a bare script and with a killed leader.
+
+An *arm* is one of the compared treatments, and a *repetition* is one run of an arm. ``Arm.PRODUCT``
+is quorumshift's own handover. A repetition's *stall* is the duration of its slowest write.
+"""
 
 from __future__ import annotations
 
@@ -15,17 +19,20 @@ from quorumshift_rehearsal.observer import ObserverResult
 
 WRITES = 200
 SPEED = 60.0
-"""AWS's seconds in a real one, but while the product hands over."""
+"""Simulated seconds per real second, except during quorumshift's handovers."""
 PACE = 1.0
-"""The same while it does: AWS's own."""
+"""Simulated seconds per real second during quorumshift's handovers."""
 MOST_STALL_MS = 150.0
 MOST_OF_A_KILL = 0.1
 
 
 @dataclass(frozen=True, slots=True)
 class Measured:
-    """All repetitions, and what load and observer saw of the whole time. ``broke``: why it ended
-    early; empty if it did not."""
+    """The results of the whole benchmark.
+
+    ``load``, ``seen``: the totals from the load generator and from the cluster observer.
+    ``broke``: why the benchmark ended early, or an empty string if it completed.
+    """
 
     repetitions: tuple[Repetition, ...]
     load: LoadResult
@@ -33,48 +40,60 @@ class Measured:
     broke: str = ""
 
     def of(self, arm: Arm) -> list[Repetition]:
-        """The repetitions of one arm that went as they should."""
-        return [one for one in self.repetitions if one.arm is arm and not one.problem]
+        """Return the arm's repetitions that had no problem."""
+        return [
+            repetition
+            for repetition in self.repetitions
+            if repetition.arm is arm and not repetition.problem
+        ]
 
 
 def measure(counts: Mapping[Arm, int], pace: float) -> Measured:
-    """Bring both colours up and run all arms in turns."""
-    done: list[Repetition] = []
-    broke = ""
-    with stage(WRITES, SPEED) as here:
+    """Start blue and green tasks, and run the requested repetitions of all arms, interleaved."""
+    repetitions: list[Repetition] = []
+    abort_reason = ""
+    with stage(WRITES, SPEED) as environment:
         try:
-            for one in run(here, turns(counts), pace):
-                done.append(one)  # those before a Stuck are to be kept
+            for repetition in run(environment, turns(counts), pace):
+                repetitions.append(repetition)  # one at a time, to keep them if Stuck is raised
         except Stuck as error:
-            broke = str(error)
-            print(f"it ends early: {broke}", file=sys.stderr, flush=True)
+            abort_reason = str(error)
+            print(f"it ends early: {abort_reason}", file=sys.stderr, flush=True)
         print("reading every acknowledged write back", file=sys.stderr, flush=True)
-        return Measured(tuple(done), here.traffic.finish(), here.observer.finish(), broke)
+        return Measured(
+            tuple(repetitions),
+            environment.traffic.finish(),
+            environment.observer.finish(),
+            abort_reason,
+        )
 
 
 def report(measured: Measured, command: str) -> page.Section:
-    """The table, where the time goes, and the goals that were missed."""
+    """Build the summary table, the breakdown of a handover's time, and the missed goals."""
     text = page.section(command, rows(measured))
     table = page.table(("seconds of a handover, mean", "product", "bare script"), shares(measured))
-    return page.Section(f"{text}\n{table}{_problems(measured)}", tuple(missed(measured)))
+    return page.Section(f"{text}\n{table}{_format_problems(measured)}", tuple(missed(measured)))
 
 
 def rows(measured: Measured) -> list[tuple[str, str]]:
-    """The figures of the first table."""
     counts = " / ".join(str(len(measured.of(arm))) for arm in Arm)
-    busy = [one.busy for one in measured.repetitions]
+    load_averages = [repetition.busy for repetition in measured.repetitions]
     return [
         (f"repetitions: {' / '.join(Arm)}", counts),
-        *_losses(measured),
-        *_stall_rows(measured),
-        *_duration_rows(measured),
-        ("changes of the Raft cluster in the same order in both", _same_order(measured)),
-        ("load average of the machine", page.spread(busy)),
+        *_build_loss_rows(measured),
+        *_build_stall_rows(measured),
+        *_build_duration_rows(measured),
+        (
+            "changes of the Raft cluster in the same order in both",
+            _describe_matching_orders(measured),
+        ),
+        ("load average of the machine", page.spread(load_averages)),
     ]
 
 
-def _losses(measured: Measured) -> list[tuple[str, str]]:
-    load, windows = measured.load, [one.window for one in measured.of(Arm.PRODUCT)]
+def _build_loss_rows(measured: Measured) -> list[tuple[str, str]]:
+    """Build the rows for failed requests, lost writes and time without a quorum."""
+    load, windows = measured.load, [repetition.window for repetition in measured.of(Arm.PRODUCT)]
     failed, total = sum(w.failed for w in windows), sum(w.total for w in windows)
     return [
         ("requests failed, in handovers", f"{failed} of {total:,}"),
@@ -82,18 +101,18 @@ def _losses(measured: Measured) -> list[tuple[str, str]]:
         ("acknowledged writes lost, whole run", f"{load.lost} of {load.acknowledged:,}"),
         (
             f"seconds in which too few voters answered: {' / '.join(Arm)}",
-            " / ".join(f"{_without_quorum(measured, arm):g}" for arm in Arm),
+            " / ".join(f"{_sum_seconds_without_quorum(measured, arm):g}" for arm in Arm),
         ),
     ]
 
 
-def _stall_rows(measured: Measured) -> list[tuple[str, str]]:
-    ratios = ", ".join(_ratio(*pair) for pair in _stall_pairs(measured))
+def _build_stall_rows(measured: Measured) -> list[tuple[str, str]]:
+    ratios = ", ".join(_format_ratio(*pair) for pair in _compare_stalls(measured))
     return [
         *(
             (
                 f"longest stall of a write in a repetition, {arm}, ms",
-                page.spread(_stalls(measured.of(arm))),
+                page.spread(_list_stalls_ms(measured.of(arm))),
             )
             for arm in Arm
         ),
@@ -101,87 +120,98 @@ def _stall_rows(measured: Measured) -> list[tuple[str, str]]:
     ]
 
 
-def _duration_rows(measured: Measured) -> list[tuple[str, str]]:
+def _build_duration_rows(measured: Measured) -> list[tuple[str, str]]:
     return [
         *(
-            (f"duration, {arm}, s", page.spread(_seconds(measured.of(arm)), 2))
-            for arm in _HANDING_OVER
+            (f"duration, {arm}, s", page.spread(_list_durations(measured.of(arm)), 2))
+            for arm in _HANDOVER_ARMS
         ),
-        ("duration, handover ÷ bare script, medians", _ratio(*_duration_pair(measured))),
+        ("duration, handover ÷ bare script, medians", _format_ratio(*_compare_durations(measured))),
     ]
 
 
 def shares(measured: Measured) -> list[tuple[str, str, str]]:
-    """Where the time goes: by step in both arms, then by state in the product's."""
-    product, bare = (measured.of(arm) for arm in _HANDING_OVER)
-    steps = _means([one.spent for one in product]), _means([one.spent for one in bare])
-    states = _means([one.states for one in product])
+    """Break down a handover's mean duration: by step for quorumshift and the bare script, then by
+    state machine state for quorumshift. States under 0.05 seconds are left out."""
+    product, bare = (measured.of(arm) for arm in _HANDOVER_ARMS)
+    steps = (
+        _average_by_key([repetition.spent for repetition in product]),
+        _average_by_key([repetition.spent for repetition in bare]),
+    )
+    states = _average_by_key([repetition.states for repetition in product])
     by_step = [
         (
             f"until done: {name}",
             f"{seconds:.2f}",
             f"{steps[1][name]:.2f}" if name in steps[1] else "",
         )
-        for name, seconds in _largest(steps[0])
+        for name, seconds in _sort_largest_first(steps[0])
     ]
     by_state = [
         (f"in state {name}" if name[0].isupper() else f"{name} states", f"{seconds:.2f}", "")
-        for name, seconds in _largest(states)
+        for name, seconds in _sort_largest_first(states)
         if seconds >= 0.05
     ]
     return [*by_step, *by_state]
 
 
 def missed(measured: Measured) -> list[str]:
-    """The goals that were not reached; what was not measured was not reached."""
+    """Return a message for each missed goal. A goal that wasn't measured counts as missed."""
     load = measured.load
-    worst, killed = _stall_pairs(measured)[0]
-    bare = max(_stalls(measured.of(Arm.BARE)), default=0.0)
-    odd = [one for one in measured.repetitions if one.problem]
+    stall, kill_stall = _compare_stalls(measured)[0]
+    bare_stall = max(_list_stalls_ms(measured.of(Arm.BARE)), default=0.0)
+    with_problems = [repetition for repetition in measured.repetitions if repetition.problem]
     goals = (
         (not measured.broke, f"it ended early: {measured.broke}"),
-        (not odd, f"{len(odd)} repetitions had a problem"),
+        (not with_problems, f"{len(with_problems)} repetitions had a problem"),
         (load.failed == 0, f"{load.failed} requests failed"),
         (load.lost == 0, f"{load.lost} acknowledged writes were lost"),
-        (_without_quorum(measured, Arm.PRODUCT) == 0, "the quorum was lost in a handover"),
         (
-            worst <= bare,
-            f"the longest stall is {_ratio(worst, bare)} of the bare script's (goal 1)",
+            _sum_seconds_without_quorum(measured, Arm.PRODUCT) == 0,
+            "the quorum was lost in a handover",
         ),
-        (worst <= MOST_STALL_MS, f"a write stalled {worst:.0f} ms (goal {MOST_STALL_MS:.0f})"),
         (
-            0 < worst <= killed * MOST_OF_A_KILL,
-            f"the longest stall is {_ratio(worst, killed)} of a killed leader's "
+            stall <= bare_stall,
+            f"the longest stall is {_format_ratio(stall, bare_stall)} of the bare script's (goal 1)",
+        ),
+        (stall <= MOST_STALL_MS, f"a write stalled {stall:.0f} ms (goal {MOST_STALL_MS:.0f})"),
+        (
+            0 < stall <= kill_stall * MOST_OF_A_KILL,
+            f"the longest stall is {_format_ratio(stall, kill_stall)} of a killed leader's "
             f"(goal {MOST_OF_A_KILL})",
         ),
     )
     return [text for reached, text in goals if not reached]
 
 
-_HANDING_OVER = (Arm.PRODUCT, Arm.BARE)
+_HANDOVER_ARMS = (Arm.PRODUCT, Arm.BARE)
 
 
-def _without_quorum(measured: Measured, arm: Arm) -> float:
-    return round(sum(one.without_quorum for one in measured.of(arm)), 1)
+def _sum_seconds_without_quorum(measured: Measured, arm: Arm) -> float:
+    return round(sum(repetition.without_quorum for repetition in measured.of(arm)), 1)
 
 
-def _stalls(some: Iterable[Repetition]) -> list[float]:
-    return [one.window.longest_write_ms for one in some]
+def _list_stalls_ms(repetitions: Iterable[Repetition]) -> list[float]:
+    return [repetition.window.longest_write_ms for repetition in repetitions]
 
 
-def _seconds(some: Iterable[Repetition]) -> list[float]:
-    return [one.seconds for one in some]
+def _list_durations(repetitions: Iterable[Repetition]) -> list[float]:
+    return [repetition.seconds for repetition in repetitions]
 
 
-def _stall_pairs(measured: Measured) -> tuple[tuple[float, float], tuple[float, float]]:
-    """Milliseconds, (handover, kill): the longest ones, and the medians."""
-    ours, kills = _stalls(measured.of(Arm.PRODUCT)), _stalls(measured.of(Arm.KILL))
-    longest = max(ours, default=0.0), max(kills, default=0.0)
-    return longest, (_median(ours), _median(kills))
+def _compare_stalls(measured: Measured) -> tuple[tuple[float, float], tuple[float, float]]:
+    """Return the longest stalls and the median stalls, each as (handover, killed leader) in ms."""
+    handovers, kills = (
+        _list_stalls_ms(measured.of(Arm.PRODUCT)),
+        _list_stalls_ms(measured.of(Arm.KILL)),
+    )
+    longest = max(handovers, default=0.0), max(kills, default=0.0)
+    return longest, (_median(handovers), _median(kills))
 
 
-def _duration_pair(measured: Measured) -> tuple[float, float]:
-    product, bare = (_seconds(measured.of(arm)) for arm in _HANDING_OVER)
+def _compare_durations(measured: Measured) -> tuple[float, float]:
+    """Return the median seconds of quorumshift's handovers and of the bare script's."""
+    product, bare = (_list_durations(measured.of(arm)) for arm in _HANDOVER_ARMS)
     return _median(product), _median(bare)
 
 
@@ -189,29 +219,37 @@ def _median(values: Sequence[float]) -> float:
     return statistics.median(values) if values else 0.0
 
 
-def _ratio(one: float, other: float) -> str:
-    return f"{one / other:.3f}" if other else "–"
+def _format_ratio(numerator: float, denominator: float) -> str:
+    return f"{numerator / denominator:.3f}" if denominator else "–"
 
 
-def _same_order(measured: Measured) -> str:
-    product, bare = (measured.of(arm) for arm in _HANDING_OVER)
-    orders = {one.changes for one in bare}
-    same = sum(one.changes in orders for one in product)
+def _describe_matching_orders(measured: Measured) -> str:
+    """Report how many handovers made their Raft changes in an order that the bare script used."""
+    product, bare = (measured.of(arm) for arm in _HANDOVER_ARMS)
+    orders = {repetition.changes for repetition in bare}
+    same = sum(repetition.changes in orders for repetition in product)
     return f"{same} of {len(product)}"
 
 
-def _means(parts: Sequence[Mapping[str, float]]) -> dict[str, float]:
+def _average_by_key(parts: Sequence[Mapping[str, float]]) -> dict[str, float]:
+    """Average each key's value over all the mappings. A missing key counts as 0."""
     names = {name for part in parts for name in part}
     return {name: sum(part.get(name, 0.0) for part in parts) / len(parts) for name in names}
 
 
-def _largest(values: Mapping[str, float]) -> list[tuple[str, float]]:
+def _sort_largest_first(values: Mapping[str, float]) -> list[tuple[str, float]]:
     return sorted(values.items(), key=lambda entry: -entry[1])
 
 
-def _problems(measured: Measured) -> str:
-    odd = [
-        f"- {one.arm} to {one.goal}: {one.problem}\n" for one in measured.repetitions if one.problem
+def _format_problems(measured: Measured) -> str:
+    problems = [
+        f"- {repetition.arm} to {repetition.goal}: {repetition.problem}\n"
+        for repetition in measured.repetitions
+        if repetition.problem
     ]
-    early = [f"- it ended early: {measured.broke}\n"] if measured.broke else []
-    return "\nWhat went otherwise:\n\n" + "".join(odd + early) if odd or early else ""
+    early_end = [f"- it ended early: {measured.broke}\n"] if measured.broke else []
+    return (
+        "\nWhat went otherwise:\n\n" + "".join(problems + early_end)
+        if problems or early_end
+        else ""
+    )

@@ -1,7 +1,8 @@
-"""The arms of the benchmark of the handover, repetition by repetition.
+"""Runs the handover benchmark's *arms*: the treatments that it compares.
 
-All arms run against one cluster under one load, in turns, so that whatever else the machine does
-hits them alike. Votes go from blue to green and back; leaders are killed while blue votes.
+All arms take turns on one cluster under one load, so that other activity on the machine affects
+them equally. Handovers go from blue to green and back, and leaders are killed while blue votes. The
+*product* is quorumshift, and a *goal* is the colour that should vote after a repetition.
 """
 
 from __future__ import annotations
@@ -22,10 +23,10 @@ from quorumshift.domain.cluster.observation import Colour
 
 SETTLED_SECONDS = 90.0
 APART_SECONDS = 2.0
-"""Between the end of one repetition and the next one's start, so that no second has two of them."""
+"""The pause between repetitions, so that no second of load statistics belongs to two of them."""
 QUIET_SECONDS = 12.0
 AFTER_SECONDS = 1.0
-"""A repetition's window ends so much later: a write that stalls at its end is seen."""
+"""How long measuring continues after a repetition, to catch a write that stalls at its end."""
 
 
 class Arm(StrEnum):
@@ -39,11 +40,16 @@ class Arm(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Repetition:
-    """``seconds``: that the handover took; of a kill, until writes flowed again. ``window``: what
-    the load saw. ``spent``: seconds by what they were spent on; ``states``: by state of the state
-    machine. ``busy``: the machine's load average of the last minute; with more than there are
-    cores, everything waits. ``problem``: empty if all went as it should. ``without_quorum``:
-    seconds in which the observer saw fewer than a quorum of the voters answer."""
+    """The measurements from one run of an arm.
+
+    ``seconds``: the handover's duration, or the time from a kill until writes succeeded again.
+    ``window``: the load's statistics for that period.
+    ``spent``, ``states``: seconds by handover step, and by state machine state.
+    ``busy``: the machine's one-minute load average. Above the core count, everything is delayed.
+    ``changes``: the kinds of Raft change that were made, in order.
+    ``problem``: what went wrong, or an empty string.
+    ``without_quorum``: seconds in which fewer than a quorum of voters answered the observer.
+    """
 
     arm: Arm
     goal: Colour
@@ -58,14 +64,17 @@ class Repetition:
 
 
 def turns(counts: Mapping[Arm, int]) -> list[tuple[Arm, Colour]]:
-    """In which order: there and back at once (so an even number of both), the others in between
-    while blue votes, each arm spread evenly over the whole."""
-    placed: list[tuple[float, Arm]] = []
+    """Return the (arm, goal) pairs to run, with each arm spread evenly over the benchmark.
+
+    A handover to green is directly followed by one back to blue, so handover counts are rounded up
+    to even numbers, and the other arms always run while blue votes.
+    """
+    positions: list[tuple[float, Arm]] = []
     for arm, count in counts.items():
-        rounds = -(-count // len(_GOALS[arm]))
-        placed += [((number + 0.5) / rounds, arm) for number in range(rounds)]
-    placed.sort(key=lambda entry: entry[0])
-    return [(arm, goal) for _, arm in placed for goal in _GOALS[arm]]
+        rounds = -(-count // len(_GOALS[arm]))  # division, rounded up
+        positions += [((number + 0.5) / rounds, arm) for number in range(rounds)]
+    positions.sort(key=lambda entry: entry[0])
+    return [(arm, goal) for _, arm in positions for goal in _GOALS[arm]]
 
 
 _THERE_AND_BACK = (Colour.GREEN, Colour.BLUE)
@@ -78,91 +87,98 @@ _GOALS = {
 
 
 def run(stage: Stage, order: Sequence[tuple[Arm, Colour]], pace: float) -> Iterator[Repetition]:
-    """One repetition after another, each from a healthy cluster, and a line about each.
+    """Run, print and yield each repetition, always starting from a healthy cluster.
 
-    ``pace``: AWS's seconds in a real one while the product hands over. After a problem the cluster
-    is brought in order by the product; :class:`Stuck` when that does not help.
+    ``pace`` is the simulated seconds per real second during the product's handovers. After a kill
+    or a problem, an extra handover repairs the cluster. Raises :class:`Stuck` if that fails.
     """
-    act: dict[Arm, Callable[[Stage, Colour, float], Repetition]] = {
+    runners: dict[Arm, Callable[[Stage, Colour, float], Repetition]] = {
         Arm.PRODUCT: product,
         Arm.BARE: bare,
         Arm.QUIET: quiet,
         Arm.KILL: kill,
     }
     done: Counter[Arm] = Counter()
-    of = Counter(arm for arm, _ in order)
+    totals = Counter(arm for arm, _ in order)
     for arm, goal in order:
-        began, lost = time.time(), stage.without_quorum()
+        began, lost_before = time.time(), stage.without_quorum()
         try:
-            one = act[arm](stage, goal, pace)
+            repetition = runners[arm](stage, goal, pace)
         except Stuck as error:
-            one = _repetition(stage, arm, goal, began, time.time(), problem=str(error))
-        one = replace(one, without_quorum=stage.without_quorum() - lost)
+            repetition = _finish_repetition(
+                stage, arm, goal, began, time.time(), problem=str(error)
+            )
+        repetition = replace(repetition, without_quorum=stage.without_quorum() - lost_before)
         done[arm] += 1
-        print(f"{arm} {done[arm]} of {of[arm]}: {told(one)}", file=sys.stderr, flush=True)
-        yield one
-        _settle(stage, goal, heal=arm is Arm.KILL or bool(one.problem))
+        print(
+            f"{arm} {done[arm]} of {totals[arm]}: {told(repetition)}", file=sys.stderr, flush=True
+        )
+        yield repetition
+        _settle(stage, goal, heal=arm is Arm.KILL or bool(repetition.problem))
 
 
 def _settle(stage: Stage, goal: Colour, *, heal: bool) -> None:
-    """Raises :class:`Stuck` when the votes are not where they should be, and ``heal`` no help."""
+    """Wait until only the ``goal`` colour votes, or raise :class:`Stuck`. With ``heal``, first run
+    a handover to repair the membership."""
     if heal:
-        healed = handover(stage, goal)
-        if healed.problem:
-            raise Stuck(f"the product could not bring the votes to {goal}: {healed.problem}")
+        execution = handover(stage, goal)
+        if execution.problem:
+            raise Stuck(f"the product could not bring the votes to {goal}: {execution.problem}")
     stage.wait_until(lambda: stage.settled(goal), f"{goal} alone to vote", SETTLED_SECONDS)
     stage.pause(APART_SECONDS)
 
 
 def product(stage: Stage, goal: Colour, pace: float) -> Repetition:
-    """The product hands over, as after a deployment's traffic has moved."""
+    """Measure quorumshift's handover, as it would run after a deployment's traffic has moved."""
     with stage.pace(pace):
-        done = handover(stage, goal)
-    changes = tuple(kind for kind, _ in done.changes)
-    return _repetition(
+        execution = handover(stage, goal)
+    changes = tuple(kind for kind, _ in execution.changes)
+    return _finish_repetition(
         stage,
         Arm.PRODUCT,
         goal,
-        done.began,
-        done.ended,
-        spent=spent(done),
-        states=by_state(done),
+        execution.began,
+        execution.ended,
+        spent=spent(execution),
+        states=by_state(execution),
         changes=changes,
-        problem=done.problem,
+        problem=execution.problem,
     )
 
 
 def bare(stage: Stage, goal: Colour, _pace: float) -> Repetition:
-    """The same calls of etcd with nothing in between."""
+    """Measure a script that makes only the handover's etcd calls."""
     script = Script(stage, goal)
     began = time.time()
     seconds = script.run()
-    parts = _sum((kind, took) for kind, _, took in script.took)
+    by_step = _sum_by_name((kind, took) for kind, _, took in script.took)
     changes = tuple(kind for kind, _, _ in script.took)
-    return _repetition(stage, Arm.BARE, goal, began, began + seconds, spent=parts, changes=changes)
+    return _finish_repetition(
+        stage, Arm.BARE, goal, began, began + seconds, spent=by_step, changes=changes
+    )
 
 
 def quiet(stage: Stage, goal: Colour, _pace: float) -> Repetition:
-    """Nothing happens: how long writes stall by themselves on this machine."""
+    """Do nothing, to measure how long writes normally stall on this machine."""
     began = time.time()
     stage.pause(QUIET_SECONDS)
-    return _repetition(stage, Arm.QUIET, goal, began, time.time())
+    return _finish_repetition(stage, Arm.QUIET, goal, began, time.time())
 
 
 def kill(stage: Stage, goal: Colour, _pace: float) -> Repetition:
-    """The leader's task dies, as when a deployment ends it without asking."""
+    """Kill the leader's task, as an unguarded deployment would, and wait for writes to recover."""
     leader = stage.leader()
     if leader is None:
         raise Stuck("nobody leads, so nobody can be killed")
     began = time.time()
     stage.kill(leader)
     stage.wait_until(lambda: stage.leader() not in (None, leader), "another leader", 30)
-    led = time.time()
-    stage.wait_until(lambda: stage.traffic.flows(led, stage.rate), "writes to flow", 30)
-    return _repetition(stage, Arm.KILL, goal, began, time.time())
+    elected_at = time.time()
+    stage.wait_until(lambda: stage.traffic.flows(elected_at, stage.rate), "writes to flow", 30)
+    return _finish_repetition(stage, Arm.KILL, goal, began, time.time())
 
 
-def _repetition(
+def _finish_repetition(
     stage: Stage,
     arm: Arm,
     goal: Colour,
@@ -174,7 +190,7 @@ def _repetition(
     changes: tuple[str, ...] = (),
     problem: str = "",
 ) -> Repetition:
-    """What the load saw from ``began`` to ``ended`` (epoch seconds) and a moment longer."""
+    """Wait for late writes, then build the result for ``began`` to ``ended`` (epoch seconds)."""
     stage.pause(AFTER_SECONDS)
     return Repetition(
         arm=arm,
@@ -189,38 +205,40 @@ def _repetition(
     )
 
 
-def spent(done: Executed) -> dict[str, float]:
-    """Seconds by step: all that passed since the step before was done, refusals and waiting
-    included; ``answer``: since the last step."""
+def spent(execution: Executed) -> dict[str, float]:
+    """Attribute an execution's time to its steps.
+
+    A step gets all the time since the previous one succeeded, including waits and rejected
+    attempts. The time after the last step is listed as ``answer``.
+    """
     parts: list[tuple[str, float]] = []
-    since = 0.0
-    for visit in done.visits:
-        since += visit.seconds
+    elapsed = 0.0
+    for visit in execution.visits:
+        elapsed += visit.seconds
         if visit.step and not visit.refused:
-            parts.append((visit.step, since))
-            since = 0.0
-    return _sum([*parts, ("answer", since)])
+            parts.append((visit.step, elapsed))
+            elapsed = 0.0
+    return _sum_by_name([*parts, ("answer", elapsed)])
 
 
-def by_state(done: Executed) -> dict[str, float]:
-    """Seconds by state; ``between``: in no state."""
-    inside = sum(visit.seconds for visit in done.visits)
-    visits = [(visit.state, visit.seconds) for visit in done.visits]
-    return _sum([*visits, ("between", done.seconds - inside)])
+def by_state(execution: Executed) -> dict[str, float]:
+    """Total an execution's time in each state. Time outside any state is listed as ``between``."""
+    seconds_in_states = sum(visit.seconds for visit in execution.visits)
+    visits = [(visit.state, visit.seconds) for visit in execution.visits]
+    return _sum_by_name([*visits, ("between", execution.seconds - seconds_in_states)])
 
 
-def _sum(parts: Iterable[tuple[str, float]]) -> dict[str, float]:
+def _sum_by_name(parts: Iterable[tuple[str, float]]) -> dict[str, float]:
     sums: dict[str, float] = {}
     for name, seconds in parts:
         sums[name] = sums.get(name, 0.0) + seconds
     return sums
 
 
-def told(one: Repetition) -> str:
-    """One repetition in a line."""
-    seen = one.window
+def told(repetition: Repetition) -> str:
+    window = repetition.window
     text = (
-        f"to {one.goal}, {one.seconds:.2f} s, longest write {seen.longest_write_ms:.1f} ms, "
-        f"{seen.failed} of {seen.total:,} failed, load average {one.busy:.1f}"
+        f"to {repetition.goal}, {repetition.seconds:.2f} s, longest write {window.longest_write_ms:.1f} ms, "
+        f"{window.failed} of {window.total:,} failed, load average {repetition.busy:.1f}"
     )
-    return f"{text}; PROBLEM: {one.problem}" if one.problem else text
+    return f"{text}; PROBLEM: {repetition.problem}" if repetition.problem else text

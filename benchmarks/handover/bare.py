@@ -1,7 +1,7 @@
-"""The bare arm: the same calls to etcd as a handover makes, and nothing in between.
+"""The benchmark's baseline: a script that makes a handover's etcd calls and nothing else.
 
-Which calls, and in which order, is the planner's path; its locks are left out. Each call goes to
-the leader and is repeated until etcd does it.
+It takes the planner's steps in order, except those that change locks. Each call goes to the leader,
+and is retried until etcd accepts it.
 """
 
 from __future__ import annotations
@@ -25,60 +25,70 @@ _PATHS = {
     StepKind.TRANSFER: "/v3/maintenance/transfer-leadership",
     StepKind.REMOVE: "/v3/cluster/member/remove",
 }
-_AGAIN_SECONDS = 0.05
-_CALL_SECONDS = 5.0
-_STEP_SECONDS = 60.0
+_RETRY_PAUSE_SECONDS = 0.05
+_CALL_TIMEOUT_SECONDS = 5.0
+_STEP_TIMEOUT_SECONDS = 60.0
 
 
 class Script:
-    """``took``: seconds of each change of the Raft cluster, in order, as (step, address)."""
+    """One scripted handover. ``took`` lists its completed changes as (step, address, seconds)."""
 
     def __init__(self, stage: Stage, goal: Colour) -> None:
-        """Plan it from what is seen now. Raises ``Stuck`` when there is no path."""
-        seen = stage.look()
-        planned = plan_handover(
-            seen, goal_for(seen, goal), server_kind("etcd").capabilities(), stage.raft.policy
+        """Plan the steps from the cluster's current state. Raises ``Stuck`` if there are none."""
+        observation = stage.look()
+        plan = plan_handover(
+            observation,
+            goal_for(observation, goal),
+            server_kind("etcd").capabilities(),
+            stage.raft.policy,
         )
-        if planned.decision is not PlanDecision.STEP:
-            raise Stuck(f"no path to {goal}: {planned.sentence}")
-        self.steps = [row.step for row in planned.path if row.step and row.step.kind in _PATHS]
+        if plan.decision is not PlanDecision.STEP:
+            raise Stuck(f"no path to {goal}: {plan.sentence}")
+        self.steps = [row.step for row in plan.path if row.step and row.step.kind in _PATHS]
         self.took: list[tuple[str, str, float]] = []
-        self._leader = planned.path[0].leader
-        self._ids = {node.address: node.raft_id for node in seen.nodes if node.raft_id}
+        self._leader = plan.path[0].leader
+        self._ids = {node.address: node.raft_id for node in observation.nodes if node.raft_id}
         self._ports = stage.raft.port, stage.raft.peer_port
         self._stage = stage
 
     def run(self) -> float:
-        """Make the calls, one after another; returns the seconds that they took."""
+        """Apply the steps in order, and return the total seconds."""
         began = time.monotonic()
         for step in self.steps:
-            since = time.monotonic()
-            answer = self._call(step)
+            step_began = time.monotonic()
+            response = self._call(step)
             self._stage.traffic.look()
             if step.kind is StepKind.ADMIT:
-                self._ids[step.address] = answer["member"]["ID"]
+                self._ids[step.address] = response["member"]["ID"]
             elif step.kind is StepKind.TRANSFER:
                 self._leader = step.address
-            self.took.append((step.kind.value, step.address, time.monotonic() - since))
+            self.took.append((step.kind.value, step.address, time.monotonic() - step_began))
         return time.monotonic() - began
 
     def _call(self, step: Step) -> Mapping[str, Any]:
-        deadline = time.monotonic() + _STEP_SECONDS
-        said = ""
+        """Send the step to the leader until it succeeds, and return the response's body."""
+        deadline = time.monotonic() + _STEP_TIMEOUT_SECONDS
+        last_error = ""
         while time.monotonic() < deadline:
             try:
-                answer = post(
-                    self._leader, self._ports[0], _PATHS[step.kind], self._body(step), _CALL_SECONDS
+                response = post(
+                    self._leader,
+                    self._ports[0],
+                    _PATHS[step.kind],
+                    self._build_request_body(step),
+                    _CALL_TIMEOUT_SECONDS,
                 )
-                if answer.ok:
-                    return answer.body
-                said = str(answer)
+                if response.ok:
+                    return response.body
+                last_error = str(response)
             except (NotSent, NoReply) as error:
-                said = str(error)
-            time.sleep(_AGAIN_SECONDS)
-        raise Stuck(f"{step.kind} {step.address} was refused for {_STEP_SECONDS:.0f} s: {said}")
+                last_error = str(error)
+            time.sleep(_RETRY_PAUSE_SECONDS)
+        raise Stuck(
+            f"{step.kind} {step.address} was refused for {_STEP_TIMEOUT_SECONDS:.0f} s: {last_error}"
+        )
 
-    def _body(self, step: Step) -> dict[str, object]:
+    def _build_request_body(self, step: Step) -> dict[str, object]:
         if step.kind is StepKind.ADMIT:
             peer = f"http://{step.address}:{self._ports[1]}"
             return {"peerURLs": [peer], "isLearner": True}

@@ -1,4 +1,4 @@
-"""The product's arm: whole executions of the state machine ``handover``, and their histories."""
+"""Runs quorumshift's ``handover`` state machine for the benchmark, and parses its history."""
 
 from __future__ import annotations
 
@@ -20,7 +20,8 @@ _RAFT_STEPS = ("admit", "promote", "transfer", "remove")
 
 @dataclass(frozen=True, slots=True)
 class Visit:
-    """One stay in a state. ``step``: what ``Act`` did there, ``refused``: why it did not."""
+    """One pass through a state. For the ``Act`` state, ``step`` and ``address`` are the attempted
+    change and its node, and ``refused`` is the reason if the change was rejected."""
 
     state: str
     seconds: float
@@ -31,7 +32,7 @@ class Visit:
 
 @dataclass(frozen=True, slots=True)
 class Executed:
-    """One execution. ``began``, ``ended``: epoch seconds. ``problem``: empty if it succeeded."""
+    """A handover's execution. Times are epoch seconds, and ``problem`` is empty after a success."""
 
     began: float
     ended: float
@@ -40,63 +41,67 @@ class Executed:
 
     @property
     def seconds(self) -> float:
-        """From its start to its end."""
+        """The execution's duration."""
         return self.ended - self.began
 
     @property
     def changes(self) -> tuple[tuple[str, str], ...]:
-        """What was done to the Raft cluster, in order: (step, address)."""
-        done = [v for v in self.visits if v.step in _RAFT_STEPS and not v.refused]
-        return tuple((visit.step, visit.address) for visit in done)
+        """The successful Raft changes in order, as (step, address)."""
+        applied = [v for v in self.visits if v.step in _RAFT_STEPS and not v.refused]
+        return tuple((visit.step, visit.address) for visit in applied)
 
 
-_numbers = itertools.count(1)
+_execution_numbers = itertools.count(1)
 
 
 def asked(deployment: str, goal: Colour) -> HandoverInput:
-    """As a hook of ECS asks, for which the execution's end is the answer. Without any hook the
-    votes would not move until the deployment has stopped."""
+    """Build the input that an ECS hook would send, where the execution's result answers the hook.
+
+    If the input named no hook, the voters wouldn't change until the deployment had stopped.
+    """
     return HandoverInput(deployment, RETURNED, goal)
 
 
 def handover(stage: Stage, goal: Colour) -> Executed:
-    """Run one to its end. Raises ``Stuck`` when it has none."""
+    """Run a handover to the ``goal`` colour, and wait for it. Raises ``Stuck`` on a timeout."""
     client = stage.world.client("stepfunctions")
     machine = f"arn:aws:states:{REGION}:{ACCOUNT}:stateMachine:{stage.names.handover}"
-    name = f"benchmark-{next(_numbers)}-{goal.value}"
-    text = asked(stage.deployment, goal).text()
-    arn = client.start_execution(stateMachineArn=machine, name=name, input=text)["executionArn"]
-    told: dict[str, Any] = {}
+    name = f"benchmark-{next(_execution_numbers)}-{goal.value}"
+    payload = asked(stage.deployment, goal).text()
+    arn = client.start_execution(stateMachineArn=machine, name=name, input=payload)["executionArn"]
+    response: dict[str, Any] = {}
 
-    def ended() -> bool:
-        told.update(client.describe_execution(executionArn=arn))
-        return bool(told["status"] != "RUNNING")
+    def has_ended() -> bool:
+        response.update(client.describe_execution(executionArn=arn))
+        return bool(response["status"] != "RUNNING")
 
-    stage.wait_until(ended, f"the execution {name} to end", LONGEST_SECONDS)
-    succeeded = told["status"] == "SUCCEEDED"
+    stage.wait_until(has_ended, f"the execution {name} to end", LONGEST_SECONDS)
+    succeeded = response["status"] == "SUCCEEDED"
     pages = client.get_paginator("get_execution_history").paginate(executionArn=arn)
     return Executed(
-        began=told["startDate"].timestamp(),
-        ended=told["stopDate"].timestamp(),
-        problem="" if succeeded else f"{told['status']}: {told.get('cause') or 'no cause'}",
+        began=response["startDate"].timestamp(),
+        ended=response["stopDate"].timestamp(),
+        problem="" if succeeded else f"{response['status']}: {response.get('cause') or 'no cause'}",
         visits=visits(event for page in pages for event in page["events"]),
     )
 
 
 def visits(history: Iterable[Mapping[str, Any]]) -> tuple[Visit, ...]:
-    """An execution's stays in its states, in order; no state runs beside another."""
-    found: list[Visit] = []
-    entered = None
+    """List the states that an execution passed through. Assumes that none run in parallel."""
+    state_visits: list[Visit] = []
+    entered_at = None
     for event in history:
         if "stateEnteredEventDetails" in event:
-            entered = event["timestamp"]
-        elif (details := event.get("stateExitedEventDetails")) and entered is not None:
-            seconds = (event["timestamp"] - entered).total_seconds()
-            found.append(_visit(details["name"], seconds, json.loads(details["output"])))
-    return tuple(found)
+            entered_at = event["timestamp"]
+        elif (details := event.get("stateExitedEventDetails")) and entered_at is not None:
+            seconds = (event["timestamp"] - entered_at).total_seconds()
+            state_visits.append(
+                _build_visit(details["name"], seconds, json.loads(details["output"]))
+            )
+    return tuple(state_visits)
 
 
-def _visit(state: str, seconds: float, output: Mapping[str, Any]) -> Visit:
+def _build_visit(state: str, seconds: float, output: Mapping[str, Any]) -> Visit:
     if state == ACT and (step := output["plan"]["plan"]["step"]):
         refused = str(output["act"]["refused"])
         return Visit(state, seconds, step["kind"], step["address"], refused)

@@ -1,7 +1,7 @@
-"""Where handovers are measured: a rehearsal's world in which both colours of the service live.
+"""Sets up the handover benchmark: a rehearsal in which blue and green tasks both keep running.
 
-A plain CodeDeploy deployment, without hooks and without the state machine ``deploy``, has moved all
-traffic to green and waits to end blue. So nobody but the benchmark moves votes or locks.
+A plain CodeDeploy deployment, without hooks or the ``deploy`` state machine, has moved all traffic
+to green and is waiting to terminate blue. So only the benchmark changes voters or locks.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Colour, R
 from quorumshift.domain.deployment.appspec import build_app_spec
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
-from quorumshift.usecases.observer import Observer as Looker
+from quorumshift.usecases.observer import Observer as ProductObserver
 from quorumshift_rehearsal.load import Load
 from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.options import Options
@@ -38,16 +38,19 @@ CONFIGURATION = ETCD.configuration
 PATIENCE = "termination_wait_minutes = 2880\ndeadline_minutes = 7200"
 """The longest that CodeDeploy waits before it ends blue: 48 real minutes at speed 60."""
 NODES = 3
-_EVERY = 0.2
+_POLL_SECONDS = 0.2
 _READY_SECONDS = 90.0
 
 
 class Stuck(Exception):
-    """Something did not happen in time."""
+    """The benchmark can't continue, usually because a wait timed out."""
 
 
 class Stage:
-    """``rate``: writes a second, and there is no other load. ``deployment``: its id."""
+    """The cluster under test. Replaces the rehearsal's load with ``rate`` writes a second.
+
+    ``deployment`` is the ID of the waiting CodeDeploy deployment.
+    """
 
     def __init__(self, rehearsal: Rehearsal, rate: int) -> None:
         assert rehearsal.load is not None
@@ -65,7 +68,7 @@ class Stage:
             client, self.names.cluster, self.names.service, self.service.container
         )
         raft = EtcdRaft(EtcdClient(self.raft.port), peer_port=self.raft.peer_port)
-        self._looker = Looker(self._tasks, raft, SystemClock(), self.raft.policy)
+        self._product_observer = ProductObserver(self._tasks, raft, SystemClock(), self.raft.policy)
         rehearsal.load.finish()
         if rehearsal.etcdctl:
             rehearsal.etcdctl.close()
@@ -77,17 +80,16 @@ class Stage:
         self.traffic = Traffic(load)
 
     def _deploy(self) -> str:
-        """All traffic to version 2, and no hook; returns when blue waits."""
-        reference = self._program.push(
-            self.world, self.names.repository, images.NEW_TAG, "2", "normal"
-        )
+        """Deploy version 2 without hooks. Return the deployment's ID once all traffic has moved and
+        CodeDeploy is waiting to terminate blue."""
+        image = self._program.push(self.world, self.names.repository, images.NEW_TAG, "2", "normal")
         definitions = EcsTaskDefinitions(
             Client(lambda: self.world.client("ecs")),
             self.names.family,
             self.service.container,
             self._tasks.live,
         )
-        revision, _ = definitions.with_image(reference)
+        revision, _ = definitions.with_image(image)
         content = json.dumps(build_app_spec(revision, self._tasks.blueprint(self.service.port), {}))
         client = self.world.client("codedeploy")
         deployment = client.create_deployment(
@@ -99,39 +101,40 @@ class Stage:
             overrideAlarmConfiguration={"enabled": False},
         )["deploymentId"]
 
-        def waits() -> bool:
-            told = client.get_deployment(deploymentId=deployment)["deploymentInfo"]
-            if told["status"] in ("Failed", "Stopped"):
-                raise Stuck(f"the deployment is {told['status']}: {told.get('errorInformation')}")
-            return bool(told["instanceTerminationWaitTimeStarted"])
+        def is_waiting() -> bool:
+            info = client.get_deployment(deploymentId=deployment)["deploymentInfo"]
+            if info["status"] in ("Failed", "Stopped"):
+                raise Stuck(f"the deployment is {info['status']}: {info.get('errorInformation')}")
+            return bool(info["instanceTerminationWaitTimeStarted"])
 
-        _wait(self.world.stopping.wait, waits, "both colours to live", _READY_SECONDS)
+        _wait(self.world.stopping.wait, is_waiting, "both colours to live", _READY_SECONDS)
         return str(deployment)
 
     def look(self) -> ClusterObservation:
-        """What the product would see."""
-        return self._looker.observe(self.deployment)
+        """Observe the cluster in the same way as quorumshift's Lambda functions."""
+        return self._product_observer.observe(self.deployment)
 
     def pause(self, seconds: float) -> None:
-        """Let time pass."""
+        """Sleep, while continuing to collect the load's statistics."""
         self.wait_until(lambda: False, "", seconds, fail=False)
 
     def wait_until(
-        self, holds: Callable[[], bool], what: str, seconds: float, *, fail: bool = True
+        self, condition: Callable[[], bool], what: str, seconds: float, *, fail: bool = True
     ) -> None:
-        """Take the load's seconds in meanwhile. Raises :class:`Stuck` unless told not to."""
+        """Poll ``condition`` while collecting the load's statistics. A timeout raises
+        :class:`Stuck`, unless ``fail`` is false."""
 
-        def look() -> bool:
+        def poll() -> bool:
             self.traffic.look()
-            return holds()
+            return condition()
 
-        _wait(self.world.stopping.wait, look, what, seconds, fail=fail)
+        _wait(self.world.stopping.wait, poll, what, seconds, fail=fail)
 
     def settled(self, colour: Colour) -> bool:
-        """Whether the colour's tasks, and only they, vote, and every other one is ready."""
-        seen = self.look()
-        voters = {node.address for node in seen.voters if node.report}
-        tasks = [node for node in seen.nodes if node.task and node.ready]
+        """Whether all tasks are ready, this colour's tasks vote, and the rest aren't members."""
+        observation = self.look()
+        voters = {node.address for node in observation.voters if node.report}
+        tasks = [node for node in observation.nodes if node.task and node.ready]
         return (
             len(tasks) == 2 * NODES
             and voters == {node.address for node in tasks if node.colour is colour}
@@ -148,13 +151,16 @@ class Stage:
 
     @contextlib.contextmanager
     def pace(self, speed: float) -> Iterator[None]:
-        """AWS's waiting at another speed for a while; 1 is AWS's own. No lock outlasts that: at
-        another speed it would expire at another time, and so look like somebody else's."""
-        before, self.world.speed = self.world.speed, speed
+        """Run the simulated clock at ``speed`` times real time inside the block.
+
+        All locks are released afterwards. The change of speed shifts their expiry times, which
+        would make them look like another tool's task protection.
+        """
+        previous_speed, self.world.speed = self.world.speed, speed
         try:
             yield
         finally:
-            self.world.speed = before
+            self.world.speed = previous_speed
             self.world.client("ecs").update_task_protection(
                 cluster=self.names.cluster,
                 tasks=[node.task for node in self.look().nodes if node.task],
@@ -162,31 +168,35 @@ class Stage:
             )
 
     def kill(self, address: str) -> None:
-        """End the task there as a crash would; ECS replaces it."""
+        """Kill the task at this address, as in a crash. ECS then replaces it."""
         self._ecs.kill(self._ecs.task_at(address), signal.SIGKILL)
 
 
 def _wait(
     pause: Callable[[float], bool],
-    holds: Callable[[], bool],
-    what: str,
+    condition: Callable[[], bool],
+    description: str,
     seconds: float,
     *,
     fail: bool = True,
 ) -> None:
+    """Poll ``condition`` for up to ``seconds``, then raise :class:`Stuck` if ``fail`` is set.
+
+    ``pause`` sleeps between polls, and returns true if the rehearsal is shutting down.
+    """
     deadline = time.monotonic() + seconds
-    while not holds():
+    while not condition():
         if time.monotonic() > deadline:
             if fail:
-                raise Stuck(f"waited {seconds:.0f} s for {what}")
+                raise Stuck(f"waited {seconds:.0f} s for {description}")
             return
-        if pause(_EVERY):
+        if pause(_POLL_SECONDS):
             raise Stuck("the rehearsal ends")
 
 
 @contextlib.contextmanager
 def stage(rate: int, speed: float) -> Iterator[Stage]:
-    """Bring everything up, and end it again. ``speed``: AWS's seconds in a real one."""
+    """Start a rehearsal at ``speed`` times real time, yield its stage, and shut it down."""
     with tempfile.TemporaryDirectory() as folder:
         configuration = Path(folder) / CONFIGURATION.name
         configuration.write_text(patient(CONFIGURATION.read_text()))
@@ -199,20 +209,20 @@ def stage(rate: int, speed: float) -> Iterator[Stage]:
             configuration=configuration,
         )
         with Rehearsal(options) as rehearsal:
-            rehearsal.world.events.listen(_report)
+            rehearsal.world.events.listen(_print_event)
             rehearsal.bring_up()
             yield Stage(rehearsal, rate)
 
 
 def patient(configuration: str) -> str:
-    """The same service, which CodeDeploy leaves both colours for as long as it can."""
-    wait = r"(?m)^termination_wait_minutes = \d+$"
-    changed, count = re.subn(wait, PATIENCE, configuration)
+    """Edit the configuration's text so that CodeDeploy keeps blue for as long as it can."""
+    pattern = r"(?m)^termination_wait_minutes = \d+$"
+    changed, count = re.subn(pattern, PATIENCE, configuration)
     if count != 1:
         raise ValueError(f"{CONFIGURATION} does not say termination_wait_minutes once")
     return changed
 
 
-def _report(event: Event) -> None:
+def _print_event(event: Event) -> None:
     if event.kind in ("stage", "error"):
         print(f"{event.at:7.1f} s  {event.text}", file=sys.stderr, flush=True)

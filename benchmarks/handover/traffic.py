@@ -1,4 +1,4 @@
-"""The load during a benchmark, second by second while it runs."""
+"""Collects the load generator's per-second statistics during a benchmark."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from quorumshift_rehearsal.load import Load, LoadResult, Second
 
 @dataclass(frozen=True, slots=True)
 class Window:
-    """The whole seconds that a time touches: requests due in them that have ended, how many of
-    them failed, and the longest single write, in milliseconds."""
+    """The load's statistics over all whole seconds that overlap a period. ``total`` counts the
+    completed requests that were due in those seconds."""
 
     total: int
     failed: int
@@ -21,17 +21,17 @@ class Window:
 
 
 def window(seconds: Iterable[Second], first: float, last: float) -> Window:
-    """``first``, ``last``: seconds of the load's own time."""
-    inside = [one for one in seconds if math.floor(first) <= one.at <= last]
+    """Combine the statistics from ``first`` to ``last``, in seconds since the load started."""
+    inside = [second for second in seconds if math.floor(first) <= second.at <= last]
     return Window(
-        total=sum(one.total for one in inside),
-        failed=sum(one.failed for one in inside),
-        longest_write_ms=max((one.longest_write_ms for one in inside), default=0.0),
+        total=sum(second.total for second in inside),
+        failed=sum(second.failed for second in inside),
+        longest_write_ms=max((second.longest_write_ms for second in inside), default=0.0),
     )
 
 
 class Traffic:
-    """Keeps all seconds of a load, of which its snapshots hold the last ones."""
+    """Accumulates a load's per-second statistics, because a snapshot has only the latest ones."""
 
     def __init__(self, load: Load) -> None:
         self._load = load
@@ -39,27 +39,27 @@ class Traffic:
         self._began = 0.0
 
     def look(self) -> None:
-        """Take in what is new; to be called more often than once in ten seconds."""
-        seen = self._load.snapshot()
-        self._began = seen.began
-        self._seconds |= {one.at: one for one in seen.recent}
+        """Collect the latest statistics. Calls must be under ten seconds apart to miss none."""
+        snapshot = self._load.snapshot()
+        self._began = snapshot.began
+        self._seconds |= {second.at: second for second in snapshot.recent}
 
     def window(self, began: float, ended: float) -> Window:
-        """Of the time between two epoch seconds."""
+        """Summarize the load between two times, in epoch seconds."""
         return window(self._seconds.values(), began - self._began, ended - self._began)
 
     def flows(self, since: float, rate: int) -> bool:
-        """Whether every request was answered well in some second after ``since`` (epoch)."""
+        """Whether any full second after ``since`` (epoch) had ``rate`` requests and no failure."""
         after = math.floor(since - self._began) + 1
         now = math.floor(time.time() - self._began)
         return any(
-            one.total >= rate and not one.failed
-            for at, one in self._seconds.items()
+            second.total >= rate and not second.failed
+            for at, second in self._seconds.items()
             if after <= at < now
         )
 
     def finish(self) -> LoadResult:
         """End the load and read every acknowledged write back."""
         result = self._load.finish()
-        self._seconds = {one.at: one for one in result.timeline}
+        self._seconds = {second.at: second for second in result.timeline}
         return result

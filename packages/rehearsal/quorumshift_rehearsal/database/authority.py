@@ -1,7 +1,7 @@
-"""The authority that signs the certificates of rehearsed databases.
+"""The certificate authority (CA) that signs a certificate for each rehearsal's database.
 
-There is one for each machine, because its file is packaged with the functions: with a new authority
-no rehearsal would find its templates in the cache. Each database gets a certificate of its own.
+Rehearsals on a machine share one CA. Its certificate is packaged with the Lambda functions, so a
+new CA would invalidate the cached templates.
 """
 
 from __future__ import annotations
@@ -18,33 +18,35 @@ _CERTIFICATE, _KEY = "ca.pem", "ca.key"
 
 
 def ca_file() -> Path:
-    """The authority's certificate (PEM). It is created if there is none yet."""
-    return _authority() / _CERTIFICATE
+    """Return the path of the CA's certificate (PEM), creating the CA if necessary."""
+    return _ensure_ca_folder() / _CERTIFICATE
 
 
 def certificate(address: str) -> bytes:
-    """A certificate for a server at ``address`` (an IP address), and its key, as PEM."""
-    folder = _authority()
+    """Return a new private key and certificate for the server at this IP address, as PEM."""
+    folder = _ensure_ca_folder()
     pem, key = (folder / name for name in (_CERTIFICATE, _KEY))
     issued = trustme.CA.from_pem(pem.read_bytes(), key.read_bytes()).issue_cert(address)
     return issued.private_key_and_cert_chain_pem.bytes()
 
 
-def _authority() -> Path:
-    """The folder with its certificate and key. It is moved into place as a whole, so that two
-    rehearsals that create one at the same time both use the first."""
-    wanted = cache_folder() / "database-authority"
-    if not wanted.exists():
-        created = Path(tempfile.mkdtemp(prefix="authority-", dir=wanted.parent))  # for us alone
+def _ensure_ca_folder() -> Path:
+    """Return the folder with the CA's certificate and key, creating it if necessary.
+
+    The folder is renamed into place, so two rehearsals that race to create it both use the first.
+    """
+    folder = cache_folder() / "database-authority"
+    if not folder.exists():
+        draft = Path(tempfile.mkdtemp(prefix="authority-", dir=folder.parent))  # mode 0700
         authority = trustme.CA(organization_name="quorumshift rehearsal")
-        key = created / _KEY
+        key = draft / _KEY
         key.touch(mode=0o600)
         authority.private_key_pem.write_to_path(str(key))
-        authority.cert_pem.write_to_path(str(created / _CERTIFICATE))
+        authority.cert_pem.write_to_path(str(draft / _CERTIFICATE))
         try:
-            created.rename(wanted)
+            draft.rename(folder)
         except OSError:
-            shutil.rmtree(created)
-            if not wanted.exists():
+            shutil.rmtree(draft)
+            if not folder.exists():
                 raise
-    return wanted
+    return folder

@@ -1,8 +1,8 @@
-"""The folder of one rehearsal's PostgreSQL, and the user it runs as.
+"""Creates the folder for a rehearsal's PostgreSQL, and chooses the user that the server runs as.
 
-It is not part of the rehearsal's own folder, which only its user may read: root's
-PostgreSQL runs as ``nobody``. It is found again by its lock, which the kernel has given back after
-a rehearsal that was killed.
+The folder can't be inside the rehearsal's private one, because root runs PostgreSQL as ``nobody``.
+Each rehearsal holds a file lock in the folder. The kernel releases the lock if the rehearsal is
+killed, which lets a later rehearsal recognize and remove the folder.
 """
 
 from __future__ import annotations
@@ -23,28 +23,32 @@ from quorumshift.domain.errors import QuorumshiftError
 
 PREFIX = "quorumshift-database-"
 _NOBODY = "nobody"
-_NOBODYS_ID = 65534
-_OTHERS = ("/tmp", "/var/tmp", "/dev/shm")
+_NOBODY_ID = 65534
+_FALLBACK_DIRS = ("/tmp", "/var/tmp", "/dev/shm")
 
 
 @dataclass(frozen=True, slots=True)
 class Owner:
-    """The user of the server. ``None``: the one of this process."""
+    """The user that the server runs as. The IDs are ``None`` for the current user."""
 
     uid: int | None = None
     gid: int | None = None
 
     def give(self, path: Path) -> None:
-        """Make ``path`` this user's."""
+        """Make this user the owner of ``path``."""
         if self.uid is not None and self.gid is not None:
             os.chown(path, self.uid, self.gid)
 
 
 @dataclass(frozen=True, slots=True)
 class Folder:
-    """``path`` is ours, and others may only pass; ``data`` in it is the server's alone.
-    ``installation``: binaries that the server's user may read. ``lock`` is held as long as the
-    rehearsal lives."""
+    """The files of one PostgreSQL server.
+
+    ``path``: the top folder, which other users may at most traverse.
+    ``data``: the data directory inside it, which only the server's user can access.
+    ``installation``: binaries that the server's user can read.
+    ``lock``: the lock file, held for as long as the rehearsal runs.
+    """
 
     path: Path
     data: Path
@@ -60,7 +64,7 @@ def owner_of_server() -> Owner:
         entry = pwd.getpwnam(_NOBODY)
         nobody = Owner(entry.pw_uid, entry.pw_gid)
     except KeyError:
-        nobody = Owner(_NOBODYS_ID, _NOBODYS_ID)
+        nobody = Owner(_NOBODY_ID, _NOBODY_ID)
     try:
         subprocess.run(["/bin/sh", "-c", ":"], user=nobody.uid, group=nobody.gid, extra_groups=[])
     except OSError:
@@ -69,12 +73,12 @@ def owner_of_server() -> Owner:
 
 
 def new_folder(owner: Owner, installation: Path) -> Folder:
-    """A new folder; those of rehearsals of ours that have ended are removed.
+    """Create and lock a folder for the server, after removing any abandoned ones.
 
-    Raises ``QuorumshiftError`` when there is no place for it.
+    Raises ``QuorumshiftError`` if ``owner`` can't use any temporary directory.
     """
-    base = _base(owner)
-    with _alone():
+    base = _choose_temp_dir(owner)
+    with _hold_cleanup_lock():
         sweep(base)
         path = Path(tempfile.mkdtemp(prefix=PREFIX, dir=base))
         lock = (path / "lock").open("w")
@@ -84,18 +88,18 @@ def new_folder(owner: Owner, installation: Path) -> Folder:
     owner.give(data)
     if owner.uid is not None:
         path.chmod(0o711)
-        installation = _copied(installation, path)
+        installation = _copy_installation(installation, path)
     return Folder(path, data, installation, lock)
 
 
 def remove_folder(folder: Folder) -> None:
-    """Remove all of it."""
+    """Delete the folder, and release its lock."""
     shutil.rmtree(folder.path, ignore_errors=True)
     folder.lock.close()
 
 
 def sweep(base: Path) -> None:
-    """Remove what rehearsals of ours left that were killed."""
+    """Delete the current user's database folders that no running rehearsal has locked."""
     for folder in base.glob(f"{PREFIX}*"):
         try:
             if folder.lstat().st_uid != os.getuid():
@@ -105,35 +109,37 @@ def sweep(base: Path) -> None:
         except FileNotFoundError:
             pass  # killed before it made its lock
         except OSError:
-            continue  # it runs
+            continue  # its rehearsal is still running
         shutil.rmtree(folder, ignore_errors=True)
 
 
-def _base(owner: Owner) -> Path:
-    """Where the server's user may read, write and execute."""
-    usual = Path(tempfile.gettempdir())
+def _choose_temp_dir(owner: Owner) -> Path:
+    """Return a temporary directory in which the server's user can run programs."""
+    default = Path(tempfile.gettempdir())
     if owner.uid is None:
-        return usual
-    for base in (usual, *map(Path, _OTHERS)):
-        if base.is_dir() and _is_open(base.resolve()):
+        return default
+    for base in (default, *map(Path, _FALLBACK_DIRS)):
+        if base.is_dir() and _can_others_execute_in(base.resolve()):
             return base
     raise QuorumshiftError(
-        f"PostgreSQL has to run as a non-root user, but that user can't execute files in {usual} "
-        f"or {', '.join(_OTHERS)}; run the rehearsal as a non-root user"
+        f"PostgreSQL has to run as a non-root user, but that user can't execute files in {default} "
+        f"or {', '.join(_FALLBACK_DIRS)}; run the rehearsal as a non-root user"
     )
 
 
-def _is_open(folder: Path) -> bool:
-    passable = all(each.stat().st_mode & 0o001 for each in (folder, *folder.parents))
-    return passable and not os.statvfs(folder).f_flag & os.ST_NOEXEC
+def _can_others_execute_in(folder: Path) -> bool:
+    is_traversable = all(path.stat().st_mode & 0o001 for path in (folder, *folder.parents))
+    return is_traversable and not os.statvfs(folder).f_flag & os.ST_NOEXEC
 
 
-def _copied(installation: Path, to: Path) -> Path:
-    """A copy of what the server needs, laid out as in the wheel: its programs look for the rest
-    beside themselves. It takes less time than to tell whether another user may read the wheel,
-    which root may have in its home."""
+def _copy_installation(installation: Path, destination: Path) -> Path:
+    """Copy the files that the server needs, make them readable by all, and return the copy's path.
+
+    The wheel's layout is kept, because the programs find their files by relative paths. Copying is
+    faster than checking whether another user can read the wheel, which may be in root's home.
+    """
     site, package = installation.parents[1], installation.parent.name
-    copy = to / package / installation.name
+    copy = destination / package / installation.name
     (copy / "bin").mkdir(parents=True)
     for program in ("postgres", "initdb"):
         shutil.copy(installation / "bin" / program, copy / "bin")
@@ -141,9 +147,9 @@ def _copied(installation: Path, to: Path) -> Path:
     for part in ("lib/postgresql", "share/postgresql"):
         shutil.copytree(installation / part, copy / part, ignore=shutil.ignore_patterns("pgxs"))
     libraries = site / f"{package}.libs"
-    (to / libraries.name).mkdir()
+    (destination / libraries.name).mkdir()
     for library in libraries.glob("libpq-*"):
-        shutil.copy(library, to / libraries.name)
+        shutil.copy(library, destination / libraries.name)
     for folder, folders, files in os.walk(copy.parent):
         for name in (*folders, *files):
             path = Path(folder) / name
@@ -152,10 +158,10 @@ def _copied(installation: Path, to: Path) -> Path:
 
 
 @contextmanager
-def _alone() -> Iterator[None]:
-    """Between a folder and its lock no other process may sweep."""
-    ours = Path(tempfile.gettempdir()) / f"quorumshift-{os.getuid()}"
-    ours.mkdir(mode=0o700, exist_ok=True)
-    with (ours / "database.lock").open("w") as lock:
+def _hold_cleanup_lock() -> Iterator[None]:
+    """Stop other processes from removing a new folder as abandoned before it has been locked."""
+    user_folder = Path(tempfile.gettempdir()) / f"quorumshift-{os.getuid()}"
+    user_folder.mkdir(mode=0o700, exist_ok=True)
+    with (user_folder / "database.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         yield

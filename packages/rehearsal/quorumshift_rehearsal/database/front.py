@@ -1,8 +1,8 @@
-"""Stands in front of a PostgreSQL that was built without TLS, and does that part for it.
+"""A proxy that terminates TLS for a PostgreSQL that was built without it.
 
-A client begins with eight bytes: it asks for TLS, and the front answers and takes it off, or it
-begins to speak at once. What follows is passed on to the server's socket unchanged (PostgreSQL's
-documentation, "Message Flow": SSL session encryption).
+A client's first eight bytes, its *opening*, are a length and a code. They either request encryption
+or begin a plaintext message. The proxy handles TLS, and forwards everything else unchanged to the
+server's socket (PostgreSQL's documentation, "Message Flow": SSL session encryption).
 """
 
 from __future__ import annotations
@@ -17,38 +17,38 @@ from pathlib import Path
 
 _Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
-_TLS_WANTED = 80877103
-_GSSAPI_WANTED = 80877104
+_SSL_REQUEST_CODE = 80877103
+_GSSAPI_REQUEST_CODE = 80877104
 _YES = b"S"
 _NO = b"N"
 _OPENING = struct.Struct("!ii")
 _OPENING_SECONDS = 10.0
-_GOODBYE_SECONDS = 0.2
-"""For a client to answer the end of TLS. One that does not even read would hold up our own end."""
-_AT_ONCE = 1 << 16
+_TLS_SHUTDOWN_SECONDS = 0.2
+"""How long a client has to confirm a TLS shutdown. One that isn't reading would delay our exit."""
+_MAX_READ_BYTES = 1 << 16
 _REFUSAL = (
     b"SFATAL\0VFATAL\0C28000\0Mno pg_hba.conf entry for this host, user and database, "
     b"no encryption\0\0"
 )
-"""As PostgreSQL says it with ``hostssl`` lines alone, but for the names."""
+"""PostgreSQL's error when pg_hba.conf has only ``hostssl`` lines, without the actual names."""
 
 
 class Front:
-    """Listens for the server at the Unix socket ``server``. ``certificate``: a file with a
-    certificate and its key (PEM)."""
+    """Forwards TCP clients to the Unix socket ``server``. ``certificate`` is a PEM file with a
+    certificate and its key."""
 
     def __init__(self, server: Path, certificate: Path, *, tls_only: bool) -> None:
         self._server = server
         self._tls_only = tls_only
         self._context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         self._context.load_cert_chain(certificate)
-        self._links: set[asyncio.Task[None]] = set()
+        self._tasks: set[asyncio.Task[None]] = set()
 
     async def listen(self, address: str, port: int) -> None:
-        """Return when clients can connect; they are served from then on."""
+        """Open the port, and serve clients in the background."""
         listener = socket.create_server((address, port))
         listener.setblocking(False)
-        self._begin(self._accept(listener))
+        self._start_task(self._accept(listener))
 
     async def _accept(self, listener: socket.socket) -> None:
         loop = asyncio.get_running_loop()
@@ -56,71 +56,76 @@ class Front:
             client, _ = await loop.sock_accept(listener)
             client.setblocking(False)
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            self._begin(self._serve(client))
+            self._start_task(self._serve(client))
 
-    def _begin(self, work: Coroutine[None, None, None]) -> None:
+    def _start_task(self, work: Coroutine[None, None, None]) -> None:
+        """Run ``work`` in the background, keeping a reference so it isn't garbage collected."""
         task = asyncio.ensure_future(work)
-        self._links.add(task)
-        task.add_done_callback(self._links.discard)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
 
     async def _serve(self, client: socket.socket) -> None:
+        """Negotiate TLS with one client, then relay its traffic until either side disconnects."""
         with client, contextlib.suppress(OSError, EOFError):
             async with asyncio.timeout(_OPENING_SECONDS):
-                opening, tls = await _opening(client)
+                opening, tls = await _negotiate_encryption(client)
                 if self._tls_only and not tls:
-                    await _refuse(client, opening)
+                    await _reject_plaintext(client, opening)
                     return
-                near = await _streams(client, self._context if tls else None)
+                client_streams = await _open_streams(client, self._context if tls else None)
             try:
-                far = await asyncio.open_unix_connection(self._server)
-                far[1].write(opening)
-                await _relay(near, far)
+                server_streams = await asyncio.open_unix_connection(self._server)
+                server_streams[1].write(opening)
+                await _relay(client_streams, server_streams)
             finally:
-                near[1].close()
-                await near[1].wait_closed()
+                client_streams[1].close()
+                await client_streams[1].wait_closed()
 
 
-async def _opening(client: socket.socket) -> tuple[bytes, bool]:
-    """What the client began with, and whether it speaks TLS from here on."""
+async def _negotiate_encryption(client: socket.socket) -> tuple[bytes, bool]:
+    """Accept a request for TLS, and decline any for GSSAPI. Return the bytes already read that the
+    server must receive, and whether a TLS handshake follows."""
     while True:
-        opening = await _read(client, _OPENING.size)
-        wish = _OPENING.unpack(opening)[1]
-        if wish == _TLS_WANTED:
+        opening = await _read_exactly(client, _OPENING.size)
+        code = _OPENING.unpack(opening)[1]
+        if code == _SSL_REQUEST_CODE:
             await _send(client, _YES)
             return b"", True
-        if wish != _GSSAPI_WANTED:
+        if code != _GSSAPI_REQUEST_CODE:
             return opening, False
         await _send(client, _NO)
 
 
-async def _refuse(client: socket.socket, opening: bytes) -> None:
-    """Hear the client out, say why not, and let it hang up: whoever closes with something unread
-    breaks the connection off, and the answer with it."""
+async def _reject_plaintext(client: socket.socket, opening: bytes) -> None:
+    """Read the rest of the startup message, send an error, and read until ``EOFError``.
+
+    Closing a socket with unread data resets the connection, and the client would lose the error.
+    """
     length: int = _OPENING.unpack(opening)[0]
-    await _read(client, min(length, _AT_ONCE) - len(opening))
+    await _read_exactly(client, min(length, _MAX_READ_BYTES) - len(opening))
     await _send(client, b"E" + struct.pack("!i", 4 + len(_REFUSAL)) + _REFUSAL)
     client.shutdown(socket.SHUT_WR)
     while True:
-        await _read(client, 1)
+        await _read_exactly(client, 1)
 
 
-async def _read(client: socket.socket, size: int) -> bytes:
-    """So many bytes. Raises ``EOFError``."""
-    read = b""
-    while len(read) < size:
-        some = await asyncio.get_running_loop().sock_recv(client, size - len(read))
-        if not some:
+async def _read_exactly(client: socket.socket, size: int) -> bytes:
+    """Read ``size`` bytes. Raises ``EOFError`` if the client disconnects first."""
+    data = b""
+    while len(data) < size:
+        chunk = await asyncio.get_running_loop().sock_recv(client, size - len(data))
+        if not chunk:
             raise EOFError
-        read += some
-    return read
+        data += chunk
+    return data
 
 
 async def _send(client: socket.socket, data: bytes) -> None:
     await asyncio.get_running_loop().sock_sendall(client, data)
 
 
-async def _streams(client: socket.socket, context: ssl.SSLContext | None) -> _Streams:
-    """A connection that was accepted, after the handshake if there is to be one."""
+async def _open_streams(client: socket.socket, context: ssl.SSLContext | None) -> _Streams:
+    """Wrap an accepted socket in streams, after a TLS handshake if there's a ``context``."""
     loop = asyncio.get_running_loop()
     reader = asyncio.StreamReader()
     protocol = asyncio.StreamReaderProtocol(reader)
@@ -128,24 +133,27 @@ async def _streams(client: socket.socket, context: ssl.SSLContext | None) -> _St
         lambda: protocol,
         client,
         ssl=context,
-        ssl_shutdown_timeout=None if context is None else _GOODBYE_SECONDS,
+        ssl_shutdown_timeout=None if context is None else _TLS_SHUTDOWN_SECONDS,
     )
     return reader, asyncio.StreamWriter(transport, protocol, reader, loop)
 
 
-async def _relay(near: _Streams, far: _Streams) -> None:
-    """Pass on both ways until one side ends; what it said last still arrives."""
-    pumps = {asyncio.ensure_future(_pump(*way)) for way in ((near[0], far[1]), (far[0], near[1]))}
+async def _relay(client_streams: _Streams, server_streams: _Streams) -> None:
+    """Copy data in both directions until one side closes. Its last data is still delivered."""
+    pumps = {
+        asyncio.ensure_future(_pump(*way))
+        for way in ((client_streams[0], server_streams[1]), (server_streams[0], client_streams[1]))
+    }
     try:
         await asyncio.wait(pumps, return_when=asyncio.FIRST_COMPLETED)
     finally:
         for pump in pumps:
             pump.cancel()
         await asyncio.gather(*pumps, return_exceptions=True)
-        far[1].close()
+        server_streams[1].close()
 
 
 async def _pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    while data := await reader.read(_AT_ONCE):
+    while data := await reader.read(_MAX_READ_BYTES):
         writer.write(data)
         await writer.drain()

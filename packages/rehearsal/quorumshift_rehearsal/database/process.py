@@ -1,6 +1,7 @@
-"""``python -m quorumshift_rehearsal.database.process``: one PostgreSQL, which ends with the
-rehearsal. Its :class:`Order` comes as JSON on standard input, so that no password is in the list
-of processes.
+"""``python -m quorumshift_rehearsal.database.process``: runs PostgreSQL until the rehearsal ends.
+
+It reads a :class:`ServerSpec` as JSON from standard input, to keep passwords out of the process
+list.
 """
 
 from __future__ import annotations
@@ -23,17 +24,17 @@ PORT = 5432
 DATABASE = "snaketron"
 USER = "snaketron"
 READER = "quorumshift"
-"""May read the table, and nothing else."""
+"""The user that can only read the ``servers`` table."""
 SUPERUSER = "postgres"
 READY = "ready"
-"""A file in the data folder: it answers."""
+"""The file that is created in the data folder once clients can connect."""
 
 _ENVIRONMENT = {"PATH": "/usr/bin:/bin", "LC_ALL": "C", "TZ": "UTC"}
-"""Of the server: none of the variables that PostgreSQL would take for settings."""
+"""The server's whole environment, so that it inherits no variable that changes its settings."""
 
 _SETTINGS = {
     "autovacuum": "off",
-    "dynamic_shared_memory_type": "mmap",  # in the data folder, hence nothing of it can be left
+    "dynamic_shared_memory_type": "mmap",  # stored in the data folder, and so deleted with it
     "fsync": "off",
     "full_page_writes": "off",
     "io_method": "sync",
@@ -55,9 +56,9 @@ _SETTINGS = {
     "unix_socket_permissions": "0700",
     "wal_level": "minimal",
 }
-"""For little memory, few processes, and data that nobody wants after a crash."""
+"""Settings that minimize memory and processes. The data doesn't have to survive a crash."""
 
-_SERVERS = """
+_CREATE_SERVERS_TABLE = """
 CREATE TABLE servers (
     id serial PRIMARY KEY,
     ip_address varchar(45),
@@ -72,7 +73,7 @@ CREATE TABLE servers (
     max_game_capacity integer
 )
 """
-"""SnakeTron's own; the migrations of the real service make it."""
+"""SnakeTron's table, which the real service creates in its migrations."""
 
 _PR_SET_PDEATHSIG = 1
 _POLL_SECONDS = 0.005
@@ -80,9 +81,14 @@ _POLL_SECONDS = 0.005
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """``installation``: of PostgreSQL. ``data``: an empty folder. ``certificate``: with its key, as
-    PEM. ``passwords``: by user. ``uid``, ``gid``: whom to run as, if not as now.
-    ``preload``: the library from :mod:`fake_user`, if it is needed."""
+    """How to run the server.
+
+    ``installation``, ``data``: PostgreSQL's installation folder, and an empty data folder.
+    ``certificate``: the server's certificate and key, as PEM.
+    ``passwords``: each database user's password.
+    ``uid``, ``gid``: the user to switch to, if any.
+    ``preload``: the library from :mod:`fake_user`, if it is needed.
+    """
 
     installation: str
     data: str
@@ -96,77 +102,86 @@ class Order:
 
 
 def main() -> None:
-    """Make the cluster, run its server, and stand in front of it."""
+    """Switch to the server's user, create the database, and serve it behind the TLS proxy."""
     die_with_parent()
-    order = Order(**json.load(sys.stdin))
-    os.setsid()  # a Ctrl-C in the terminal is the rehearsal's to answer
-    if order.uid is not None and order.gid is not None:
+    spec = Order(**json.load(sys.stdin))
+    os.setsid()  # leave it to the rehearsal to handle Ctrl-C
+    if spec.uid is not None and spec.gid is not None:
         os.setgroups([])
-        os.setgid(order.gid)
-        os.setuid(order.uid)
-        die_with_parent()  # the kernel forgot the wish with the change of the user
-    if order.preload:
-        _ENVIRONMENT["LD_PRELOAD"] = order.preload
+        os.setgid(spec.gid)
+        os.setuid(spec.uid)
+        die_with_parent()  # changing the user clears the parent-death signal
+    if spec.preload:
+        _ENVIRONMENT["LD_PRELOAD"] = spec.preload
     os.umask(0o077)
-    os.chdir(order.data)
-    _make_cluster(order)
-    asyncio.run(_serve(order))
+    os.chdir(spec.data)
+    _initialize_database(spec)
+    asyncio.run(_serve(spec))
 
 
-async def _serve(order: Order) -> None:
-    """Until the server ends, or SIGTERM asks for its end."""
+async def _serve(spec: Order) -> None:
+    """Run PostgreSQL and its proxy until the server exits or SIGTERM arrives, then exit."""
     stop = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
     server = await asyncio.create_subprocess_exec(
-        *(_program(order, "postgres"), "-D", order.data, *_options(_SETTINGS)),
-        *_options({"unix_socket_directories": order.data}),
+        *(_program_path(spec, "postgres"), "-D", spec.data, *_format_options(_SETTINGS)),
+        *_format_options({"unix_socket_directories": spec.data}),
         env=_ENVIRONMENT,
-        preexec_fn=_end_with(os.getpid()),
+        preexec_fn=_build_preexec_fn(os.getpid()),
     )
-    ended = asyncio.ensure_future(server.wait())
+    server_exit = asyncio.ensure_future(server.wait())
     try:
-        await _open(order, ended)
-        told = asyncio.ensure_future(stop.wait())
-        await asyncio.wait({ended, told}, return_when=asyncio.FIRST_COMPLETED)
+        await _start_proxy(spec, server_exit)
+        stop_requested = asyncio.ensure_future(stop.wait())
+        await asyncio.wait({server_exit, stop_requested}, return_when=asyncio.FIRST_COMPLETED)
     finally:
-        if not ended.done():
-            # It ends its own children, and leaves no shared memory behind.
+        if not server_exit.done():
+            # On SIGQUIT, PostgreSQL stops its children and leaves no shared memory behind.
             server.send_signal(signal.SIGQUIT)
-        await ended
+        await server_exit
     sys.exit(0 if stop.is_set() else f"PostgreSQL exited with code {server.returncode}")
 
 
-async def _open(order: Order, ended: asyncio.Future[int]) -> None:
-    """Let clients in once the server is ready."""
-    data = Path(order.data)
+async def _start_proxy(spec: Order, server_exit: asyncio.Future[int]) -> None:
+    """Once PostgreSQL is ready, start the TLS proxy and create the ready file. Give up if
+    PostgreSQL exits first."""
+    data = Path(spec.data)
     certificate = data / "server.pem"
-    certificate.write_text(order.certificate)
+    certificate.write_text(spec.certificate)
     while not _is_ready(data):
-        if ended.done():
+        if server_exit.done():
             return
         await asyncio.sleep(_POLL_SECONDS)
-    front = Front(data / f".s.PGSQL.{PORT}", certificate, tls_only=order.tls_only)
+    proxy = Front(data / f".s.PGSQL.{PORT}", certificate, tls_only=spec.tls_only)
     try:
-        await front.listen(order.address, PORT)
+        await proxy.listen(spec.address, PORT)
     except OSError as error:
-        sys.exit(f"cannot listen on {order.address}:{PORT}: {error.strerror}")
+        sys.exit(f"cannot listen on {spec.address}:{PORT}: {error.strerror}")
     (data / READY).touch()
 
 
-def _end_with(front: int) -> Callable[[], None]:
-    """What a child does between fork and exec, hence nothing is looked up in it."""
-    prctl, getppid, leave, end = ctypes.CDLL(None).prctl, os.getppid, os._exit, int(signal.SIGQUIT)
+def _build_preexec_fn(parent_pid: int) -> Callable[[], None]:
+    """Return a ``preexec_fn`` that makes the child quit when its parent dies.
 
-    def ask() -> None:
-        prctl(_PR_SET_PDEATHSIG, end)
-        if getppid() != front:
-            leave(1)
+    It runs between fork and exec, so everything that it needs is looked up beforehand.
+    """
+    prctl, getppid, exit_now, sigquit = (
+        ctypes.CDLL(None).prctl,
+        os.getppid,
+        os._exit,
+        int(signal.SIGQUIT),
+    )
 
-    return ask
+    def set_death_signal() -> None:
+        prctl(_PR_SET_PDEATHSIG, sigquit)
+        if getppid() != parent_pid:
+            exit_now(1)
+
+    return set_death_signal
 
 
 def _is_ready(data: Path) -> bool:
-    """What ``pg_ctl`` asks: the last line that the server writes into its pid file."""
+    """Whether the status line of the server's PID file says "ready", as ``pg_ctl`` checks."""
     try:
         lines = (data / "postmaster.pid").read_text().splitlines()
     except FileNotFoundError:
@@ -174,67 +189,70 @@ def _is_ready(data: Path) -> bool:
     return len(lines) >= 8 and lines[7].strip() == "ready"
 
 
-def _make_cluster(order: Order) -> None:
+def _initialize_database(spec: Order) -> None:
+    """Run ``initdb``, and create the users, the database and the ``servers`` table."""
     _run(
         [
-            _program(order, "initdb"),
-            f"--pgdata={order.data}",
+            _program_path(spec, "initdb"),
+            f"--pgdata={spec.data}",
             f"--username={SUPERUSER}",
             *("--auth=reject", "--encoding=UTF8", "--locale=C", "--wal-segsize=1"),
             *("--no-sync", "--no-instructions"),
         ],
         "",
     )
-    # Every value is ours: names are constants, passwords hexadecimal.
-    _execute(
-        order,
+    # No escaping is needed: the names are constants, and the passwords are hexadecimal.
+    _execute_sql(
+        spec,
         "template1",
-        f"ALTER ROLE {SUPERUSER} PASSWORD '{order.passwords[SUPERUSER]}'",
-        f"CREATE ROLE {USER} LOGIN PASSWORD '{order.passwords[USER]}'",
-        f"CREATE ROLE {READER} LOGIN PASSWORD '{order.passwords[READER]}'",
+        f"ALTER ROLE {SUPERUSER} PASSWORD '{spec.passwords[SUPERUSER]}'",
+        f"CREATE ROLE {USER} LOGIN PASSWORD '{spec.passwords[USER]}'",
+        f"CREATE ROLE {READER} LOGIN PASSWORD '{spec.passwords[READER]}'",
         f"CREATE DATABASE {DATABASE} OWNER {USER}",
     )
-    _execute(
-        order,
+    _execute_sql(
+        spec,
         DATABASE,
-        _SERVERS,
+        _CREATE_SERVERS_TABLE,
         f"ALTER TABLE servers OWNER TO {USER}",
         f"GRANT SELECT ON servers TO {READER}",
     )
-    (Path(order.data) / "pg_hba.conf").write_text("local all all scram-sha-256\n")
+    (Path(spec.data) / "pg_hba.conf").write_text("local all all scram-sha-256\n")
 
 
-def _execute(order: Order, database: str, *statements: str) -> None:
-    """Run statements without a server: before it listens, nobody can be in the way."""
+def _execute_sql(spec: Order, database: str, *statements: str) -> None:
+    """Run SQL in single-user mode, before the server starts, so that no client can interfere."""
     settings = {
         **{name: _SETTINGS[name] for name in ("fsync", "log_checkpoints", "shared_buffers")},
         "exit_on_error": "on",
-        "log_min_error_statement": "panic",  # there are passwords in them
+        "log_min_error_statement": "panic",  # the statements contain passwords
     }
-    command = [_program(order, "postgres"), "--single", "-j", "-D", order.data]
-    _run([*command, *_options(settings), database], "".join(f"{one};\n\n" for one in statements))
+    command = [_program_path(spec, "postgres"), "--single", "-j", "-D", spec.data]
+    _run(
+        [*command, *_format_options(settings), database],
+        "".join(f"{sql};\n\n" for sql in statements),
+    )
 
 
-def _options(settings: dict[str, str]) -> list[str]:
+def _format_options(settings: dict[str, str]) -> list[str]:
     return [part for name, value in settings.items() for part in ("-c", f"{name}={value}")]
 
 
-def _program(order: Order, name: str) -> str:
-    return str(Path(order.installation) / "bin" / name)
+def _program_path(spec: Order, name: str) -> str:
+    return str(Path(spec.installation) / "bin" / name)
 
 
-def _run(command: list[str], said: str) -> None:
-    """``said``: its standard input."""
-    ended = subprocess.run(
+def _run(command: list[str], stdin: str) -> None:
+    result = subprocess.run(
         command,
-        input=said.encode(),
+        input=stdin.encode(),
         stdout=subprocess.DEVNULL,
         env=_ENVIRONMENT,
-        preexec_fn=_end_with(os.getpid()),
+        preexec_fn=_build_preexec_fn(os.getpid()),
         check=False,
     )
-    if ended.returncode != 0:
-        sys.exit(f"{command[0]} exited with code {ended.returncode}")
+    if result.returncode != 0:
+        sys.exit(f"{command[0]} exited with code {result.returncode}")
 
 
 if __name__ == "__main__":

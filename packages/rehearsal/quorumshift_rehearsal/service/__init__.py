@@ -1,1 +1,1 @@
-"""The sample service: what a rehearsal deploys. Each task is one front and one etcd member."""
+"""The sample service that a rehearsal deploys. Each task runs a web server and an etcd member."""

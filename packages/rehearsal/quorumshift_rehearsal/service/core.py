@@ -1,4 +1,4 @@
-"""What the task of every sample with an etcd is made of: the launcher without its proxy."""
+"""The parts that all etcd-based sample tasks share: the etcd launcher, without its proxy."""
 
 from __future__ import annotations
 
@@ -24,22 +24,21 @@ log = logging.getLogger(__name__)
 
 
 class Core:
-    """A node's member, its view of the cluster, and what both need. To be made inside a running
-    event loop."""
+    """Runs a node's etcd member, and tracks the cluster. Create it inside a running event loop."""
 
     def __init__(self, node: Node) -> None:
         self.node = node
         self.gateway = Gateway(CLIENT_PORT)
         self.view = View(self.gateway, node.task.peers)
-        self.membership = Membership(node.task, _etcd(node), self.gateway, self.view)
+        self.membership = Membership(node.task, _build_etcd(node), self.gateway, self.view)
         self.store = Store(self.gateway, self.view)
         self.health = Health(node)
         self._relay = PeerRelay(node) if node.relayed else None
-        self._asked_to_end = asyncio.Event()
+        self._stop_requested = asyncio.Event()
 
     async def start(self) -> None:
-        """Heed SIGTERM, and listen where peers and functions expect it."""
-        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, self._asked_to_end.set)
+        """Handle SIGTERM, and open the control port and the peer relay, if the node has one."""
+        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, self._stop_requested.set)
         if self._relay is not None:
             await self._relay.start()
         await ControlPort(self.node.task, self.membership).listen()
@@ -47,41 +46,42 @@ class Core:
     async def live(
         self, others: Iterable[Coroutine[Any, Any, Any]], drain: Callable[[], Awaitable[None]]
     ) -> int:
-        """Returns the exit code: 0 after SIGTERM, 1 when a part failed.
+        """Run the node, and return its exit code: 0 after SIGTERM, or 1 if a background job failed.
 
-        ``others``: what else is to run, none of which ends by itself. ``drain``: to be done at the
-        end, while all of them but the life of the member go on; it stops etcd.
+        ``others`` are additional jobs, which must never return. ``drain`` is called at shutdown,
+        while every job except etcd's supervisor is still running, and must stop etcd.
         """
-        member = asyncio.create_task(self.membership.supervise())
-        look_out = asyncio.create_task(self.view.follow())
-        parts = [member, look_out, asyncio.create_task(self._asked_to_end.wait())]
-        parts += [asyncio.create_task(other) for other in others]
+        supervisor = asyncio.create_task(self.membership.supervise())
+        watcher = asyncio.create_task(self.view.follow())
+        jobs = [supervisor, watcher, asyncio.create_task(self._stop_requested.wait())]
+        jobs += [asyncio.create_task(other) for other in others]
         if self._relay is not None:
-            parts.append(asyncio.create_task(self._relay.follow()))
-        ended, _ = await asyncio.wait(parts, return_when=asyncio.FIRST_COMPLETED)
-        failures = [error for part in ended if (error := part.exception()) is not None]
+            jobs.append(asyncio.create_task(self._relay.follow()))
+        ended, _ = await asyncio.wait(jobs, return_when=asyncio.FIRST_COMPLETED)
+        failures = [error for job in ended if (error := job.exception()) is not None]
         for error in failures:
             log.error("%s", error, exc_info=None if isinstance(error, LaunchError) else error)
-        member.cancel()  # no new etcd from now on; what is under way still needs to know the leader
+        supervisor.cancel()  # don't restart etcd, but keep tracking the leader for open requests
         await drain()
-        for part in parts:
-            part.cancel()
-        await asyncio.gather(*parts, return_exceptions=True)
+        for job in jobs:
+            job.cancel()
+        await asyncio.gather(*jobs, return_exceptions=True)
         self.gateway.close()
         return 1 if failures else 0
 
     async def outlast(self) -> None:
-        """Wait until somebody has removed our member, which ends etcd, or the time is over."""
+        """Wait up to ``node.last_seconds`` for this member's removal, which makes etcd exit."""
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(self.membership.etcd.wait_for_exit(), self.node.last_seconds)
 
 
-def _etcd(node: Node) -> Etcd:
+def _build_etcd(node: Node) -> Etcd:
+    """Configure the node's etcd. Behind a relay, it leaves the usual peer port to the relay."""
     task = replace(node.task, raft_port=CLIENT_PORT, peer_port=PEER_PORT)
     if not node.relayed:
         return Etcd(task, ["--log-level=error"])
-    # Relays know etcd by its process id, which is written before it can dial anybody.
-    known = PeerFiles(node.network).etcd_file(node.address)
-    program = ["/bin/sh", "-c", 'printf $$ >"$0" && exec etcd "$@"', str(known)]
-    hidden = f"--listen-peer-urls=http://{node.address}:{RELAYED_PEER_PORT}"
-    return Etcd(task, ["--log-level=error", hidden], program=program)
+    # Relays identify etcd by its process ID, so write the ID before etcd can connect to a peer.
+    pid_file = PeerFiles(node.network).etcd_file(node.address)
+    program = ["/bin/sh", "-c", 'printf $$ >"$0" && exec etcd "$@"', str(pid_file)]
+    listen_option = f"--listen-peer-urls=http://{node.address}:{RELAYED_PEER_PORT}"
+    return Etcd(task, ["--log-level=error", listen_option], program=program)

@@ -1,4 +1,4 @@
-"""Reads and writes, forwarded to whoever leads, until they are done."""
+"""Forwards reads and writes to the current etcd leader, with retries."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from quorumshift.servers.etcd.launcher.client import Gateway, NoAnswer, View
 RETRY_SECONDS = 8.0
 """A client is answered within this time, whatever happens to the cluster."""
 FIRST_TRY_SECONDS = 4.0
-"""A leader that is silent for so long is asked again. It is the last resort: what usually ends a
-try is the leader's refusal, or that another one leads. On a busy machine an answer is late rather
-than lost, and asking again early would only make it busier."""
+"""The first attempt's timeout. This is a last resort: a failing attempt usually ends with an error
+or a leader change. On a busy machine, responses are late rather than lost, and an early retry would
+only add load."""
 _FIRST_PAUSE_SECONDS = 0.005
-_LAST_PAUSE_SECONDS = 0.1
+_MAX_PAUSE_SECONDS = 0.1
 
 
 class NotServed(Exception):
@@ -26,19 +26,18 @@ class NotServed(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """Some keys in order, and whether there are more."""
+    """One page of keys and values in key order, and whether more follow."""
 
     items: dict[str, str]
     more: bool
 
 
 class Store:
-    """The replicated keys and values.
+    """A client for the replicated key-value store.
 
-    Every request may be tried more than once. Reads change nothing, and writing the same value to
-    a key again leaves it as it is, so a client with one writer a key never notices. (Two clients
-    that write *different* values to one key at the same time could: a try of the first that came
-    late may end up on top. The service promises no order between them.)
+    Any request may be sent more than once, which is harmless if each key has one writer. If two
+    clients write different values to a key concurrently, a delayed attempt by the first may win.
+    The service promises no order between them.
     """
 
     def __init__(self, gateway: Gateway, view: View) -> None:
@@ -47,20 +46,20 @@ class Store:
 
     async def put(self, key: str, value: str) -> int:
         """Write, and return the cluster's revision. The write is then on a majority's disks."""
-        answer = await self._ask("/v3/kv/put", {"key": _encode(key), "value": _encode(value)})
-        return int(answer["header"]["revision"])
+        response = await self._ask("/v3/kv/put", {"key": _encode(key), "value": _encode(value)})
+        return int(response["header"]["revision"])
 
     async def get(self, key: str) -> str | None:
-        """Read what was last acknowledged (a linearizable read); ``None``: no such key."""
-        found = (await self._ask("/v3/kv/range", {"key": _encode(key)})).get("kvs")
-        return _decode(found[0].get("value", "")) if found else None
+        """Return the key's value from a linearizable read, or ``None`` if it doesn't exist."""
+        entries = (await self._ask("/v3/kv/range", {"key": _encode(key)})).get("kvs")
+        return _decode(entries[0].get("value", "")) if entries else None
 
     async def page(self, prefix: str, after: str, limit: int) -> Page:
-        """Up to ``limit`` keys that begin with ``prefix`` and come behind ``after``, in order."""
+        """Return up to ``limit`` keys that start with ``prefix`` and sort after ``after``."""
         first = max(prefix, after + "\0") if after else prefix
-        # The first key behind the prefix: its last byte plus one (etcd's own clients do the same).
+        # The first key after the prefix: its last byte plus one (etcd's own clients do the same).
         end = prefix.encode()[:-1] + bytes([prefix.encode()[-1] + 1]) if prefix else b"\0"
-        answer = await self._ask(
+        response = await self._ask(
             "/v3/kv/range",
             {
                 "key": _encode(first or "\0"),
@@ -68,20 +67,22 @@ class Store:
                 "limit": str(limit),
             },
         )
-        items = {
-            _decode(each["key"]): _decode(each.get("value", "")) for each in answer.get("kvs", ())
-        }
-        return Page(items, bool(answer.get("more", False)))
+        items = {_decode(kv["key"]): _decode(kv.get("value", "")) for kv in response.get("kvs", ())}
+        return Page(items, bool(response.get("more", False)))
 
-    async def _ask(self, path: str, question: dict[str, str]) -> Any:
-        """Raises :class:`NotServed`, and ``Invalid`` when etcd takes the request for wrong."""
-        body = json.dumps(question).encode()
+    async def _ask(self, path: str, request: dict[str, str]) -> Any:
+        """Send a request to the leader, and return its response. Retry after an error, a timeout or
+        a leader change.
+
+        Raises :class:`NotServed` after ``RETRY_SECONDS``, or ``Invalid`` for a malformed request.
+        """
+        body = json.dumps(request).encode()
         clock = asyncio.get_running_loop().time
         deadline = clock() + RETRY_SECONDS
         timeout, pause = FIRST_TRY_SECONDS, _FIRST_PAUSE_SECONDS
-        said = "no member reports being the leader"
-        while (left := deadline - clock()) > 0:
-            leader = await self._view.find_leader(left)
+        last_error = "no member reports being the leader"
+        while (remaining := deadline - clock()) > 0:
+            leader = await self._view.find_leader(remaining)
             if leader is None:
                 continue
             try:
@@ -89,14 +90,14 @@ class Store:
                     with leader.trying(limit):
                         return await self._gateway.post(leader.address, path, body)
             except TimeoutError:
-                said = f"{leader.address} did not respond, or is no longer the leader"
+                last_error = f"{leader.address} did not respond, or is no longer the leader"
                 timeout *= 2
             except NoAnswer as error:
-                said = str(error)
+                last_error = str(error)
                 self._view.doubt(leader)
                 await asyncio.sleep(pause)
-                pause = min(pause * 2, _LAST_PAUSE_SECONDS)
-        raise NotServed(f"request timed out after {RETRY_SECONDS:.0f} s: {said}")
+                pause = min(pause * 2, _MAX_PAUSE_SECONDS)
+        raise NotServed(f"request timed out after {RETRY_SECONDS:.0f} s: {last_error}")
 
 
 def _encode(text: str) -> str:

@@ -1,4 +1,4 @@
-"""The front of a node: HTTP and WebSocket on the service's port."""
+"""A sample node's *front*: the HTTP and WebSocket server on the service's port."""
 
 from __future__ import annotations
 
@@ -17,16 +17,16 @@ from quorumshift_rehearsal.service.sockets import Sockets
 
 SLOW_SECONDS = 1.5
 LINGER_SECONDS = 0.3
-"""How long a front that was asked to end goes on taking requests: who sends them has learnt from
-the health check, or from ``Connection: close``, that it should not."""
+"""How long a draining node still accepts requests, while clients learn from the health check or
+from ``Connection: close`` that they should stop sending them."""
 _FINISH_SECONDS = RETRY_SECONDS + 1
-_PAGE = 500
+_MAX_PAGE_SIZE = 500
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
 class Front:
-    """Every answer reports the version and the node, in the headers and in the JSON.
+    """Serves clients. Every response has the version and the node in its headers and its JSON.
 
     ``GET /health``: whether this node works.
     ``GET``/``PUT /kv/<key>``: read, write (the body is the value).
@@ -42,16 +42,16 @@ class Front:
         self._sockets = sockets
         self._port = port or node.task.service_port
         self._runner: web.AppRunner | None = None
-        self._marks = {"X-Version": node.version, "X-Node": node.address}
+        self._headers = {"X-Version": node.version, "X-Node": node.address}
 
     async def start(self) -> None:
         """Listen. Raises ``OSError`` when the port is taken."""
         app = web.Application(client_max_size=1 << 20)
         app.on_shutdown.append(self._close_sockets)
-        app.router.add_get("/health", self._health)
-        app.router.add_get("/kv", self._data(self._page))
-        app.router.add_get("/kv/{key}", self._data(self._get))
-        app.router.add_put("/kv/{key}", self._data(self._put))
+        app.router.add_get("/health", self._handle_health)
+        app.router.add_get("/kv", self._wrap_handler(self._handle_page))
+        app.router.add_get("/kv/{key}", self._wrap_handler(self._handle_get))
+        app.router.add_put("/kv/{key}", self._wrap_handler(self._put))
         app.router.add_get("/ws", self._sockets.serve)
         self._runner = web.AppRunner(
             app, access_log=None, handle_signals=False, shutdown_timeout=_FINISH_SECONDS
@@ -60,29 +60,29 @@ class Front:
         await web.TCPSite(self._runner, self._node.address, self._port, backlog=1024).start()
 
     async def drain(self, linger: float = LINGER_SECONDS) -> None:
-        """Finish what is under way and close: health first, then the port, then WebSockets.
-
-        ``linger``: seconds for which requests are still taken.
-        """
+        """Shut down gracefully: fail the health check, accept requests for another ``linger``
+        seconds, then close the port and the WebSockets. Open requests may finish."""
         self._node_health.draining = True
         await self._sockets.drain()
         await asyncio.sleep(linger)
         if self._runner is not None:
             await self._runner.cleanup()
 
-    def _answer(self, status: int, **fields: Any) -> web.Response:
+    def _respond(self, status: int, **fields: Any) -> web.Response:
+        """Build a JSON response. While the node drains, it also closes the connection."""
         body = {**fields, "version": self._node.version, "node": self._node.address}
         response = web.Response(
             status=status,
             body=json.dumps(body).encode(),
-            headers=self._marks,
+            headers=self._headers,
             content_type="application/json",
         )
         if self._node_health.draining:
             response.force_close()
         return response
 
-    def _data(self, handler: Handler) -> Handler:
+    def _wrap_handler(self, handler: Handler) -> Handler:
+        """Add the image's simulated delay or failure, and turn errors into HTTP responses."""
         slow = self._node.behaviour == "slow"
         failing = self._node.behaviour == "failing"
 
@@ -90,41 +90,41 @@ class Front:
             if slow:
                 await asyncio.sleep(SLOW_SECONDS)
             if failing:
-                return self._answer(500, error="simulated failure")
+                return self._respond(500, error="simulated failure")
             try:
                 return await handler(request)
             except NotServed as error:
-                return self._answer(503, error=str(error))
+                return self._respond(503, error=str(error))
             except (Invalid, ValueError) as error:
-                return self._answer(400, error=str(error))
+                return self._respond(400, error=str(error))
 
         return handle
 
-    async def _health(self, _request: web.Request) -> web.Response:
+    async def _handle_health(self, _request: web.Request) -> web.Response:
         fault = self._node_health.fault()
         return (
-            self._answer(200) if fault is None else self._answer(fault.status, error=fault.reason)
+            self._respond(200) if fault is None else self._respond(fault.status, error=fault.reason)
         )
 
     async def _put(self, request: web.Request) -> web.Response:
         key = request.match_info["key"]
         revision = await self._store.put(key, await request.text())
-        return self._answer(200, key=key, revision=revision)
+        return self._respond(200, key=key, revision=revision)
 
-    async def _get(self, request: web.Request) -> web.Response:
+    async def _handle_get(self, request: web.Request) -> web.Response:
         key = request.match_info["key"]
         value = await self._store.get(key)
         if value is None:
-            return self._answer(404, key=key, error="no such key")
-        return self._answer(200, key=key, value=value)
+            return self._respond(404, key=key, error="no such key")
+        return self._respond(200, key=key, value=value)
 
-    async def _page(self, request: web.Request) -> web.Response:
+    async def _handle_page(self, request: web.Request) -> web.Response:
         query = request.query
-        limit = int(query.get("limit", _PAGE))
-        if not 1 <= limit <= _PAGE:
-            return self._answer(400, error=f"limit is {limit}; allowed: 1 to {_PAGE}")
+        limit = int(query.get("limit", _MAX_PAGE_SIZE))
+        if not 1 <= limit <= _MAX_PAGE_SIZE:
+            return self._respond(400, error=f"limit is {limit}; allowed: 1 to {_MAX_PAGE_SIZE}")
         page = await self._store.page(query.get("prefix", ""), query.get("after", ""), limit)
-        return self._answer(200, items=page.items, more=page.more)
+        return self._respond(200, items=page.items, more=page.more)
 
     async def _close_sockets(self, _app: web.Application) -> None:
         await self._sockets.close()

@@ -1,4 +1,4 @@
-"""Whether a node works: what its health checks answer."""
+"""Decides the result of a sample node's health checks."""
 
 from __future__ import annotations
 
@@ -9,24 +9,25 @@ from quorumshift_rehearsal.service.node import Node
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """Why not: an HTTP ``status``, and a ``reason`` for the operator."""
+    """A failed health check's HTTP status, and the reason for the operator."""
 
     status: int
     reason: str
 
 
 class Health:
-    """It reports whether *this node* works, not whether the cluster has a leader at the moment:
-    otherwise one election would make every node unhealthy at once, and all of them would be
-    replaced. And the first tasks must be healthy before they are bootstrapped. ``draining``: the
-    node was asked to end."""
+    """The health of this node alone. ``draining`` is set once the node starts to shut down.
+
+    It ignores whether the cluster has a leader. Otherwise, an election would make every node
+    unhealthy, and all would be replaced. The first tasks must also be healthy before the bootstrap.
+    """
 
     def __init__(self, node: Node) -> None:
         self.draining = False
         self._node = node
 
     def fault(self) -> Fault | None:
-        """``None`` until the node is asked to end."""
+        """Return why the health check fails, or ``None`` if the node is healthy."""
         if self._node.behaviour == "unhealthy":
             return Fault(500, "simulated health check failure")
         if self.draining:

@@ -1,5 +1,9 @@
-"""The calls of ``docs/raft-over-http.yaml`` in front of this task's etcd: what a team writes for a
-Raft of its own, so that ``raft.dialect = "http"`` can be rehearsed with a real cluster."""
+"""Implements the API in ``docs/raft-over-http.yaml`` on top of this task's etcd.
+
+A team would write this for its own Raft server. It lets ``raft.dialect = "http"`` be rehearsed with
+a real cluster. A change returns 204 if it's done or was already done, 421 if it must go to the
+leader, 409 if it's rejected, and 503 if a retry may succeed.
+"""
 
 from __future__ import annotations
 
@@ -13,13 +17,13 @@ from quorumshift_rehearsal.service.node import PEER_PORT
 
 _STATUS_SECONDS = 0.4
 _CHANGE_SECONDS = 0.9
-_ALREADY = ("can only promote a learner member",)
-_ELSEWHERE = ("not leader", "not supported for learner")
-_NO = ("too many learner", "member not found", "bad leader transferee")
+_ALREADY_DONE_ERRORS = ("can only promote a learner member",)
+_WRONG_NODE_ERRORS = ("not leader", "not supported for learner")
+_REJECTION_ERRORS = ("too many learner", "member not found", "bad leader transferee")
 
 
 class MembersApi:
-    """Serves the contract on ``port``."""
+    """Serves the membership API on ``port``."""
 
     def __init__(self, address: str, port: int, gateway: Gateway) -> None:
         self._address = address
@@ -45,48 +49,51 @@ class MembersApi:
             await self._runner.cleanup()
 
     async def _status(self, _request: web.Request) -> web.Response:
+        """Report this node's Raft status and member list. A leader has a quorum confirm the
+        list."""
         try:
-            own = await self._gateway.status(self._address, _STATUS_SECONDS)
+            status = await self._gateway.status(self._address, _STATUS_SECONDS)
         except NoAnswer as error:
-            return _said(503, str(error))
+            return _error_response(503, str(error))
         try:
             members = (await self._gateway.members(self._address, _STATUS_SECONDS)).members
         except NoAnswer:  # etcd's learners do not return the list
-            members = (Member(own.raft_id, "", self._address, learner=True),)
-        confirmed = await self._confirmed() if own.leads else None
+            members = (Member(status.raft_id, "", self._address, learner=True),)
+        confirmed = await self._fetch_confirmed_members() if status.leads else None
         return web.json_response(
             {
-                "id": own.raft_id,
-                "cluster": own.cluster,
-                "term": own.term,
-                "leader": own.leader,
-                "lastIndex": own.index,
-                "appliedIndex": own.applied,
+                "id": status.raft_id,
+                "cluster": status.cluster,
+                "term": status.term,
+                "leader": status.leader,
+                "lastIndex": status.index,
+                "appliedIndex": status.applied,
                 "members": [
                     {
-                        "id": one.raft_id,
-                        "address": one.address,
-                        "role": "learner" if one.learner else "voter",
+                        "id": member.raft_id,
+                        "address": member.address,
+                        "role": "learner" if member.learner else "voter",
                     }
-                    for one in (members if confirmed is None else confirmed)
+                    for member in (members if confirmed is None else confirmed)
                 ],
                 "membersCommitted": True,  # etcd reports what it has applied, and nothing else
                 "confirmed": confirmed is not None,
             }
         )
 
-    async def _confirmed(self) -> tuple[Member, ...] | None:
-        """The members, once a quorum has confirmed that this node leads; ``None`` if none does."""
+    async def _fetch_confirmed_members(self) -> tuple[Member, ...] | None:
+        """Return the member list as confirmed by a quorum, or ``None`` if that fails."""
         try:
-            told = await self._gateway.members(self._address, _STATUS_SECONDS, confirmed=True)
+            response = await self._gateway.members(self._address, _STATUS_SECONDS, confirmed=True)
         except NoAnswer:
             return None
-        return told.members
+        return response.members
 
     async def _admit(self, request: web.Request) -> web.Response:
+        """Add the requested address as a learner, unless it's already a member."""
         address = (await request.json())["address"]
-        members = await self._confirmed()
-        if members is not None and address in {one.address for one in members}:
+        members = await self._fetch_confirmed_members()
+        if members is not None and address in {member.address for member in members}:
             return web.Response(status=204)
         peer = f"http://{address}:{PEER_PORT}"
         return await self._change("/v3/cluster/member/add", peerURLs=[peer], isLearner=True)
@@ -95,36 +102,39 @@ class MembersApi:
         return await self._change("/v3/cluster/member/promote", ID=request.match_info["id"])
 
     async def _remove(self, request: web.Request) -> web.Response:
+        """Remove the requested member, unless it's the leader or has already been removed."""
         raft_id = request.match_info["id"]
         try:
-            own = await self._gateway.status(self._address, _STATUS_SECONDS)
+            status = await self._gateway.status(self._address, _STATUS_SECONDS)
         except NoAnswer as error:
-            return _said(503, str(error))
-        if own.leader == raft_id:  # etcd would remove it
-            return _said(409 if own.leads else 421, "the leader can't be removed")
-        members = await self._confirmed()
-        if members is not None and raft_id not in {one.raft_id for one in members}:
+            return _error_response(503, str(error))
+        if status.leader == raft_id:  # etcd would remove it
+            return _error_response(409 if status.leads else 421, "the leader can't be removed")
+        members = await self._fetch_confirmed_members()
+        if members is not None and raft_id not in {member.raft_id for member in members}:
             return web.Response(status=204)
         return await self._change("/v3/cluster/member/remove", ID=raft_id)
 
     async def _transfer(self, request: web.Request) -> web.Response:
-        whom = (await request.json())["id"]
-        return await self._change("/v3/maintenance/transfer-leadership", targetID=whom)
+        target_id = (await request.json())["id"]
+        return await self._change("/v3/maintenance/transfer-leadership", targetID=target_id)
 
     async def _change(self, path: str, **body: Any) -> web.Response:
-        """Have our etcd do it, and say what came of it in the contract's words."""
-        text = json.dumps(body).encode()
+        """Send a change to the local etcd, and translate the result into the API's status code."""
+        payload = json.dumps(body).encode()
         try:
-            await self._gateway.call(self._address, path, text, _CHANGE_SECONDS)
+            await self._gateway.call(self._address, path, payload, _CHANGE_SECONDS)
         except (NoAnswer, Invalid) as error:
-            said = str(error)
-            if any(each in said for each in _ALREADY):
+            message = str(error)
+            if any(phrase in message for phrase in _ALREADY_DONE_ERRORS):
                 return web.Response(status=204)
-            if any(each in said for each in _ELSEWHERE):
-                return _said(421, said)
-            return _said(409 if any(each in said for each in _NO) else 503, said)
+            if any(phrase in message for phrase in _WRONG_NODE_ERRORS):
+                return _error_response(421, message)
+            return _error_response(
+                409 if any(phrase in message for phrase in _REJECTION_ERRORS) else 503, message
+            )
         return web.Response(status=204)
 
 
-def _said(status: int, error: str) -> web.Response:
+def _error_response(status: int, error: str) -> web.Response:
     return web.json_response({"error": error}, status=status)

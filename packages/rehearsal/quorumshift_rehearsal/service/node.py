@@ -1,4 +1,4 @@
-"""What a sample's task knows when it starts: what the launcher knows, and what its image says."""
+"""Reads a sample task's settings from the launcher's and the image's environment variables."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ HTTP_PORT = 8080
 CLIENT_PORT = 2379
 PEER_PORT = 2380
 RECOVERY_PORT = 2381
-"""Where a task is bootstrapped and recovered, unless its configuration names a port."""
+"""The default port for bootstrap and recovery requests."""
 RELAYED_PEER_PORT = 2390
-"""Where etcd listens for its peers when the port that they know is the relay's."""
+"""etcd's peer port when a relay, which simulates network faults, listens on ``PEER_PORT``."""
 NETWORK = "QUORUMSHIFT_IMAGE_NETWORK"
-"""Where an image with a relay is told of faults of the network (``peer_files.py``)."""
+"""Names the folder from which a relay reads the network faults to simulate (``peer_files.py``)."""
 LAST_SECONDS = "QUORUMSHIFT_IMAGE_LAST_SECONDS"
-"""Where an image tells how long its voters stay after SIGTERM, in real seconds."""
+"""Sets how long a voter keeps running after SIGTERM, in real seconds."""
 BEHAVIOURS = (
     "normal",
     "exit",
@@ -34,7 +34,7 @@ BEHAVIOURS = (
 )
 
 LEGACY, EXTENDED = CONTRACTS = ("legacy", "extended")
-"""What a node of SnakeTron speaks: the first contract, or what was added to it as well."""
+"""The versions of SnakeTron's gRPC API: the original, and the one with additional calls."""
 
 
 class InvalidNode(Exception):
@@ -43,10 +43,10 @@ class InvalidNode(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """This task.
+    """This task's settings.
 
-    ``last_seconds``: how long after SIGTERM it waits for somebody to take its vote.
-    ``network``: see :data:`NETWORK`.
+    ``last_seconds``: how long the task waits after SIGTERM to be removed from the cluster.
+    ``network``: the folder that describes the simulated network faults.
     """
 
     task: Task
@@ -57,17 +57,17 @@ class Node:
 
     @property
     def address(self) -> str:
-        """The task's own."""
+        """The task's IP address."""
         return self.task.address
 
     @property
     def relayed(self) -> bool:
-        """Its peers reach its etcd through a relay."""
+        """Whether peers reach this node's etcd through a relay that simulates network faults."""
         return self.behaviour in ("relayed", "slow-learner")
 
     @property
     def slow_learner(self) -> bool:
-        """What its peers send it arrives so slowly that it never catches up."""
+        """Whether traffic from peers is throttled so much that this node never catches up."""
         return self.behaviour == "slow-learner"
 
 
@@ -81,7 +81,7 @@ def read_node(environment: Mapping[str, str] = os.environ) -> Node:
             f"QUORUMSHIFT_IMAGE_BEHAVIOUR is {behaviour!r}; allowed: {', '.join(BEHAVIOURS)}"
         )
     version = required(environment, "QUORUMSHIFT_IMAGE_VERSION")
-    last_seconds, network = _last_seconds(environment), Path(environment.get(NETWORK, ""))
+    last_seconds, network = _read_last_seconds(environment), Path(environment.get(NETWORK, ""))
     try:
         return Node(read_task(environment), version, behaviour, last_seconds, network)
     except LaunchError as error:
@@ -89,13 +89,13 @@ def read_node(environment: Mapping[str, str] = os.environ) -> Node:
 
 
 def required(environment: Mapping[str, str], name: str) -> str:
-    """The value of a variable that must be there. Raises :class:`InvalidNode`."""
+    """Return an environment variable. Raises :class:`InvalidNode` if it's missing or empty."""
     if not environment.get(name):
         raise InvalidNode(f"environment variable {name} is missing: the task cannot start")
     return environment[name]
 
 
-def _last_seconds(environment: Mapping[str, str]) -> float:
+def _read_last_seconds(environment: Mapping[str, str]) -> float:
     text = environment.get(LAST_SECONDS) or "0"
     try:
         return float(text)

@@ -1,9 +1,10 @@
-"""The files by which relays (service/peer_relay.py) and their master (peer_cuts.py) understand
-each other: a folder that stands for the network.
+"""The shared files through which ``peer_cuts.py`` controls the relays in ``peer_relay.py``.
 
-``cuts.json`` says whose peers are cut off; it has a revision, which grows by one a change. Each
-relay writes ``<address>.json``: how far it has acted on that, and what it is. ``<address>.etcd``
-holds the process id of the node's etcd.
+Each node's relay forwards its Raft traffic, and simulates network faults. A *cut* isolates a node.
+
+- ``cuts.json`` lists the isolated nodes, with a revision that each change increments.
+- ``<address>.json`` is a relay's status: the revision that it applied, and whether it's throttled.
+- ``<address>.etcd`` holds the process ID of the node's etcd.
 """
 
 from __future__ import annotations
@@ -14,73 +15,73 @@ from dataclasses import dataclass
 from pathlib import Path
 
 FOLDER = "peers"
-"""Its name in the folder of a rehearsal."""
+"""The shared folder's name, inside the rehearsal's folder."""
 _CUTS = "cuts.json"
 
 
 @dataclass(frozen=True, slots=True)
 class Cuts:
-    """``addresses`` reach no peer and are reached by none."""
+    """The addresses of the nodes that are isolated from all peers, in both directions."""
 
     revision: int = 0
     addresses: frozenset[str] = frozenset()
 
 
 class PeerFiles:
-    """The folder, made where there is none."""
+    """Reads and writes the shared files. Creates the folder if necessary."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
         self._folder.mkdir(parents=True, exist_ok=True)
 
     def cuts(self) -> Cuts:
-        """What is cut; nothing, in revision 0, before anything was."""
+        """Read the current cuts. Before the first write, there are none and the revision is 0."""
         try:
-            told = json.loads((self._folder / _CUTS).read_bytes())
+            document = json.loads((self._folder / _CUTS).read_bytes())
         except FileNotFoundError:
             return Cuts()
-        return Cuts(told["revision"], frozenset(told["cut"]))
+        return Cuts(document["revision"], frozenset(document["cut"]))
 
     def write_cuts(self, cuts: Cuts) -> None:
-        """Replace what is cut; readers see the old or the new, never a part."""
-        self._write(_CUTS, {"revision": cuts.revision, "cut": sorted(cuts.addresses)})
+        """Replace the current cuts atomically."""
+        self._write_atomically(_CUTS, {"revision": cuts.revision, "cut": sorted(cuts.addresses)})
 
     def tell(self, address: str, revision: int, *, slow: bool) -> None:
-        """A relay's word that ``revision`` is in force with it."""
-        self._write(f"{address}.json", {"revision": revision, "slow": slow})
+        """Record that the relay at ``address`` has applied this revision of the cuts."""
+        self._write_atomically(f"{address}.json", {"revision": revision, "slow": slow})
 
     def revision_of(self, address: str) -> int | None:
-        """How far the relay at ``address`` is; ``None``: it has none, or not yet."""
-        told = self._told(address)
-        return None if told is None else int(told["revision"])
+        """Return the revision that this node's relay has applied, or ``None`` if none reported."""
+        status = self._told(address)
+        return None if status is None else int(status["revision"])
 
     def is_slow(self, address: str) -> bool:
-        """Whether what goes to the node at ``address`` is to be slowed down."""
-        told = self._told(address)
-        return told is not None and bool(told["slow"])
+        """Whether traffic to the node at ``address`` should be throttled."""
+        status = self._told(address)
+        return status is not None and bool(status["slow"])
 
     def etcd_file(self, address: str) -> Path:
-        """Where the etcd of ``address`` writes its process id before it becomes etcd."""
+        """Return the path of the node's PID file, which is written just before etcd starts."""
         return self._folder / f"{address}.etcd"
 
     def etcds(self) -> dict[str, int]:
-        """Address → process id of every etcd that was started behind a relay, or that has been."""
+        """Return the process ID of each etcd behind a relay, by address, even if it has exited."""
         return {
-            each.stem: int(text)
-            for each in self._folder.glob("*.etcd")
-            if (text := each.read_text())
+            path.stem: int(text)
+            for path in self._folder.glob("*.etcd")
+            if (text := path.read_text())
         }
 
     def _told(self, address: str) -> dict[str, int | bool] | None:
         try:
-            told: dict[str, int | bool] = json.loads(
+            status: dict[str, int | bool] = json.loads(
                 (self._folder / f"{address}.json").read_bytes()
             )
         except FileNotFoundError:
             return None
-        return told
+        return status
 
-    def _write(self, name: str, says: object) -> None:
+    def _write_atomically(self, name: str, document: object) -> None:
         draft = self._folder / f"{name}.draft"
-        draft.write_text(json.dumps(says))
+        draft.write_text(json.dumps(document))
         os.replace(draft, self._folder / name)

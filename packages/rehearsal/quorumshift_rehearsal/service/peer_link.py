@@ -1,17 +1,17 @@
-"""One connection of a peer, passed on to etcd: held back, slowed down, or simply passed on.
+"""Forwards one peer connection (a *link*) to etcd, and can throttle it or simulate a partition.
 
-A network that is cut is *silent*. So nothing is closed: a link that is held back is not read, and
-what was under way waits in the kernel's buffers, as a TCP without acknowledgements keeps it, even
-the notice that one side has closed. To etcd this is another matter than connections that break.
-Those it notices at once, reports as errors and dials anew every 100 ms. Silence only Raft notices:
-followers miss heartbeats, and a leader steps down when it has heard of no quorum for an election
-timeout. The connections themselves live on for minutes (the five seconds after which etcd means to
-give up reading never begin: in 3.5 the dialler that knows of them is not the one that is used), so
-at the mend everything goes on where it was, late data first.
+A real partition is silent, so a *cut* link isn't closed. We only stop reading it. Data in flight,
+and even a close, waits in the kernel's buffers, like unacknowledged TCP packets.
 
-Who dials meanwhile is accepted, because the kernel does that, and then waits for an answer where a
-real network would let it wait for a connection. At the mend such links are broken off: etcd dials
-anew, and finds no more of them than if its packets had been lost.
+The difference matters to etcd. It notices a broken connection at once, logs an error and redials
+every 100 ms. Only Raft notices silence: followers miss heartbeats, and a leader steps down after an
+election timeout without a quorum. The connections survive for minutes, because etcd 3.5 doesn't use
+the dialler that has its five-second read timeout. When the partition ends, they resume with the
+delayed data.
+
+During a partition, the kernel still accepts new connections, so a peer waits for a response instead
+of a connection. Those links are aborted when the partition ends. etcd then redials, and ends up
+with no more connections than if its packets had been lost.
 """
 
 from __future__ import annotations
@@ -21,16 +21,18 @@ from collections.abc import Callable
 from enum import Enum, auto
 
 SLOW_BYTES_PER_SECOND = 1000
-"""On each connection. A leader's heartbeats need about half of it, a log that grows by 25 writes a
-second four times as much."""
+"""The rate of each throttled connection. A leader's heartbeats need about half of this, and
+replicating 25 writes a second needs four times as much."""
 FREE_BYTES = 2000
-"""Of each slow connection, at full speed: the member list, without which no etcd starts."""
+"""How much a connection sends before throttling starts. etcd can't start without the member
+list."""
 _SLICE_SECONDS = 0.05
 _SLICE_BYTES = int(SLOW_BYTES_PER_SECOND * _SLICE_SECONDS)
 
 
-class _Hold(Enum):
-    """Why an end is not read."""
+class _PauseReason(Enum):
+    """Why reading is paused: etcd isn't connected yet, the link is cut, the other end's write
+    buffer is full, or throttled data is still pending."""
 
     OPENING = auto()
     CUT = auto()
@@ -39,8 +41,10 @@ class _Hold(Enum):
 
 
 class End(asyncio.Protocol):
-    """One end of a link. What is read here is written at ``other``; ``slow``: a little at a time.
-    ``ready``: called once connected; ``lost``: called in the end."""
+    """One of a link's two sockets. Writes what it reads to ``other``, throttled if ``slow`` is set.
+
+    ``ready`` is called when the socket has connected, and ``lost`` when it has closed.
+    """
 
     other: End
 
@@ -49,24 +53,24 @@ class End(asyncio.Protocol):
         self.slow = False
         self._ready = ready
         self._lost = lost
-        self._holds = {_Hold.OPENING}
-        self._free = FREE_BYTES
+        self._pause_reasons = {_PauseReason.OPENING}
+        self._unthrottled_bytes = FREE_BYTES
         self._pending = b""
 
-    def hold(self, reason: _Hold) -> None:
-        """Do not read until every reason is gone."""
-        self._holds.add(reason)
+    def hold(self, reason: _PauseReason) -> None:
+        """Pause reading until this reason and all others have been released."""
+        self._pause_reasons.add(reason)
         if self.transport is not None:
             self.transport.pause_reading()
 
-    def release(self, reason: _Hold) -> None:
-        """This reason is gone."""
-        self._holds.discard(reason)
-        if self.transport is not None and not self._holds:
+    def release(self, reason: _PauseReason) -> None:
+        """Remove a reason for pausing, and resume reading if it was the last."""
+        self._pause_reasons.discard(reason)
+        if self.transport is not None and not self._pause_reasons:
             self.transport.resume_reading()
 
     def write(self, data: bytes) -> None:
-        """Send."""
+        """Send data, if the socket has connected."""
         if self.transport is not None:
             self.transport.write(data)
 
@@ -77,7 +81,6 @@ class End(asyncio.Protocol):
         asyncio.get_running_loop().call_soon(self._begin)
 
     def _begin(self) -> None:
-        """Paused, until every reason to hold is gone."""
         assert self.transport is not None
         self.transport.pause_reading()
         self._ready()
@@ -86,27 +89,32 @@ class End(asyncio.Protocol):
         self._lost()
 
     def data_received(self, data: bytes) -> None:
+        """Forward data. A slow end sends whatever exceeds its initial allowance in timed slices."""
         if not self.slow:
             self.other.write(data)
             return
-        free, self._pending = data[: self._free], data[self._free :]
-        self._free -= len(free)
-        self.other.write(free)
+        unthrottled, self._pending = (
+            data[: self._unthrottled_bytes],
+            data[self._unthrottled_bytes :],
+        )
+        self._unthrottled_bytes -= len(unthrottled)
+        self.other.write(unthrottled)
         self._write_slice()
 
     def pause_writing(self) -> None:
-        self.other.hold(_Hold.FULL)
+        self.other.hold(_PauseReason.FULL)
 
     def resume_writing(self) -> None:
-        self.other.release(_Hold.FULL)
+        self.other.release(_PauseReason.FULL)
 
     def _write_slice(self) -> None:
-        """The next of what was read, and on with reading once all of it was written."""
+        """Forward a slice of the throttled data, unless the link is cut, and schedule the next.
+        Resume reading once nothing is pending."""
         if not self._pending:
-            self.release(_Hold.SLOW)
+            self.release(_PauseReason.SLOW)
             return
-        self.hold(_Hold.SLOW)
-        if _Hold.CUT not in self._holds:
+        self.hold(_PauseReason.SLOW)
+        if _PauseReason.CUT not in self._pause_reasons:
             self.other.write(self._pending[:_SLICE_BYTES])
             self._pending = self._pending[_SLICE_BYTES:]
         if self.transport is not None and not self.transport.is_closing():
@@ -114,41 +122,41 @@ class End(asyncio.Protocol):
 
 
 class Link:
-    """A peer's connection to a node.
+    """A peer's connection to this node, paired with a connection to the local etcd.
 
-    ``accepted``: called with the link once the peer is connected; the link then waits for
-    :meth:`open`. ``ended``: called once, when it is over. ``caller``: the address of the node
-    whose etcd calls, as far as it has a relay of its own.
+    ``accepted``: called when the peer has connected. The link then waits for :meth:`open`.
+    ``ended``: called when either connection closes.
+    ``caller``: the connecting node's address, which is known only if that node also has a relay.
     """
 
     def __init__(self, accepted: Callable[[Link], None], ended: Callable[[Link], None]) -> None:
         self.caller: str | None = None
-        self.peer = End(lambda: accepted(self), self._end)
-        self._etcd = End(self._opened, self._end)
+        self.peer = End(lambda: accepted(self), self._close_both_ends)
+        self._etcd = End(self._start_forwarding, self._close_both_ends)
         self.peer.other, self._etcd.other = self._etcd, self.peer
         self._ended = ended
         self._opening: asyncio.Task[None] | None = None
 
     def open(self, address: str, port: int, *, slow_in: bool, slow_out: bool) -> None:
-        """Connect to etcd and begin to pass on. ``slow_in``: what goes to etcd is slow;
-        ``slow_out``: what comes from it."""
+        """Connect to etcd and start forwarding. ``slow_in`` throttles the traffic to etcd, and
+        ``slow_out`` the traffic from it."""
         self.peer.slow, self._etcd.slow = slow_in, slow_out
         self._opening = asyncio.create_task(self._connect(address, port))
 
     def cut(self) -> None:
-        """From now on no byte that arrives is passed on, in either direction."""
+        """Stop forwarding in both directions, without closing anything."""
         for end in (self.peer, self._etcd):
-            end.hold(_Hold.CUT)
+            end.hold(_PauseReason.CUT)
 
     def mend(self) -> None:
-        """Go on; break off what was never opened."""
+        """Resume forwarding after a cut. Abort the link if it was accepted during the cut."""
         if self._opening is None:
             self.abort()
         for end in (self.peer, self._etcd):
-            end.release(_Hold.CUT)
+            end.release(_PauseReason.CUT)
 
     def abort(self) -> None:
-        """Break it off."""
+        """Close both connections immediately, discarding buffered data."""
         if self._opening is not None:
             self._opening.cancel()
         for end in (self.peer, self._etcd):
@@ -158,15 +166,15 @@ class Link:
     async def _connect(self, address: str, port: int) -> None:
         try:
             await asyncio.get_running_loop().create_connection(lambda: self._etcd, address, port)
-        except OSError:  # no etcd runs there now; to the peer it is as if nobody listened
+        except OSError:  # etcd isn't running, so the peer's connection must fail too
             self.abort()
 
-    def _opened(self) -> None:
+    def _start_forwarding(self) -> None:
         for end in (self.peer, self._etcd):
-            end.release(_Hold.OPENING)
+            end.release(_PauseReason.OPENING)
 
-    def _end(self) -> None:
-        """One end is closed: so is the other, once it has written what it was given."""
+    def _close_both_ends(self) -> None:
+        """Report that one end has closed, and close the other after it flushes its buffer."""
         self._ended(self)
         for end in (self.peer, self._etcd):
             if end.transport is not None:

@@ -1,9 +1,9 @@
-"""Stands between a node's etcd and its peers, in rehearsals of a fault of the network.
+"""A proxy between a node's etcd and its peers, for rehearsals with network faults.
 
-etcd listens on a port that nobody knows, and this relay on the one that its peers do. A relay
-knows who calls, and every node has one. So a node that is cut off is so in both directions: its
-own relay holds back everybody, and every other relay holds *it* back. Its ports for clients and
-for requests stay as they are.
+The relay listens on the advertised peer port, and etcd on a private one. Every node has a relay,
+which identifies the node behind each connection (*link*). A *cut* therefore isolates a node in both
+directions: its own relay blocks all peers, and the other relays block that node. etcd's client port
+and the service's port aren't affected.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _POLL_SECONDS = 0.01
 
 
 class PeerRelay:
-    """The relay of one node. To be made inside a running event loop."""
+    """One node's relay. Create it inside a running event loop."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -32,39 +32,41 @@ class PeerRelay:
         self._server: asyncio.Server | None = None
 
     async def start(self) -> None:
-        """Listen; what is cut already is so from the first connection on."""
-        self._obey(self._files.cuts())
+        """Load the current cuts, so that they apply from the first connection, and listen."""
+        self._apply_cuts(self._files.cuts())
         self._server = await asyncio.get_running_loop().create_server(
             lambda: Link(self._accept, self._links.discard).peer, self._node.address, PEER_PORT
         )
 
     async def follow(self) -> None:
-        """Cut and mend as told, until cancelled; then break everything off."""
+        """Poll for changed cuts and apply them. When cancelled, close the port and all links."""
         try:
             while True:
                 await asyncio.sleep(_POLL_SECONDS)
                 cuts = self._files.cuts()
                 if cuts != self._cuts:
-                    self._obey(cuts)
+                    self._apply_cuts(cuts)
         finally:
             if self._server is not None:
                 self._server.close()
             for link in tuple(self._links):
                 link.abort()
 
-    def _obey(self, cuts: Cuts) -> None:
-        """Cut and mend, and then report that it was done."""
-        before, self._cuts = self._cuts, cuts
+    def _apply_cuts(self, cuts: Cuts) -> None:
+        """Block or resume each link to match ``cuts``, and report the applied revision."""
+        previous_cuts, self._cuts = self._cuts, cuts
         for link in tuple(self._links):
             if self._is_cut(link, cuts):
                 link.cut()
-            elif self._is_cut(link, before):
+            elif self._is_cut(link, previous_cuts):
                 link.mend()
         self._files.tell(self._node.address, cuts.revision, slow=self._node.slow_learner)
 
     def _accept(self, link: Link) -> None:
+        """Forward a new connection to etcd, unless its caller has gone or either node is cut
+        off."""
         self._links.add(link)
-        if not self._find_caller(link):
+        if not self._identify_caller(link):
             link.abort()
         elif self._is_cut(link, self._cuts):
             link.cut()
@@ -76,28 +78,27 @@ class PeerRelay:
                 slow_out=link.caller is not None and self._files.is_slow(link.caller),
             )
 
-    def _find_caller(self, link: Link) -> bool:
-        """Note which node calls; ``False`` when the caller has gone already."""
+    def _identify_caller(self, link: Link) -> bool:
+        """Set ``link.caller`` to the connecting node. Return false if it has disconnected."""
         assert link.peer.transport is not None
-        there: Endpoint = link.peer.transport.get_extra_info("peername")
-        name = far_socket((self._node.address, PEER_PORT), there)
+        remote: Endpoint = link.peer.transport.get_extra_info("peername")
+        name = far_socket((self._node.address, PEER_PORT), remote)
         if name is None:
             return False
         etcds = self._files.etcds().items()
-        link.caller = next((each for each, process in etcds if holds(process, name)), None)
+        link.caller = next((address for address, pid in etcds if holds(pid, name)), None)
         return True
 
     def _is_cut(self, link: Link, cuts: Cuts) -> bool:
         return self._node.address in cuts.addresses or link.caller in cuts.addresses
 
 
-# Which process is at the other end of a loopback connection.
+# Finding the process at the other end of a loopback connection.
 #
-# The source address does not tell: whatever dials a loopback address comes from 127.0.0.1, and
-# etcd 3.5 cannot be told to use another. Nor do the requests: etcd names itself (`X-Server-From`)
-# in Raft's own, and not when it asks for versions or the member list, or passes a promotion on.
-# The kernel knows: `/proc/net/tcp` gives the number of the socket at the far end, and
-# `/proc/<pid>/fd` who holds it, for processes of one's own user.
+# The source address is always 127.0.0.1, and etcd 3.5 has no option to change it. etcd identifies
+# itself (`X-Server-From`) in Raft requests, but not when it fetches versions or the member list, or
+# forwards a promotion. So we ask the kernel: `/proc/net/tcp` has the inode of the remote socket,
+# and `/proc/<pid>/fd` shows which of the current user's processes has it open.
 
 
 Endpoint = tuple[str, int]
@@ -105,24 +106,24 @@ Endpoint = tuple[str, int]
 _TRIES = 3
 
 
-def far_socket(here: Endpoint, there: Endpoint) -> str | None:
-    """The name, ``socket:[…]``, of the socket at ``there`` that is connected to ``here``; ``None``
-    when nobody holds it any more."""
-    wanted = f" {_kernel_form(there)} {_kernel_form(here)} ".encode()
+def far_socket(local: Endpoint, remote: Endpoint) -> str | None:
+    """Return the name, ``socket:[inode]``, of the socket at ``remote`` that is connected to
+    ``local``, or ``None`` if no process has it open any more."""
+    endpoints = f" {_format_endpoint(remote)} {_format_endpoint(local)} ".encode()
     for _ in range(_TRIES):  # a table that changes while it is read may lack a row
         table = Path("/proc/net/tcp").read_bytes()
-        at = table.find(wanted)
-        if at >= 0:
-            inode = table[at : table.find(b"\n", at)].split()[8].decode()
+        offset = table.find(endpoints)
+        if offset >= 0:
+            inode = table[offset : table.find(b"\n", offset)].split()[8].decode()
             return None if inode == "0" else f"socket:[{inode}]"
     return None
 
 
-def holds(process: int, name: str) -> bool:
-    """Whether the process has this socket open; ``False`` for one that is gone."""
-    folder = f"/proc/{process}/fd"
+def holds(pid: int, name: str) -> bool:
+    """Whether the process exists and has this socket open."""
+    folder = f"/proc/{pid}/fd"
     try:
-        return any(_target(f"{folder}/{each}") == name for each in os.listdir(folder))
+        return any(_target(f"{folder}/{fd}") == name for fd in os.listdir(folder))
     except (FileNotFoundError, ProcessLookupError, PermissionError):
         return False
 
@@ -134,6 +135,7 @@ def _target(link: str) -> str:
         return ""  # closed since it was listed
 
 
-def _kernel_form(endpoint: Endpoint) -> str:
+def _format_endpoint(endpoint: Endpoint) -> str:
+    """Format an address and port in hexadecimal, as ``/proc/net/tcp`` does."""
     address, port = endpoint
     return f"{int.from_bytes(socket.inet_aton(address), sys.byteorder):08X}:{port:04X}"

@@ -1,4 +1,4 @@
-"""The WebSockets of a front."""
+"""Serves a sample node's WebSockets."""
 
 from __future__ import annotations
 
@@ -15,75 +15,77 @@ _CLOSE_SECONDS = 10.0
 
 
 class Sockets(ABC):
-    """All that are open, and what is said on them. ``close_seconds``: how long to wait for the
-    other side to agree that a socket is closed."""
+    """Tracks a node's open WebSockets. Subclasses handle the messages.
+
+    ``close_seconds`` is how long to wait for a client to acknowledge a close.
+    """
 
     def __init__(self, node: Node, close_seconds: float = _CLOSE_SECONDS) -> None:
         self.draining = False
-        self._about = {"version": node.version, "node": node.address}
-        self._marks = {"X-Version": node.version, "X-Node": node.address}
+        self._identity = {"version": node.version, "node": node.address}
+        self._headers = {"X-Version": node.version, "X-Node": node.address}
         self._close_seconds = close_seconds
-        self._open: set[web.WebSocketResponse] = set()
+        self._open_sockets: set[web.WebSocketResponse] = set()
 
     def __len__(self) -> int:
-        return len(self._open)
+        return len(self._open_sockets)
 
     async def serve(self, request: web.Request) -> web.WebSocketResponse:
-        """One WebSocket, from its opening to its end."""
+        """Accept a WebSocket, and handle its text messages until it closes."""
         socket = web.WebSocketResponse(heartbeat=_PING_SECONDS, timeout=self._close_seconds)
-        socket.headers.update(self._marks)
+        socket.headers.update(self._headers)
         await socket.prepare(request)
-        self._open.add(socket)
+        self._open_sockets.add(socket)
         try:
             with contextlib.suppress(ConnectionResetError):  # the other side has gone
-                await self._opened(socket)
+                await self._on_open(socket)
                 async for message in socket:
                     if message.type is WSMsgType.TEXT:
-                        await self._heard(socket, message.data)
+                        await self._on_text(socket, message.data)
         finally:
-            self._open.discard(socket)
-            self._ended(socket)
+            self._open_sockets.discard(socket)
+            self._on_closed(socket)
         return socket
 
     async def drain(self) -> None:
-        """The node was asked to end; sockets stay open."""
+        """Record that the node is shutting down. The sockets stay open."""
         self.draining = True
 
     async def close(self) -> None:
-        """Say goodbye on all of them."""
-        await asyncio.gather(*(self._say_goodbye(socket) for socket in tuple(self._open)))
+        """Close all sockets gracefully."""
+        await asyncio.gather(*(self._say_goodbye(socket) for socket in tuple(self._open_sockets)))
 
     async def _say_goodbye(self, socket: web.WebSocketResponse) -> None:
         if not socket.closed:
             with contextlib.suppress(ConnectionResetError):
-                await self._last_word(socket)
+                await self._before_close(socket)
                 await socket.close(code=WSCloseCode.GOING_AWAY, message=b"Shutdown")
 
     @abstractmethod
-    async def _opened(self, socket: web.WebSocketResponse) -> None:
-        """A socket has been opened."""
+    async def _on_open(self, socket: web.WebSocketResponse) -> None:
+        """Handle a new connection."""
 
     @abstractmethod
-    async def _heard(self, socket: web.WebSocketResponse, text: str) -> None:
-        """A text has come."""
+    async def _on_text(self, socket: web.WebSocketResponse, text: str) -> None:
+        """Handle a text message from the client."""
 
     @abstractmethod
-    async def _last_word(self, socket: web.WebSocketResponse) -> None:
-        """The socket is about to be closed."""
+    async def _before_close(self, socket: web.WebSocketResponse) -> None:
+        """Send any final messages before the server closes the socket."""
 
-    def _ended(self, socket: web.WebSocketResponse) -> None:  # noqa: B027 # most have nothing to do
-        """The socket is closed."""
+    def _on_closed(self, socket: web.WebSocketResponse) -> None:  # noqa: B027 # most have nothing to do
+        """Clean up after the socket has closed."""
 
 
 class Echo(Sockets):
-    """Sends back what it hears, with the version and the node."""
+    """Echoes each message, along with the node's version and address."""
 
-    async def _opened(self, socket: web.WebSocketResponse) -> None:
+    async def _on_open(self, socket: web.WebSocketResponse) -> None:
         if self.draining:
             await self._say_goodbye(socket)
 
-    async def _heard(self, socket: web.WebSocketResponse, text: str) -> None:
-        await socket.send_json({"echo": text, **self._about})
+    async def _on_text(self, socket: web.WebSocketResponse, text: str) -> None:
+        await socket.send_json({"echo": text, **self._identity})
 
-    async def _last_word(self, socket: web.WebSocketResponse) -> None:
-        await socket.send_json({"type": "Shutdown", **self._about})
+    async def _before_close(self, socket: web.WebSocketResponse) -> None:
+        await socket.send_json({"type": "Shutdown", **self._identity})

@@ -1,4 +1,4 @@
-"""One task: front and member together, from the first request to the exit code."""
+"""Runs one task of the sample service: its web server and its etcd member."""
 
 from __future__ import annotations
 
@@ -18,81 +18,85 @@ from quorumshift_rehearsal.service.sockets import Echo
 
 def run(node: Node) -> int:
     """Serve until SIGTERM (exit code 0) or until the member is lost (1)."""
-    # Ctrl-C reaches every process of the terminal; the rehearsal then ends us in its own order.
+    # Ctrl-C reaches every process of the terminal; the rehearsal stops tasks in its own order.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     return asyncio.run(_serve(node))
 
 
 async def _serve(node: Node) -> int:
+    """Start the task's servers, run until shutdown, and return the exit code."""
     core = Core(node)
     await core.start()
     front = Front(node, core.store, core.health, Echo(node))
     await front.start()
-    members = MembersApi(node.address, node.task.raft_port, core.gateway)
-    if node.task.raft_port != CLIENT_PORT:  # else etcd itself is asked
-        await members.start()
+    members_api = MembersApi(node.address, node.task.raft_port, core.gateway)
+    if node.task.raft_port != CLIENT_PORT:  # otherwise, quorumshift calls etcd directly
+        await members_api.start()
     print(f"version {node.version} listening on {node.address}", flush=True)
 
     async def drain() -> None:
         await front.drain()
         await core.outlast()
         await core.membership.etcd.stop()
-        await members.close()
+        await members_api.close()
 
     joins = [join_by_itself(node, core.gateway, core.view)] if node.behaviour == "self-join" else []
     return await core.live(joins, drain)
 
 
-# A node that joins and votes by itself, as many services do today: for the baseline alone.
+# Self-joining, as many services do it. Only the baseline rehearsal uses this.
 #
-# It asks the leader to admit it as a learner as soon as a cluster exists, and for a vote as soon as
-# it is one. etcd refuses both until they can be done (one learner at a time, five seconds after the
-# member before, and a vote only for who has caught up), so it goes on asking. It asks for itself
-# alone: what becomes of the quorum when others end is nobody's business.
+# The node asks the leader to add it as a learner, and then to promote it. It keeps retrying,
+# because etcd allows one learner at a time, needs five seconds after the previous member, and only
+# promotes a learner that has caught up. Nothing protects the quorum when other nodes stop.
 
 
 _PAUSE_SECONDS = 0.2
-_ANSWER_SECONDS = 2.0
+_TIMEOUT_SECONDS = 2.0
 
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """A membership change: etcd's ``verb`` and what it is told."""
+    """A request to etcd's ``/v3/cluster/member/<verb>`` endpoint."""
 
     verb: str
     body: dict[str, object]
 
 
-def next_change(own: str, members: Iterable[Member]) -> Change | None:
-    """What the node at ``own`` wants next; ``None`` once it votes."""
-    us = next((member for member in members if member.address == own), None)
-    if us is None:
-        return Change("add", {"peerURLs": [f"http://{own}:{PEER_PORT}"], "isLearner": True})
-    return Change("promote", {"ID": us.raft_id}) if us.learner else None
+def next_change(address: str, members: Iterable[Member]) -> Change | None:
+    """Return the next change that this node needs to become a voter, or ``None`` if it is one."""
+    own_member = next((member for member in members if member.address == address), None)
+    if own_member is None:
+        return Change("add", {"peerURLs": [f"http://{address}:{PEER_PORT}"], "isLearner": True})
+    return Change("promote", {"ID": own_member.raft_id}) if own_member.learner else None
 
 
 async def join_by_itself(node: Node, gateway: Gateway, view: View) -> None:
-    """Ask for what is wanted, until cancelled. A repeated request does no harm: etcd refuses it."""
-    said = ""
+    """Keep requesting admission and promotion until cancelled, and print each new outcome.
+
+    A repeated request is harmless, because etcd rejects it.
+    """
+    last_outcome = ""
     while True:
         outcome = await _ask(node, gateway, view)
-        if outcome not in ("", said):
-            said = outcome
-            print(said, flush=True)
+        if outcome not in ("", last_outcome):
+            last_outcome = outcome
+            print(last_outcome, flush=True)
         await asyncio.sleep(_PAUSE_SECONDS)
 
 
 async def _ask(node: Node, gateway: Gateway, view: View) -> str:
-    """One request, if there is one to make; what came of it."""
+    """Send the next join request, and describe the result. Return an empty string if the cluster
+    isn't known yet or the node already votes."""
     leader = view.leader
     if leader is None or not view.members:
         return ""
-    wanted = next_change(node.address, view.members)
-    if wanted is None:
+    change = next_change(node.address, view.members)
+    if change is None:
         return ""
-    path, body = f"/v3/cluster/member/{wanted.verb}", json.dumps(wanted.body).encode()
+    path, body = f"/v3/cluster/member/{change.verb}", json.dumps(change.body).encode()
     try:
-        await gateway.call(leader.address, path, body, _ANSWER_SECONDS)
+        await gateway.call(leader.address, path, body, _TIMEOUT_SECONDS)
     except (NoAnswer, Invalid) as error:
-        return f"self-join: {wanted.verb} was rejected: {error}"
-    return f"self-join: {wanted.verb} succeeded"
+        return f"self-join: {change.verb} was rejected: {error}"
+    return f"self-join: {change.verb} succeeded"

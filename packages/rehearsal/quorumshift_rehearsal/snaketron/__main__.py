@@ -12,7 +12,7 @@ def main() -> int:
     """Run until SIGTERM. Returns the exit code of the task."""
     die_with_parent()
     logging.basicConfig(stream=sys.stdout, level=logging.INFO, format="%(message)s")
-    # Imported only now: should the parent be gone already, nothing more is loaded.
+    # Import late, so that nothing more is loaded if the parent has already exited.
     from quorumshift_rehearsal.service.node import InvalidNode
     from quorumshift_rehearsal.snaketron.settings import read_settings
 

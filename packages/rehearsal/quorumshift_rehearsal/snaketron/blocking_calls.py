@@ -1,4 +1,4 @@
-"""Calls that block, beside the event loop."""
+"""Runs blocking calls outside the event loop."""
 
 from __future__ import annotations
 
@@ -13,22 +13,25 @@ T = TypeVar("T")
 
 
 async def aside(call: Callable[[], T]) -> T:
-    """``call()`` in a thread of its own, which nobody waits for when the process ends (the event
-    loop's own pool is waited for, and a database that is silent would hold a task back)."""
-    loop = asyncio.get_running_loop()
-    done: asyncio.Future[T] = loop.create_future()
+    """Run ``call`` in a new daemon thread, and return its result.
 
-    def tell(what: Callable[[], None]) -> None:
-        if not done.done():  # else whoever asked has given up
-            what()
+    Python waits for the event loop's thread pool at exit, so using the pool would let an
+    unresponsive database keep the task from stopping.
+    """
+    loop = asyncio.get_running_loop()
+    future: asyncio.Future[T] = loop.create_future()
+
+    def deliver(set_outcome: Callable[[], None]) -> None:
+        if not future.done():  # otherwise, the caller was cancelled
+            set_outcome()
 
     def run() -> None:
         try:
-            what = functools.partial(done.set_result, call())
-        except Exception as raised:  # noqa: BLE001 # it belongs to who asked
-            what = functools.partial(done.set_exception, raised)
+            set_outcome = functools.partial(future.set_result, call())
+        except Exception as error:  # noqa: BLE001 # re-raised in the caller
+            set_outcome = functools.partial(future.set_exception, error)
         with contextlib.suppress(RuntimeError):  # the loop is closed: the process ends
-            loop.call_soon_threadsafe(tell, what)
+            loop.call_soon_threadsafe(deliver, set_outcome)
 
     threading.Thread(target=run, name="aside", daemon=True).start()
-    return await done
+    return await future

@@ -1,6 +1,6 @@
-"""The changes that the contract's calls ask for, made through etcd.
+"""Applies the membership and leadership changes of SnakeTron's gRPC API to etcd.
 
-Only the leader makes one, and each is safe to repeat: what is so already is answered with yes.
+Only the leader makes changes. Each is safe to repeat, and succeeds if it's already in effect.
 """
 
 from __future__ import annotations
@@ -19,76 +19,82 @@ from quorumshift_rehearsal.snaketron.raft import Raft
 from quorumshift_rehearsal.snaketron.refusals import NOT_THE_LEADER, NOT_YET, in_words
 from quorumshift_rehearsal.snaketron.table import Unreachable
 
-_SECONDS = 3.0
+_TIMEOUT_SECONDS = 3.0
 _LEADER_SECONDS = 1.0
-_AGAIN_SECONDS = 0.05
+_RETRY_PAUSE_SECONDS = 0.05
 _MEMBER = "/v3/cluster/member/"
 TRANSFER = "/v3/maintenance/transfer-leadership"
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """Whether it is so now, and if not, a ``reason`` for the operator."""
+    """Whether the change is now in effect, and if not, the reason for the operator."""
 
     done: bool
     reason: str = ""
 
 
 Members = Mapping[str, Member]
+"""etcd's members, by address."""
 Change = Callable[[Members], Awaitable[Outcome]]
 
 
 class Changes:
-    """``raft_id`` is always an id of the table of servers. All raise ``RaftDown``."""
+    """Handles change requests, any of which may raise ``RaftDown``.
+
+    A ``raft_id`` parameter is an ID in the ``servers`` table. ``Member.raft_id`` is etcd's own ID.
+    """
 
     def __init__(self, core: Core, directory: Directory, raft: Raft, *, extended: bool) -> None:
         self._core = core
         self._directory = directory
         self._raft = raft
-        self._why = in_words if extended else str
-        self._own = core.node.address
+        self._format_error = in_words if extended else str
+        self._own_address = core.node.address
 
     async def join(self, raft_id: str, grpc_address: str) -> Outcome:
         """Make the server at ``grpc_address`` (``host:port``) a learner."""
-        return await self._as_leader(partial(self._join, raft_id, grpc_address))
+        return await self._apply_as_leader(partial(self._join, raft_id, grpc_address))
 
     async def promote(self, raft_id: str) -> Outcome:
-        """Give a learner its vote; etcd refuses that until the learner has caught up."""
-        return await self._as_leader(partial(self._promote, raft_id))
+        """Make a learner a voter. etcd rejects this until the learner has caught up."""
+        return await self._apply_as_leader(partial(self._promote, raft_id))
 
     async def remove(self, raft_id: str) -> Outcome:
-        """Take a member out."""
-        return await self._as_leader(partial(self._remove, raft_id))
+        """Remove a member from the cluster."""
+        return await self._apply_as_leader(partial(self._remove, raft_id))
 
     async def transfer(self, raft_id: str) -> Outcome:
-        """Hand leadership to a voter. Asked of that voter itself, it takes leadership over."""
+        """Transfer leadership to a voter. Either the leader or that voter can handle this."""
         if raft_id == self._raft.raft_id:
-            return await self._lead()
-        return await self._as_leader(partial(self._transfer, raft_id))
+            return await self._take_leadership()
+        return await self._apply_as_leader(partial(self._transfer, raft_id))
 
-    async def _as_leader(self, change: Change) -> Outcome:
+    async def _apply_as_leader(self, change: Change) -> Outcome:
+        """Call ``change`` with the quorum-confirmed members, or fail if this node doesn't lead."""
         if not (await self._raft.status()).leads:
             return Outcome(False, NOT_THE_LEADER)
         try:
             members = await self._raft.confirmed_members()
             return await change({member.address: member for member in members})
         except (NoAnswer, Invalid, Unreachable) as error:
-            return Outcome(False, self._why(error))
+            return Outcome(False, self._format_error(error))
 
     async def _join(self, raft_id: str, grpc_address: str, members: Members) -> Outcome:
+        """Add the server as a learner, provided that it's registered at the requested address."""
         address = grpc_address.rpartition(":")[0]
         row = await self._directory.sure_row(raft_id)
         if row is None or row.address != address:
-            at = f"at {row.address}" if row else "nowhere"
-            asked = address or repr(grpc_address)
-            return Outcome(False, f"server {raft_id} is registered {at}, not at {asked}")
+            location = f"at {row.address}" if row else "nowhere"
+            requested = address or repr(grpc_address)
+            return Outcome(False, f"server {raft_id} is registered {location}, not at {requested}")
         if address not in members:
             peers = [f"http://{address}:{PEER_PORT}"]
             await self._ask(_MEMBER + "add", peerURLs=peers, isLearner=True)
         return Outcome(True)
 
     async def _promote(self, raft_id: str, members: Members) -> Outcome:
-        member = await self._member(raft_id, members)
+        member = await self._find_member(raft_id, members)
         if isinstance(member, str):
             return Outcome(False, f"No such member: {member}; add it as a learner first")
         if member.learner:
@@ -96,44 +102,45 @@ class Changes:
         return Outcome(True)
 
     async def _remove(self, raft_id: str, members: Members) -> Outcome:
-        member = await self._member(raft_id, members)
+        """Remove the server's member. A registered server with no member counts as removed."""
+        member = await self._find_member(raft_id, members)
         if isinstance(member, str):
-            known = await self._directory.sure_row(raft_id) is not None
-            return Outcome(known, "" if known else member)
+            is_registered = await self._directory.sure_row(raft_id) is not None
+            return Outcome(is_registered, "" if is_registered else member)
         await self._ask(_MEMBER + "remove", ID=member.raft_id)
         return Outcome(True)
 
     async def _transfer(self, raft_id: str, members: Members) -> Outcome:
-        member = await self._member(raft_id, members)
+        member = await self._find_member(raft_id, members)
         if isinstance(member, str):
             return Outcome(False, f"Only a voter can lead: {member}")
         await self._ask(TRANSFER, targetID=member.raft_id)
         return Outcome(True)
 
-    async def _lead(self) -> Outcome:
-        """Stand for election: etcd can do so only by its leader's leave."""
+    async def _take_leadership(self) -> Outcome:
+        """Make this node the leader. In etcd, that requires asking the current leader."""
         status = await self._raft.status()
         if status.leads:
             return Outcome(True)
         clock = asyncio.get_running_loop().time
         deadline = clock() + _LEADER_SECONDS
-        said = f"{NOT_YET}: there is no known leader to transfer leadership from"
-        while (left := deadline - clock()) > 0:
-            leader = await self._core.view.find_leader(left)
+        reason = f"{NOT_YET}: there is no known leader to transfer leadership from"
+        while (remaining := deadline - clock()) > 0:
+            leader = await self._core.view.find_leader(remaining)
             if leader is None:
                 continue
             try:
                 await self._ask(TRANSFER, leader.address, targetID=status.raft_id)
             except (NoAnswer, Invalid) as error:
-                said = self._why(error)
-                self._core.view.doubt(leader)  # it may have been led by another one for a while
-                await asyncio.sleep(_AGAIN_SECONDS)
+                reason = self._format_error(error)
+                self._core.view.doubt(leader)  # our view of the leader may be out of date
+                await asyncio.sleep(_RETRY_PAUSE_SECONDS)
             else:
                 return Outcome(True)
-        return Outcome(False, said)
+        return Outcome(False, reason)
 
-    async def _member(self, raft_id: str, members: Members) -> Member | str:
-        """The member that is this server; else why there is none."""
+    async def _find_member(self, raft_id: str, members: Members) -> Member | str:
+        """Return the server's etcd member, or a string that explains why it has none."""
         row = await self._directory.sure_row(raft_id)
         if row is None:
             return f"server {raft_id!r} is not in the servers table"
@@ -142,6 +149,6 @@ class Changes:
         return members.get(row.address, f"server {raft_id} at {row.address} is not a member")
 
     async def _ask(self, path: str, address: str = "", **body: object) -> None:
-        """Raises ``NoAnswer`` and ``Invalid``."""
-        question = json.dumps(body).encode()
-        await self._core.gateway.call(address or self._own, path, question, _SECONDS)
+        """Call the etcd at ``address``, or the local one. Raises ``NoAnswer`` or ``Invalid``."""
+        payload = json.dumps(body).encode()
+        await self._core.gateway.call(address or self._own_address, path, payload, _TIMEOUT_SECONDS)

@@ -1,4 +1,4 @@
-"""Which Raft id is at which address: the table of servers, as this node last read it."""
+"""A node's cache of the ``servers`` table, which maps between Raft IDs and addresses."""
 
 from __future__ import annotations
 
@@ -7,75 +7,75 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 
 from quorumshift_rehearsal.snaketron.table import Row, Unreachable
 
-_AGAIN_SECONDS = 0.5
-"""Between two lookups of what was not found."""
+_MIN_REFRESH_SECONDS = 0.5
+"""The minimum time between two reads caused by cache misses."""
 _TIMEOUT_SECONDS = 0.5
-"""Whoever asks is answered by then; the lookup goes on in the background."""
+"""How long a caller waits for a read. A slower read continues in the background."""
 
 
 class Directory:
-    """``read``: all rows, the oldest first; it may raise :class:`Unreachable`.
+    """Caches the rows from ``read``, which returns the oldest first or raises :class:`Unreachable`.
 
-    An address belongs to the newest row that has it: tasks come and go, and so do addresses.
+    New tasks can reuse addresses, so an address belongs to the newest row that has it.
     """
 
     def __init__(self, read: Callable[[], Awaitable[tuple[Row, ...]]]) -> None:
         self._read = read
         self._rows: dict[str, Row] = {}
         self._ids: dict[str, str] = {}
-        self._reading: asyncio.Task[None] | None = None
-        self._looked_at = float("-inf")
-        self._doubt: Unreachable | None = None
+        self._refresh_task: asyncio.Task[None] | None = None
+        self._last_refresh_at = float("-inf")
+        self._read_error: Unreachable | None = None
 
     def take(self, rows: Iterable[Row]) -> None:
-        """What somebody else has just read."""
+        """Replace the cache with rows that were just read."""
         self._rows = {row.raft_id: row for row in rows}
         self._ids = {row.address: row.raft_id for row in self._rows.values()}
-        self._doubt = None
+        self._read_error = None
 
     @property
     def alive(self) -> tuple[Row, ...]:
-        """The servers whose heartbeat was young at the last lookup."""
+        """The current servers that had a recent heartbeat at the last read."""
         return tuple(row for row in self._rows.values() if row.alive and self.is_current(row))
 
     def is_current(self, row: Row) -> bool:
-        """No newer server has its address."""
+        """Whether this is the newest server at its address."""
         return self._ids.get(row.address) == row.raft_id
 
     async def ids(self, addresses: Iterable[str]) -> Mapping[str, str]:
-        """Address → id, of those that are known; reads the table again when one is not."""
+        """Map addresses to IDs, refreshing on a miss. Unknown addresses are left out."""
         wanted = set(addresses)
         if not wanted <= self._ids.keys():
-            await self._look()
+            await self._refresh_if_due()
         return {address: self._ids[address] for address in wanted & self._ids.keys()}
 
     async def row(self, raft_id: str) -> Row | None:
-        """The server with this id, as far as is known; reads the table again when there is none."""
+        """Return the server with this ID, refreshing on a miss, or ``None`` if it's unknown."""
         if raft_id not in self._rows:
-            await self._look()
+            await self._refresh_if_due()
         return self._rows.get(raft_id)
 
     async def sure_row(self, raft_id: str) -> Row | None:
-        """The same. Raises :class:`Unreachable` when there may be one that could not be read."""
+        """Like :meth:`row`, but a miss raises :class:`Unreachable` if the last read failed."""
         row = await self.row(raft_id)
-        if row is None and self._doubt is not None:
-            raise self._doubt
+        if row is None and self._read_error is not None:
+            raise self._read_error
         return row
 
-    async def _look(self) -> None:
-        """Read the table, unless somebody has just done so."""
+    async def _refresh_if_due(self) -> None:
+        """Start a read unless one is running or has just run, and wait briefly for it."""
         now = asyncio.get_running_loop().time()
-        if self._reading is None or (
-            self._reading.done() and now - self._looked_at > _AGAIN_SECONDS
+        if self._refresh_task is None or (
+            self._refresh_task.done() and now - self._last_refresh_at > _MIN_REFRESH_SECONDS
         ):
-            self._looked_at = now
-            self._reading = asyncio.create_task(self._refresh())
-        _, late = await asyncio.wait([self._reading], timeout=_TIMEOUT_SECONDS)
-        if late:
-            self._doubt = Unreachable("the servers table has not been read yet")
+            self._last_refresh_at = now
+            self._refresh_task = asyncio.create_task(self._refresh())
+        _, pending = await asyncio.wait([self._refresh_task], timeout=_TIMEOUT_SECONDS)
+        if pending:
+            self._read_error = Unreachable("the servers table has not been read yet")
 
     async def _refresh(self) -> None:
         try:
             self.take(await self._read())
         except Unreachable as error:  # the next heartbeat prints it
-            self._doubt = error
+            self._read_error = error

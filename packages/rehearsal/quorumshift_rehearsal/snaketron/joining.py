@@ -1,8 +1,8 @@
-"""How a node of SnakeTron gets into a cluster by itself: by asking the leader.
+"""Joins a SnakeTron node to the cluster by sending requests to the leader.
 
-It asks to be admitted as a learner; whether it asks for its vote as well is the settings' business.
-etcd takes one learner at a time, and nobody for five seconds after a change, so a refused request
-is made again. A node that was taken out by somebody else does not come back by itself.
+The node asks to become a learner and, depending on its settings, a voter. It retries, because etcd
+allows one learner at a time, and no new member for five seconds after a change. A node that has
+been removed doesn't rejoin.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ CAUGHT_UP = 10
 
 
 class Joining:
-    """One node's way in."""
+    """The background job that joins this node to the cluster."""
 
     def __init__(self, settings: Settings, core: Core, raft: Raft, peers: Peers) -> None:
         self._settings = settings
@@ -36,32 +36,34 @@ class Joining:
         self._peers = peers
         self._leader: Row | None = None
         self._stopped = asyncio.Event()
-        self._over = asyncio.Event()
-        self._said = ""
+        self._finished = asyncio.Event()
+        self._last_message = ""
 
     async def follow(self) -> None:
-        """Get in, and vote where the settings say so; then wait for ever."""
+        """Join as a learner, and request promotion if the settings say so. Then wait until
+        cancelled, because the task shuts down when any background job returns."""
         try:
-            await self._until(self._is_in)
+            await self._retry(self._try_to_join)
             if self._settings.votes_by_itself:
-                await self._until(self._has_a_vote)
+                await self._retry(self._try_to_become_voter)
         finally:
-            self._over.set()
+            self._finished.set()
         await asyncio.Event().wait()
 
     async def stop(self) -> None:
-        """Ask for nothing any more. Returns when what was asked last has been answered."""
+        """Stop sending requests, and wait for the one in progress to finish."""
         self._stopped.set()
-        await self._over.wait()
+        await self._finished.wait()
 
-    async def _until(self, done: Callable[[], Awaitable[bool]]) -> None:
+    async def _retry(self, done: Callable[[], Awaitable[bool]]) -> None:
+        """Repeat ``attempt`` until it returns true or :meth:`stop` is called."""
         while not self._stopped.is_set() and not await done():
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(AGAIN_SECONDS):
                     await self._stopped.wait()
 
-    async def _is_in(self) -> bool:
-        """Whether we are a member; if not, we ask to be one."""
+    async def _try_to_join(self) -> bool:
+        """Ask to join as a learner if necessary, and return whether this node is now a member."""
         members = self._core.view.members
         if any(member.address == self._core.node.address for member in members):
             return True
@@ -73,11 +75,13 @@ class Joining:
             )
         except RaftDown:
             return False
-        told = await self._ask("RequestJoinAsLearner", request, pb.JoinAsLearnerResponse)
-        return told is not None and self._heard("join", told.accepted, told.reason)
+        response = await self._ask("RequestJoinAsLearner", request, pb.JoinAsLearnerResponse)
+        return response is not None and self._record_response(
+            "join", response.accepted, response.reason
+        )
 
-    async def _has_a_vote(self) -> bool:
-        """Whether we vote, or never will; if neither, we ask for it once we have caught up."""
+    async def _try_to_become_voter(self) -> bool:
+        """Request promotion if caught up. Return true once this node votes or has been removed."""
         if self._core.membership.taken_out.is_set():
             return True
         try:
@@ -89,11 +93,13 @@ class Joining:
         if status.index - status.applied >= CAUGHT_UP:
             return False
         request = pb.PromotionRequest(node_id=raft_id)
-        told = await self._ask("RequestPromotion", request, pb.PromotionResponse)
-        return told is not None and self._heard("promotion", told.promoted, told.reason)
+        response = await self._ask("RequestPromotion", request, pb.PromotionResponse)
+        return response is not None and self._record_response(
+            "promotion", response.promoted, response.reason
+        )
 
     async def _ask(self, method: str, request: Message, reply: type[Reply]) -> Reply | None:
-        """Ask the leader; ``None`` when none is known or it does not answer."""
+        """Call the leader over gRPC. Return ``None`` if there's none, or it doesn't respond."""
         if self._leader is None:
             self._leader = await self._peers.find_leader(self._raft.raft_id)
         if self._leader is None:
@@ -102,16 +108,17 @@ class Joining:
             return await self._peers.change(self._leader, method, request, reply)
         except NoPeer as error:
             self._leader = None
-            self._say(str(error))
+            self._print_if_changed(str(error))
             return None
 
-    def _heard(self, what: str, done: bool, reason: str) -> bool:
+    def _record_response(self, operation: str, succeeded: bool, reason: str) -> bool:
+        """Log the result, forget a leader that no longer leads, and return ``succeeded``."""
         if reason == NOT_THE_LEADER:
             self._leader = None
-        self._say(f"{what}: {'done' if done else reason}")
-        return done
+        self._print_if_changed(f"{operation}: {'done' if succeeded else reason}")
+        return succeeded
 
-    def _say(self, text: str) -> None:
-        if text != self._said:
-            self._said = text
+    def _print_if_changed(self, text: str) -> None:
+        if text != self._last_message:
+            self._last_message = text
             print(text, flush=True)

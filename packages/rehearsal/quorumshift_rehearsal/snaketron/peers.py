@@ -1,4 +1,4 @@
-"""Other nodes, asked over gRPC as the contract says."""
+"""A gRPC client for the other SnakeTron nodes."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from quorumshift_rehearsal.snaketron.table import Row
 Reply = TypeVar("Reply", bound=Message)
 
 SERVICE = "game_relay.GameRelay"
-_ASK_SECONDS = 1.0
+_STATUS_SECONDS = 1.0
 _CHANGE_SECONDS = 3.0
 
 
@@ -25,7 +25,7 @@ class NoPeer(Exception):
 
 
 class Peers:
-    """One connection to each node that was ever asked. To be made inside a running event loop."""
+    """Keeps a connection to each node that it has called. Create it inside a running event loop."""
 
     def __init__(self, directory: Directory) -> None:
         self._directory = directory
@@ -36,26 +36,28 @@ class Peers:
         for channel in self._channels.values():
             channel.close()
 
-    async def find_leader(self, own: str) -> Row | None:
-        """Ask everybody alive but ``own``, a Raft id, who leads; the one who answers in the highest
-        term is believed. A follower knows the leader's id alone: the table has its address."""
-        others = [row for row in self._directory.alive if row.raft_id != own]
-        told = await asyncio.gather(*(self._status(row) for row in others))
-        known = [
+    async def find_leader(self, own_id: str) -> Row | None:
+        """Ask all other live nodes who leads, and return the leader with the highest term.
+
+        A follower only knows the leader's ID, so the address comes from the ``servers`` table.
+        """
+        others = [row for row in self._directory.alive if row.raft_id != own_id]
+        statuses = await asyncio.gather(*(self._fetch_status(row) for row in others))
+        terms_and_leaders = [
             (status.current_term, row.raft_id if status.is_leader else status.leader_id)
-            for row, status in zip(others, told, strict=True)
+            for row, status in zip(others, statuses, strict=True)
             if status is not None and (status.is_leader or status.leader_id)
         ]
-        return await self._directory.row(max(known)[1]) if known else None
+        return await self._directory.row(max(terms_and_leaders)[1]) if terms_and_leaders else None
 
     async def change(self, row: Row, method: str, request: Message, reply: type[Reply]) -> Reply:
-        """Ask for a change of the membership. Raises :class:`NoPeer`."""
+        """Send a membership change to the node in ``row``. Raises :class:`NoPeer`."""
         return await self._call(row, method, request, reply, _CHANGE_SECONDS)
 
-    async def _status(self, row: Row) -> pb.RaftStatusResponse | None:
+    async def _fetch_status(self, row: Row) -> pb.RaftStatusResponse | None:
         try:
             return await self._call(
-                row, "GetRaftStatus", pb.Empty(), pb.RaftStatusResponse, _ASK_SECONDS
+                row, "GetRaftStatus", pb.Empty(), pb.RaftStatusResponse, _STATUS_SECONDS
             )
         except NoPeer:
             return None
@@ -63,18 +65,22 @@ class Peers:
     async def _call(
         self, row: Row, method: str, request: Message, reply: type[Reply], seconds: float
     ) -> Reply:
+        """Call a gRPC method on the node in ``row``. Raises :class:`NoPeer` if the call fails."""
         try:
-            channel = self._channel(row.grpc_address)
+            channel = self._get_channel(row.grpc_address)
             call = UnaryUnaryMethod(channel, f"/{SERVICE}/{method}", type(request), reply)
             # grpclib ends a late call by cancelling its task, and never takes that back. On Python
             # 3.11.2, the task's next timeout then ends it. So each call has a task of its own.
             return await asyncio.create_task(call(request, timeout=seconds))
         except (GRPCError, ProtocolError, StreamTerminatedError, OSError, ValueError) as error:
-            said = error.message if isinstance(error, GRPCError) else error
-            raise NoPeer(f"server {row.raft_id} at {row.grpc_address}, {method}: {said}") from None
+            reason = error.message if isinstance(error, GRPCError) else error
+            raise NoPeer(
+                f"server {row.raft_id} at {row.grpc_address}, {method}: {reason}"
+            ) from None
 
-    def _channel(self, grpc_address: str) -> Channel:
-        """Raises ``ValueError`` for what is not ``host:port``: the table may hold anything."""
+    def _get_channel(self, grpc_address: str) -> Channel:
+        """Return a cached channel. Raises ``ValueError`` if the address, which comes unchecked from
+        the table, isn't ``host:port``."""
         if grpc_address not in self._channels:
             host, _, port = grpc_address.rpartition(":")
             self._channels[grpc_address] = Channel(host, int(port))

@@ -1,10 +1,12 @@
-"""Players, on their WebSockets: JSON texts in both directions.
+"""Serves SnakeTron's players, who exchange JSON messages with a node over WebSockets.
 
-From a player: ``{"type": "Command", "id": key, "value": text}``, as many at once as they like. To a
-player: ``Welcome`` first; ``Ack`` {id} once a command's value is on a majority's disks, or ``Nack``
-{id, reason}; ``Shutdown`` when the node was taken out of the cluster, or is asked to end, with time
-to open a connection elsewhere;
-``Error`` {reason} for what is no command.
+A player sends ``{"type": "Command", "id": key, "value": text}``, and needn't wait for a reply
+before sending more. The node sends:
+
+- ``Welcome`` when the player connects.
+- ``Ack`` {id} once a command's value is on a majority's disks, or else ``Nack`` {id, reason}.
+- ``Shutdown`` when the node has been removed or is stopping, in time to reconnect elsewhere.
+- ``Error`` {reason} for a message that isn't a command.
 """
 
 from __future__ import annotations
@@ -23,23 +25,24 @@ from quorumshift_rehearsal.service.front import SLOW_SECONDS
 from quorumshift_rehearsal.service.node import Node
 from quorumshift_rehearsal.service.sockets import Sockets
 
-_AT_ONCE = 64
-"""Commands of one player that are under way; more are read when one of them is done."""
+_MAX_IN_FLIGHT = 64
+"""The limit on one player's concurrent commands. At the limit, the socket isn't read."""
 _FINISH_SECONDS = 0.3
-"""For commands under way when a socket is about to be closed."""
+"""How long running commands get to finish before their socket is closed."""
 _CLOSE_SECONDS = 0.3
-_REPORT_SECONDS = 0.2
+_NOTIFY_SECONDS = 0.2
 
 Socket = web.WebSocketResponse
 Commands = dict[asyncio.Task[None], str]
+"""A player's running commands, each with its key."""
 
 
 class NotACommand(Exception):
-    """The message says what is wrong with a text."""
+    """A player's message isn't a valid command."""
 
 
 class Players(Sockets):
-    """All of a node. Its commands go to ``store``."""
+    """The players connected to this node. Their commands are written to ``store``."""
 
     def __init__(self, node: Node, store: Store) -> None:
         super().__init__(node, close_seconds=_CLOSE_SECONDS)
@@ -48,37 +51,40 @@ class Players(Sockets):
         self._commands: defaultdict[Socket, Commands] = defaultdict(dict)
 
     async def drain(self) -> None:
-        """Tell everybody to go elsewhere; who is slow to hear it is not waited for."""
+        """Tell all players to reconnect elsewhere, without waiting for slow connections."""
         await super().drain()
-        told = [asyncio.create_task(self._send_shutdown(each)) for each in tuple(self._open)]
-        if told:
-            await asyncio.wait(told, timeout=_REPORT_SECONDS)
+        sends = [
+            asyncio.create_task(self._send_shutdown(socket)) for socket in tuple(self._open_sockets)
+        ]
+        if sends:
+            await asyncio.wait(sends, timeout=_NOTIFY_SECONDS)
 
     async def send_on(self, seconds: float) -> None:
-        """Tell those who are here to go elsewhere, one after the other over this time, so that they
-        do not all come to the same door at once. Who comes later may stay."""
-        here = tuple(self._open)
-        for each in here:
-            await self._send_shutdown(each)
-            await asyncio.sleep(seconds / len(here))
+        """Tell the current players to reconnect elsewhere, spread over ``seconds`` so that they
+        don't all reconnect at once. Players who connect later may stay."""
+        sockets = tuple(self._open_sockets)
+        for socket in sockets:
+            await self._send_shutdown(socket)
+            await asyncio.sleep(seconds / len(sockets))
 
-    async def _opened(self, socket: Socket) -> None:
-        await socket.send_json({"type": "Welcome", **self._about})
+    async def _on_open(self, socket: Socket) -> None:
+        await socket.send_json({"type": "Welcome", **self._identity})
         if self.draining:
             await self._send_shutdown(socket)
 
-    async def _heard(self, socket: Socket, text: str) -> None:
+    async def _on_text(self, socket: Socket, text: str) -> None:
+        """Start the player's command in the background, and wait if too many are running."""
         try:
             key, value = read_command(text)
         except NotACommand as error:
             await socket.send_json({"type": "Error", "reason": str(error)})
             return
-        under_way = self._commands[socket]
+        in_flight = self._commands[socket]
         command = asyncio.create_task(self._do(socket, key, value))
-        under_way[command] = key
-        command.add_done_callback(lambda done: under_way.pop(done, None))
-        if len(under_way) >= _AT_ONCE:
-            await asyncio.wait(under_way, return_when=asyncio.FIRST_COMPLETED)
+        in_flight[command] = key
+        command.add_done_callback(lambda done: in_flight.pop(done, None))
+        if len(in_flight) >= _MAX_IN_FLIGHT:
+            await asyncio.wait(in_flight, return_when=asyncio.FIRST_COMPLETED)
 
     async def _do(self, socket: Socket, key: str, value: str) -> None:
         if self._slow:
@@ -90,41 +96,41 @@ class Players(Sockets):
         else:
             await _send(socket, {"type": "Ack", "id": key})
 
-    async def _last_word(self, socket: Socket) -> None:
-        """Let commands finish; those that do not are refused rather than left without a word."""
-        under_way = dict(self._commands.get(socket, {}))
-        if not under_way:
+    async def _before_close(self, socket: Socket) -> None:
+        """Wait briefly for running commands, then cancel the rest and send a ``Nack`` for each."""
+        in_flight = dict(self._commands.get(socket, {}))
+        if not in_flight:
             return
-        _, late = await asyncio.wait(under_way, timeout=_FINISH_SECONDS)
-        for command in late:
+        _, unfinished = await asyncio.wait(in_flight, timeout=_FINISH_SECONDS)
+        for command in unfinished:
             command.cancel()
             reason = "the node is shutting down; the command may or may not have been written"
-            await _send(socket, {"type": "Nack", "id": under_way[command], "reason": reason})
+            await _send(socket, {"type": "Nack", "id": in_flight[command], "reason": reason})
 
-    def _ended(self, socket: Socket) -> None:
+    def _on_closed(self, socket: Socket) -> None:
         for command in self._commands.pop(socket, {}):
             command.cancel()
 
     async def _send_shutdown(self, socket: Socket) -> None:
-        await _send(socket, {"type": "Shutdown", **self._about})
+        await _send(socket, {"type": "Shutdown", **self._identity})
 
 
 def read_command(text: str) -> tuple[str, str]:
-    """Key and value of a command. Raises :class:`NotACommand`."""
+    """Return a command's key and value. Raises :class:`NotACommand`."""
     try:
-        told = json.loads(text)
+        message = json.loads(text)
     except ValueError:
         raise NotACommand("the message is not valid JSON") from None
-    if not isinstance(told, dict) or told.get("type") != "Command":
+    if not isinstance(message, dict) or message.get("type") != "Command":
         raise NotACommand('expected {"type": "Command", "id": …, "value": …}')
-    key, value = told.get("id"), told.get("value")
+    key, value = message.get("id"), message.get("value")
     if not isinstance(key, str) or not key or not isinstance(value, str):
         raise NotACommand("a command needs a non-empty string id and a string value")
     return key, value
 
 
 async def _send(socket: Socket, message: dict[str, Any]) -> None:
-    """Say it, unless the player has gone."""
+    """Send a message, unless the player has disconnected."""
     if not socket.closed:
         with contextlib.suppress(ConnectionResetError):
             await socket.send_json(message)

@@ -13,18 +13,21 @@ from quorumshift_rehearsal.snaketron.players import Players
 from quorumshift_rehearsal.snaketron.registration import Registration
 from quorumshift_rehearsal.snaketron.settings import Settings
 
-_ASK_SECONDS = 1.0
-_SHARE = 0.6
-"""Of the time that the caller still has, for a quorum's word."""
+_TIMEOUT_SECONDS = 1.0
+_CONFIRMATION_SHARE = 0.6
+"""The fraction of the caller's remaining time to spend waiting for a quorum's confirmation."""
 
 
 class RaftDown(Exception):
-    """This node has no Raft that could answer; the message says why."""
+    """This node can't answer Raft requests. The message says why."""
 
 
 class Raft:
-    """Ids are those of the table of servers. etcd has ids of its own, and so it is asked and told
-    by address."""
+    """Presents the local etcd as a SnakeTron Raft member.
+
+    SnakeTron's IDs come from the ``servers`` table. etcd has its own, so they're matched by
+    address.
+    """
 
     def __init__(
         self,
@@ -39,11 +42,11 @@ class Raft:
         self._registration = registration
         self._directory = directory
         self._players = players
-        self._own = settings.node.address
+        self._own_address = settings.node.address
 
     @property
     def raft_id(self) -> str:
-        """Ours. Raises :class:`RaftDown` before there is one."""
+        """This node's ID in the ``servers`` table. Raises :class:`RaftDown` until it has one."""
         if self._registration.raft_id is None:
             raise RaftDown(
                 "this node has no ID yet, because it could not write to the servers table"
@@ -51,62 +54,62 @@ class Raft:
         return self._registration.raft_id
 
     async def status(self) -> Status:
-        """What etcd says of itself. Raises :class:`RaftDown` when it says nothing."""
+        """Fetch the local etcd's status. Raises :class:`RaftDown` if it doesn't respond."""
         try:
-            return await self._core.gateway.status(self._own, _ASK_SECONDS)
+            return await self._core.gateway.status(self._own_address, _TIMEOUT_SECONDS)
         except NoAnswer as error:
             raise RaftDown(f"Raft is not running: {error}") from None
 
-    async def confirmed_members(self, seconds: float = _ASK_SECONDS) -> tuple[Member, ...]:
-        """The members, as a quorum has just confirmed them. Raises ``NoAnswer``."""
-        told = await self._core.gateway.members(self._own, seconds, confirmed=True)
-        return told.members
+    async def confirmed_members(self, seconds: float = _TIMEOUT_SECONDS) -> tuple[Member, ...]:
+        """Fetch the member list, confirmed by a quorum. Raises ``NoAnswer``."""
+        reply = await self._core.gateway.members(self._own_address, seconds, confirmed=True)
+        return reply.members
 
     async def tell(self, seconds: float | None) -> pb.RaftStatusResponse:
-        """Answer GetRaftStatus within the ``seconds`` that the caller waits, where it says so.
+        """Answer GetRaftStatus. The extended API adds the node's ID, connections and member list.
 
-        Raises :class:`RaftDown`.
+        ``seconds`` is the time until the caller's deadline, if any. Raises :class:`RaftDown`.
         """
         raft_id, extended = self.raft_id, self._settings.extended
         if extended and not self._core.membership.etcd.is_running:
             return pb.RaftStatusResponse(node_id=raft_id, open_connections=len(self._players))
         status = await self.status()
-        members, confirmed = await self._members(status, seconds)
+        members, confirmed = await self._fetch_members(status, seconds)
         ids = await self._directory.ids(member.address for member in members)
-        answer = pb.RaftStatusResponse(
+        response = pb.RaftStatusResponse(
             is_leader=status.leads,
-            leader_id=raft_id if status.leads else _leader_id(status, members, ids),
+            leader_id=raft_id if status.leads else _find_leader_id(status, members, ids),
             leader_addr=self._settings.grpc_address if status.leads else "",
             current_term=status.term,
             last_log_index=status.index,
             last_applied=status.applied,
         )
         if extended:
-            answer.node_id = raft_id
-            answer.open_connections = len(self._players)
-            # A part of the list would be taken for all of it.
+            response.node_id = raft_id
+            response.open_connections = len(self._players)
+            # Omit the list if any ID is unknown, because a partial list would look complete.
             if ids.keys() >= {member.address for member in members}:
-                answer.members.extend(await self._entries(members, ids))
-                answer.members_confirmed = confirmed
-        return answer
+                response.members.extend(await self._build_member_messages(members, ids))
+                response.members_confirmed = confirmed
+        return response
 
-    async def _members(
+    async def _fetch_members(
         self, status: Status, seconds: float | None
     ) -> tuple[tuple[Member, ...], bool]:
-        """The members as this node knows them, and whether a quorum has just confirmed them."""
-        if status.learner:  # etcd does not let one be asked: what the leader told us last
+        """Return the best available member list, and whether a quorum has just confirmed it."""
+        if status.learner:  # etcd's learners don't serve the list, so use the leader's last one
             return self._core.view.members, False
         gateway = self._core.gateway
         if self._settings.extended and status.leads:
-            timeout = min(_ASK_SECONDS, _SHARE * (seconds or _ASK_SECONDS))
-            with contextlib.suppress(NoAnswer):  # cut off from a quorum, it knows what it knew
-                told = await gateway.members(self._own, timeout, confirmed=True)
-                return told.members, (told.told_by, told.term) == (status.raft_id, status.term)
+            timeout = min(_TIMEOUT_SECONDS, _CONFIRMATION_SHARE * (seconds or _TIMEOUT_SECONDS))
+            with contextlib.suppress(NoAnswer):  # without a quorum, fall back to the local list
+                reply = await gateway.members(self._own_address, timeout, confirmed=True)
+                return reply.members, (reply.told_by, reply.term) == (status.raft_id, status.term)
         with contextlib.suppress(NoAnswer):
-            return (await gateway.members(self._own, _ASK_SECONDS)).members, False
+            return (await gateway.members(self._own_address, _TIMEOUT_SECONDS)).members, False
         return self._core.view.members, False
 
-    async def _entries(
+    async def _build_member_messages(
         self, members: tuple[Member, ...], ids: Mapping[str, str]
     ) -> list[pb.RaftMember]:
         entries = []
@@ -122,7 +125,7 @@ class Raft:
         return entries
 
 
-def _leader_id(status: Status, members: tuple[Member, ...], ids: Mapping[str, str]) -> str:
-    """Empty when none is known."""
-    address = next((each.address for each in members if each.raft_id == status.leader), "")
+def _find_leader_id(status: Status, members: tuple[Member, ...], ids: Mapping[str, str]) -> str:
+    """Return the leader's ID in the ``servers`` table, or an empty string if it's unknown."""
+    address = next((member.address for member in members if member.raft_id == status.leader), "")
     return ids.get(address, "")

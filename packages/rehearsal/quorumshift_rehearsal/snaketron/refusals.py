@@ -1,23 +1,25 @@
-"""Why a change was not made, in the words of the contract.
+"""The reasons that SnakeTron's gRPC API gives for rejecting a change.
 
-Those are fixed where an orchestrator has to tell them apart; nodes of the first contract have one
-of them alone, and say the rest as their Raft says it.
+The wording is fixed wherever an orchestrator must distinguish reasons. The legacy API defines only
+``NOT_THE_LEADER``, and passes on other Raft errors unchanged.
 """
 
 from __future__ import annotations
 
 NOT_THE_LEADER = "Not the leader"
 NOT_YET = "Not yet"
-_NO = {
+_PERMANENT_REASONS = {
     "too many learner": "Too many learners",
     "member not found": "No such member",
     "bad leader transferee": "Only a voter can lead",
 }
-"""etcd's texts (its api/v3rpc/rpctypes/error.go) for what waiting does not change."""
+"""The API's reason for each etcd error (api/v3rpc/rpctypes/error.go) that waiting won't fix."""
 
 
 def in_words(error: Exception) -> str:
-    """What etcd said, behind the word for it. All but a definite *no* may be otherwise soon."""
-    said = str(error)
-    word = next((word for text, word in _NO.items() if text in said), NOT_YET)
-    return f"{word}: {said}"
+    """Prefix etcd's error with the API's reason, which is ``NOT_YET`` unless it's permanent."""
+    message = str(error)
+    reason = next(
+        (reason for text, reason in _PERMANENT_REASONS.items() if text in message), NOT_YET
+    )
+    return f"{reason}: {message}"

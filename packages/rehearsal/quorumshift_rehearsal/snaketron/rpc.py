@@ -20,7 +20,7 @@ Reply = TypeVar("Reply", bound=Message)
 
 
 class GameRelay:
-    """To a node of the first contract what was added is UNIMPLEMENTED."""
+    """Handles the gRPC calls. Unless ``extended``, removal and transfer return UNIMPLEMENTED."""
 
     def __init__(self, raft: Raft, changes: Changes, *, extended: bool) -> None:
         self._raft = raft
@@ -28,18 +28,22 @@ class GameRelay:
         self._extended = extended
 
     def __mapping__(self) -> dict[str, Handler]:
-        """What grpclib's server asks for."""
+        """Return the handler for each method's path. grpclib's server calls this."""
         methods = {
-            "GetRaftStatus": _handler(self._status, pb.Empty, pb.RaftStatusResponse),
-            "RequestJoinAsLearner": _handler(
+            "GetRaftStatus": _build_handler(self._status, pb.Empty, pb.RaftStatusResponse),
+            "RequestJoinAsLearner": _build_handler(
                 self._join, pb.JoinAsLearnerRequest, pb.JoinAsLearnerResponse
             ),
-            "RequestPromotion": _handler(self._promote, pb.PromotionRequest, pb.PromotionResponse),
-            "RequestRemoval": _handler(
-                self._remove if self._extended else _unknown, pb.RemovalRequest, pb.RemovalResponse
+            "RequestPromotion": _build_handler(
+                self._promote, pb.PromotionRequest, pb.PromotionResponse
             ),
-            "RequestLeadershipTransfer": _handler(
-                self._transfer if self._extended else _unknown,
+            "RequestRemoval": _build_handler(
+                self._remove if self._extended else _unimplemented,
+                pb.RemovalRequest,
+                pb.RemovalResponse,
+            ),
+            "RequestLeadershipTransfer": _build_handler(
+                self._transfer if self._extended else _unimplemented,
                 pb.LeadershipTransferRequest,
                 pb.LeadershipTransferResponse,
             ),
@@ -49,45 +53,48 @@ class GameRelay:
     async def _status(self, _: pb.Empty, seconds: float | None) -> pb.RaftStatusResponse:
         return await self._raft.tell(seconds)
 
-    async def _join(self, asked: pb.JoinAsLearnerRequest, _: Any) -> pb.JoinAsLearnerResponse:
-        said = await self._changes.join(asked.node_id, asked.grpc_addr)
-        return pb.JoinAsLearnerResponse(accepted=said.done, reason=said.reason)
+    async def _join(self, request: pb.JoinAsLearnerRequest, _: Any) -> pb.JoinAsLearnerResponse:
+        outcome = await self._changes.join(request.node_id, request.grpc_addr)
+        return pb.JoinAsLearnerResponse(accepted=outcome.done, reason=outcome.reason)
 
-    async def _promote(self, asked: pb.PromotionRequest, _: Any) -> pb.PromotionResponse:
-        said = await self._changes.promote(asked.node_id)
-        return pb.PromotionResponse(promoted=said.done, reason=said.reason)
+    async def _promote(self, request: pb.PromotionRequest, _: Any) -> pb.PromotionResponse:
+        outcome = await self._changes.promote(request.node_id)
+        return pb.PromotionResponse(promoted=outcome.done, reason=outcome.reason)
 
-    async def _remove(self, asked: pb.RemovalRequest, _: Any) -> pb.RemovalResponse:
-        said = await self._changes.remove(asked.node_id)
-        return pb.RemovalResponse(removed=said.done, reason=said.reason)
+    async def _remove(self, request: pb.RemovalRequest, _: Any) -> pb.RemovalResponse:
+        outcome = await self._changes.remove(request.node_id)
+        return pb.RemovalResponse(removed=outcome.done, reason=outcome.reason)
 
     async def _transfer(
-        self, asked: pb.LeadershipTransferRequest, _: Any
+        self, request: pb.LeadershipTransferRequest, _: Any
     ) -> pb.LeadershipTransferResponse:
-        said = await self._changes.transfer(asked.node_id)
-        return pb.LeadershipTransferResponse(transferred=said.done, reason=said.reason)
+        outcome = await self._changes.transfer(request.node_id)
+        return pb.LeadershipTransferResponse(transferred=outcome.done, reason=outcome.reason)
 
 
-async def _unknown(_asked: Message, _seconds: float | None) -> NoReturn:
-    """grpclib's own answer to a method that it does not know lacks a header that clients expect."""
+async def _unimplemented(_request: Message, _seconds: float | None) -> NoReturn:
+    """Reject the call. grpclib's own UNIMPLEMENTED response lacks a header that clients expect."""
     raise GRPCError(Status.UNIMPLEMENTED, "Method not found")
 
 
-def _handler(
-    answer: Callable[[Request, float | None], Awaitable[Reply]],
-    request: type[Request],
-    reply: type[Reply],
+def _build_handler(
+    respond: Callable[[Request, float | None], Awaitable[Reply]],
+    request_type: type[Request],
+    reply_type: type[Reply],
 ) -> Handler:
-    """``answer`` gets the request and the seconds that its caller still waits, if it said so."""
+    """Wrap ``respond`` as a unary gRPC handler that reports ``RaftDown`` as UNAVAILABLE.
+
+    ``respond`` receives the request, and the seconds until the caller's deadline, if it set one.
+    """
 
     async def handle(stream: Stream[Request, Reply]) -> None:
-        asked = await stream.recv_message()
-        if asked is None:
+        message = await stream.recv_message()
+        if message is None:
             raise GRPCError(Status.INVALID_ARGUMENT, "no request was sent")
         seconds = stream.deadline.time_remaining() if stream.deadline else None
         try:
-            await stream.send_message(await answer(asked, seconds))
+            await stream.send_message(await respond(message, seconds))
         except RaftDown as error:
             raise GRPCError(Status.UNAVAILABLE, str(error)) from None
 
-    return Handler(handle, Cardinality.UNARY_UNARY, request, reply)
+    return Handler(handle, Cardinality.UNARY_UNARY, request_type, reply_type)

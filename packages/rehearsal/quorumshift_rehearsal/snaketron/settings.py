@@ -1,4 +1,4 @@
-"""What a task of SnakeTron knows when it starts."""
+"""Reads a SnakeTron task's settings from its environment."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ from quorumshift_rehearsal.service.node import (
 )
 
 SELF, ORCHESTRATED = PROMOTIONS = ("self", "orchestrated")
-"""Who asks for a joining node's vote: the node, or somebody else."""
+"""Who requests a learner's promotion: the node itself, or an orchestrator such as quorumshift."""
 
 
 @dataclass(frozen=True, slots=True)
 class Database:
-    """Where the table of servers is. ``ca``: a file with the authority that its certificate comes
-    from, where it is told."""
+    """The connection settings for PostgreSQL. ``ca`` is its CA's certificate file, if
+    configured."""
 
     host: str
     port: int
@@ -36,8 +36,11 @@ class Database:
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """One task. ``extended``: it speaks what was added to the contract as well.
-    ``votes_by_itself``: once admitted, it asks for its own promotion."""
+    """One task's settings.
+
+    ``extended``: whether the node serves the extended gRPC API, rather than the legacy one.
+    ``votes_by_itself``: whether the node requests its own promotion once it's a learner.
+    """
 
     node: Node
     database: Database
@@ -50,32 +53,33 @@ class Settings:
 
     @property
     def grpc_address(self) -> str:
-        """Where other nodes ask this one: ``host:port``."""
+        """The ``host:port`` at which other nodes call this node."""
         return f"{self.node.address}:{self.grpc_port}"
 
 
 def read_settings(environment: Mapping[str, str] = os.environ) -> Settings:
     """Read the task's environment. Raises :class:`InvalidNode`."""
     node = read_node(environment)
-    extended = _choice(environment, "QUORUMSHIFT_IMAGE_CONTRACT", CONTRACTS) == EXTENDED
+    extended = _read_choice(environment, "QUORUMSHIFT_IMAGE_CONTRACT", CONTRACTS) == EXTENDED
     promotion = SELF
     if environment.get("SNAKETRON_RAFT_PROMOTION"):
-        promotion = _choice(environment, "SNAKETRON_RAFT_PROMOTION", PROMOTIONS)
-    required(environment, "SNAKETRON_JWT_SECRET")  # the game's; a rehearsal has nobody to log in
+        promotion = _read_choice(environment, "SNAKETRON_RAFT_PROMOTION", PROMOTIONS)
+    required(environment, "SNAKETRON_JWT_SECRET")  # only the real game uses it
     return Settings(
         node=node,
-        database=_database(environment),
-        ws_port=_port(environment, "SNAKETRON_WS_PORT", 8080),
-        grpc_port=_port(environment, "SNAKETRON_GRPC_PORT", 50051),
-        api_port=_port(environment, "SNAKETRON_API_PORT", 3001),
+        database=_read_database(environment),
+        ws_port=_read_port(environment, "SNAKETRON_WS_PORT", 8080),
+        grpc_port=_read_port(environment, "SNAKETRON_GRPC_PORT", 50051),
+        api_port=_read_port(environment, "SNAKETRON_API_PORT", 3001),
         region=required(environment, "SNAKETRON_REGION"),
         extended=extended,
-        # The first contract does not know the variable.
+        # A legacy node ignores SNAKETRON_RAFT_PROMOTION.
         votes_by_itself=not extended or promotion == SELF or node.behaviour == "self-join",
     )
 
 
-def _database(environment: Mapping[str, str]) -> Database:
+def _read_database(environment: Mapping[str, str]) -> Database:
+    """Read the database settings, and check that the CA file can be loaded."""
     ca = environment.get("SNAKETRON_DB_CA")
     try:
         ssl.create_default_context(cafile=ca or None)
@@ -86,7 +90,7 @@ def _database(environment: Mapping[str, str]) -> Database:
         ) from None
     return Database(
         host=required(environment, "SNAKETRON_DB_HOST"),
-        port=_port(environment, "SNAKETRON_DB_PORT", 5432),
+        port=_read_port(environment, "SNAKETRON_DB_PORT", 5432),
         user=required(environment, "SNAKETRON_DB_USER"),
         password=required(environment, "SNAKETRON_DB_PASS"),
         name=required(environment, "SNAKETRON_DB_NAME"),
@@ -94,15 +98,15 @@ def _database(environment: Mapping[str, str]) -> Database:
     )
 
 
-def _choice(environment: Mapping[str, str], name: str, known: Sequence[str]) -> str:
+def _read_choice(environment: Mapping[str, str], name: str, allowed: Sequence[str]) -> str:
     value = required(environment, name)
-    if value not in known:
-        raise InvalidNode(f"{name} is {value!r}; allowed: {', '.join(known)}")
+    if value not in allowed:
+        raise InvalidNode(f"{name} is {value!r}; allowed: {', '.join(allowed)}")
     return value
 
 
-def _port(environment: Mapping[str, str], name: str, usual: int) -> int:
-    value = environment.get(name) or str(usual)
+def _read_port(environment: Mapping[str, str], name: str, default: int) -> int:
+    value = environment.get(name) or str(default)
     if not value.isdecimal() or not 0 < int(value) < 65536:
         raise InvalidNode(f"{name} is {value!r}; set it to a port, from 1 to 65535")
     return int(value)

@@ -1,4 +1,4 @@
-"""One task of SnakeTron, from the first request to the exit code."""
+"""Runs one SnakeTron task: starts its servers and background jobs, and shuts them down."""
 
 from __future__ import annotations
 
@@ -27,15 +27,15 @@ from quorumshift_rehearsal.snaketron.settings import Settings
 from quorumshift_rehearsal.snaketron.table import Table
 
 SHUTDOWN_SECONDS = 1.0
-"""Between the notice that a node ends and the end of its WebSockets: so long a player has to open
-the next one. What else an end takes is kept short: a rehearsal at speed leaves two real seconds."""
+"""How long players have to reconnect between the shutdown notice and the close of their WebSockets.
+The rest of the shutdown is kept short, because a sped-up rehearsal allows only two real seconds."""
 SEND_ON_SECONDS = 3.0
-_LAST_WORD_SECONDS = 0.4
+_DEREGISTER_SECONDS = 0.4
 
 
 def run(settings: Settings) -> int:
     """Serve until SIGTERM (exit code 0) or until the member is lost (1)."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the rehearsal ends us in its own order
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the rehearsal stops tasks in its own order
     return asyncio.run(_serve(settings))
 
 
@@ -46,7 +46,7 @@ async def _serve(settings: Settings) -> int:
 
 
 class _Task:
-    """To be made inside a running event loop."""
+    """All the components of one task. Create it inside a running event loop."""
 
     def __init__(self, settings: Settings) -> None:
         node = settings.node
@@ -76,50 +76,53 @@ class _Task:
         print(f"version {node.version} listening on {node.address}", flush=True)
 
     async def live(self) -> int:
-        """Returns the exit code."""
-        others = [self._registration.keep(), self._joining.follow()]
+        """Run the background jobs until shutdown, and return the exit code."""
+        jobs = [self._registration.keep(), self._joining.follow()]
         if self._settings.extended:
-            others.append(self._send_players_on())
-        return await self._core.live(others, self._drain)
+            jobs.append(self._move_players_after_removal())
+        return await self._core.live(jobs, self._drain)
 
-    async def _send_players_on(self) -> None:
-        """Who is taken out will be ended, and before SIGTERM comes the load balancer has cut off
-        whoever is still connected."""
+    async def _move_players_after_removal(self) -> None:
+        """Once this node is removed from the cluster, tell its players to reconnect elsewhere.
+
+        A removed node is about to be stopped, and the load balancer drops its connections before
+        SIGTERM arrives. Like every background job, this must not return.
+        """
         await self._core.membership.taken_out.wait()
         await self._players.send_on(SEND_ON_SECONDS)
         await asyncio.Event().wait()
 
     async def _drain(self) -> None:
-        """Players first; the row says ``offline`` last of all."""
+        """Shut down: disconnect the players, stop etcd, and only then register as ``offline``."""
         self._registration.drain()
         if self._settings.extended:
             await asyncio.gather(self._front.drain(SHUTDOWN_SECONDS), self._leave())
         else:
             await self._front.drain(SHUTDOWN_SECONDS)
         await self._core.outlast()
-        # Hard, as with a process that just ends: whatever was to be handed over has been.
+        # Stop etcd abruptly, as if the process had exited. Any leadership transfer is over by now.
         await self._core.membership.etcd.stop(0)
-        await self._registration.leave(_LAST_WORD_SECONDS)
+        await self._registration.leave(_DEREGISTER_SECONDS)
         await self._api.close()
         self._relay.close()
         self._peers.close()
 
     async def _leave(self) -> None:
-        """Out of the cluster, as far as a node may go by itself."""
+        """Stop joining, try to leave the cluster within the time limit, and print the outcome."""
         try:
             async with asyncio.timeout(SHUTDOWN_SECONDS):
                 await self._joining.stop()
-                said = await leave(self._core, self._raft, self._peers)
+                outcome = await leave(self._core, self._raft, self._peers)
         except TimeoutError:
-            said = f"leaving: timed out after {SHUTDOWN_SECONDS:.1f} s"
-        print(said, flush=True)
+            outcome = f"leaving: timed out after {SHUTDOWN_SECONDS:.1f} s"
+        print(outcome, flush=True)
 
 
 # The HTTP API of a node: as much of it as a load balancer needs.
 
 
 class Api:
-    """``GET /api/health``: 200 and ``OK`` when this node works, else the fault."""
+    """Serves ``GET /api/health``: 200 and ``OK`` if the node is healthy, or else the reason."""
 
     def __init__(self, health: Health, address: str, port: int) -> None:
         self._health = health
@@ -130,61 +133,67 @@ class Api:
     async def start(self) -> None:
         """Listen. Raises ``OSError`` when the port is taken."""
         app = web.Application()
-        app.router.add_get("/api/health", self._answer)
+        app.router.add_get("/api/health", self._handle_health)
         self._runner = web.AppRunner(app, access_log=None, handle_signals=False, shutdown_timeout=0)
         await self._runner.setup()
         await web.TCPSite(self._runner, self._address, self._port, backlog=1024).start()
 
     async def close(self) -> None:
-        """Listen no more."""
+        """Stop listening."""
         if self._runner is not None:
             await self._runner.cleanup()
 
-    async def _answer(self, _request: web.Request) -> web.Response:
+    async def _handle_health(self, _request: web.Request) -> web.Response:
         fault = self._health.fault()
         if fault is None:
             return web.Response(text="OK")
         return web.Response(status=fault.status, text=fault.reason)
 
 
-# What a node of the extended contract does for the others before it ends.
+# Leaving the cluster at shutdown, which only nodes with the extended gRPC API do.
 
 
-_ASK_SECONDS = 0.3
+_STATUS_SECONDS = 0.3
 _CHANGE_SECONDS = 1.0
-_AGAIN_SECONDS = 0.1
+_RETRY_PAUSE_SECONDS = 0.1
 
 
 async def leave(core: Core, raft: Raft, peers: Peers) -> str:
-    """Hand leadership over if this node leads, and ask to be taken out if it is a learner.
+    """Transfer leadership if this node leads, or request its removal if it's a learner.
 
-    A voter stays a member: to take out one of those safely is more than a node can do that ends.
-    Returns what was done, for the operator. Takes as long as it takes: the caller gives up.
+    A voter stays a member, because a node that is shutting down can't remove a voter safely.
+    Returns a log message. The caller must apply a timeout.
     """
     members = await core.membership.fetch_confirmed_members()
-    us = next((each for each in members or () if each.address == core.node.address), None)
-    if members is None or us is None:
+    own_member = next(
+        (member for member in members or () if member.address == core.node.address), None
+    )
+    if members is None or own_member is None:
         return "leaving: not a member" if members else "leaving: the cluster has no quorum"
-    if us.learner:
-        return await _get_out(raft, peers)
+    if own_member.learner:
+        return await _request_own_removal(raft, peers)
     try:
-        leads = (await raft.status()).leads
+        is_leader = (await raft.status()).leads
     except RaftDown as error:
         return f"leaving: {error}"
     return (
-        await _give_way(core, members)
-        if leads
+        await _transfer_leadership(core, members)
+        if is_leader
         else "leaving: this node is a voter, so it stays in the member list"
     )
 
 
-async def _give_way(core: Core, members: tuple[Member, ...]) -> str:
-    """To the voter that knows most, of those that answer."""
-    voters = [each for each in members if not each.learner and each.address != core.node.address]
-    told = await asyncio.gather(*(_status(core, voter) for voter in voters))
-    answered = sorted((each for each in told if each is not None), key=lambda each: -each.index)
-    for heir in answered:
-        body = json.dumps({"targetID": heir.raft_id}).encode()
+async def _transfer_leadership(core: Core, members: tuple[Member, ...]) -> str:
+    """Offer leadership to each responding voter, longest log first, and describe the outcome."""
+    voters = [
+        member for member in members if not member.learner and member.address != core.node.address
+    ]
+    statuses = await asyncio.gather(*(_fetch_status(core, voter) for voter in voters))
+    candidates = sorted(
+        (status for status in statuses if status is not None), key=lambda status: -status.index
+    )
+    for candidate in candidates:
+        body = json.dumps({"targetID": candidate.raft_id}).encode()
         try:
             await core.gateway.call(core.node.address, TRANSFER, body, _CHANGE_SECONDS)
         except NoAnswer as error:
@@ -194,30 +203,31 @@ async def _give_way(core: Core, members: tuple[Member, ...]) -> str:
     return "leaving: no other node took over as leader"
 
 
-async def _status(core: Core, member: Member) -> Status | None:
+async def _fetch_status(core: Core, member: Member) -> Status | None:
     try:
-        return await core.gateway.status(member.address, _ASK_SECONDS)
+        return await core.gateway.status(member.address, _STATUS_SECONDS)
     except NoAnswer:
         return None
 
 
-async def _get_out(raft: Raft, peers: Peers) -> str:
-    """Asks until a leader does it: leadership may be moving, for others may end as we do."""
-    said = ""
+async def _request_own_removal(raft: Raft, peers: Peers) -> str:
+    """Ask the leader to remove this learner, until it does. Each attempt looks up the leader again,
+    because other nodes may be shutting down too."""
+    last_reason = ""
     while True:
         try:
             raft_id = raft.raft_id
             if (leader := await peers.find_leader(raft_id)) is not None:
                 request = pb.RemovalRequest(node_id=raft_id)
-                told = await peers.change(leader, "RequestRemoval", request, pb.RemovalResponse)
-                if told.removed:
+                response = await peers.change(leader, "RequestRemoval", request, pb.RemovalResponse)
+                if response.removed:
                     return "leaving: removed from the member list"
-                reason = told.reason
+                reason = response.reason
             else:
                 reason = "no leader responded"
         except (RaftDown, NoPeer) as error:
             reason = str(error)
-        if reason != said:
-            said = reason
+        if reason != last_reason:
+            last_reason = reason
             print(f"leaving: still a learner: {reason}", flush=True)
-        await asyncio.sleep(_AGAIN_SECONDS)
+        await asyncio.sleep(_RETRY_PAUSE_SECONDS)

@@ -1,2 +1,2 @@
-"""A sample service over PySyncObj, a Raft library without learners, behind the server kind
-``http``."""
+"""A sample service for the ``http`` dialect, built on PySyncObj, a Raft library without
+learners."""

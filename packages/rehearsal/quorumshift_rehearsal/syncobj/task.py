@@ -1,4 +1,5 @@
-"""One task: the front of the other samples, and a member of PySyncObj while the leader lists it."""
+"""Runs one task of the PySyncObj sample: the samples' shared web server, plus a Raft member for as
+long as the node is in the leader's member list."""
 
 from __future__ import annotations
 
@@ -25,15 +26,16 @@ from quorumshift_rehearsal.syncobj.member import TICK_SECONDS, NotNow, RaftMembe
 
 _IDLE_SECONDS = 0.1
 _SEARCH_SECONDS = 0.4
-"""Every node asks every other one for the leader, and the thread that answers also runs Raft."""
+"""The pause between urgent leader searches. Every node asks all the others, and the thread that
+responds also runs Raft, so searches must not be too frequent."""
 
 
 class Membership:
-    """Starts the node's member when it was admitted, and ends it when it was removed, which
-    PySyncObj itself never learns.
+    """Starts the node's Raft member after its admission, and stops it after its removal, which
+    PySyncObj itself never notices.
 
-    The library knows members only by address. So a node joins only after it has seen a list without
-    itself: at the address of a lost voter it must not vote in its place, with an empty log.
+    The library identifies members only by address, so a node joins only after it has seen a member
+    list without itself. Otherwise, a task at a lost voter's address would vote with an empty log.
     """
 
     def __init__(self, node: Node, view: View) -> None:
@@ -45,12 +47,12 @@ class Membership:
 
     @property
     def has_data(self) -> bool:
-        """Whether it is a member, or is about to be one."""
+        """Whether this node is a member, or is about to bootstrap as one."""
         return bool(self.member or self._bootstrap_nodes)
 
     @property
     def fresh(self) -> bool:
-        """Whether it has never been a member, nor seen a cluster."""
+        """Whether this node has never been a member or seen a cluster."""
         return not (self.has_data or self._view.members)
 
     def bootstrap(self, record: Bootstrap) -> None:
@@ -58,36 +60,38 @@ class Membership:
         self._bootstrap_nodes = list(record.nodes)
 
     async def restart_alone(self, raft_id: str) -> None:
-        """Raises ``Conflict``."""
+        """Reject quorum recovery, which this sample doesn't support."""
         raise Conflict("this sample has no data on disk to recover from")
 
     async def restore(self, snapshot: AsyncIterator[bytes]) -> None:
-        """Raises ``Conflict``."""
+        """Reject a snapshot restore, which this sample doesn't support."""
         raise Conflict("this sample doesn't support snapshots")
 
     async def live(self) -> None:
-        """For ever."""
+        """Follow the member list and drive the Raft member's clock, until cancelled."""
         while True:
-            self._follow([one.address for one in self._view.members])
+            self._follow([member.address for member in self._view.members])
             self._view.watchful = self.member is None
             if self.member:
                 self.member.tick()
             await asyncio.sleep(TICK_SECONDS if self.member else _IDLE_SECONDS)
 
-    def _follow(self, listed: list[str]) -> None:
+    def _follow(self, addresses: list[str]) -> None:
+        """Stop the member if the list excludes this node, or start it if the node was bootstrapped
+        or admitted. An empty list means that the members aren't known."""
         node = self._node
-        if listed and node.address not in listed:
+        if addresses and node.address not in addresses:
             if self.member:
                 self.member.close()
             self.member, self._was_outside, self._bootstrap_nodes = None, True, []
         elif self.member is None:
-            members = self._bootstrap_nodes or (listed if self._was_outside else [])
+            members = self._bootstrap_nodes or (addresses if self._was_outside else [])
             if node.address in members:
                 port = RELAYED_PEER_PORT if node.relayed else PEER_PORT
                 self.member = RaftMember(node.address, members, port)
 
     async def outlast(self) -> None:
-        """After SIGTERM a follower waits for its removal. Nobody can remove a leader."""
+        """Give a follower time to be removed after SIGTERM. A leader can't be, so doesn't wait."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(self._node.last_seconds):
                 while self.member and not self.member.leads:
@@ -96,14 +100,15 @@ class Membership:
 
 def run(node: Node) -> int:
     """Serve until SIGTERM."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C: the rehearsal ends us in its own order
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the rehearsal stops tasks in its own order
     asyncio.run(_serve(node))
     return 0
 
 
 async def _serve(node: Node) -> None:
-    asked_to_end = asyncio.Event()
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, asked_to_end.set)
+    """Start the task's servers and background loops, and shut them down after SIGTERM."""
+    stop_requested = asyncio.Event()
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop_requested.set)
     gateway = ContractGateway(node.task.raft_port)
     view = View(gateway, node.task.peers, _SEARCH_SECONDS)
     membership = Membership(node, view)
@@ -113,43 +118,47 @@ async def _serve(node: Node) -> None:
     await web.TCPSite(api, node.address, node.task.raft_port).start()
     await front.start()
     await ControlPort(node.task, membership).listen()
-    endless = [view.follow, membership.live]
+    loops = [view.follow, membership.live]
     if node.relayed:
         PeerFiles(node.network).etcd_file(node.address).write_text(str(os.getpid()))
         relay = PeerRelay(node)
         await relay.start()
-        endless.append(relay.follow)
+        loops.append(relay.follow)
     print(f"version {node.version} listening on {node.address}", flush=True)
     async with asyncio.TaskGroup() as group:
-        parts = [group.create_task(part()) for part in endless]
-        await asked_to_end.wait()
+        jobs = [group.create_task(loop()) for loop in loops]
+        await stop_requested.wait()
         await front.drain()
         await membership.outlast()
         await api.cleanup()
-        for part in parts:
-            part.cancel()
+        for job in jobs:
+            job.cancel()
     gateway.close()
 
 
-# The calls of `docs/raft-over-http.yaml` but the promotion, and the data for the fronts.
+# The API in `docs/raft-over-http.yaml` (except promotion), and forwarded reads and writes.
 
 
 ANSWER_SECONDS = 0.8
-"""The contract wants an answer within 0.9."""
+"""The time limit for a Raft request. The API requires a response within 0.9 seconds."""
 
 Call = Callable[[RaftMember, web.Request], Awaitable[web.Response]]
 
 
-def application(current: Callable[[], RaftMember | None]) -> web.Application:
-    """``current``: the node's member, while it has one."""
+def application(get_member: Callable[[], RaftMember | None]) -> web.Application:
+    """Build the Raft and data API. ``get_member`` returns the node's member, if it has one."""
 
-    def served(call: Call, seconds: float = ANSWER_SECONDS) -> Handler:
+    def wrap_handler(call: Call, seconds: float = ANSWER_SECONDS) -> Handler:
+        """Add a timeout to ``call``. Only the leader may handle anything but a status request."""
+
         async def handle(request: web.Request) -> web.Response:
-            member = current()
+            member = get_member()
             if call is not _status and not (member and member.leads):
-                return _no(HTTPStatus.MISDIRECTED_REQUEST, "this node is not the leader")
+                return _error_response(
+                    HTTPStatus.MISDIRECTED_REQUEST, "this node is not the leader"
+                )
             if member is None:
-                return _no(
+                return _error_response(
                     HTTPStatus.SERVICE_UNAVAILABLE,
                     "this node has not been added to the cluster yet",
                 )
@@ -157,20 +166,20 @@ def application(current: Callable[[], RaftMember | None]) -> web.Application:
                 async with asyncio.timeout(seconds):
                     return await call(member, request)
             except (NotNow, TimeoutError) as error:
-                return _no(
+                return _error_response(
                     HTTPStatus.SERVICE_UNAVAILABLE, str(error) or "the change is still in progress"
                 )
 
         return handle
 
     app = web.Application()
-    app.router.add_get("/raft/status", served(_status))
-    app.router.add_post("/raft/members", served(_admit))
-    app.router.add_delete("/raft/members/{id}", served(_remove))
-    app.router.add_post("/raft/leader", served(_transfer))
-    app.router.add_post("/data/put", served(_put, RETRY_SECONDS))
-    app.router.add_post("/data/get", served(_get, RETRY_SECONDS))
-    app.router.add_post("/data/page", served(_page, RETRY_SECONDS))
+    app.router.add_get("/raft/status", wrap_handler(_status))
+    app.router.add_post("/raft/members", wrap_handler(_admit))
+    app.router.add_delete("/raft/members/{id}", wrap_handler(_remove))
+    app.router.add_post("/raft/leader", wrap_handler(_transfer))
+    app.router.add_post("/data/put", wrap_handler(_put, RETRY_SECONDS))
+    app.router.add_post("/data/get", wrap_handler(_get, RETRY_SECONDS))
+    app.router.add_post("/data/page", wrap_handler(_page, RETRY_SECONDS))
     return app
 
 
@@ -185,34 +194,35 @@ async def _admit(member: RaftMember, request: web.Request) -> web.Response:
 
 async def _remove(member: RaftMember, request: web.Request) -> web.Response:
     if request.match_info["id"] == member.address:
-        return _no(HTTPStatus.CONFLICT, "PySyncObj can't remove the leader")
+        return _error_response(HTTPStatus.CONFLICT, "PySyncObj can't remove the leader")
     await member.change(request.match_info["id"], member=False)
     return web.Response(status=HTTPStatus.NO_CONTENT)
 
 
 async def _transfer(member: RaftMember, request: web.Request) -> web.Response:
-    heir = (await request.json())["id"]
-    if heir not in member.members:
-        return _no(HTTPStatus.CONFLICT, "the node is not a voter")
-    await member.transfer(heir)
+    target_id = (await request.json())["id"]
+    if target_id not in member.members:
+        return _error_response(HTTPStatus.CONFLICT, "the node is not a voter")
+    await member.transfer(target_id)
     return web.Response(status=HTTPStatus.NO_CONTENT)
 
 
 async def _put(member: RaftMember, request: web.Request) -> web.Response:
-    asked = await request.json()
-    return web.json_response(await member.write(asked["key"], asked["value"]))
+    body = await request.json()
+    return web.json_response(await member.write(body["key"], body["value"]))
 
 
 async def _get(member: RaftMember, request: web.Request) -> web.Response:
-    asked = await request.json()
-    return web.json_response((await member.read()).get(asked["key"]))
+    body = await request.json()
+    return web.json_response((await member.read()).get(body["key"]))
 
 
 async def _page(member: RaftMember, request: web.Request) -> web.Response:
-    asked, values = await request.json(), await member.read()
-    keys = sorted(key for key in values if key.startswith(asked["prefix"]) and key > asked["after"])
-    return web.json_response([(key, values[key]) for key in keys[: int(asked["limit"])]])
+    """Return up to ``limit`` (key, value) pairs whose keys have ``prefix`` and follow ``after``."""
+    body, values = await request.json(), await member.read()
+    keys = sorted(key for key in values if key.startswith(body["prefix"]) and key > body["after"])
+    return web.json_response([(key, values[key]) for key in keys[: int(body["limit"])]])
 
 
-def _no(status: HTTPStatus, why: str) -> web.Response:
-    return web.json_response({"error": why}, status=status)
+def _error_response(status: HTTPStatus, message: str) -> web.Response:
+    return web.json_response({"error": message}, status=status)
