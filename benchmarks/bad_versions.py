@@ -43,16 +43,18 @@ class Cost:
 def cost(shape: str, flaw: str) -> Cost:
     """Simulate an external tool deploying a version with this flaw, and return the impact."""
     world = RollingWorld(read(flaw, KINDS), 3, engine=f"rolling:{shape},outside")
-    check_invariants, exposed_seconds, exposed_since = world.watcher.look, 0.0, None
+    check_invariants = world.watcher.look
+    exposed_seconds = 0.0
+    exposed_since: float | None = None
 
     def track_tolerance() -> None:
         nonlocal exposed_seconds, exposed_since
         check_invariants()
         voters = world.cluster.voters()
-        exposed_seconds += world.hub.now - exposed_since if exposed_since else 0
-        exposed_since = (
-            world.hub.now if sum(voter.up for voter in voters) <= quorum(len(voters)) else None
-        )
+        if exposed_since:
+            exposed_seconds += world.hub.now - exposed_since
+        has_tolerance = sum(voter.up for voter in voters) > quorum(len(voters))
+        exposed_since = None if has_tolerance else world.hub.now
 
     world.hub.looks = track_tolerance
     violations = world.run().wrong
@@ -61,9 +63,8 @@ def cost(shape: str, flaw: str) -> Cost:
     )
     rollback_operations = ("update_service", "stop_service_deployment")
     update_times = (call.at for call in world.calls.made if call.operation in rollback_operations)
-    return Cost(
-        min(at for at in update_times if at > verdict_at) - verdict_at, exposed_seconds, violations
-    )
+    rollback_at = min(at for at in update_times if at > verdict_at)
+    return Cost(rollback_at - verdict_at, exposed_seconds, violations)
 
 
 def measure(command: str) -> Section:
@@ -71,17 +72,15 @@ def measure(command: str) -> Section:
     rows, costs = [], []
     for shape in SHAPES | JOINING:
         costs_by_flaw = [[cost(shape, flaw) for flaw in flaws] for flaws in FLAWS.values()]
-        rows.append(
-            [
-                shape,
-                *(f"{max(run.without_tolerance for run in runs):.0f}" for runs in costs_by_flaw),
-            ]
-        )
+        cells = [f"{max(run.without_tolerance for run in runs):.0f}" for runs in costs_by_flaw]
+        rows.append([shape, *cells])
         costs += [run for runs in costs_by_flaw for run in runs]
     p95 = statistics.quantiles([run.until_rollback for run in costs], n=20)[-1]
     text = (
         f"{measured_by(command)}\n\n{table(['seconds without tolerance, at most', *FLAWS], rows)}\n"
         f"From the verdict to the rollback: {p95:.1f} s (p95 of {len(costs)} runs).\n"
     )
-    missed = [f"{p95:.1f} s until the rollback (goal {MOST_SECONDS:g})"] * (p95 > MOST_SECONDS)
+    missed = []
+    if p95 > MOST_SECONDS:
+        missed.append(f"{p95:.1f} s until the rollback (goal {MOST_SECONDS:g})")
     return Section(text, (*missed, *(violation for run in costs for violation in run.wrong)))

@@ -15,7 +15,8 @@ from quorumshift.domain.errors import ChangeRefused, Transient
 from tests.crash.faults import read
 from tests.crash.rolling.world import FIRST, KINDS, RollingWorld
 
-TASK_SECONDS, MOST_RATIO = 120, 1.1
+TASK_SECONDS = 120
+MOST_RATIO = 1.1
 _SHAPES = {"one service": "double", "a service for each node": "static"}
 """The simulation's name for each service layout, by its label in the table."""
 _POLL_SECONDS, _TIMEOUT_SECONDS = 0.2, 3600

@@ -101,7 +101,8 @@ def main() -> int:
     parser.add_argument("--missing", action="store_true", help="only scenarios without a record")
     parser.add_argument("--jobs", type=int, default=2, help="side by side (default 2)")
     options = parser.parse_args()
-    record, failures = read(), 0
+    record = read()
+    failures = 0
     skipped = record if options.missing else {}
     chosen = [name for name in SCENARIOS if options.match in name and name not in skipped]
     with ThreadPoolExecutor(options.jobs) as pool:
@@ -111,7 +112,8 @@ def main() -> int:
             try:
                 summary, record[scenario] = future.result()
             except RuntimeError as error:
-                summary, failures = f"broke: {error}", failures + 1
+                summary = f"broke: {error}"
+                failures += 1
             write(record)
             text = f"{number} of {len(chosen)}: {scenario}: {summary}"
             print(text, file=sys.stderr, flush=True)

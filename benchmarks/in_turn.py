@@ -6,7 +6,9 @@ from benchmarks.page import Section, measured_by, table
 from tests.crash.faults import read
 from tests.crash.rolling.world import KINDS, RollingWorld
 
-SERVICES, TASK_SECONDS, MOST_RATIO = 5, 120, 1.2
+SERVICES = 5
+TASK_SECONDS = 120
+MOST_RATIO = 1.2
 _PAUSES = (5, 20)
 """Seconds from a stable service to the update of the next one."""
 

@@ -7,12 +7,16 @@ import time
 from benchmarks.page import Section, section, spread
 from tests.cli.fake_region import Region
 
-GUARDS, CALL_SECONDS, GOAL_SECONDS, RUNS = 100, 0.05, 10.0, 5
+GUARDS = 100
+CALL_SECONDS = 0.05
+GOAL_SECONDS = 10.0
+RUNS = 5
 
 
 def measure(command: str) -> Section:
     """Time the real command against fake AWS clients that respond after a fixed delay."""
-    region, seconds = Region(GUARDS, CALL_SECONDS), []
+    region = Region(GUARDS, CALL_SECONDS)
+    seconds = []
     for _ in range(RUNS):
         began = time.perf_counter()
         exit_code, output = region.listed()
@@ -23,5 +27,5 @@ def measure(command: str) -> Section:
         (f"seconds for {GUARDS} guards, at {CALL_SECONDS * 1000:g} ms a call", spread(seconds)),
         ("calls", f"{len(region.calls) // RUNS:,}"),
     ]
-    missed = [f"`list` takes {GOAL_SECONDS:g} s or more"] * (max(seconds) >= GOAL_SECONDS)
+    missed = [f"`list` takes {GOAL_SECONDS:g} s or more"] if max(seconds) >= GOAL_SECONDS else []
     return Section(section(command, rows), tuple(missed))

@@ -63,14 +63,16 @@ async def _create_streams(js: Any, numbers: range) -> None:
 
 
 def _time_call(call: Callable[[], Any]) -> tuple[float, Any]:
-    begun, result = time.perf_counter(), call()
+    begun = time.perf_counter()
+    result = call()
     return time.perf_counter() - begun, result
 
 
 @contextlib.contextmanager
 def _write_in_background(bench: NatsBench) -> Iterator[list[float]]:
     """Write to each stream in turn, and yield a growing list of durations, including timeouts."""
-    done, seconds = threading.Event(), []
+    done = threading.Event()
+    seconds: list[float] = []
     names = itertools.cycle(f"s{number}" for number in range(STREAMS))
 
     async def write(js: Any) -> None:

@@ -59,9 +59,8 @@ class Cluster:
         self._stdout = _Output()
         self._patches = contextlib.ExitStack()
         self._ecs.breaker = circuit_breaker
-        self._hub.looks = (
-            self._accumulate_downtime
-        )  # replaces the invariant checks and their known exceptions
+        # This replaces the invariant checks and their known exceptions.
+        self._hub.looks = self._accumulate_downtime
         if guarded:
             self._hub.after(0, self.world._keep)
         else:

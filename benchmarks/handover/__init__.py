@@ -93,7 +93,8 @@ def rows(measured: Measured) -> list[tuple[str, str]]:
 
 def _build_loss_rows(measured: Measured) -> list[tuple[str, str]]:
     """Build the rows for failed requests, lost writes and time without a quorum."""
-    load, windows = measured.load, [repetition.window for repetition in measured.of(Arm.PRODUCT)]
+    load = measured.load
+    windows = [repetition.window for repetition in measured.of(Arm.PRODUCT)]
     failed, total = sum(w.failed for w in windows), sum(w.total for w in windows)
     return [
         ("requests failed, in handovers", f"{failed} of {total:,}"),
@@ -134,19 +135,18 @@ def shares(measured: Measured) -> list[tuple[str, str, str]]:
     """Break down a handover's mean duration: by step for quorumshift and the bare script, then by
     state machine state for quorumshift. States under 0.05 seconds are left out."""
     product, bare = (measured.of(arm) for arm in _HANDOVER_ARMS)
-    steps = (
-        _average_by_key([repetition.spent for repetition in product]),
-        _average_by_key([repetition.spent for repetition in bare]),
-    )
+    product_steps = _average_by_key([repetition.spent for repetition in product])
+    bare_steps = _average_by_key([repetition.spent for repetition in bare])
     states = _average_by_key([repetition.states for repetition in product])
     by_step = [
         (
             f"until done: {name}",
             f"{seconds:.2f}",
-            f"{steps[1][name]:.2f}" if name in steps[1] else "",
+            f"{bare_steps[name]:.2f}" if name in bare_steps else "",
         )
-        for name, seconds in _sort_largest_first(steps[0])
+        for name, seconds in _sort_largest_first(product_steps)
     ]
+    # State names are capitalized. The only other key is "between", for the time between states.
     by_state = [
         (f"in state {name}" if name[0].isupper() else f"{name} states", f"{seconds:.2f}", "")
         for name, seconds in _sort_largest_first(states)
@@ -172,7 +172,8 @@ def missed(measured: Measured) -> list[str]:
         ),
         (
             stall <= bare_stall,
-            f"the longest stall is {_format_ratio(stall, bare_stall)} of the bare script's (goal 1)",
+            f"the longest stall is {_format_ratio(stall, bare_stall)} of the bare script's "
+            "(goal 1)",
         ),
         (stall <= MOST_STALL_MS, f"a write stalled {stall:.0f} ms (goal {MOST_STALL_MS:.0f})"),
         (
@@ -201,10 +202,8 @@ def _list_durations(repetitions: Iterable[Repetition]) -> list[float]:
 
 def _compare_stalls(measured: Measured) -> tuple[tuple[float, float], tuple[float, float]]:
     """Return the longest stalls and the median stalls, each as (handover, killed leader) in ms."""
-    handovers, kills = (
-        _list_stalls_ms(measured.of(Arm.PRODUCT)),
-        _list_stalls_ms(measured.of(Arm.KILL)),
-    )
+    handovers = _list_stalls_ms(measured.of(Arm.PRODUCT))
+    kills = _list_stalls_ms(measured.of(Arm.KILL))
     longest = max(handovers, default=0.0), max(kills, default=0.0)
     return longest, (_median(handovers), _median(kills))
 

@@ -101,7 +101,8 @@ def run(stage: Stage, order: Sequence[tuple[Arm, Colour]], pace: float) -> Itera
     done: Counter[Arm] = Counter()
     totals = Counter(arm for arm, _ in order)
     for arm, goal in order:
-        began, lost_before = time.time(), stage.without_quorum()
+        began = time.time()
+        lost_before = stage.without_quorum()
         try:
             repetition = runners[arm](stage, goal, pace)
         except Stuck as error:
@@ -238,7 +239,8 @@ def _sum_by_name(parts: Iterable[tuple[str, float]]) -> dict[str, float]:
 def told(repetition: Repetition) -> str:
     window = repetition.window
     text = (
-        f"to {repetition.goal}, {repetition.seconds:.2f} s, longest write {window.longest_write_ms:.1f} ms, "
+        f"to {repetition.goal}, {repetition.seconds:.2f} s, "
+        f"longest write {window.longest_write_ms:.1f} ms, "
         f"{window.failed} of {window.total:,} failed, load average {repetition.busy:.1f}"
     )
     return f"{text}; PROBLEM: {repetition.problem}" if repetition.problem else text

@@ -48,7 +48,8 @@ class Script:
         self.took: list[tuple[str, str, float]] = []
         self._leader = plan.path[0].leader
         self._ids = {node.address: node.raft_id for node in observation.nodes if node.raft_id}
-        self._ports = stage.raft.port, stage.raft.peer_port
+        self._client_port = stage.raft.port
+        self._peer_port = stage.raft.peer_port
         self._stage = stage
 
     def run(self) -> float:
@@ -73,7 +74,7 @@ class Script:
             try:
                 response = post(
                     self._leader,
-                    self._ports[0],
+                    self._client_port,
                     _PATHS[step.kind],
                     self._build_request_body(step),
                     _CALL_TIMEOUT_SECONDS,
@@ -85,12 +86,13 @@ class Script:
                 last_error = str(error)
             time.sleep(_RETRY_PAUSE_SECONDS)
         raise Stuck(
-            f"{step.kind} {step.address} was refused for {_STEP_TIMEOUT_SECONDS:.0f} s: {last_error}"
+            f"{step.kind} {step.address} was refused for {_STEP_TIMEOUT_SECONDS:.0f} s: "
+            f"{last_error}"
         )
 
     def _build_request_body(self, step: Step) -> dict[str, object]:
         if step.kind is StepKind.ADMIT:
-            peer = f"http://{step.address}:{self._ports[1]}"
+            peer = f"http://{step.address}:{self._peer_port}"
             return {"peerURLs": [peer], "isLearner": True}
         member = self._ids[step.address]
         return {"targetID" if step.kind is StepKind.TRANSFER else "ID": member}

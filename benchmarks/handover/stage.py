@@ -156,7 +156,8 @@ class Stage:
         All locks are released afterwards. The change of speed shifts their expiry times, which
         would make them look like another tool's task protection.
         """
-        previous_speed, self.world.speed = self.world.speed, speed
+        previous_speed = self.world.speed
+        self.world.speed = speed
         try:
             yield
         finally:

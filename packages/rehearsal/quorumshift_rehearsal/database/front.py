@@ -72,14 +72,16 @@ class Front:
                 if self._tls_only and not tls:
                     await _reject_plaintext(client, opening)
                     return
-                client_streams = await _open_streams(client, self._context if tls else None)
+                client_reader, client_writer = await _open_streams(
+                    client, self._context if tls else None
+                )
             try:
-                server_streams = await asyncio.open_unix_connection(self._server)
-                server_streams[1].write(opening)
-                await _relay(client_streams, server_streams)
+                server_reader, server_writer = await asyncio.open_unix_connection(self._server)
+                server_writer.write(opening)
+                await _relay((client_reader, client_writer), (server_reader, server_writer))
             finally:
-                client_streams[1].close()
-                await client_streams[1].wait_closed()
+                client_writer.close()
+                await client_writer.wait_closed()
 
 
 async def _negotiate_encryption(client: socket.socket) -> tuple[bytes, bool]:
@@ -140,9 +142,11 @@ async def _open_streams(client: socket.socket, context: ssl.SSLContext | None) -
 
 async def _relay(client_streams: _Streams, server_streams: _Streams) -> None:
     """Copy data in both directions until one side closes. Its last data is still delivered."""
+    client_reader, client_writer = client_streams
+    server_reader, server_writer = server_streams
     pumps = {
-        asyncio.ensure_future(_pump(*way))
-        for way in ((client_streams[0], server_streams[1]), (server_streams[0], client_streams[1]))
+        asyncio.ensure_future(_pump(client_reader, server_writer)),
+        asyncio.ensure_future(_pump(server_reader, client_writer)),
     }
     try:
         await asyncio.wait(pumps, return_when=asyncio.FIRST_COMPLETED)
@@ -150,7 +154,7 @@ async def _relay(client_streams: _Streams, server_streams: _Streams) -> None:
         for pump in pumps:
             pump.cancel()
         await asyncio.gather(*pumps, return_exceptions=True)
-        server_streams[1].close()
+        server_writer.close()
 
 
 async def _pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -165,12 +165,10 @@ def _build_preexec_fn(parent_pid: int) -> Callable[[], None]:
 
     It runs between fork and exec, so everything that it needs is looked up beforehand.
     """
-    prctl, getppid, exit_now, sigquit = (
-        ctypes.CDLL(None).prctl,
-        os.getppid,
-        os._exit,
-        int(signal.SIGQUIT),
-    )
+    prctl = ctypes.CDLL(None).prctl
+    getppid = os.getppid
+    exit_now = os._exit
+    sigquit = int(signal.SIGQUIT)
 
     def set_death_signal() -> None:
         prctl(_PR_SET_PDEATHSIG, sigquit)

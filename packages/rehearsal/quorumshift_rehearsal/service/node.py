@@ -81,7 +81,8 @@ def read_node(environment: Mapping[str, str] = os.environ) -> Node:
             f"QUORUMSHIFT_IMAGE_BEHAVIOUR is {behaviour!r}; allowed: {', '.join(BEHAVIOURS)}"
         )
     version = required(environment, "QUORUMSHIFT_IMAGE_VERSION")
-    last_seconds, network = _read_last_seconds(environment), Path(environment.get(NETWORK, ""))
+    last_seconds = _read_last_seconds(environment)
+    network = Path(environment.get(NETWORK, ""))
     try:
         return Node(read_task(environment), version, behaviour, last_seconds, network)
     except LaunchError as error:

@@ -93,10 +93,8 @@ class End(asyncio.Protocol):
         if not self.slow:
             self.other.write(data)
             return
-        unthrottled, self._pending = (
-            data[: self._unthrottled_bytes],
-            data[self._unthrottled_bytes :],
-        )
+        unthrottled = data[: self._unthrottled_bytes]
+        self._pending = data[self._unthrottled_bytes :]
         self._unthrottled_bytes -= len(unthrottled)
         self.other.write(unthrottled)
         self._write_slice()

@@ -48,7 +48,10 @@ class Peers:
             for row, status in zip(others, statuses, strict=True)
             if status is not None and (status.is_leader or status.leader_id)
         ]
-        return await self._directory.row(max(terms_and_leaders)[1]) if terms_and_leaders else None
+        if not terms_and_leaders:
+            return None
+        _, leader_id = max(terms_and_leaders)
+        return await self._directory.row(leader_id)
 
     async def change(self, row: Row, method: str, request: Message, reply: type[Reply]) -> Reply:
         """Send a membership change to the node in ``row``. Raises :class:`NoPeer`."""

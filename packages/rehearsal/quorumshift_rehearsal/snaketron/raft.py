@@ -70,7 +70,8 @@ class Raft:
 
         ``seconds`` is the time until the caller's deadline, if any. Raises :class:`RaftDown`.
         """
-        raft_id, extended = self.raft_id, self._settings.extended
+        raft_id = self.raft_id
+        extended = self._settings.extended
         if extended and not self._core.membership.etcd.is_running:
             return pb.RaftStatusResponse(node_id=raft_id, open_connections=len(self._players))
         status = await self.status()

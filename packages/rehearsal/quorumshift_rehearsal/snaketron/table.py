@@ -103,7 +103,8 @@ class Table:
                 yield connection
         except Exception as error:  # pg8000 can raise any error when a server disconnects
             raise Unreachable(
-                f"database {database.name} at {database.host}:{database.port}: {_describe_error(error)}"
+                f"database {database.name} at {database.host}:{database.port}: "
+                f"{_describe_error(error)}"
             ) from error
 
     def _open_connection(self) -> Any:

@@ -83,7 +83,9 @@ class Membership:
         if addresses and node.address not in addresses:
             if self.member:
                 self.member.close()
-            self.member, self._was_outside, self._bootstrap_nodes = None, True, []
+            self.member = None
+            self._was_outside = True
+            self._bootstrap_nodes = []
         elif self.member is None:
             members = self._bootstrap_nodes or (addresses if self._was_outside else [])
             if node.address in members:
