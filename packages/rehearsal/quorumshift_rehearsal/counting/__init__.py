@@ -1,1 +1,1 @@
-"""What the load and the players both count: failures, and writes that must not be lost."""
+"""Counts failures and lost writes, for both the load generator and the players."""

@@ -1,15 +1,16 @@
-"""In which ways something failed, counted. Pure: times are passed in, in seconds."""
+"""Counts failures by error message. Callers pass in all times, in seconds."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
-_DISTINCT = 10
+_MAX_DISTINCT_MESSAGES = 10
 
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """A way in which something failed. ``at``: seconds from the start to the first time."""
+    """An error message (``what``) and how often it occurred. ``at`` is the time of its first
+    occurrence, in seconds since the run started."""
 
     at: float
     what: str
@@ -17,30 +18,36 @@ class Failure:
 
 
 class Failures:
-    """Those seen so far; of more than a few different ones, the rest count together."""
+    """Counts failures by message. After ten distinct messages, new ones count as "others"."""
 
     def __init__(self) -> None:
         self.last: str | None = None
-        self._seen: dict[str, tuple[float, int]] = {}
+        self._by_message: dict[str, tuple[float, int]] = {}
 
-    def note(self, what: str, at: float) -> None:
-        """Count one."""
-        self.last = what
-        if what not in self._seen and len(self._seen) >= _DISTINCT:
-            what = "others"
-        first, count = self._seen.get(what, (at, 0))
-        self._seen[what] = (first, count + 1)
+    def note(self, message: str, at: float) -> None:
+        """Count a failure that occurred ``at`` seconds into the run."""
+        self.last = message
+        if message not in self._by_message and len(self._by_message) >= _MAX_DISTINCT_MESSAGES:
+            message = "others"
+        first_at, count = self._by_message.get(message, (at, 0))
+        self._by_message[message] = (first_at, count + 1)
 
     def all(self) -> tuple[Failure, ...]:
-        """In the order in which each was first seen."""
-        return tuple(Failure(round(at, 2), what, count) for what, (at, count) in self._seen.items())
+        """Return the failures in order of first occurrence."""
+        return tuple(
+            Failure(round(at, 2), message, count)
+            for message, (at, count) in self._by_message.items()
+        )
 
 
 @dataclass(frozen=True, slots=True)
 class Overwrites:
-    """What the reads of overwritten keys gave. ``stale_reads``: an older value than the last that
-    was acknowledged. ``lost_updates``: keys that still had such a value in the end. ``examples``:
-    the first few, in words."""
+    """The results of reading keys that are overwritten repeatedly.
+
+    ``stale_reads``: reads that returned a value older than the last acknowledged write.
+    ``lost_updates``: keys that still had such a value at the end of the run.
+    ``examples``: descriptions of the first few problems.
+    """
 
     reads: int = 0
     stale_reads: int = 0

@@ -1,4 +1,4 @@
-"""What the load says to a service, and how it reads the answers."""
+"""Builds the load generator's HTTP requests, and parses the responses."""
 
 from __future__ import annotations
 
@@ -7,15 +7,18 @@ import json
 from typing import Any
 
 KV, ETCD_JSON, GET = "kv", "etcd", "get"
-"""The samples' ``/kv``; etcd's JSON gateway; one path, without writes."""
+"""The protocols: the sample services' ``/kv`` API, etcd's JSON gateway, and GETs of one path."""
 PAGE = 500
 Request = tuple[str, str, bytes | None]
 """Method, path and body."""
 
 
 class KeyValues:
-    """The samples' ``/kv``. The methods that read raise ``ValueError`` or ``LookupError`` for what
-    is no answer of the service."""
+    """The ``/kv`` API of the sample services.
+
+    ``write``, ``read`` and ``page`` build requests. ``value`` and ``items`` parse JSON responses,
+    and raise ``ValueError`` or ``LookupError`` for a malformed one.
+    """
 
     def write(self, key: str, value: str) -> Request:
         return "PUT", f"/kv/{key}", value.encode()
@@ -27,38 +30,44 @@ class KeyValues:
         return str(answer["value"])
 
     def page(self, prefix: str, after: str) -> Request:
+        """Build a request for the next page of keys with ``prefix``, following the key
+        ``after``."""
         return "GET", f"/kv?prefix={prefix}&after={after}&limit={PAGE}", None
 
     def items(self, answer: Any) -> tuple[dict[str, str], bool]:
-        """Those of a page, and whether more follow."""
+        """Return a page's keys and values, and whether more pages follow."""
         return answer["items"], answer["more"]
 
 
 class EtcdJson(KeyValues):
-    """The same through etcd's JSON gateway."""
+    """The key-value API of etcd's JSON gateway, which encodes keys and values in base64."""
 
     def write(self, key: str, value: str) -> Request:
-        return _post("put", key=_encoded(key), value=_encoded(value))
+        return _build_post("put", key=_to_base64(key), value=_to_base64(value))
 
     def read(self, key: str) -> Request:
-        return _post("range", key=_encoded(key))
+        return _build_post("range", key=_to_base64(key))
 
     def value(self, answer: Any) -> str:
         return next(iter(self.items(answer)[0].values()), "")
 
     def page(self, prefix: str, after: str) -> Request:
-        first = f"{after}\0" if after else prefix
-        return _post("range", key=_encoded(first), range_end=_encoded(f"{prefix}\x7f"), limit=PAGE)
+        """Build a range request for the next page. Appending NUL gives the first key after
+        ``after``, and appending DEL gives an upper bound for the keys with ``prefix``."""
+        first_key = f"{after}\0" if after else prefix
+        return _build_post(
+            "range", key=_to_base64(first_key), range_end=_to_base64(f"{prefix}\x7f"), limit=PAGE
+        )
 
     def items(self, answer: Any) -> tuple[dict[str, str], bool]:
-        pairs = ((one["key"], one.get("value", "")) for one in answer.get("kvs", ()))
+        pairs = ((entry["key"], entry.get("value", "")) for entry in answer.get("kvs", ()))
         items = {base64.b64decode(k).decode(): base64.b64decode(v).decode() for k, v in pairs}
         return items, answer.get("more", False)
 
 
-def _post(call: str, **body: object) -> Request:
-    return "POST", f"/v3/kv/{call}", json.dumps(body).encode()
+def _build_post(operation: str, **body: object) -> Request:
+    return "POST", f"/v3/kv/{operation}", json.dumps(body).encode()
 
 
-def _encoded(text: str) -> str:
+def _to_base64(text: str) -> str:
     return base64.b64encode(text.encode()).decode()

@@ -1,4 +1,4 @@
-"""What was acknowledged must be there at the end: values, and how they are read back."""
+"""Reads acknowledged writes back at the end of a run, to check that none was lost."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from quorumshift_rehearsal.reporting import Reporter, ReporterFailed
 
 
 def value_of(key: str) -> str:
-    """What is written to ``key``: anybody can tell a wrong value."""
+    """Return the value to write to ``key``. It's a hash of the key, so any reader can verify it."""
     return hashlib.blake2b(key.encode(), digest_size=16).hexdigest()
 
 
@@ -38,79 +38,85 @@ class ReadBack:
         self._protocol = protocol or KeyValues()
 
     async def compare(self, acknowledged: Iterable[str], seconds: float) -> tuple[int, int]:
-        """How many of these keys are missing or wrong, and how many could not be read within
-        ``seconds``, because unknown is not the same as lost.
+        """Read the acknowledged keys back, and return how many are lost and how many are
+        unreadable.
 
-        A page that cannot be read is asked for again: this is the count, not the load.
+        A key is lost if it's missing or has the wrong value. It's unreadable if its page couldn't
+        be fetched within ``seconds``, which doesn't prove a loss. Unlike the load's requests, these
+        reads are retried.
         """
         missing = set(acknowledged)
         after, more = "", True
         with contextlib.suppress(TimeoutError):
             async with within_limit(seconds):
                 while more:
-                    items, more = self._protocol.items(await self._page_at_last(after))
+                    items, more = self._protocol.items(await self._fetch_page_with_retries(after))
                     missing -= {key for key, value in items.items() if value == value_of(key)}
                     after = max(items, default=after)
         unreadable = sum(key > after for key in missing) if more else 0
         return len(missing) - unreadable, unreadable
 
-    async def _page_at_last(self, after: str) -> Any:
-        said = ""
+    async def _fetch_page_with_retries(self, after: str) -> Any:
+        """Retry until the page is fetched. Log each error that differs from the previous one."""
+        last_error = ""
         while True:
             try:
-                return await self._page(after)
+                return await self._fetch_page(after)
             except (aiohttp.ClientError, OSError, TimeoutError) as error:
-                if said != (said := f"{type(error).__name__}: {error}"):
+                if last_error != (last_error := f"{type(error).__name__}: {error}"):
                     where = f"after {after}" if after else "from the start"
                     print(
-                        f"could not read back the keys {where}: {said}", file=sys.stderr, flush=True
+                        f"could not read back the keys {where}: {last_error}",
+                        file=sys.stderr,
+                        flush=True,
                     )
                 await asyncio.sleep(0.1)
 
-    async def _page(self, after: str) -> Any:
+    async def _fetch_page(self, after: str) -> Any:
         method, path, body = self._protocol.page(self._prefix, after)
         async with self._session.request(method, self._url + path, data=body) as response:
             response.raise_for_status()
             return json.loads(await response.read())
 
 
-# The last word of a child that counts: after it has read back what it was told is safe.
+# Collecting the final result from the load generator's or the players' process.
 
 
 FINISH_SECONDS = 330.0
 READ_BACK_SECONDS = 300.0
 """Some servers are read key by key. On a busy machine 4,000 keys took over a minute."""
 HOPELESS_SECONDS = 2.0
-"""To read back where no quorum answers: long enough to see that nobody does."""
+"""The timeout without a quorum, which is just long enough to confirm that no node responds."""
 
 
 class Counted(Protocol):
-    """``acknowledged`` of something were read back; of ``unreadable`` ones nobody could tell."""
+    """The counts that the load generator's and the players' results have in common."""
 
     @property
     def acknowledged(self) -> int:
-        """How many."""
+        """The number of writes that the service acknowledged."""
 
     @property
     def unreadable(self) -> int:
-        """How many of them."""
+        """The number of acknowledged writes that couldn't be checked in time."""
 
 
 S = TypeVar("S")
 C = TypeVar("C", bound=Counted)
 
 
-def final_count(child: Reporter[S, C], url: str, what: str, log: str, *, quorum: bool) -> C:
-    """The child's result. ``what`` it counts, and whose ``log`` tells more: for the operator.
+def final_count(child: Reporter[S, C], url: str, noun: str, log_owner: str, *, quorum: bool) -> C:
+    """Ask the child process to stop and read its writes back, and return its result.
 
-    Without a ``quorum`` that could answer, what cannot be read is counted as unreadable. With one
-    it raises ``ReporterFailed``, as it does when the child died.
+    Raises ``ReporterFailed`` if the child died, or if writes are unreadable even though the cluster
+    has a ``quorum``. ``noun`` (such as "writes") and ``log_owner`` are used in that error's
+    message.
     """
     seconds = READ_BACK_SECONDS if quorum else HOPELESS_SECONDS
     result = child.finish(FINISH_SECONDS, str(seconds))
     if quorum and result.unreadable:
         raise ReporterFailed(
             f"could not read back {result.unreadable} of {result.acknowledged} acknowledged "
-            f"{what} from {url} within {seconds:.0f} s; see {log} log"
+            f"{noun} from {url} within {seconds:.0f} s; see {log_owner} log"
         )
     return result

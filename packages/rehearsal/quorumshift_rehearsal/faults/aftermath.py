@@ -1,4 +1,4 @@
-"""What is left when a deployment was not followed to its end, until all is in order again."""
+"""Waits for the service to settle after a deployment was interrupted."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ from quorumshift_rehearsal.waiting import wait_for
 
 LONGEST_SECONDS = 50.0
 LONGEST_AWS_SECONDS = 600.0
-"""For all to come to rest, and for everything to be put in order: so many real seconds, as Raft
-takes, and so many of AWS's, as retries do."""
+"""The timeout is the sum of these two: Raft runs in real time, and retries in simulated time."""
 DEPLOYMENT_SECONDS = 180.0
-"""For a whole deployment of somebody else, on top of that."""
+"""Extra real time to allow if someone else's deployment also has to finish."""
 IN_ORDER_SECONDS = 1.0
-"""Real seconds between two polls that must find everything in order."""
+"""Real time between the two checks that must both find the service settled."""
 
 
 class Aftermath:
-    """Of the service's deployments, handovers, locks and scaling."""
+    """Checks that the service has settled: no deployment or handover is running, only voters are
+    locked, and auto scaling isn't suspended."""
 
     def __init__(
         self,
@@ -41,47 +41,59 @@ class Aftermath:
 
     @property
     def longest(self) -> float:
-        """Real seconds."""
+        """How long the service may take to settle, in real time."""
         return LONGEST_SECONDS + self._world.real(LONGEST_AWS_SECONDS)
 
-    def wait(self, more: float = 0.0) -> None:
-        """Return when all is in order. ``more``: real seconds on top of the usual time.
+    def wait(self, extra_seconds: float = 0.0) -> None:
+        """Wait until the service has settled, allowing ``extra_seconds`` of additional real time.
 
-        Raises ``NotSeen`` with what is left when it is not in order by then.
+        On a timeout, raises ``NotSeen`` with a list of what's unfinished.
         """
-        what = "the rollback to finish and all non-voters to be unlocked"
-        longest = self.longest + more
-        for _ in range(2):  # in order for a while: one thing may end just before another begins
-            wait_for(self._world, lambda: not self._left(), what, longest, self._left)
+        description = "the rollback to finish and all non-voters to be unlocked"
+        timeout = self.longest + extra_seconds
+        for _ in range(2):  # check twice, since one activity may end just before another starts
+            wait_for(
+                self._world,
+                lambda: not self._describe_unfinished(),
+                description,
+                timeout,
+                self._describe_unfinished,
+            )
             self._world.stopping.wait(IN_ORDER_SECONDS)
 
     def locked(self) -> list[TaskRecord]:
-        """Tasks that run and are protected."""
+        """Return the protected tasks that ECS isn't stopping."""
         return [task for task in self._ecs.tasks() if task.wanted and task.protected]
 
-    def _left(self) -> str:
-        """What is not in order yet, empty when all is."""
+    def _describe_unfinished(self) -> str:
+        """Describe what hasn't settled yet, or return an empty string if everything has."""
         handovers = running(self._world, self._names.handover)
         return "; ".join(
             [
                 *(
-                    f"{each} is still running"
-                    for each in self._engine.known()
-                    if self._engine.runs(each)
+                    f"{deployment} is still running"
+                    for deployment in self._engine.known()
+                    if self._engine.runs(deployment)
                 ),
-                *(f"the task at {task} is locked but is not a voter" for task in self._useless()),
-                *(f"{each} is still running" for each in handovers),
-                *(f"auto scaling is suspended for {each}" for each in self._suspended()),
+                *(
+                    f"the task at {address} is locked but is not a voter"
+                    for address in self._find_locked_non_voters()
+                ),
+                *(f"{execution} is still running" for execution in handovers),
+                *(
+                    f"auto scaling is suspended for {resource}"
+                    for resource in self._list_suspended_scaling_targets()
+                ),
             ]
         )
 
-    def _useless(self) -> set[str]:
-        """Addresses of locked tasks that do not vote. Votes are locked between deployments too."""
+    def _find_locked_non_voters(self) -> set[str]:
+        """Return the addresses of locked non-voters. Voters stay locked between deployments."""
         members = self._observer.snapshot().members
-        votes = {member.address for member in members if member.standing is RaftRole.VOTER}
-        return {task.address for task in self.locked()} - votes
+        voters = {member.address for member in members if member.standing is RaftRole.VOTER}
+        return {task.address for task in self.locked()} - voters
 
-    def _suspended(self) -> list[str]:
+    def _list_suspended_scaling_targets(self) -> list[str]:
         autoscaling = self._world.client("application-autoscaling")
         targets = autoscaling.describe_scalable_targets(ServiceNamespace="ecs")["ScalableTargets"]
         return [

@@ -1,7 +1,7 @@
-"""A deployment is stopped while none of our functions can run: the locks alone keep the quorum.
+"""Stops a deployment while all Lambda functions are down, so only the locks protect the quorum.
 
-The functions stay down until whatever the engine and ECS do by themselves has come to rest. Then
-they come back, and the executions, which have waited for them, put votes and locks in order.
+The functions stay down until the deployment engine and ECS have done all they can without them.
+Once the functions are restored, the waiting executions repair the membership and the locks.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.waiting import wait_for
 
 STILL_SECONDS = 300.0
-"""AWS's seconds for which only locked tasks must be left before the functions come back."""
+"""Simulated time for which the functions stay down after the rollback has ended or stalled."""
 
 
 class Blackout:
-    """:meth:`begin`, then :meth:`end`, which takes long."""
+    """A Lambda outage during a rollback. Call :meth:`begin`, and then the slow :meth:`end`."""
 
     def __init__(
         self,
@@ -43,16 +43,16 @@ class Blackout:
         self._deployment = ""
 
     def begin(self) -> None:
-        """Every function goes down, and the operator stops the deployment with its rollback."""
+        """Take all Lambda functions down, then stop the deployment and start its rollback."""
         self._deployment = self._engine.newest()
         self._world.events.say("fault", "all Lambda functions are down")
         self._lambdas.take_down()
         self._interruptions.stop()
 
     def end(self) -> None:
-        """Wait for rest, bring the functions back, and wait until all is in order.
+        """Wait for the rollback to end or stall, restore the functions, and wait for the cleanup.
 
-        Raises ``NotSeen`` with what is left when it is not.
+        Raises ``NotSeen`` if either wait times out.
         """
         wait_for(
             self._world,
@@ -61,17 +61,19 @@ class Blackout:
             self._aftermath.longest,
         )
         self._world.sleep(STILL_SECONDS)
-        said = "has" if self._observer.snapshot().has_quorum else "has LOST"
-        held = ", ".join(sorted(task.address for task in self._aftermath.locked())) or "none"
-        text = f"restoring Lambda; the cluster {said} quorum after the outage (locked: {held})"
+        verb = "has" if self._observer.snapshot().has_quorum else "has LOST"
+        locked = ", ".join(sorted(task.address for task in self._aftermath.locked())) or "none"
+        text = f"restoring Lambda; the cluster {verb} quorum after the outage (locked: {locked})"
         self._world.events.say("fault", text)
         self._lambdas.bring_back()
         self._aftermath.wait()
 
     def _is_idle(self) -> bool:
-        """The rollback has ended or is held up by locks alone."""
+        """Return whether the rollback has ended, or has only locked tasks left to stop."""
         if not self._engine.is_stopped(self._deployment):
             return False
-        green = self._engine.ending(self._deployment)
-        ending = [task for task in self._ecs.tasks() if green and task.task_set == green]
-        return all(task.protected for task in ending if task.last_status != STOPPED)
+        green_task_set = self._engine.ending(self._deployment)
+        green_tasks = [
+            task for task in self._ecs.tasks() if green_task_set and task.task_set == green_task_set
+        ]
+        return all(task.protected for task in green_tasks if task.last_status != STOPPED)

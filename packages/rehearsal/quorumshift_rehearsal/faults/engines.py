@@ -1,4 +1,4 @@
-"""Deployments through the APIs that operators and AWS use, whichever engine makes them."""
+"""Inspects and stops blue/green deployments through the CodeDeploy or ECS API."""
 
 from __future__ import annotations
 
@@ -16,30 +16,30 @@ class Engine(Protocol):
     """The deployments of one service."""
 
     def newest(self) -> str:
-        """The id of the deployment that an operator started last."""
+        """Return the ID of the latest deployment that isn't a rollback."""
 
     def known(self) -> list[str]:
-        """The ids of all, rollbacks included."""
+        """Return the IDs of all deployments, including rollbacks, newest first."""
 
     def runs(self, deployment: str) -> bool:
-        """Whether it has not ended."""
+        """Return whether the deployment has yet to reach a final status."""
 
     def is_stopped(self, deployment: str) -> bool:
-        """Whether it does not go on: it has ended, or is being rolled back."""
+        """Return whether the deployment has ended or is being rolled back."""
 
     def stop(self, deployment: str) -> None:
-        """Press "stop and roll back"."""
+        """Stop the deployment and roll it back."""
 
     def alarm(self) -> str:
-        """The name of an alarm that stops deployments."""
+        """Return the name of the first alarm that's configured to stop deployments."""
 
     def ending(self, deployment: str) -> str | None:
-        """The id of the task set that the rollback of this deployment is ending now; ``None``: no
-        rollback runs."""
+        """Return the ID of the green task set that this stopped deployment's rollback is removing,
+        or ``None`` if no rollback is running."""
 
 
 class CodeDeployEngine:
-    """AWS CodeDeploy."""
+    """Implements ``Engine`` for CodeDeploy, where a rollback is a separate deployment."""
 
     def __init__(self, world: World, names: Names) -> None:
         self._client: Any = world.client("codedeploy")
@@ -50,91 +50,89 @@ class CodeDeployEngine:
         }
 
     def newest(self) -> str:
-        """Not a rollback."""
-        return next(e for e in self.known() if self._observe(e)["creator"] != "codeDeployRollback")
+        return next(
+            deployment
+            for deployment in self.known()
+            if self._observe(deployment)["creator"] != "codeDeployRollback"
+        )
 
     def known(self) -> list[str]:
-        """The newest first."""
         return list(self._client.list_deployments(**self._group)["deployments"])
 
     def runs(self, deployment: str) -> bool:
-        """As GetDeployment returns it."""
         return self._observe(deployment)["status"] in RUNS_IN_CODEDEPLOY
 
     def is_stopped(self, deployment: str) -> bool:
-        """Its rollback is another deployment."""
         return not self.runs(deployment)
 
     def stop(self, deployment: str) -> None:
-        """StopDeployment."""
         self._client.stop_deployment(deploymentId=deployment, autoRollbackEnabled=True)
 
     def alarm(self) -> str:
-        """The group's first."""
         group = self._client.get_deployment_group(**self._group)["deploymentGroupInfo"]
         return str(group["alarmConfiguration"]["alarms"][0]["name"])
 
     def ending(self, deployment: str) -> str | None:
-        """The rollback is a deployment of its own."""
-        undo = self._observe(deployment).get("rollbackInfo", {}).get("rollbackDeploymentId")
-        if undo is None or not self.runs(undo):
+        rollback = self._observe(deployment).get("rollbackInfo", {}).get("rollbackDeploymentId")
+        if rollback is None or not self.runs(rollback):
             return None
-        target = self._client.get_deployment_target(deploymentId=undo, targetId=self._target)
-        colours = target["deploymentTarget"]["ecsTarget"]["taskSetsInfo"]
-        return next(str(each["identifer"]) for each in colours if each["taskSetLabel"] == "Green")
+        target = self._client.get_deployment_target(deploymentId=rollback, targetId=self._target)
+        task_sets = target["deploymentTarget"]["ecsTarget"]["taskSetsInfo"]
+        return next(
+            str(task_set["identifer"])
+            for task_set in task_sets
+            if task_set["taskSetLabel"] == "Green"
+        )
 
     def _observe(self, deployment: str) -> dict[str, Any]:
         return dict(self._client.get_deployment(deploymentId=deployment)["deploymentInfo"])
 
 
 class EcsEngine:
-    """Amazon ECS itself; its ids are ARNs."""
+    """Implements ``Engine`` for ECS, where IDs are ARNs and a rollback is part of its
+    deployment."""
 
     def __init__(self, world: World, names: Names) -> None:
         self._client: Any = world.client("ecs")
-        self._which = {"cluster": names.cluster, "service": names.service}
+        self._service_arguments = {"cluster": names.cluster, "service": names.service}
 
     def newest(self) -> str:
-        """ECS rolls back within the same deployment."""
         return self.known()[0]
 
     def known(self) -> list[str]:
-        """The newest first."""
-        found = self._client.list_service_deployments(**self._which)["serviceDeployments"]
-        return [str(each["serviceDeploymentArn"]) for each in found]
+        deployments = self._client.list_service_deployments(**self._service_arguments)[
+            "serviceDeployments"
+        ]
+        return [str(deployment["serviceDeploymentArn"]) for deployment in deployments]
 
     def runs(self, deployment: str) -> bool:
-        """A rollback included."""
         return self._observe(deployment)["status"] not in ENDED
 
     def is_stopped(self, deployment: str) -> bool:
-        """Its rollback is the same deployment."""
         return self._observe(deployment)["status"] not in (PENDING, IN_PROGRESS)
 
     def stop(self, deployment: str) -> None:
-        """StopServiceDeployment."""
         self._client.stop_service_deployment(serviceDeploymentArn=deployment, stopType="ROLLBACK")
 
     def alarm(self) -> str:
-        """The service's first."""
-        cluster, name = self._which.values()
-        found = self._client.describe_services(cluster=cluster, services=[name])["services"][0]
-        return str(found["deploymentConfiguration"]["alarms"]["alarmNames"][0])
+        cluster, name = self._service_arguments.values()
+        service = self._client.describe_services(cluster=cluster, services=[name])["services"][0]
+        return str(service["deploymentConfiguration"]["alarms"]["alarmNames"][0])
 
     def ending(self, deployment: str) -> str | None:
-        """What was deployed."""
-        found = self._observe(deployment)
-        if found["status"] in ENDED:
+        """Derive the green task set's ID from the ARN of the target service revision."""
+        details = self._observe(deployment)
+        if details["status"] in ENDED:
             return None
-        return "ecs-svc/" + str(found["targetServiceRevision"]["arn"]).rpartition("/")[2]
+        return "ecs-svc/" + str(details["targetServiceRevision"]["arn"]).rpartition("/")[2]
 
     def _observe(self, deployment: str) -> dict[str, Any]:
-        found = self._client.describe_service_deployments(serviceDeploymentArns=[deployment])
-        return dict(found["serviceDeployments"][0])
+        response = self._client.describe_service_deployments(serviceDeploymentArns=[deployment])
+        return dict(response["serviceDeployments"][0])
 
 
 def preempt(world: World, names: Names) -> None:
-    """Deploy what the service is once more, as its console's button does."""
+    """Supersede the running deployment by forcing a new one, as the ECS console does."""
     world.events.say("fault", "another tool deploys the service")
     world.client("ecs").update_service(
         cluster=names.cluster, service=names.service, forceNewDeployment=True
@@ -142,6 +140,5 @@ def preempt(world: World, names: Names) -> None:
 
 
 def engine_of(world: World, configuration: Configuration) -> Engine:
-    """Who deploys the service."""
-    kind = EcsEngine if configuration.deployment.engine == ECS else CodeDeployEngine
-    return kind(world, configuration.names)
+    engine_class = EcsEngine if configuration.deployment.engine == ECS else CodeDeployEngine
+    return engine_class(world, configuration.names)

@@ -1,4 +1,8 @@
-"""Acts a fault out on the running world, through the same doors that reality uses."""
+"""Injects a fault into a running rehearsal, using only mechanisms that exist in production.
+
+A fault has an *action*, such as killing the leader, and usually a *moment*: the point in the
+deployment at which the action is performed.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ from botocore.exceptions import ClientError
 from awsstage.core.limits import LoadAwareTimeout
 from awsstage.core.world import Event, World
 from awsstage.ecs.engine import EcsEngine
-from awsstage.lambdas.environment import Outcome as Answered
+from awsstage.lambdas.environment import Outcome as LambdaOutcome
 from awsstage.lambdas.environment import build_service_failure
 from awsstage.server import EmbeddedAws
 from quorumshift.config import Configuration
@@ -49,18 +53,18 @@ from quorumshift_rehearsal.waiting import wait_for
 CRASHING_HOOK = "BeforeAllowTraffic"
 DEADLINE_SECONDS = 20.0
 TASKS = 2
-"""How many tasks the operator takes away, or wants besides."""
+"""How many tasks the scaling faults add or remove."""
 NOTICE_SECONDS = 60.0
-"""AWS's seconds from the notice of a retirement to the end of the task: AWS takes days."""
+"""Simulated time from a retirement notice to the task's retirement. On AWS, this takes days."""
 
 
 class NeverCame(RuntimeError):
-    """The moment of a fault never came, so nothing went wrong. The message reports what did
-    come."""
+    """The deployment never reached the fault's moment, so the fault wasn't injected."""
 
 
 class FaultInjector:
-    """What a fault does, and when. Made when blue is up and there is no green yet."""
+    """Injects one fault into a blue/green deployment. Create it while only blue tasks are
+    running."""
 
     def __init__(
         self,
@@ -71,12 +75,12 @@ class FaultInjector:
         aws: EmbeddedAws,
         described: Callable[[], Path],
     ) -> None:
-        """``described``: writes the service's configuration for the commands of the operator."""
+        """``write_config`` writes a configuration file for CLI commands, and returns its path."""
         self._world = world
         self._configuration, self._ecs = configuration, ecs
         self._names = configuration.names
-        self._tasks = configuration.service.desired_count
-        self._by_ecs = configuration.deployment.engine == ECS
+        self._desired_count = configuration.service.desired_count
+        self._uses_ecs_engine = configuration.deployment.engine == ECS
         self._aws, self._observer = aws, observer
         self._victims = Victims(world, ecs, observer)
         self._long_faults = LongFaults(
@@ -89,21 +93,24 @@ class FaultInjector:
             world, engine, ecs, observer, aws.lambdas, self._interruptions, self._aftermath
         )
         self._lock = threading.Lock()
-        self._struck = False
-        self._done = threading.Event()
-        """Set once every thread of the action is among ``_threads``."""
-        self._seconds = 0
+        self._injected = False
+        self._action_started = threading.Event()
+        """Set once the action has started, and all of its threads are in ``_threads``."""
+        self._outage_seconds = 0
         self._threads: list[threading.Thread] = []
         self._failures: list[Exception] = []
-        self._came: list[str] = []
+        self._reached_moments: list[str] = []
+        """The moments so far, for the error that's raised if the fault's own is never reached."""
 
     @property
     def failed(self) -> bool:
-        """Whether an action could not be done: there is nothing to wait for any more."""
+        """Whether the fault's action raised an error, so that there's no point in waiting
+        longer."""
         return bool(self._failures)
 
     def before(self, fault: Fault) -> None:
-        """What happens before the deployment starts; returns when it is seen to have happened."""
+        """Inject the fault if it's one that precedes the deployment, and wait until it takes
+        effect."""
         if fault.action is Action.CUT_FOLLOWER_BEFORE:
             self._cut_off(self._victims.follower(), "a follower")
         elif fault.action is Action.LOSE_TASK_BEFORE:
@@ -118,103 +125,112 @@ class FaultInjector:
 
     @contextlib.contextmanager
     def during(self, fault: Fault | None) -> Iterator[None]:
-        """What happens while the deployment runs. When it is left, the action is over.
+        """Inject the fault when the deployment in the ``with`` block reaches the fault's moment.
 
-        Raises :class:`NeverCame` when the fault's moment did not come, and whatever went wrong
-        with the action.
+        On exit, waits for the action to finish. Raises :class:`NeverCame` if the moment was never
+        reached, or ``RuntimeError`` if the action failed.
         """
         if fault is None or fault.moment is None:
             yield
             return
-        self._seconds = fault.seconds
+        self._outage_seconds = fault.seconds
         if fault.moment.phase is Phase.STEP:
-            self._strike_at_step(fault, fault.moment)
+            self._inject_at_step(fault, fault.moment)
         else:
-            self._world.events.listen(self._strike_at_event(fault, fault.moment))
+            self._world.events.listen(self._build_event_listener(fault, fault.moment))
         yield
-        self._finish(fault)
+        self._wait_for_action(fault)
 
-    def _strike_at_step(self, fault: Fault, moment: Moment) -> None:
-        """Just before the step is done; it is not done before the action is."""
+    def _inject_at_step(self, fault: Fault, moment: Moment) -> None:
+        """Arrange to inject the fault just before a handover step, which waits for the action."""
 
-        def strike(step: Step, proceed: Callable[[], Answered]) -> Answered:
-            self._claim()
+        def inject(step: Step, proceed: Callable[[], LambdaOutcome]) -> LambdaOutcome:
+            self._claim_injection()
             try:
                 if fault.action is Action.LOSE_REPLY:
                     return self._lose_reply(step, proceed)
-                self._try(lambda: self._do(fault.action, moment, step))
+                self._run_recording_error(lambda: self._do(fault.action, moment, step))
             finally:
-                self._done.set()
+                self._action_started.set()
             return proceed()
 
-        steps = StepsDone(moment, strike)
+        steps = StepsDone(moment, inject)
         steps.watch(self._aws.lambdas, self._names.function(ACT))
-        self._came = steps.labels
+        self._reached_moments = steps.labels
 
-    def _strike_at_event(self, fault: Fault, moment: Moment) -> Callable[[Event], None]:
-        """In a thread of its own: who speaks must not wait."""
-        known: dict[str, str] = {}
+    def _build_event_listener(self, fault: Fault, moment: Moment) -> Callable[[Event], None]:
+        """Return an event listener that injects the fault when the deployment reaches ``moment``.
+
+        The action runs in a separate thread, so that it doesn't block the event's publisher.
+        """
+        first_ids: dict[str, str] = {}
 
         def listen(event: Event) -> None:
-            whose = event.data.get("deployment")
-            if whose is None:
+            deployment = event.data.get("deployment")
+            if deployment is None:
                 return
-            if whose != known.setdefault("deployment", whose):
-                return  # a rollback's
+            if deployment != first_ids.setdefault("deployment", deployment):
+                return  # the event belongs to a rollback
             if event.kind == "traffic" and "green" in event.data:
-                self._came.append(f"{event.data['green']}%")
-            if moment.comes_with(event) and self._claim():
-                self._start(lambda: self._do(fault.action, moment, None))
-                self._done.set()
+                self._reached_moments.append(f"{event.data['green']}%")
+            if moment.comes_with(event) and self._claim_injection():
+                self._run_in_thread(lambda: self._do(fault.action, moment, None))
+                self._action_started.set()
 
         return listen
 
-    def _claim(self) -> bool:
-        """Whether nobody has struck before."""
+    def _claim_injection(self) -> bool:
+        """Mark the fault as injected, and return whether this caller was the first to do so."""
         with self._lock:
-            first, self._struck = not self._struck, True
-            return first
+            is_first, self._injected = not self._injected, True
+            return is_first
 
-    def _begin(self, lasting: Iterator[None]) -> None:
-        """Do its first part now, and the rest in a thread of its own."""
-        next(lasting)
+    def _start_long_fault(self, long_fault: Iterator[None]) -> None:
+        """Run a ``LongFaults`` generator to its first ``yield``, and the rest in a separate
+        thread."""
+        next(long_fault)
 
         def finish() -> None:
-            for _ in lasting:
+            for _ in long_fault:
                 pass
 
-        self._start(finish)
+        self._run_in_thread(finish)
 
-    def _start(self, action: Callable[[], None]) -> None:
-        thread = threading.Thread(target=self._try, args=(action,), name="fault", daemon=True)
+    def _run_in_thread(self, action: Callable[[], None]) -> None:
+        thread = threading.Thread(
+            target=self._run_recording_error, args=(action,), name="fault", daemon=True
+        )
         self._threads.append(thread)
         thread.start()
 
-    def _try(self, action: Callable[[], None]) -> None:
+    def _run_recording_error(self, action: Callable[[], None]) -> None:
         try:
             action()
-        except Exception as error:  # noqa: BLE001 # whoever left :meth:`during` raises it
+        except Exception as error:  # noqa: BLE001 # raised when ``during`` exits
             self._failures.append(error)
 
-    def _finish(self, fault: Fault) -> None:
-        """Every action has an end of its own to what it waits for. The deployment may end while the
-        action is being done."""
-        if self._struck:
-            self._done.wait()
+    def _wait_for_action(self, fault: Fault) -> None:
+        """Wait for the action, which may outlast the deployment. Raise if it failed or never ran.
+
+        No timeout is needed here, because every action limits its own waits.
+        """
+        if self._injected:
+            self._action_started.wait()
         for thread in self._threads:
             while thread.is_alive() and not self.failed:
                 thread.join(0.05)
         if self._failures:
             error = self._failures[0]
             raise RuntimeError(f"{fault.name}: {type(error).__name__}: {error}") from error
-        if not self._struck:
-            came = f"reached: {', '.join(dict.fromkeys(self._came)) or 'none'}"
+        if not self._injected:
+            came = f"reached: {', '.join(dict.fromkeys(self._reached_moments)) or 'none'}"
             raise NeverCame(
                 f"the {fault.name} fault was not injected, because the deployment never reached "
                 f"that point ({came})"
             )
 
     def _do(self, action: Action, moment: Moment, step: Step | None) -> None:
+        """Perform a fault's action. ``step`` is the handover step that's about to run, if any."""
         victims = self._victims
         match action:
             case Action.MOVE_LEADER:
@@ -228,11 +244,11 @@ class FaultInjector:
             case Action.KILL_GREEN:
                 victims.kill(victims.green(step), "green")
             case Action.SCALE_IN:
-                scale(self._world, self._names, self._tasks - TASKS)
+                scale(self._world, self._names, self._desired_count - TASKS)
             case Action.SCALE_OUT:
-                scale(self._world, self._names, self._tasks + TASKS)
+                scale(self._world, self._names, self._desired_count + TASKS)
             case Action.SAW_TOOTH:
-                self._begin(self._long_faults.saw_tooth(TASKS))
+                self._start_long_fault(self._long_faults.saw_tooth(TASKS))
             case Action.REPLACE:
                 self._long_faults.replace()
             case Action.RETIRE:
@@ -246,11 +262,11 @@ class FaultInjector:
             case Action.LOSE_ZONE:
                 victims.lose_zone(victims.leader())
             case Action.LOSE_ZONE_FOR_A_WHILE:
-                self._begin(self._long_faults.lose_zone_for_a_while())
+                self._start_long_fault(self._long_faults.lose_zone_for_a_while())
             case Action.LOSE_QUORUM:
-                self._begin(self._long_faults.lose_quorum())
+                self._start_long_fault(self._long_faults.lose_quorum())
             case Action.WITHOUT_FUNCTIONS:
-                self._begin(self._long_faults.without_functions())
+                self._start_long_fault(self._long_faults.without_functions())
             case Action.CUT_LEADER:
                 self._cut_leader()
             case Action.FIRE_ALARM:
@@ -259,26 +275,30 @@ class FaultInjector:
                 self._interruptions.stop()
             case Action.STOP_WITHOUT_FUNCTIONS:
                 self._blackout.begin()
-                self._start(self._blackout.end)
+                self._run_in_thread(self._blackout.end)
             case Action.API_OUTAGE:
-                self._aws.outage.begin(self._seconds)
-                self._start(self._outlast)
+                self._aws.outage.begin(self._outage_seconds)
+                self._run_in_thread(self._outlast)
             case Action.KILL_HANDOVER:
                 self._interruptions.kill_handover()
             case Action.KILL_DEPLOY:
                 self._interruptions.kill_deploy()
-                self._start(self._aftermath.wait)
+                self._run_in_thread(self._aftermath.wait)
             case Action.DEPLOY_TWICE:
                 self._deploy_twice()
             case Action.PREEMPT:
                 preempt(self._world, self._names)
-                self._start(lambda: self._aftermath.wait(DEPLOYMENT_SECONDS))
+                self._run_in_thread(lambda: self._aftermath.wait(DEPLOYMENT_SECONDS))
             case Action.UPDATE_STACKS:
                 if update_stacks(self._world):
-                    self._start(lambda: self._aftermath.wait(DEPLOYMENT_SECONDS))
+                    self._run_in_thread(lambda: self._aftermath.wait(DEPLOYMENT_SECONDS))
             case Action.KILL_HOOK:
                 kill_hook(
-                    self._world, self._aws, self._names, moment.phase, tried_again=not self._by_ecs
+                    self._world,
+                    self._aws,
+                    self._names,
+                    moment.phase,
+                    tried_again=not self._uses_ecs_engine,
                 )
             case Action.FIRE_SCHEDULE:
                 self._fire_schedule()
@@ -291,32 +311,34 @@ class FaultInjector:
                 "no AWS API calls were made during the outage, so the fault had no effect"
             )
 
-    def _lose_reply(self, step: Step, proceed: Callable[[], Answered]) -> Answered:
-        """The function ran to its end; the connection that its answer takes broke."""
+    def _lose_reply(self, step: Step, proceed: Callable[[], LambdaOutcome]) -> LambdaOutcome:
+        """Let the Lambda function complete the step, but return a connection error to its
+        caller."""
         proceed()
-        said = f"{step.kind} {step.address} succeeded, but its response was dropped"
-        self._world.events.say("fault", said, node=step.address)
+        message = f"{step.kind} {step.address} succeeded, but its response was dropped"
+        self._world.events.say("fault", message, node=step.address)
         return build_service_failure("Lambda.SdkClientException", "The connection was reset")
 
     def _cut_leader(self) -> None:
         self._cut_off(self._victims.leader(), "the leader")
 
-    def _cut_off(self, address: str, what: str) -> None:
-        said = f"partitioning {address} ({what}) from its peers"
-        self._world.events.say("fault", said, node=address)
+    def _cut_off(self, address: str, description: str) -> None:
+        message = f"partitioning {address} ({description}) from its peers"
+        self._world.events.say("fault", message, node=address)
         PeerCuts(self._world).cut(address)
 
     def _fire_schedule(self) -> None:
-        """Its request asks to be skipped beside another deployment."""
-        second = Scheduled(self._world, self._names, self._aws.schedules)
-        second.start()
-        second.skipped()
+        """Trigger the scheduled deployment, and check that it's skipped because another is
+        running."""
+        scheduled = Scheduled(self._world, self._names, self._aws.schedules)
+        scheduled.start()
+        scheduled.skipped()
         self._world.events.say(
             "fault", "the scheduled deployment was skipped because another is in progress"
         )
 
     def _deploy_twice(self) -> None:
-        """Somebody else starts one: it must be refused, and touch nothing of the first."""
+        """Start a second deployment, and check that it's rejected because the first is active."""
         second = Execution(self._world, self._names, {})
         second.start()
         wait_for(self._world, second.ended, "the second deployment to finish", DEADLINE_SECONDS)
@@ -328,7 +350,7 @@ class FaultInjector:
         self._world.events.say("fault", f"the second deployment was rejected: {cause}")
 
     def _break_hook(self) -> None:
-        """Spoil one variable of the hook's environment, as a bad release of it would."""
+        """Make a hook crash by corrupting one of its environment variables, like a bad release."""
         function = self._names.function(CRASHING_HOOK)
         client = self._world.client("lambda")
         variables = client.get_function_configuration(FunctionName=function)["Environment"][
@@ -342,48 +364,53 @@ class FaultInjector:
             "fault", f"the Lambda function {function} will throw an error", function=function
         )
 
-    def _move_leader(self, to: str = "") -> None:
+    def _move_leader(self, target: str = "") -> None:
+        """Transfer etcd's leadership to the ``target`` address, or by default to any follower."""
         raft = EtcdRaft(EtcdClient(CLIENT_PORT))  # samples without an etcd refuse this fault
-        limit = LoadAwareTimeout(DEADLINE_SECONDS)
+        timeout = LoadAwareTimeout(DEADLINE_SECONDS)
         while True:
-            old, new = self._victims.leader(), to or self._victims.follower()
-            members = raft.observe([old, new]).members  # one that is listed by name must answer
+            old, new = self._victims.leader(), target or self._victims.follower()
+            members = raft.observe([old, new]).members  # a member listed by DNS name must respond
             try:
                 raft.transfer(next(m.raft_id for m in members if m.address == new), via=[old, new])
             except Transient:
-                if limit.is_over():
+                if timeout.is_over():
                     raise
                 continue
             self._world.events.say("fault", f"leadership moved from {old} to {new}")
             return
 
 
-# Somebody changes the service's configuration, and deploys its stacks in the middle of a deployment
+# The stack-update fault: someone changes the configuration and deploys the stacks mid-deployment
 # (docs/blue-green/getting-started.md, "Change the stacks").
 
 
 MORE_GRACE_SECONDS = 30
 OWNED = "Unable to update"
-"""What ECS says of properties that CodeDeploy owns."""
+"""Part of ECS's error message for an update to a property that CodeDeploy controls."""
 
 Template = dict[str, Any]
 
 
 def changed(template: Template) -> Template:
-    """With twice the memory for its tasks, and more time for them to become healthy."""
-    after = copy.deepcopy(template)
-    for resource in after["Resources"].values():
+    """Return a copy of the template with twice the task memory and a longer health check grace
+    period."""
+    updated = copy.deepcopy(template)
+    for resource in updated["Resources"].values():
         properties = resource.get("Properties", {})
         if resource["Type"] == "AWS::ECS::TaskDefinition" and "Memory" in properties:
             properties["Memory"] = str(2 * int(properties["Memory"]))
         if resource["Type"] == "AWS::ECS::Service":
             properties["HealthCheckGracePeriodSeconds"] += MORE_GRACE_SECONDS
-    return after
+    return updated
 
 
 def update_stacks(world: World) -> bool:
-    """Deploy all stacks with what :func:`changed` makes of them. ``False``: CodeDeploy deploys the
-    service, so ECS has refused to change it."""
+    """Update every stack that :func:`change_service_settings` affects, and return whether that
+    worked.
+
+    ECS rejects the update if CodeDeploy controls the service. Any other error is raised.
+    """
     client = world.client("cloudformation")
     world.events.say(
         "fault", "someone updates the CloudFormation stacks with different service settings"
@@ -391,15 +418,15 @@ def update_stacks(world: World) -> bool:
     for stack in sorted(client.describe_stacks()["Stacks"], key=itemgetter("CreationTime")):
         name = stack["StackName"]
         template = client.get_template(StackName=name)["TemplateBody"]
-        after = changed(template)
-        if after == template:
+        updated = changed(template)
+        if updated == template:
             continue
         try:
-            client.update_stack(StackName=name, TemplateBody=json.dumps(after))
+            client.update_stack(StackName=name, TemplateBody=json.dumps(updated))
         except ClientError as error:
-            said = error.response["Error"]["Message"]
-            if OWNED not in said:
+            message = error.response["Error"]["Message"]
+            if OWNED not in message:
                 raise
-            world.events.say("fault", f"the stack {name} was not updated: {said}")
+            world.events.say("fault", f"the stack {name} was not updated: {message}")
             return False
     return True

@@ -9,11 +9,11 @@ from quorumshift_rehearsal.faults.engines import Engine
 from quorumshift_rehearsal.waiting import wait_for
 
 HEARD_SECONDS = 20.0
-"""Real seconds in which the engine must have heard an alarm; it polls three times a second."""
+"""Real time within which the engine must react to an alarm. It polls three times a second."""
 
 
 class Interruptions:
-    """Of the one deployment that is under way."""
+    """Ways to interrupt the deployment that's in progress."""
 
     def __init__(self, world: World, names: Names, engine: Engine) -> None:
         self._world = world
@@ -21,8 +21,10 @@ class Interruptions:
         self._engine = engine
 
     def fire_alarm(self) -> None:
-        """Set the first alarm to ALARM, as operators do on a game day, again and again (CloudWatch
-        soon judges anew) until the deployment has been interrupted."""
+        """Set the deployment's first alarm to ALARM, as operators do on a game day.
+
+        CloudWatch soon re-evaluates the alarm, so this repeats until the deployment has stopped.
+        """
         deployment, alarm = self._engine.newest(), self._engine.alarm()
         self._world.events.say("fault", f"the alarm {alarm} fires", alarm=alarm)
 
@@ -37,18 +39,18 @@ class Interruptions:
         wait_for(self._world, interrupted, "the deployment to react to the alarm", HEARD_SECONDS)
 
     def stop(self) -> None:
-        """Press "stop and roll back"."""
+        """Stop the deployment and roll it back."""
         deployment = self._engine.newest()
         self._world.events.say("fault", f"an operator stops and rolls back {deployment}")
         self._engine.stop(deployment)
 
     def kill_handover(self) -> None:
-        """Stop the running execution of the handover; a function that runs goes on to its end."""
+        """Stop the handover execution. A Lambda function that's already running still finishes."""
         for execution in self.running(self._names.handover):
             self._stop_execution(execution)
 
     def kill_deploy(self) -> None:
-        """Stop the execution of ``deploy``, as its console's button does."""
+        """Stop the ``deploy`` execution, as the Step Functions console does."""
         for execution in self.running(self._names.deploy):
             self._stop_execution(execution)
 
@@ -59,5 +61,5 @@ class Interruptions:
         )
 
     def running(self, machine: str) -> list[str]:
-        """ARNs of the machine's executions that run."""
+        """Return the ARNs of the state machine's running executions."""
         return running(self._world, machine)

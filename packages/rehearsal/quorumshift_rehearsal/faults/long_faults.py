@@ -1,6 +1,7 @@
-"""Faults that go on for a while: what also happens between deployments, in the middle of one.
+"""Long-running faults and operator commands, injected in the middle of a deployment.
 
-Each yields when its first part has happened. The rest may take long.
+The long-running faults are generators that yield once their first part has taken effect. The
+injector then runs the slow remainder in a separate thread.
 """
 
 from __future__ import annotations
@@ -24,14 +25,15 @@ from quorumshift_rehearsal.recovering import recover
 from quorumshift_rehearsal.scaling import scale
 
 PAUSE_SECONDS = 120.0
-"""AWS's seconds between two changes of the desired count."""
+"""Simulated time between two changes of the desired count."""
 OUTAGE_SECONDS = 300.0
-"""AWS's seconds for which a zone is lost."""
+"""Simulated time for which an Availability Zone is down."""
 COMMAND_SECONDS = 60.0
 
 
 class LongFaults:
-    """``described``: writes the service's configuration for the commands of the operator."""
+    """Performs the faults. ``write_config`` writes a configuration file for CLI commands, and
+    returns its path."""
 
     def __init__(
         self,
@@ -47,63 +49,63 @@ class LongFaults:
         self._ecs = ecs
         self._lambdas = lambdas
         self._victims = victims
-        self._described = described
+        self._write_config = described
 
-    def saw_tooth(self, fewer: int) -> Iterator[None]:
-        """The operator wants so many tasks fewer, then as many as before, and both once more."""
-        tasks = self._configuration.service.desired_count
-        for number, count in enumerate((tasks - fewer, tasks) * 2):
-            if number:
+    def saw_tooth(self, decrease: int) -> Iterator[None]:
+        """Lower the desired count by ``decrease`` and restore it, twice."""
+        desired_count = self._configuration.service.desired_count
+        for index, count in enumerate((desired_count - decrease, desired_count) * 2):
+            if index:
                 self._world.sleep(PAUSE_SECONDS)
             scale(self._world, self._configuration.names, count)
             yield
 
     def lose_zone_for_a_while(self) -> Iterator[None]:
-        """The leader's. ECS brings tasks back there when it can."""
+        """Fail the leader's Availability Zone, then restore it so that ECS can use it again."""
         zone = self._victims.lose_zone(self._victims.leader())
         yield
         self._world.sleep(OUTAGE_SECONDS)
         self._ecs.restore_zone(zone)
 
     def without_functions(self) -> Iterator[None]:
-        """No function runs until more than half of the time of each lock has passed."""
+        """Take all Lambda functions down for more than half of a lock's lifetime."""
         minutes = self._configuration.raft.lock_minutes
-        with without_functions(self._world, self._lambdas, minutes, self._say):
+        with without_functions(self._world, self._lambdas, minutes, self._log_fault):
             yield
 
     def lose_quorum(self) -> Iterator[None]:
-        """So many voters crash at once that the others are no quorum. The operator recovers."""
+        """Crash enough voters to lose the quorum, then recover the cluster as an operator would."""
         self._victims.kill_majority()
         yield
-        recover(self._world, self._configuration.names, RecoveryDecision.RESTART, self._say)
+        recover(self._world, self._configuration.names, RecoveryDecision.RESTART, self._log_fault)
 
     def replace(self) -> None:
-        """The operator wants another node instead of the leader. The command must refuse it: the
-        deployment replaces every node."""
+        """Run ``quorumshift replace`` on the leader, and check that it's rejected because the
+        deployment will replace every node anyway."""
         leader = self._victims.leader()
-        said = self.command("replace", leader, "--yes")
-        if said.returncode != ExitCode.REFUSED or "will replace every node" not in said.stderr:
-            raise RuntimeError(f"`quorumshift replace` was not rejected as expected: {said}")
-        self._say(f"`quorumshift replace {leader}` was rejected: {said.stderr.strip()}")
+        result = self.command("replace", leader, "--yes")
+        if result.returncode != ExitCode.REFUSED or "will replace every node" not in result.stderr:
+            raise RuntimeError(f"`quorumshift replace` was not rejected as expected: {result}")
+        self._log_fault(f"`quorumshift replace {leader}` was rejected: {result.stderr.strip()}")
 
     def stop(self) -> None:
-        """The operator stops the deployment with the command."""
-        self._say("the operator runs `quorumshift stop`")
-        if (said := self.command("stop", "--no-wait")).returncode:
-            raise RuntimeError(f"`quorumshift stop` failed: {said}")
+        """Stop the deployment with ``quorumshift stop``."""
+        self._log_fault("the operator runs `quorumshift stop`")
+        if (result := self.command("stop", "--no-wait")).returncode:
+            raise RuntimeError(f"`quorumshift stop` failed: {result}")
 
-    def command(self, *words: str) -> subprocess.CompletedProcess[str]:
-        """The operator runs quorumshift with these words."""
+    def command(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        """Run the quorumshift CLI against the simulated account, and capture its output."""
         env = {
             "AWS_ENDPOINT_URL": self._world.endpoint,
             "AWS_REGION": "us-east-1",
             "AWS_DEFAULT_REGION": "us-east-1",
             "AWS_ACCESS_KEY_ID": "rehearsal",
             "AWS_SECRET_ACCESS_KEY": "rehearsal",
-            "QUORUMSHIFT_CONFIG": str(self._described()),
+            "QUORUMSHIFT_CONFIG": str(self._write_config()),
         }
         with subprocess.Popen(
-            [Path(sys.executable).with_name("quorumshift"), *words],
+            [Path(sys.executable).with_name("quorumshift"), *arguments],
             env=build_child_environment(env),
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
@@ -113,5 +115,5 @@ class LongFaults:
             stdout, stderr = communicate(process, COMMAND_SECONDS)
         return subprocess.CompletedProcess(process.args, process.returncode, stdout, stderr)
 
-    def _say(self, text: str) -> None:
+    def _log_fault(self, text: str) -> None:
         self._world.events.say("fault", text)

@@ -1,6 +1,6 @@
-"""Every fault at every moment, and how each should end: as data, for tests and benchmarks.
+"""Lists each fault at each moment (point in a deployment), with its expected outcome.
 
-``make bench ARGS='--only faults'`` compares it with what comes of each.
+Tests and ``make bench ARGS='--only faults'`` compare these expectations with the actual outcomes.
 
 With one service per node, the guard locks a restarted node before that node is voting again. For
 Consul and Nomad, the node can take about 20 more seconds to regain its vote. By default, the
@@ -38,15 +38,18 @@ from quorumshift_rehearsal.faults.moments import Moment, Phase
 from quorumshift_rehearsal.faults.table import FAULTS, Action, Fault, parse_fault
 from quorumshift_rehearsal.result import Outcome
 
-_HOURS = 7200.0
+_LOCK_SECONDS = 7200.0
 
 
 def handover_steps(nodes: int) -> list[Moment]:
-    """The steps of a handover from ``nodes`` tasks to as many in which nothing goes wrong, in
-    their order: the planner's own path."""
-    seen = before_the_handover(nodes)
+    """Return a moment for each step that the planner chooses in a fault-free handover from
+    ``nodes`` blue tasks to as many green ones, in order."""
+    observation = before_the_handover(nodes)
     path = plan_handover(
-        seen, goal_for(seen, Colour.GREEN), server_kind("etcd").capabilities(), Policy()
+        observation,
+        goal_for(observation, Colour.GREEN),
+        server_kind("etcd").capabilities(),
+        Policy(),
     ).path
     count: Counter[StepKind] = Counter()
     moments = []
@@ -58,10 +61,12 @@ def handover_steps(nodes: int) -> list[Moment]:
 
 
 def before_the_handover(nodes: int) -> ClusterObservation:
-    """As BeforeInstall and Install leave it: a quorum of blue is locked, green runs."""
+    """Build a cluster as BeforeInstall and Install leave it: a quorum of the blue voters is locked,
+    and the green tasks are running but haven't joined."""
     ids = [f"{number:x}" for number in range(1, nodes + 1)]
-    said = [
-        MemberStatus(each, term=2, leader=ids[0], last_index=9, applied_index=9) for each in ids
+    reports = [
+        MemberStatus(raft_id, term=2, leader=ids[0], last_index=9, applied_index=9)
+        for raft_id in ids
     ]
     blue = [
         Node(
@@ -70,11 +75,11 @@ def before_the_handover(nodes: int) -> ClusterObservation:
             role=RaftRole.VOTER,
             task=f"blue-{number}",
             ready=True,
-            locked_until=_HOURS if number < quorum(nodes) else None,
+            locked_until=_LOCK_SECONDS if number < quorum(nodes) else None,
             raft_id=report.raft_id,
             report=report,
         )
-        for number, report in enumerate(said)
+        for number, report in enumerate(reports)
     ]
     green = [
         Node(f"10.0.1.{number}", Colour.GREEN, RaftRole.NON_MEMBER, f"green-{number}", ready=True)
@@ -84,49 +89,54 @@ def before_the_handover(nodes: int) -> ClusterObservation:
 
 
 def all_faults(nodes: int = 3, engine: str = CODEDEPLOY) -> list[str]:
-    """Every fault at every moment that a rehearsal of so many tasks has, as ``--fault`` takes it.
+    """List every fault at every moment for this cluster size and engine, in ``--fault`` syntax.
 
-    Kills, a cut-off leader and the operator's stop come before, during and after the shift and at
-    each step of the handover; an alarm at each step of the traffic, too.
+    Kills, a partitioned leader and an operator's stop occur before, during and after the traffic
+    shift, and at each handover step. An alarm also occurs at each step of the traffic shift.
     """
     return [
         name
         for fault in FAULTS.values()
         if fault.engine in ("", engine)
-        for name in _of(fault, handover_steps(max(nodes, fault.nodes)))
+        for name in _list_variants(fault, handover_steps(max(nodes, fault.nodes)))
     ]
 
 
-def _of(fault: Fault, steps: list[Moment]) -> Iterator[str]:
+def _list_variants(fault: Fault, steps: list[Moment]) -> Iterator[str]:
+    """Yield ``NAME@MOMENT`` for each moment to test, or just the name if the timing is fixed."""
     if not fault.moments:
         yield fault.name
     for phase in fault.moments:
         moments = [Moment(phase)]
         if phase is Phase.STEP:
-            moments = [step for step in steps if _can_strike(fault.action, step, steps)]
+            moments = [step for step in steps if _has_target(fault.action, step, steps)]
         elif phase is Phase.TRAFFIC:
-            moments = _SHARES if fault.action is Action.FIRE_ALARM else []
+            moments = _TRAFFIC_MOMENTS if fault.action is Action.FIRE_ALARM else []
         yield from (f"{fault.name}@{moment}" for moment in moments)
 
 
-_SHARES = [Moment(Phase.TRAFFIC, share) for share in range(10, 101, 10)]
-"""Of the sample's deployment configuration."""
+_TRAFFIC_MOMENTS = [Moment(Phase.TRAFFIC, percent) for percent in range(10, 101, 10)]
+"""The traffic shift steps in the sample's deployment configuration."""
 
 
-def _can_strike(action: Action, step: Moment, steps: list[Moment]) -> bool:
-    """Whether there still is a blue leader, or a blue follower, just before ``step``."""
-    moved = steps.index(Moment(Phase.STEP, 1, StepKind.TRANSFER))
-    at = steps.index(step)
-    if action in _OF_BLUE_LEADER:
-        return at <= moved
-    if action in _OF_BLUE_FOLLOWER:
-        removed = [each for each in steps[:at] if each.kind is StepKind.REMOVE]
-        blue = sum(each.kind is StepKind.REMOVE for each in steps) - len(removed)
-        return blue > (1 if at <= moved else 0)
+def _has_target(action: Action, step: Moment, steps: list[Moment]) -> bool:
+    """Return whether the blue leader or follower that the action needs still exists before
+    ``step``.
+
+    Until leadership is transferred, one of the remaining blue voters is the leader.
+    """
+    transfer_index = steps.index(Moment(Phase.STEP, 1, StepKind.TRANSFER))
+    step_index = steps.index(step)
+    if action in _BLUE_LEADER_ACTIONS:
+        return step_index <= transfer_index
+    if action in _BLUE_FOLLOWER_ACTIONS:
+        removed = [moment for moment in steps[:step_index] if moment.kind is StepKind.REMOVE]
+        blue_voters = sum(moment.kind is StepKind.REMOVE for moment in steps) - len(removed)
+        return blue_voters > (1 if step_index <= transfer_index else 0)
     return True
 
 
-_ENDS = {
+_OUTCOMES = {
     "bad-image": Outcome.ROLLED_BACK,
     "late-crash": Outcome.ROLLED_BACK,
     "hang": Outcome.ROLLED_BACK,
@@ -164,23 +174,27 @@ _ENDS = {
     "lost-reply": Outcome.DEPLOYED,
     "api-outage": Outcome.DEPLOYED,
 }
-"""How faults end that end alike at every moment."""
-_ENDS_BY_ECS = _ENDS | {
+"""The expected outcomes of the faults whose timing makes no difference."""
+_ECS_OUTCOMES = _OUTCOMES | {
     "stop-without-functions": Outcome.FAILED,
     "functions-down": Outcome.FAILED,
     "stack-update": Outcome.ROLLED_BACK,
 }
 
-_OF_BLUE_LEADER = (Action.KILL_BLUE_LEADER, Action.INTERRUPT, Action.INTERRUPT_TWO, Action.RETIRE)
-_OF_BLUE_FOLLOWER = (Action.KILL_BLUE_FOLLOWER, Action.INTERRUPT_FOLLOWER)
-_OF_A_ZONE = (Action.LOSE_ZONE, Action.LOSE_ZONE_FOR_A_WHILE)
-_BY_MOMENT = (
-    *_OF_BLUE_LEADER,
-    *_OF_BLUE_FOLLOWER,
-    *_OF_A_ZONE,
+_BLUE_LEADER_ACTIONS = (
+    Action.KILL_BLUE_LEADER,
+    Action.INTERRUPT,
+    Action.INTERRUPT_TWO,
+    Action.RETIRE,
+)
+_BLUE_FOLLOWER_ACTIONS = (Action.KILL_BLUE_FOLLOWER, Action.INTERRUPT_FOLLOWER)
+_ZONE_ACTIONS = (Action.LOSE_ZONE, Action.LOSE_ZONE_FOR_A_WHILE)
+_TIMING_DEPENDENT_ACTIONS = (
+    *_BLUE_LEADER_ACTIONS,
+    *_BLUE_FOLLOWER_ACTIONS,
+    *_ZONE_ACTIONS,
     *(Action.KILL_GREEN, Action.CUT_LEADER),
 )
-"""What ends as its moment says."""
 
 _CAUSES = {
     "bad-image": "exit",
@@ -199,29 +213,29 @@ _CAUSES = {
     "stop": "stopped manually",
     "stop-without-functions": "stopped manually",
 }
-"""What the cause says, beside how it ended."""
-_CAUSES_BY_ECS = _CAUSES | {"hook-killed": "The hook did not record a result"}
-"""ECS notices a dead hook itself, so the watchdog does not answer for it."""
+"""Text that the failed deployment's cause must contain, by fault."""
+_ECS_CAUSES = _CAUSES | {"hook-killed": "The hook did not record a result"}
+"""ECS detects a killed hook itself, so the watchdog doesn't report a result for it."""
 
-_IN_FLIGHT = 5
-"""Requests that may break with a task that dies while it serves them."""
-_UNTIL_THE_ALARM = 40
-"""Requests that a bad version may answer, at 50 a second, before an alarm takes it away."""
+_MAX_IN_FLIGHT_REQUESTS = 5
+"""How many requests may fail because a task dies while serving them."""
+_MAX_REQUESTS_BEFORE_ALARM = 40
+"""How many requests may reach a bad version, at 50 a second, before an alarm rolls it back."""
 
 
 def expected(name: str, engine: str = CODEDEPLOY) -> tuple[Outcome, ...]:
-    """How a fault may end. Raises ``KeyError`` for one whose end nobody wrote down here.
+    """Return the acceptable outcomes of a fault. Raises ``KeyError`` if none are listed.
 
-    A dead node is nobody's vote any more once the handover goes on without it; before, a blue
-    voter that died leaves the old cluster without tolerance, so the deployment ends and the votes
-    are put in order with blue's replacement. A node that is cut off is not replaced: where the
-    handover does not take it out, the cluster is not well in the end.
+    Once the handover has started, it continues without a dead node. If a blue voter dies earlier,
+    the old cluster has no failure tolerance, so the deployment rolls back and the blue replacement
+    becomes a voter. A partitioned node isn't replaced, so the cluster stays unhealthy unless the
+    handover removes that node.
     """
     fault = parse_fault(name)
-    if fault.action is Action.DAMAGE_COPY:  # it is deployed if the damaged one goes first
+    if fault.action is Action.DAMAGE_COPY:  # succeeds if the damaged node is removed first
         return (Outcome.ROLLED_BACK, Outcome.DEPLOYED)
-    if fault.action not in _BY_MOMENT:
-        return ((_ENDS_BY_ECS if engine == ECS else _ENDS)[_kind(name)],)
+    if fault.action not in _TIMING_DEPENDENT_ACTIONS:
+        return ((_ECS_OUTCOMES if engine == ECS else _OUTCOMES)[_strip_moment(name)],)
     phase = fault.moment.phase if fault.moment else Phase.START
     if fault.action is Action.KILL_GREEN:
         return (Outcome.ROLLED_BACK if phase is Phase.HANDED_OVER else Outcome.DEPLOYED,)
@@ -233,24 +247,25 @@ def expected(name: str, engine: str = CODEDEPLOY) -> tuple[Outcome, ...]:
 
 
 def cause_of(name: str, engine: str = CODEDEPLOY) -> str:
-    """Words that the cause holds when a fault did not end in ``Deployed``; empty: any."""
-    return (_CAUSES_BY_ECS if engine == ECS else _CAUSES).get(_kind(name), "")
+    """Return text that the cause must contain if the deployment fails, or "" if any cause will
+    do."""
+    return (_ECS_CAUSES if engine == ECS else _CAUSES).get(_strip_moment(name), "")
 
 
 def loses_quorum(name: str) -> bool:
-    """Whether the quorum is lost on purpose. Then nobody is served for a while."""
+    """Return whether the fault deliberately loses the quorum, so all requests fail for a while."""
     return parse_fault(name).action in (Action.LOSE_QUORUM, Action.HANG_MAJORITY)
 
 
 def may_fail(name: str) -> int:
-    """How many requests may fail: those that a task was serving when it died, or that a bad version
-    got before an alarm fired."""
-    if _kind(name) == "failing-green":
-        return _UNTIL_THE_ALARM
-    if parse_fault(name).action in _OF_A_ZONE:
-        return 2 * _IN_FLIGHT  # of five tasks two end, of ten four
-    return _IN_FLIGHT if _kind(name).startswith("kill-") else 0
+    """Return how many requests may fail: those that a task was serving when it died, or that
+    reached a bad version before an alarm fired."""
+    if _strip_moment(name) == "failing-green":
+        return _MAX_REQUESTS_BEFORE_ALARM
+    if parse_fault(name).action in _ZONE_ACTIONS:
+        return 2 * _MAX_IN_FLIGHT_REQUESTS  # a zone has two of five tasks, or four of ten
+    return _MAX_IN_FLIGHT_REQUESTS if _strip_moment(name).startswith("kill-") else 0
 
 
-def _kind(name: str) -> str:
+def _strip_moment(name: str) -> str:
     return name.partition("@")[0]

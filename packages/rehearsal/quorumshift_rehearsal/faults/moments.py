@@ -1,7 +1,7 @@
-"""The moments of a deployment at which something can be made to go wrong.
+"""Defines *moments*: the points in a deployment at which a fault can be injected.
 
-A moment comes with an event of the rehearsal's story, or, for a step of the handover, with the
-call of the function that is about to do the step.
+Most moments are detected from the simulator's events. A handover step is detected from the
+invocation of the Lambda function that's about to perform it.
 """
 
 from __future__ import annotations
@@ -24,20 +24,23 @@ STEP_KINDS = (
     StepKind.REMOVE,
     StepKind.RELEASE,
 )
-"""Steps that etcd's handover is made of."""
+"""The kinds of step in an etcd handover."""
 MIDDLE = 50
-"""Percent of the traffic on green from which on the shift is at its middle."""
-_SHARE = re.compile(r"([1-9]\d?|100)%")
-_STEP = re.compile(rf"({'|'.join(StepKind)})-([1-9]\d?)")
+"""The share of traffic on green at which the ``during`` moment is reached."""
+_PERCENT_PATTERN = re.compile(r"([1-9]\d?|100)%")
+_STEP_PATTERN = re.compile(rf"({'|'.join(StepKind)})-([1-9]\d?)")
 
 
 class Phase(StrEnum):
-    """Where in a deployment. ``START``: before there is one.
+    """A part of a deployment.
 
-    ``BEFORE``: green is up, and the hook BeforeAllowTraffic starts. ``TRAFFIC``: so much of the
-    traffic has just gone to green. ``DURING``: at least half of it has. ``AFTER``: all of it has,
-    and the handover has not begun. ``STEP``: a step of the handover is about to be done.
-    ``HANDED_OVER``: AfterAllowTraffic was answered, and blue has not begun to end.
+    ``START``: the deployment hasn't started.
+    ``BEFORE``: green is running, and the BeforeAllowTraffic hook is starting.
+    ``TRAFFIC``: a given percentage of the traffic has just shifted to green.
+    ``DURING``: at least half of the traffic has shifted.
+    ``AFTER``: all traffic has shifted, and the handover hasn't started.
+    ``STEP``: a handover step is about to run.
+    ``HANDED_OVER``: AfterAllowTraffic has succeeded, and the blue tasks aren't stopping yet.
     """
 
     START = "start"
@@ -49,15 +52,15 @@ class Phase(StrEnum):
     HANDED_OVER = "handed-over"
 
 
-_PLAIN = (Phase.BEFORE, Phase.DURING, Phase.AFTER, Phase.HANDED_OVER)
+_UNNUMBERED_PHASES = (Phase.BEFORE, Phase.DURING, Phase.AFTER, Phase.HANDED_OVER)
 
 
 @dataclass(frozen=True, slots=True)
 class Moment:
-    """``number``: percent on green, or which step of its ``kind``, counting from 1.
+    """A point in a deployment, such as ``before``, ``30%`` or ``promote-2``.
 
-    Steps are counted through the whole rehearsal, a rollback included, each once however often it
-    is tried.
+    ``number`` is the percentage of traffic on green, or the step's position among those of its
+    ``kind``, starting at 1. Steps are counted across the whole rehearsal, and retries don't count.
     """
 
     phase: Phase
@@ -72,47 +75,47 @@ class Moment:
         return self.phase.value
 
     def comes_with(self, event: Event) -> bool:
-        """Whether ``event``, of the deployment and not of its rollback, is this moment."""
-        said = event.data
+        """Return whether ``event`` marks this moment. The caller must filter out rollback
+        events."""
+        data = event.data
         if self.phase is Phase.TRAFFIC:
-            return event.kind == "traffic" and said.get("green") == self.number
+            return event.kind == "traffic" and data.get("green") == self.number
         if self.phase is Phase.DURING:
-            return event.kind == "traffic" and said.get("green", 0) >= MIDDLE
-        if self.phase not in _STAGES:
+            return event.kind == "traffic" and data.get("green", 0) >= MIDDLE
+        if self.phase not in _CODEDEPLOY_EVENTS:
             return False
-        if event.kind == "deployment" and "stage" in said:  # ECS itself
-            return event.text.endswith(f" {_STAGES_OF_ECS[self.phase]} started")
-        return (said.get("event"), said.get("status")) == _STAGES[self.phase]
+        if event.kind == "deployment" and "stage" in data:  # ECS itself
+            return event.text.endswith(f" {_ECS_STAGES[self.phase]} started")
+        return (data.get("event"), data.get("status")) == _CODEDEPLOY_EVENTS[self.phase]
 
 
-_STAGES = {
+_CODEDEPLOY_EVENTS = {
     Phase.BEFORE: ("BeforeAllowTraffic", "InProgress"),
     Phase.AFTER: ("AllowTraffic", "Succeeded"),
     Phase.HANDED_OVER: ("AfterAllowTraffic", "Succeeded"),
 }
-"""Lifecycle events of CodeDeploy whose change of status is a moment."""
-_STAGES_OF_ECS = {
+"""The CodeDeploy lifecycle event and status that mark each phase."""
+_ECS_STAGES = {
     Phase.BEFORE: "PRE_PRODUCTION_TRAFFIC_SHIFT",
     Phase.AFTER: "POST_PRODUCTION_TRAFFIC_SHIFT",
     Phase.HANDED_OVER: "BAKE_TIME",
 }
-"""Stages of ECS whose beginning is one."""
+"""The ECS lifecycle stage whose start marks each phase."""
 
 
 def read_moment(text: str) -> Moment | None:
-    """``before``, ``30%``, ``during``, ``after``, ``promote-2``, ``handed-over``; ``None`` for
-    anything else."""
-    if text in _PLAIN:
+    """Parse text such as ``before``, ``30%`` or ``promote-2``. Return ``None`` if it's invalid."""
+    if text in _UNNUMBERED_PHASES:
         return Moment(Phase(text))
-    if share := _SHARE.fullmatch(text):
-        return Moment(Phase.TRAFFIC, int(share[1]))
-    if step := _STEP.fullmatch(text):
+    if percent := _PERCENT_PATTERN.fullmatch(text):
+        return Moment(Phase.TRAFFIC, int(percent[1]))
+    if step := _STEP_PATTERN.fullmatch(text):
         return Moment(Phase.STEP, int(step[2]), StepKind(step[1]))
     return None
 
 
 def examples(phases: tuple[Phase, ...]) -> str:
-    """What can be typed for the moments of these phases, as a list."""
+    """List the valid ``@MOMENT`` values for these phases, for an error message."""
     steps = f"{', '.join(f'{kind}-1' for kind in STEP_KINDS)} and so on"
-    words = {Phase.TRAFFIC: "a traffic percentage such as 30%", Phase.STEP: steps}
-    return ", ".join(words.get(phase, phase.value) for phase in phases)
+    descriptions = {Phase.TRAFFIC: "a traffic percentage such as 30%", Phase.STEP: steps}
+    return ", ".join(descriptions.get(phase, phase.value) for phase in phases)

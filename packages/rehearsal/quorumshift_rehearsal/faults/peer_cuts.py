@@ -1,4 +1,8 @@
-"""Cuts a node of the sample service off from its peers, as a network that is partitioned does."""
+"""Simulates a network partition between a node of the sample service and its peers.
+
+Peer traffic passes through a relay in each task. The partitioned addresses (the *cuts*) are written
+to a file with a revision number, and each relay reports the revision that it has applied.
+"""
 
 from __future__ import annotations
 
@@ -14,12 +18,12 @@ _POLL_SECONDS = 0.005
 
 
 class CannotCut(Exception):
-    """A node's peers cannot be cut off or mended; the message says which node and why."""
+    """A partition couldn't be created or healed. The message has the node and the reason."""
 
 
 class PeerCuts:
-    """Which nodes of the world are cut off. All nodes must run an image that is ``relayed``, or a
-    ``slow-learner``: others have no relay that could hold a node back."""
+    """Creates and heals partitions. Every node's image must have the ``relayed`` or
+    ``slow-learner`` behaviour, because other images have no relay."""
 
     def __init__(self, world: World) -> None:
         self._world = world
@@ -28,11 +32,10 @@ class PeerCuts:
         self._lock = threading.Lock()
 
     def cut(self, address: str) -> None:
-        """Cut the node at ``address`` off from all others, in both directions; its ports for
-        clients stay reachable. Cutting it again is no error.
+        """Block peer traffic to and from the node at ``address``. Its client ports stay reachable.
 
-        Returns when it is in force: every running relay has said so, and what reaches one of them
-        later is not passed on. Raises :class:`CannotCut`.
+        Returns once every running relay has confirmed that it's blocking the traffic, or raises
+        :class:`CannotCut`. The node may already be partitioned.
         """
         with self._lock:
             if self._files.revision_of(address) is None:
@@ -43,26 +46,28 @@ class PeerCuts:
             self._change(self._files.cuts().addresses | {address})
 
     def mend(self, address: str) -> None:
-        """Let the node at ``address`` reach its peers again, and them it; returns when they can.
-        Mending what is not cut is no error. Raises :class:`CannotCut`."""
+        """Heal the node's partition, if any, and wait for the relays. Raises :class:`CannotCut`."""
         with self._lock:
             self._change(self._files.cuts().addresses - {address})
 
     def _change(self, addresses: frozenset[str]) -> None:
+        """Publish the partitioned addresses, and wait until every relay has applied them."""
         revision = self._files.cuts().revision + 1
         self._files.write_cuts(Cuts(revision, addresses))
-        limit = LoadAwareTimeout(_DEADLINE_SECONDS)
-        while behind := self._behind(revision):
-            if limit.is_over():
+        timeout = LoadAwareTimeout(_DEADLINE_SECONDS)
+        while lagging := self._list_lagging_relays(revision):
+            if timeout.is_over():
                 raise CannotCut(
-                    f"the relay on {', '.join(behind)} did not respond within "
+                    f"the relay on {', '.join(lagging)} did not respond within "
                     f"{_DEADLINE_SECONDS:.0f} s; check that its image has the 'relayed' behaviour"
                 )
             self._world.stopping.wait(_POLL_SECONDS)
 
-    def _behind(self, revision: int) -> list[str]:
-        """Running tasks whose relay has not acted yet; one that starts is among them until it
-        has, because its etcd does not start before."""
+    def _list_lagging_relays(self, revision: int) -> list[str]:
+        """Return the addresses of running tasks whose relay hasn't applied ``revision``.
+
+        This includes a task that's still starting, whose etcd waits for the relay.
+        """
         return [
             address
             for address in read_instances(self._instances)

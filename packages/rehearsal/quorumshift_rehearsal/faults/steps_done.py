@@ -1,4 +1,4 @@
-"""Watches which steps the handover is about to do, by standing around its function ``Act``."""
+"""Intercepts handover steps by wrapping ``Act``, the Lambda function that performs them."""
 
 from __future__ import annotations
 
@@ -15,40 +15,45 @@ from quorumshift.domain.serialization import from_json
 from quorumshift_rehearsal.faults.moments import Moment, Phase
 
 Strike = Callable[[Step, Callable[[], Outcome]], Outcome]
-"""What happens around the step that was waited for: ``proceed()`` does it."""
+"""Injects a fault around a step. It receives the step, and a callback that performs the step."""
 
 
 class StepsDone:
-    """Counts the steps of each kind, each once however often it is tried, and hands the one that
-    is ``moment`` to ``strike``. ``labels``: those that have come, ``lock-1`` and so on."""
+    """Counts the handover's steps by kind, and passes the one that matches ``moment`` to
+    ``inject``.
 
-    def __init__(self, moment: Moment, strike: Strike) -> None:
+    ``labels`` lists the steps so far, such as ``lock-1``.
+    """
+
+    def __init__(self, moment: Moment, inject: Strike) -> None:
         self.labels: list[str] = []
         self._moment = moment
-        self._strike = strike
-        self._seen: set[object] = set()
+        self._inject = inject
+        self._counted_steps: set[object] = set()
         self._count: Counter[str] = Counter()
         self._lock = threading.Lock()
 
     def watch(self, engine: LambdaEngine, function: str) -> None:
-        """From now on. ``function``: what Act is called."""
+        """Start intercepting invocations. ``function`` is the deployed name of ``Act``."""
         engine.around(function, self._around)
 
     def _around(self, event: Any, proceed: Callable[[], Outcome]) -> Outcome:
-        told = event["plan"]["plan"]["step"]
-        step = from_json(Step, told) if told else None
-        to_green = HandoverInput.read(event).goal is Colour.GREEN  # others come before and after
-        if step is not None and to_green and self._is_the_one(step):
-            return self._strike(step, proceed)
+        """Handle an invocation of ``Act``. Calling ``proceed`` runs the real function."""
+        step_json = event["plan"]["plan"]["step"]
+        step = from_json(Step, step_json) if step_json else None
+        # Handovers with other goals may run before and after the deployment's own.
+        to_green = HandoverInput.read(event).goal is Colour.GREEN
+        if step is not None and to_green and self._count_and_match(step):
+            return self._inject(step, proceed)
         return proceed()
 
-    def _is_the_one(self, step: Step) -> bool:
-        """A step is what it does to which node; a lock, to which tasks."""
+    def _count_and_match(self, step: Step) -> bool:
+        """Count the step, and return whether it's the fault's moment. A retry is ignored."""
         with self._lock:
-            which = (step.kind, step.address, step.tasks)
-            if which in self._seen:
+            identity = (step.kind, step.address, step.tasks)
+            if identity in self._counted_steps:
                 return False
-            self._seen.add(which)
+            self._counted_steps.add(identity)
             self._count[step.kind] += 1
             moment = Moment(Phase.STEP, self._count[step.kind], step.kind)
             self.labels.append(str(moment))

@@ -1,7 +1,7 @@
-"""What can be made to go wrong in a rehearsal.
+"""Lists the faults that a rehearsal can inject, and parses ``--fault``.
 
-A fault is data: which images are deployed, and what is done to the running world at which moment.
-``injector.py`` acts it out.
+A fault is data: which images to deploy, and which action to perform at which *moment* (point in the
+deployment). ``injector.py`` performs the action.
 """
 
 from __future__ import annotations
@@ -28,12 +28,12 @@ WHILE_BLUE_VOTES = ALL[:-1]
 STEPS = (Phase.STEP,)
 LONGEST_OUTAGE = 10_800
 _RENAMED = {"hand-over-killed": "handover-killed"}
-"""Names that a release has offered → today's."""
+"""Maps fault names from earlier releases to their current names."""
 _DURING = Moment(Phase.DURING)
 
 
 class Action(StrEnum):
-    """What is done to the world."""
+    """What a fault does to the running rehearsal."""
 
     NOTHING = "nothing"
     CUT_FOLLOWER_BEFORE = "partition a follower before the deployment starts"
@@ -79,24 +79,24 @@ class Action(StrEnum):
 
 
 INTERRUPTS = (Action.INTERRUPT, Action.INTERRUPT_FOLLOWER, Action.INTERRUPT_TWO)
-"""What only happens to tasks on Spot."""
+"""The actions that need tasks on Spot capacity."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """One row of the table.
+    """A fault that a rehearsal can inject.
 
-    ``name``: as it was asked for, with the moment if one was named.
-    ``about``: what goes wrong, for the operator.
-    ``moments``: at which its action can be done; none if there is no choice.
-    ``moment``: when it will be done.
-    ``behaviour``: of version 2's image (images.py).
-    ``blue_behaviour``: of the image that runs already.
-    ``seconds``: how long it lasts, in AWS's time; 0: there is no choice.
-    ``nodes``: how many tasks the service must have at least, and has by default.
-    ``speed``: AWS's seconds in a real one, unless the command says otherwise.
-    ``engine``: the only one with which this can happen; empty: with any.
-    ``approval``: where the operator must approve the deployment, and nobody does.
+    ``name``: the name as requested, including any ``@MOMENT``.
+    ``about``: a short description for the help text.
+    ``moments``: the phases that the user can choose from. Empty if the timing is fixed.
+    ``moment``: when the action will be performed.
+    ``behaviour``: how the new version's image behaves (see images.py).
+    ``blue_behaviour``: how the old version's image behaves.
+    ``seconds``: the duration in simulated time, or 0 if it isn't configurable.
+    ``nodes``: the minimum and default number of tasks.
+    ``speed``: the default number of simulated seconds per real second.
+    ``engine``: the engine that the fault requires, if any.
+    ``approval``: the point at which the deployment waits for an approval that never comes.
     """
 
     name: str
@@ -148,7 +148,7 @@ FAULTS = {
             "slow-learner",
             "green never catches up with the Raft log",
             behaviour="slow-learner",
-            blue_behaviour="relayed",  # who sends slowly is the sender's relay
+            blue_behaviour="relayed",  # the sender's relay is what slows the traffic down
         ),
         Fault(
             "degraded",
@@ -324,7 +324,7 @@ FAULTS = {
             "second",
             "a second deployment is started",
             Action.DEPLOY_TWICE,
-            (Phase.BEFORE, Phase.DURING),  # once votes move, it is the cluster that refuses it
+            (Phase.BEFORE, Phase.DURING),  # later, it's rejected for the cluster's state instead
             _DURING,
         ),
         Fault(
@@ -369,40 +369,40 @@ FAULTS = {
 
 
 def parse_fault(text: str) -> Fault:
-    """``NAME``, ``NAME@MOMENT`` or ``NAME@MOMENT:SECONDS`` as a fault with its moment.
+    """Parse ``NAME``, ``NAME@MOMENT`` or ``NAME@MOMENT:SECONDS``.
 
-    Raises ``ValueError`` with one line that says what can be typed instead.
+    Raises ``ValueError`` with a one-line message that lists the valid choices.
     """
-    name, at, when = text.partition("@")
+    name, separator, timing = text.partition("@")
     fault = FAULTS.get(_RENAMED.get(name, name))
     if fault is None:
-        close = difflib.get_close_matches(name, FAULTS, 1)
-        meant = f"did you mean {close[0]}? " if close else ""
-        raise ValueError(f"unknown fault {name!r}; {meant}choose one of {', '.join(FAULTS)}")
-    if not at:
+        similar_names = difflib.get_close_matches(name, FAULTS, 1)
+        suggestion = f"did you mean {similar_names[0]}? " if similar_names else ""
+        raise ValueError(f"unknown fault {name!r}; {suggestion}choose one of {', '.join(FAULTS)}")
+    if not separator:
         return fault
     if not fault.moments:
         raise ValueError(f"the timing of {name} can't be changed; use {name} without @MOMENT")
     seconds = fault.seconds
-    if seconds and ":" in when:
-        when, _, lasts = when.partition(":")
-        if not re.fullmatch(r"[1-9]\d{0,4}", lasts) or int(lasts) > LONGEST_OUTAGE:
+    if seconds and ":" in timing:
+        timing, _, duration = timing.partition(":")
+        if not re.fullmatch(r"[1-9]\d{0,4}", duration) or int(duration) > LONGEST_OUTAGE:
             raise ValueError(
-                f"the duration of {name} must be 1 to {LONGEST_OUTAGE} seconds, not {lasts!r}; "
+                f"the duration of {name} must be 1 to {LONGEST_OUTAGE} seconds, not {duration!r}; "
                 f"for example, {name}@{fault.moment}:{seconds}"
             )
-        seconds = int(lasts)
-    moment = read_moment(when)
+        seconds = int(duration)
+    moment = read_moment(timing)
     if moment is None or moment.phase not in fault.moments:
         raise ValueError(
-            f"{name} can't be injected at {when!r}; choose from {examples(fault.moments)}"
+            f"{name} can't be injected at {timing!r}; choose from {examples(fault.moments)}"
         )
-    asked = f"{name}@{moment}" + (f":{seconds}" if seconds != fault.seconds else "")
-    return replace(fault, name=asked, moment=moment, seconds=seconds)
+    full_name = f"{name}@{moment}" + (f":{seconds}" if seconds != fault.seconds else "")
+    return replace(fault, name=full_name, moment=moment, seconds=seconds)
 
 
 def table() -> str:
-    """All faults, a line each, for a command's help on 80 columns."""
+    """Format all faults for the help text, one per line, within 80 columns."""
     lines = [
         "faults and their default timing, which --fault NAME@MOMENT overrides",
         "(blue is the old version, and green is the new one):",

@@ -1,4 +1,4 @@
-"""Finds the node that a fault strikes, and kills its task as a crash would."""
+"""Chooses the nodes that a fault targets, and kills, interrupts or damages their tasks."""
 
 from __future__ import annotations
 
@@ -19,23 +19,26 @@ SUCCESSION_SECONDS = 60.0
 
 
 class Victims:
-    """Made while blue is all there is: whatever runs in another task set later is green."""
+    """Finds and disrupts nodes, which it identifies by IP address.
+
+    Create it while only blue tasks exist, because it treats any later task set as green.
+    """
 
     def __init__(self, world: World, ecs: EcsEngine, observer: Observer) -> None:
         self._world = world
         self._ecs = ecs
         self._observer = observer
-        self._blue = {task.task_set for task in ecs.tasks()}
+        self._blue_task_sets = {task.task_set for task in ecs.tasks()}
 
     def leader(self) -> str:
-        """Address of the leader, as soon as there is one. Raises :class:`NotSeen`."""
+        """Wait for a leader, and return its address. Raises :class:`NotSeen` on a timeout."""
         wait_for(
             self._world, lambda: self._observe().leader is not None, "a leader", ELECTION_SECONDS
         )
         return self._observe().leader or self.leader()
 
     def blue_leader(self) -> str:
-        """Raises :class:`NotSeen` when the leader is green by now."""
+        """Return the leader's address. Raises :class:`NotSeen` if the leader is already green."""
         leader = self.leader()
         if leader not in self._running(blue=True):
             raise NotSeen(
@@ -44,36 +47,42 @@ class Victims:
         return leader
 
     def blue_follower(self) -> str:
-        """Raises :class:`NotSeen` when no blue follower votes any more."""
+        """Return the address of a blue voter other than the leader, or raise :class:`NotSeen`."""
         leader, blue = self.leader(), self._running(blue=True)
-        found = [address for address in self.voters() if address in blue and address != leader]
-        if not found:
+        followers = [address for address in self.voters() if address in blue and address != leader]
+        if not followers:
             raise NotSeen("no blue follower is still a voter; inject the fault earlier")
-        return found[0]
+        return followers[0]
 
     def green(self, step: Step | None) -> str:
-        """The node that the step concerns if it is green; else one that votes, else one that
-        learns, else any that runs. Raises :class:`NotSeen` when no green task runs."""
+        """Return a green node's address, preferring the step's own node, then a voter, then a
+        learner.
+
+        Raises :class:`NotSeen` if no green task is running.
+        """
         green = self._running(blue=False)
         if step is not None and step.address in green:
             return step.address
-        members = {member.address: member.standing for member in self._observe().members}
+        roles = {member.address: member.standing for member in self._observe().members}
         order = (RaftRole.VOTER, RaftRole.LEARNER, RaftRole.NON_MEMBER)
-        found = sorted(
-            green, key=lambda each: (order.index(members.get(each, RaftRole.NON_MEMBER)), each)
+        candidates = sorted(
+            green,
+            key=lambda address: (order.index(roles.get(address, RaftRole.NON_MEMBER)), address),
         )
-        if not found:
+        if not candidates:
             raise NotSeen("no green task is running yet; inject the fault later")
-        return found[0]
+        return candidates[0]
 
     def follower(self) -> str:
-        """A voter that answers and does not lead."""
+        """Return the address of a responsive voter other than the leader."""
         leader = self.leader()
         return next(address for address in self.voters() if address != leader)
 
-    def kill(self, address: str, what: str) -> None:
-        """SIGKILL, and wait until ECS and the cluster's observer both see it."""
-        self._world.events.say("fault", f"killing the task at {address} ({what})", node=address)
+    def kill(self, address: str, description: str) -> None:
+        """Send SIGKILL to a task, and wait until both ECS and the observer see that it's down."""
+        self._world.events.say(
+            "fault", f"killing the task at {address} ({description})", node=address
+        )
         task = self._task_at(address)
         self._ecs.kill(task.arn, signal.SIGKILL)
         wait_for(
@@ -90,55 +99,65 @@ class Victims:
         return address
 
     def interrupt(self, *addresses: str) -> None:
-        """AWS takes the tasks' Spot capacity back: SIGTERM now, SIGKILL two minutes later."""
+        """Simulate a Spot interruption of these tasks: SIGTERM now, and SIGKILL two minutes
+        later."""
         for task in [self._ecs.task_at(address) for address in addresses]:
             self._ecs.interrupt(task)
 
     def lose_zone(self, address: str) -> str:
-        """The zone of this task: every task there ends, and none starts there. Its name."""
+        """Fail this task's Availability Zone, so that no task can run there. Return the zone's
+        name."""
         zone = self._task_at(address).place.zone
         self._ecs.lose_zone(zone)
         return zone
 
     def kill_majority(self) -> None:
-        """SIGKILL to the leader and to so many others, at once, that no quorum is left."""
+        """Kill the leader and just enough other voters, all at once, to lose the quorum."""
         leader = self.leader()
         voters = sorted(self.voters(), key=lambda address: address != leader)
-        dead = voters[: len(voters) - quorum(len(voters)) + 1]
+        targets = voters[: len(voters) - quorum(len(voters)) + 1]
         self._world.events.say(
-            "fault", f"{', '.join(dead)} crash at the same time, and the cluster loses quorum"
+            "fault", f"{', '.join(targets)} crash at the same time, and the cluster loses quorum"
         )
-        for task in [self._ecs.task_at(address) for address in dead]:
+        for task in [self._ecs.task_at(address) for address in targets]:
             self._ecs.kill(task, signal.SIGKILL)
 
     def retire(self, address: str, notice: float) -> None:
-        """AWS announces that the task is retired. After ``notice`` AWS's seconds ECS starts
-        another, and then ends it."""
+        """Announce a task's retirement. After ``notice`` simulated seconds, ECS starts a
+        replacement and then stops the task."""
         self._ecs.retire(self._ecs.task_at(address), notice)
 
     def wait_for_its_successor(self) -> None:
-        """Until the tasks that run are the voters, as many as before. Raises :class:`NotSeen`."""
-        count = len(self._running(blue=True)) + 1
+        """Wait until the blue task that was just killed is replaced, and every blue task is a
+        voter.
 
-        def followed() -> bool:
+        Raises :class:`NotSeen` on a timeout.
+        """
+        original_count = len(self._running(blue=True)) + 1
+
+        def is_replaced() -> bool:
             voters, tasks = set(self.voters()), self._running(blue=True)
-            return voters == tasks and len(voters) == count
+            return voters == tasks and len(voters) == original_count
 
-        wait_for(self._world, followed, "the new task to become a voter", SUCCESSION_SECONDS)
+        wait_for(self._world, is_replaced, "the new task to become a voter", SUCCESSION_SECONDS)
 
     def _task_at(self, address: str) -> TaskRecord:
         arn = self._ecs.task_at(address)
         return next(task for task in self._ecs.tasks() if task.arn == arn)
 
     def _running(self, *, blue: bool) -> set[str]:
+        """Return the addresses of the blue or green tasks that are running and not being
+        stopped."""
         return {
             task.address
             for task in self._ecs.tasks()
-            if task.pid is not None and task.wanted and (task.task_set in self._blue) is blue
+            if task.pid is not None
+            and task.wanted
+            and (task.task_set in self._blue_task_sets) is blue
         }
 
     def voters(self) -> list[str]:
-        """The addresses of the voters that answer."""
+        """Return the addresses of the responsive voters."""
         return [
             member.address
             for member in self._observe().members

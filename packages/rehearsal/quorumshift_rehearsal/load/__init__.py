@@ -1,4 +1,4 @@
-"""The load on the service, from a process of its own."""
+"""Runs the load generator in a child process, and collects its statistics."""
 
 from __future__ import annotations
 
@@ -16,14 +16,16 @@ if TYPE_CHECKING:  # this package is also the child, which needs no AWS client
 __all__ = ["Failure", "Load", "LoadResult", "LoadSnapshot", "Second"]
 
 _START_SECONDS = 120.0
-"""For its process to report at all. A service that does not answer is noticed sooner."""
+"""The timeout for the child's first report. An unresponsive service is detected sooner."""
 _FIRST_ANSWER_SECONDS = 1.0
 
 
 class Load:
-    """A steady rate of requests a second to ``url`` (``http://host:port``); ``writes``: percent
-    of them that write, the others read back what was written. ``service``: more options of
-    its process."""
+    """Sends ``rate`` requests per second to ``url`` (``http://host:port``).
+
+    ``writes`` is the percentage of writes. The other requests read earlier writes back. Extra
+    keyword arguments become command-line options of the child process.
+    """
 
     def __init__(
         self, world: World, url: str, rate: int, writes: int = 50, **service: object
@@ -46,35 +48,37 @@ class Load:
         )
 
     def start(self) -> None:
-        """Returns once a request has been answered well. Raises ``ReporterFailed``."""
+        """Start the process, and wait for a successful request. Raises ``ReporterFailed``."""
         self._child.start()
         self.snapshot()
-        first_answer = LoadAwareTimeout(_FIRST_ANSWER_SECONDS)
-        seen = self._child.wait_for(
-            lambda seen: seen.total > seen.failed or (seen.failed > 0 and first_answer.is_over()),
+        grace_period = LoadAwareTimeout(_FIRST_ANSWER_SECONDS)
+        snapshot = self._child.wait_for(
+            lambda snapshot: (
+                snapshot.total > snapshot.failed or (snapshot.failed > 0 and grace_period.is_over())
+            ),
             "a successful request",
             _START_SECONDS,
         )
-        if seen.total == seen.failed:
+        if snapshot.total == snapshot.failed:
             raise ReporterFailed(
-                f"no request to {self._url} succeeded within {seen.at:.1f} s "
-                f"({seen.last_error or 'all are still pending'}); check that the service is "
+                f"no request to {self._url} succeeded within {snapshot.at:.1f} s "
+                f"({snapshot.last_error or 'all are still pending'}); check that the service is "
                 "running"
             )
 
     def snapshot(self) -> LoadSnapshot:
-        """What was counted so far; at most half a second old. Raises ``ReporterFailed`` when the
-        process died."""
-        return self._child.wait_for(lambda _seen: True, "a progress report", _START_SECONDS)
+        """Return the counts, at most half a second old. Raises ``ReporterFailed`` if the child
+        died."""
+        return self._child.wait_for(lambda _snapshot: True, "a progress report", _START_SECONDS)
 
     def latest(self) -> LoadSnapshot | None:
-        """For views; see :meth:`Reporter.latest`."""
+        """Return the last snapshot, if any. This never waits or raises, so views can call it."""
         return self._child.latest()
 
     def finish(self, *, quorum: bool = True) -> LoadResult:
-        """Stop, read every acknowledged write back, and return the counts.
+        """Stop the load, read every acknowledged write back, and return the counts.
 
-        Without a ``quorum`` that could answer, what cannot be read is counted as unreadable. With
-        one it raises ``ReporterFailed``, as it does when the process died.
+        Raises ``ReporterFailed`` if the process died, or if writes are unreadable even though the
+        cluster has a ``quorum``.
         """
         return final_count(self._child, self._url, "writes", "the load generator's", quorum=quorum)

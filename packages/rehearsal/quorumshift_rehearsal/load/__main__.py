@@ -13,10 +13,10 @@ from quorumshift_rehearsal.stock import NAMES
 
 
 def main() -> int:
-    """Run until ``finish SECONDS`` comes by standard input (so long may reading back take); ends
-    quietly when that is closed."""
+    """Generate load until ``finish SECONDS`` arrives on standard input, then read the writes back
+    for at most that long. Exit quietly if standard input closes."""
     die_with_parent()
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C: the rehearsal ends us in its own order
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # on Ctrl-C, the rehearsal stops this process
     parser = argparse.ArgumentParser(prog="quorumshift_rehearsal.load")
     parser.add_argument("--url", required=True, help="the service's URL, as http://host:port")
     parser.add_argument("--rate", type=int, default=200, help="requests per second (default 200)")
@@ -47,8 +47,8 @@ def main() -> int:
         options.hosts,
         tuple(options.names.split(",")),
     )
-    kind = StockGenerator if options.protocol in NAMES else None
-    return run(options.url, options.rate, options.writes, service, kind)
+    generator_class = StockGenerator if options.protocol in NAMES else None
+    return run(options.url, options.rate, options.writes, service, generator_class)
 
 
 if __name__ == "__main__":

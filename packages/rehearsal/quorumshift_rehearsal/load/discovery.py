@@ -1,4 +1,4 @@
-"""Finds the nodes as a client of Cloud Map does, where there is no load balancer."""
+"""Finds the nodes through Cloud Map, for services that have no load balancer."""
 
 from __future__ import annotations
 
@@ -15,8 +15,11 @@ from awsstage.cloudmap.hosts import read_hosts
 
 
 class Endpoints(AbstractResolver):
-    """Resolves any host to the addresses of all ``names`` in the stage's DNS, in random order.
-    aiohttp connects to the first that accepts, as a client with a list of endpoints does."""
+    """Resolves any host to the addresses of all ``names`` in the simulator's DNS, in random order.
+
+    aiohttp uses the first address that accepts a connection, like a client with a list of
+    endpoints.
+    """
 
     def __init__(self, hosts: Path, names: Sequence[str]) -> None:
         self._hosts, self._names = hosts, names
@@ -24,27 +27,27 @@ class Endpoints(AbstractResolver):
     async def resolve(
         self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_INET
     ) -> list[ResolveResult]:
-        found = read_hosts(self._hosts, self._names)
-        if not found:
+        addresses = read_hosts(self._hosts, self._names)
+        if not addresses:
             raise OSError(None, "no tasks are registered in Cloud Map")
-        random.shuffle(found)
+        random.shuffle(addresses)
         return [
             ResolveResult(
-                hostname=host, host=one, port=port, family=socket.AF_INET, proto=0, flags=0
+                hostname=host, host=address, port=port, family=socket.AF_INET, proto=0, flags=0
             )
-            for one in found
+            for address in addresses
         ]
 
     async def close(self) -> None:
-        """Nothing is open."""
+        """Do nothing, because this resolver holds no resources."""
 
 
 class Response(aiohttp.ClientResponse):
-    """Remembers the address that has answered."""
+    """A response that records the server's IP address in ``peer``."""
 
     peer: str | None = None
 
     async def start(self, connection: Connection) -> aiohttp.ClientResponse:
-        if connection.transport and (name := connection.transport.get_extra_info("peername")):
-            self.peer = name[0]
+        if connection.transport and (peer_name := connection.transport.get_extra_info("peername")):
+            self.peer = peer_name[0]
         return await super().start(connection)

@@ -1,8 +1,8 @@
-"""The load itself: an open loop, which keeps its rate however slow the answers are.
+"""Generates open-loop load, which keeps its request rate however slow the responses are.
 
-A request's time counts from the moment it was due, not from when it could be sent, so a stall is
-seen by every request that had to wait for it. No request is tried twice, and none takes part in
-the load balancer's stickiness: each goes where the weights send it.
+Latency is measured from when a request was due, not from when it was sent, so a stall counts
+against every request that it delays. Requests are never retried. They also ignore the load
+balancer's stickiness cookies, so each is routed by the current weights.
 """
 
 from __future__ import annotations
@@ -39,21 +39,24 @@ from quorumshift_rehearsal.reporting import standard_input, write_report
 TIMEOUT_SECONDS = 10.0
 CONNECTIONS = 256
 KEEP_ALIVE_SECONDS = 30.0
-"""How long an idle connection is used again. Half of the load balancer's idle timeout (60 s): who
-keeps a connection for as long as the other side sends, now and then, into one that just closes."""
+"""How long an idle connection can be reused: half of the load balancer's 60 s idle timeout. With
+equal timeouts, a request would occasionally be sent on a connection that's closing."""
 _REPORT_SECONDS = 0.5
 
 
-_TARGET = "X-Awsstage-Target"
-"""A request with this header makes the embedded load balancer name the task that has answered."""
+_TARGET_HEADER = "X-Awsstage-Target"
+"""Asks the simulated load balancer to report which task served the request."""
 
 
 @dataclass(frozen=True, slots=True)
 class Service:
-    """How the service is asked. ``path``: for the protocol that has only one.
+    """Describes how to send requests to the service.
 
-    Only the samples name their version in an answer. Of any other program it is 1 if the task that
-    answers has the image ``first`` in the file ``instances``, and otherwise 2.
+    ``path``: the path that the ``get`` protocol requests.
+    ``instances``: the simulator's task list, which has each task's image digest.
+    ``first``: the image digest of version 1. Any other digest is version 2. This is needed because
+    only the sample services report their version in responses.
+    ``hot_keys``: whether to also run ``HotKeys``.
     """
 
     protocol: str = KV
@@ -62,7 +65,7 @@ class Service:
     first: str = ""
     hot_keys: bool = False
     hosts: Path | None = None
-    """Without a load balancer: the stage's DNS, in which the nodes have these ``names``."""
+    """The simulator's DNS file, in which to look up ``names`` if there's no load balancer."""
     names: tuple[str, ...] = ()
 
 
@@ -70,34 +73,44 @@ SAMPLE = Service()
 
 
 def run(
-    url: str, rate: int, writes: int, service: Service, kind: type[Generator] | None = None
+    url: str,
+    rate: int,
+    writes: int,
+    service: Service,
+    generator_class: type[Generator] | None = None,
 ) -> int:
-    """Put load on ``url`` until asked to finish; ``writes``: percent. Returns the exit code."""
-    return asyncio.run(_run(url, rate, writes, service, kind))
+    """Send load to ``url`` until asked to finish, and return the exit code. ``writes`` is a
+    percentage."""
+    return asyncio.run(_run(url, rate, writes, service, generator_class))
 
 
 async def _run(
-    url: str, rate: int, writes: int, service: Service, kind: type[Generator] | None
+    url: str, rate: int, writes: int, service: Service, generator_class: type[Generator] | None
 ) -> int:
+    """Send load until ``finish SECONDS`` arrives on standard input, then read the writes back for
+    at most that long, and report the result."""
     commands = await standard_input()
-    async with _session(service) as session:
-        generator = (kind or Generator)(session, url, rate, writes, service)
+    async with _create_session(service) as session:
+        generator = (generator_class or Generator)(session, url, rate, writes, service)
         await generator.connect()
-        told = asyncio.create_task(commands.readline())
-        endless = [asyncio.create_task(generator.issue()), asyncio.create_task(_report(generator))]
-        hot = HotKeys(session, url, generator.protocol) if service.hot_keys else None
-        endless += [asyncio.create_task(hot.overwrite())] if hot else []
-        ended, _ = await asyncio.wait([told, *endless], return_when=asyncio.FIRST_COMPLETED)
+        next_command = asyncio.create_task(commands.readline())
+        endless = [
+            asyncio.create_task(generator.issue()),
+            asyncio.create_task(_report_progress(generator)),
+        ]
+        hot_keys = HotKeys(session, url, generator.protocol) if service.hot_keys else None
+        endless += [asyncio.create_task(hot_keys.overwrite())] if hot_keys else []
+        ended, _ = await asyncio.wait([next_command, *endless], return_when=asyncio.FIRST_COMPLETED)
         for task in ended:
-            task.result()  # raises what went wrong in one that should not have ended
+            task.result()  # re-raise the error if a background task crashed
         for task in (endless[0], *endless[2:]):
             task.cancel()
-        order = told.result().split()
-        if order[:1] != [b"finish"]:
-            return 0  # nobody is there to read a result
+        command = next_command.result().split()
+        if command[:1] != [b"finish"]:
+            return 0  # standard input was closed, so nobody would read a result
         await generator.settle()
-        seconds = float(order[1])
-        overwrites = asyncio.create_task(hot.finish(seconds)) if hot else None
+        seconds = float(command[1])
+        overwrites = asyncio.create_task(hot_keys.finish(seconds)) if hot_keys else None
         lost, unreadable = await generator.read_back(seconds)
         acknowledged = len(generator.acknowledged)
         result = generator.tally.result(acknowledged=acknowledged, lost=lost, unreadable=unreadable)
@@ -107,7 +120,7 @@ async def _run(
     return 0
 
 
-def _session(service: Service = SAMPLE) -> aiohttp.ClientSession:
+def _create_session(service: Service = SAMPLE) -> aiohttp.ClientSession:
     session = aiohttp.ClientSession(
         connector=aiohttp.TCPConnector(
             limit=CONNECTIONS,
@@ -118,16 +131,16 @@ def _session(service: Service = SAMPLE) -> aiohttp.ClientSession:
         response_class=Response,
         timeout=aiohttp.ClientTimeout(total=TIMEOUT_SECONDS),
         cookie_jar=aiohttp.DummyCookieJar(),
-        headers={_TARGET: "?"},
+        headers={_TARGET_HEADER: "?"},
     )
     # aiohttp sends a request again when a kept-alive connection turns out to be closed. Here that
-    # is a failed request like any other; there is no public switch (tests hold this one).
+    # is a failed request like any other; there is no public switch (tests cover this one).
     session._retry_connection = False
     return session
 
 
 class Generator:
-    """Sends requests and keeps the score. ``writes``: percent of the requests."""
+    """Sends requests and counts the results. ``writes`` is the percentage of writes."""
 
     def __init__(
         self,
@@ -142,51 +155,54 @@ class Generator:
         self._session = session
         self._url = url.rstrip("/")
         self._rate = rate
-        self._writes = writes
+        self._write_percent = writes
         self._service = service
         self.protocol = EtcdJson() if service.protocol == ETCD_JSON else KeyValues()
         self._digests: dict[str, str] = {}
-        self._run = secrets.token_hex(4)
+        self._run_id = secrets.token_hex(4)
         self._clock = asyncio.get_running_loop().time
         self._began = self._clock()
-        self._under_way: set[asyncio.Task[None]] = set()
+        self._in_flight: set[asyncio.Task[None]] = set()
 
     async def connect(self) -> None:
-        """Connect, unless each request does that."""
+        """Let a subclass connect its client before the load starts. HTTP connects on demand."""
 
     async def issue(self) -> None:
-        """Start a request whenever one is due, for ever."""
+        """Start each request when it's due, until cancelled."""
         number = 0
         self._began = self._clock()
         self.tally.began = time.time()
         while True:
             due = number / self._rate
-            ahead = due - self.elapsed()
-            if ahead > 0:
-                await asyncio.sleep(ahead)
+            delay = due - self.elapsed()
+            if delay > 0:
+                await asyncio.sleep(delay)
             self._start(number, due)
             number += 1
 
     def elapsed(self) -> float:
-        """Seconds since the first request."""
+        """Return the seconds since the first request."""
         return self._clock() - self._began
 
     async def settle(self) -> None:
-        """Wait for the requests that are under way; each ends within the timeout."""
-        while self._under_way:
-            await asyncio.wait(self._under_way)
+        """Wait until all requests in flight have completed or timed out."""
+        while self._in_flight:
+            await asyncio.wait(self._in_flight)
 
     def _start(self, number: int, due: float) -> None:
-        spread = number * self._writes % 100 < self._writes  # evenly over the time
-        write = spread or not self.acknowledged
-        key = f"{self._run}-{number:08d}" if write else random.choice(self.acknowledged)
+        """Start a write of a new key, or a read of an acknowledged key, in the background."""
+        # This is true for the requested percentage of request numbers, evenly spaced.
+        write_is_due = number * self._write_percent % 100 < self._write_percent
+        write = write_is_due or not self.acknowledged
+        key = f"{self._run_id}-{number:08d}" if write else random.choice(self.acknowledged)
         if self._service.protocol == GET:
             write, key = False, ""
         task = asyncio.create_task(self._request(write, key, due))
-        self._under_way.add(task)
-        task.add_done_callback(self._under_way.discard)
+        self._in_flight.add(task)
+        task.add_done_callback(self._in_flight.discard)
 
     async def _request(self, write: bool, key: str, due: float) -> None:
+        """Send one request, and record its result."""
         version, error = await self._send(write, key)
         if write and error is None:
             self.acknowledged.append(key)
@@ -195,7 +211,10 @@ class Generator:
         )
 
     async def _send(self, write: bool, key: str) -> tuple[str | None, str | None]:
-        """Returns the version that has answered, and what was wrong."""
+        """Send one request, and return the version that served it and an error message, if any.
+
+        An empty ``key`` requests the fixed path of the ``get`` protocol.
+        """
         version: str | None = None
         error: str | None = None
         if not key:
@@ -208,18 +227,20 @@ class Generator:
         try:
             async with self._session.request(method, url, data=body) as response:
                 version = response.headers.get("X-Version") or self._version(
-                    response.headers.get(_TARGET) or getattr(response, "peer", None)
+                    response.headers.get(_TARGET_HEADER) or getattr(response, "peer", None)
                 )
-                answer = await response.read()
+                content = await response.read()
                 expected = value_of(key) if key and not write else None
-                error = _wrong(response.status, answer, expected, self.protocol)
+                error = _explain_bad_response(response.status, content, expected, self.protocol)
         except TimeoutError:
             error = f"no response within {TIMEOUT_SECONDS:.0f} s"
-        except (aiohttp.ClientError, OSError) as broken:
-            error = f"{type(broken).__name__}: {broken}"
+        except (aiohttp.ClientError, OSError) as exception:
+            error = f"{type(exception).__name__}: {exception}"
         return version, None if error is None else f"{method}: {error}"
 
     def _version(self, address: str | None) -> str | None:
+        """Return the version ("1" or "2") of the task at ``address``, or ``None`` if it's
+        unknown."""
         instances = self._service.instances
         if address is None or instances is None:
             return None
@@ -229,103 +250,109 @@ class Generator:
         return digest and ("1" if digest == self._service.first else "2")
 
     async def read_back(self, seconds: float) -> tuple[int, int]:
-        """How many acknowledged writes are lost, and how many could not be read in time."""
+        """Return how many acknowledged writes were lost, and how many couldn't be read in time."""
         if self._service.protocol == GET:
             return 0, 0
-        stored = ReadBack(self._session, self._url, f"{self._run}-", self.protocol)
-        return await stored.compare(self.acknowledged, seconds)
+        reader = ReadBack(self._session, self._url, f"{self._run_id}-", self.protocol)
+        return await reader.compare(self.acknowledged, seconds)
 
 
-def _wrong(status: int, answer: bytes, expected: str | None, protocol: KeyValues) -> str | None:
+def _explain_bad_response(
+    status: int, body: bytes, expected: str | None, protocol: KeyValues
+) -> str | None:
+    """Return what's wrong with a response, or ``None``. ``expected`` is the value for a read."""
     if not 200 <= status < 300:
-        return f"{status} {_reason(answer)}"
+        return f"{status} {_parse_error(body)}"
     if expected is None:
         return None
     try:
-        value = protocol.value(json.loads(answer))
+        value = protocol.value(json.loads(body))
     except (ValueError, LookupError):
-        return f"{status}, but the response body is unexpected: {answer[:200]!r}"
+        return f"{status}, but the response body is unexpected: {body[:200]!r}"
     return None if value == expected else f"{status}, but the value is wrong: {value[:50]!r}"
 
 
-def _reason(answer: bytes) -> str:
-    """The service's own reason where it is one, so that equal failures read alike."""
+def _parse_error(body: bytes) -> str:
+    """Return the body's ``error`` field, so that equal failures are grouped, or else its start."""
     try:
-        return str(json.loads(answer)["error"])
+        return str(json.loads(body)["error"])
     except (ValueError, KeyError, TypeError):
-        return answer[:200].decode(errors="replace")
+        return body[:200].decode(errors="replace")
 
 
-async def _report(generator: Generator) -> None:
+async def _report_progress(generator: Generator) -> None:
     while True:
         await asyncio.sleep(_REPORT_SECONDS)
         write_report(snapshot=generator.tally.snapshot(generator.elapsed()))
 
 
-# A few keys that are overwritten all the time, and read at once.
+# Hot keys are overwritten continuously, and read straight after each write.
 #
-# A key that is written only once cannot show a read that is a moment old, nor a write that an older
-# one has undone. Here each write has a higher number, and one request follows the other. So a read
-# must give the last number that was acknowledged, or that of a write that failed: nobody knows
-# whether or when that one took effect.
+# A key that's written only once can't reveal a stale read or a lost update. Here, each write stores
+# a higher number, and requests are sequential. A read must therefore return the last acknowledged
+# number, or the number of a failed write, which may take effect at any time.
 
 
 KEYS = ("hot-1", "hot-2", "hot-3")
 PAUSE_SECONDS = 0.08
-"""Between a read and the next write, so that 0.3 s hold several of both."""
-_EXAMPLES = 3
+"""The pause between a read and the next write. Several of each must fit into 0.3 s."""
+_MAX_EXAMPLES = 3
 _FAILED = (aiohttp.ClientError, OSError, ValueError, LookupError)
 
 
 class HotKeys:
-    """Writes and reads :data:`KEYS` at ``url``."""
+    """Detects stale reads and lost updates by overwriting and reading :data:`HOT_KEYS` at
+    ``url``."""
 
     def __init__(self, session: aiohttp.ClientSession, url: str, protocol: KeyValues) -> None:
         self._session = session
         self._url = url
         self._protocol = protocol
         self._acknowledged: dict[str, str] = {}
-        self._unknown: set[tuple[str, str]] = set()
+        self._unconfirmed_writes: set[tuple[str, str]] = set()
         self._reads = 0
         self._stale: list[str] = []
 
     async def overwrite(self) -> None:
-        """Until cancelled."""
+        """Overwrite each key in turn and check that a read returns the new value, until
+        cancelled."""
         for number, key in enumerate(itertools.cycle(KEYS)):
             write = (key, str(number))
-            self._unknown.add(write)
+            self._unconfirmed_writes.add(write)
             with contextlib.suppress(*_FAILED):
                 await self._ask(self._protocol.write(*write))
-                self._unknown.remove(write)
+                self._unconfirmed_writes.remove(write)
                 self._acknowledged[key] = write[1]
-                if wrong := await self._read(key):
-                    self._stale.append(f"stale read: {wrong}")
+                if problem := await self._check_key(key):
+                    self._stale.append(f"stale read: {problem}")
             await asyncio.sleep(PAUSE_SECONDS)
 
     async def finish(self, seconds: float) -> Overwrites:
-        """Read each key once more, for at most ``seconds``."""
-        lost, left = [], list(self._acknowledged)
+        """Check each key's final value, retrying for at most ``seconds``, and return the counts."""
+        lost, unchecked = [], list(self._acknowledged)
         with contextlib.suppress(TimeoutError):
             async with within_limit(seconds):
-                while left:
+                while unchecked:
                     with contextlib.suppress(*_FAILED):
-                        if wrong := await self._read(left[-1]):
-                            lost.append(f"lost update: {wrong}")
-                        left.pop()
+                        if problem := await self._check_key(unchecked[-1]):
+                            lost.append(f"lost update: {problem}")
+                        unchecked.pop()
                     await asyncio.sleep(PAUSE_SECONDS)
-        examples = (*lost, *self._stale)[:_EXAMPLES]
+        examples = (*lost, *self._stale)[:_MAX_EXAMPLES]
         return Overwrites(self._reads, len(self._stale), len(lost), examples)
 
-    async def _read(self, key: str) -> str:
-        """What is wrong with the key's value; empty: nothing."""
-        answer = await self._ask(self._protocol.read(key), missing=404)
-        value = "" if answer is None else self._protocol.value(answer)
+    async def _check_key(self, key: str) -> str:
+        """Read a key, and describe the problem if its value is stale. Otherwise, return ""."""
+        response = await self._ask(self._protocol.read(key), missing=404)
+        value = "" if response is None else self._protocol.value(response)
         self._reads += 1
-        if value == self._acknowledged[key] or (key, value) in self._unknown:
+        if value == self._acknowledged[key] or (key, value) in self._unconfirmed_writes:
             return ""
         return f"{key} was {value[:20]!r} after {self._acknowledged[key]!r} was acknowledged"
 
     async def _ask(self, request: Request, missing: int = 0) -> object:
+        """Send a request, and return its JSON response, or ``None`` if the status is
+        ``missing``."""
         method, path, body = request
         async with self._session.request(method, self._url + path, data=body) as response:
             if response.status == missing:

@@ -21,11 +21,12 @@ _READERS = 8
 
 
 class StockGenerator(Generator):
-    """Keeps the same score as :class:`Generator`."""
+    """A load generator that uses the server's own client library instead of plain HTTP."""
 
     _store: Store
-    _wrong: set[str]
-    """The keys that some node has returned wrong. They count as lost, whatever others have."""
+    _mismatched_keys: set[str]
+    """Keys for which a read returned the wrong value. They count as lost even if other nodes have
+    them."""
 
     async def connect(self) -> None:
         """Connect the server's client."""
@@ -33,13 +34,14 @@ class StockGenerator(Generator):
         assert hosts is not None
 
         def addresses() -> list[str]:
-            found = read_hosts(hosts, service.names)
-            return random.sample(found, len(found))
+            resolved = read_hosts(hosts, service.names)
+            return random.sample(resolved, len(resolved))
 
-        self._wrong = set()
+        self._mismatched_keys = set()
         self._store = await stock_server(service.protocol).connect(hosts.parent, addresses)
 
     async def _send(self, write: bool, key: str) -> tuple[str | None, str | None]:
+        """Write or read a key. Return the version that served it and an error message, if any."""
         try:
             async with asyncio.timeout(TIMEOUT_SECONDS):
                 if write:
@@ -53,12 +55,12 @@ class StockGenerator(Generator):
         else:
             if value == value_of(key):
                 return self._only_version(), None
-            self._wrong.add(key)
+            self._mismatched_keys.add(key)
             problem = f"the value is wrong: {value!r}"
         return None, f"{'write' if write else 'read'}: {problem}"
 
     def _only_version(self) -> str | None:
-        """The version of all tasks, if they have the same."""
+        """Return the version that all tasks run, or ``None`` if they differ."""
         instances = self._service.instances
         digests = set(read_instances(instances).values()) if instances else set()
         if len(digests) != 1:
@@ -66,15 +68,18 @@ class StockGenerator(Generator):
         return "1" if digests == {self._service.first} else "2"
 
     async def read_back(self, seconds: float) -> tuple[int, int]:
-        """Read each key. One that cannot be read is asked for again."""
-        found: dict[str, str | None] = {}
+        """Read every acknowledged key, retrying for at most ``seconds`` in total. Return how many
+        keys were lost, and how many couldn't be read in time."""
+        values: dict[str, str | None] = {}
 
-        async def insist(what: str, call: Callable[..., Awaitable[Any]], *given: str) -> Any:
+        async def retry_forever(
+            description: str, call: Callable[..., Awaitable[Any]], *arguments: str
+        ) -> Any:
             while True:
                 try:
-                    return await call(*given)
+                    return await call(*arguments)
                 except Exception as error:  # noqa: BLE001 # each client has errors of its own
-                    print(f"could not read back {what}: {error!r}", file=sys.stderr)
+                    print(f"could not read back {description}: {error!r}", file=sys.stderr)
                     await asyncio.sleep(0.5)
 
         def get(key: str) -> Awaitable[str | None]:
@@ -82,13 +87,15 @@ class StockGenerator(Generator):
 
         async def read(keys: Iterator[str]) -> None:
             for key in keys:
-                found[key] = await insist(key, get, key)
+                values[key] = await retry_forever(key, get, key)
 
         keys = iter(self.acknowledged)
         with contextlib.suppress(TimeoutError):
             async with within_limit(seconds):
-                await insist("the store", self._store.rewind)
+                await retry_forever("the store", self._store.rewind)
                 await asyncio.gather(*(read(keys) for _ in range(_READERS)))
                 await self._store.close()
-        lost = self._wrong | {key for key, value in found.items() if value != value_of(key)}
-        return len(lost), len(set(self.acknowledged) - found.keys() - lost)
+        lost = self._mismatched_keys | {
+            key for key, value in values.items() if value != value_of(key)
+        }
+        return len(lost), len(set(self.acknowledged) - values.keys() - lost)

@@ -1,4 +1,4 @@
-"""What the load counts. Pure: times are passed in, in seconds."""
+"""Collects the load generator's statistics. Callers pass in all times, in seconds."""
 
 from __future__ import annotations
 
@@ -7,16 +7,19 @@ from dataclasses import dataclass, field
 
 from quorumshift_rehearsal.counting.failures import Failure, Failures, Overwrites
 
-_LAST_ANSWERS = 100
+_RECENT_RESPONSES = 100
 RECENT_SECONDS = 15
-"""More than the longest that a request may take, so that a snapshot holds each second when all of
-its requests have ended."""
+"""How much of the timeline a snapshot includes. This exceeds the request timeout, so every second's
+final counts appear in some snapshot."""
 
 
 @dataclass(frozen=True, slots=True)
 class Second:
-    """The requests that were due in second ``at`` and have ended. ``versions``: who answered how
-    many. ``longest_write_ms``: of a single write, answered or not; 0 without one."""
+    """Statistics for the completed requests that were due in second ``at`` of the run.
+
+    ``versions``: the number of responses from each version.
+    ``longest_write_ms``: the slowest write, even if it failed, or 0 if there were none.
+    """
 
     at: int
     total: int
@@ -27,9 +30,11 @@ class Second:
 
 @dataclass(frozen=True, slots=True)
 class LoadSnapshot:
-    """So far. ``rate`` (requests a second) and ``versions`` are of the time since the snapshot
-    before, ``recent`` is of the last seconds, everything else of the whole run. ``began``: epoch
-    seconds of ``at`` = 0."""
+    """The statistics ``at`` seconds into a run that started at the epoch time ``began``.
+
+    ``rate`` (requests per second) and ``versions`` cover the time since the previous snapshot.
+    ``recent`` covers the last few seconds, and the other fields cover the whole run.
+    """
 
     at: float
     total: int
@@ -45,10 +50,13 @@ class LoadSnapshot:
 
 @dataclass(frozen=True, slots=True)
 class LoadResult:
-    """The whole run. ``acknowledged`` writes were read back; ``lost`` of them were missing or
-    wrong, and nobody could tell of the ``unreadable`` ones. ``longest_stall_ms``: of a single
-    write, answered or not. ``version_served``: which version gave most of the last answers; empty
-    when nobody answered. ``timeline``: every second. ``began``: epoch seconds of its second 0.
+    """The statistics of a whole run.
+
+    ``lost``: acknowledged writes that were missing or wrong when read back.
+    ``unreadable``: acknowledged writes that couldn't be checked in time.
+    ``longest_stall_ms``: the slowest write, even if it failed.
+    ``version_served``: the version that sent most of the last responses, if there were any.
+    ``timeline``: statistics for each second, counted from the epoch time ``began``.
     """
 
     total: int
@@ -69,41 +77,40 @@ class LoadResult:
 
 
 @dataclass(slots=True)
-class _SecondSoFar:
+class _SecondCounter:
     total: int = 0
     failed: int = 0
     longest_write: float = 0.0
     versions: Counter[str] = field(default_factory=Counter)
 
     def so_far(self, at: int) -> Second:
-        """What is known of second ``at`` by now."""
+        """Return the current counts as the timeline entry for second ``at``."""
         longest = round(self.longest_write * 1000, 1)
         return Second(at, self.total, self.failed, dict(self.versions), longest)
 
 
 class Latencies:
-    """Percentiles, exact to a tenth of a millisecond, in little memory."""
+    """A latency histogram with buckets of 0.1 ms, which gives percentiles in little memory."""
 
     def __init__(self) -> None:
         self._counts: Counter[int] = Counter()
 
     def add(self, seconds: float) -> None:
-        """Count one."""
         self._counts[round(seconds * 10_000)] += 1
 
     def percentile(self, percent: float) -> float:
-        """Milliseconds within which this share of all answers came (nearest rank); 0 of none."""
+        """Return a nearest-rank percentile in milliseconds, or 0 if there are no samples."""
         rank = percent / 100 * self._counts.total()
-        seen = 0
-        for tenth in sorted(self._counts):
-            seen += self._counts[tenth]
-            if seen >= rank:
-                return tenth / 10
+        cumulative = 0
+        for bucket in sorted(self._counts):
+            cumulative += self._counts[bucket]
+            if cumulative >= rank:
+                return bucket / 10
         return 0.0
 
 
 class Tally:
-    """Counts requests as they end. ``began``: epoch seconds at which the first one was due."""
+    """Counts requests as they complete. ``began`` is the epoch time at which the first was due."""
 
     def __init__(self) -> None:
         self.began = 0.0
@@ -113,17 +120,17 @@ class Tally:
         self._latencies = Latencies()
         self._longest_write = 0.0
         self._versions: Counter[str] = Counter()
-        self._last_answers: deque[str] = deque(maxlen=_LAST_ANSWERS)
+        self._recent_versions: deque[str] = deque(maxlen=_RECENT_RESPONSES)
         self._errors = Failures()
-        self._seconds: dict[int, _SecondSoFar] = {}
-        self._before = (0.0, 0, Counter[str]())
+        self._seconds: dict[int, _SecondCounter] = {}
+        self._at_last_snapshot = (0.0, 0, Counter[str]())
 
     def add(
         self, *, due: float, took: float, write: bool, version: str | None, error: str | None
     ) -> None:
-        """One request has ended. ``due``: when it should have started, ``took``: how long after
-        that it ended. ``error``: why it failed, or ``None``."""
-        second = self._seconds.setdefault(int(due), _SecondSoFar())
+        """Record a request that should have started at ``due``, and completed ``took`` seconds
+        later."""
+        second = self._seconds.setdefault(int(due), _SecondCounter())
         self.total += 1
         second.total += 1
         self._latencies.add(took)
@@ -132,7 +139,7 @@ class Tally:
             second.longest_write = max(second.longest_write, took)
         if version is not None:
             self._versions[version] += 1
-            self._last_answers.append(version)
+            self._recent_versions.append(version)
             second.versions[version] += 1
         if error is not None:
             self.failed += 1
@@ -141,25 +148,26 @@ class Tally:
             self._errors.note(error, due)
 
     def snapshot(self, at: float) -> LoadSnapshot:
-        """The counts ``at`` seconds after the first request."""
-        since, total, versions = self._before
-        self._before = (at, self.total, self._versions.copy())
+        """Return the statistics ``at`` seconds into the run, and start a new interval for the
+        rate."""
+        previous_at, previous_total, previous_versions = self._at_last_snapshot
+        self._at_last_snapshot = (at, self.total, self._versions.copy())
         return LoadSnapshot(
             at=round(at, 2),
             total=self.total,
             failed=self.failed,
             p50_ms=self._latencies.percentile(50),
             p99_ms=self._latencies.percentile(99),
-            rate=round((self.total - total) / max(at - since, 1e-9), 1),
-            versions=dict(self._versions - versions),
+            rate=round((self.total - previous_total) / max(at - previous_at, 1e-9), 1),
+            versions=dict(self._versions - previous_versions),
             last_error=self._errors.last,
             began=self.began,
-            recent=self._since(int(at) - RECENT_SECONDS),
+            recent=self._timeline_since(int(at) - RECENT_SECONDS),
         )
 
     def result(self, *, acknowledged: int, lost: int, unreadable: int = 0) -> LoadResult:
-        """The whole run."""
-        last = Counter(self._last_answers).most_common(1)
+        """Return the whole run's statistics, including the given read-back counts."""
+        last = Counter(self._recent_versions).most_common(1)
         return LoadResult(
             total=self.total,
             failed=self.failed,
@@ -173,12 +181,13 @@ class Tally:
             versions=dict(self._versions),
             version_served=last[0][0] if last else "",
             errors=self._errors.all(),
-            timeline=self._since(0),
+            timeline=self._timeline_since(0),
             began=self.began,
         )
 
-    def _since(self, first: int) -> tuple[Second, ...]:
-        """The seconds from ``first`` on in which a request was due that has ended."""
+    def _timeline_since(self, first: int) -> tuple[Second, ...]:
+        """Return the timeline from second ``first``, omitting seconds without a completed
+        request."""
         last = max(self._seconds, default=-1)
         return tuple(
             self._seconds[at].so_far(at)

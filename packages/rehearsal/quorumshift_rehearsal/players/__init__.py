@@ -1,4 +1,4 @@
-"""The players, each on a WebSocket of its own, from a process of their own."""
+"""Runs simulated game players in a child process. Each player has its own WebSocket."""
 
 from __future__ import annotations
 
@@ -19,17 +19,17 @@ __all__ = ["Failure", "Players", "PlayersResult", "PlayersSnapshot", "Presence"]
 PACE = 50.0
 SESSION_SECONDS = (10.0, 40.0)
 ANSWER_SECONDS = 10.0
-"""A connection on which a command, or the Welcome, takes longer than this is given up."""
+"""A player drops a connection if a command's response or the Welcome message takes longer."""
 
 _START_SECONDS = 20.0
 
 
 class Players:
-    """``count`` of them, on ``url`` + ``/ws`` (``http://host:port``).
+    """Keeps ``count`` players connected to the ``/ws`` path of ``url`` (``http://host:port``).
 
-    ``pace``: commands a second, of all together. ``session``: between so many and so many real
-    seconds after it came a player leaves, and a new one takes its place. ``timeout``: so many real
-    seconds it waits for an answer.
+    ``pace``: commands per second, across all players.
+    ``session``: the minimum and maximum real seconds before a player is replaced by a new one.
+    ``timeout``: how long a player waits for a response, in real seconds.
     """
 
     def __init__(
@@ -54,36 +54,37 @@ class Players:
         )
 
     def start(self) -> None:
-        """Returns once all of them are connected at one time. Raises ``ReporterFailed``."""
+        """Start the process, and wait until all players are connected. Raises
+        ``ReporterFailed``."""
         self._child.start()
         self.snapshot()
-        connecting = LoadAwareTimeout(_START_SECONDS)
-        seen = self._child.wait_for(
-            lambda seen: seen.connected >= self._count or connecting.is_over(),
+        timeout = LoadAwareTimeout(_START_SECONDS)
+        snapshot = self._child.wait_for(
+            lambda snapshot: snapshot.connected >= self._count or timeout.is_over(),
             "all players to connect",
             math.inf,
         )
-        if seen.connected < self._count:
+        if snapshot.connected < self._count:
             raise ReporterFailed(
-                f"only {seen.connected} of {self._count} players connected to {self._url}/ws "
-                f"within {seen.at:.0f} s ({seen.last_error or 'no response'}); check that the "
+                f"only {snapshot.connected} of {self._count} players connected to {self._url}/ws "
+                f"within {snapshot.at:.0f} s ({snapshot.last_error or 'no response'}); check that the "
                 "service is running and accepts WebSockets"
             )
 
     def snapshot(self) -> PlayersSnapshot:
-        """What was counted so far; at most half a second old. Raises ``ReporterFailed`` when the
-        process died."""
-        return self._child.wait_for(lambda _seen: True, "a progress report", _START_SECONDS)
+        """Return the counts, at most half a second old. Raises ``ReporterFailed`` if the child
+        died."""
+        return self._child.wait_for(lambda _snapshot: True, "a progress report", _START_SECONDS)
 
     def latest(self) -> PlayersSnapshot | None:
-        """For views; see :meth:`Reporter.latest`."""
+        """Return the last snapshot, if any. This never waits or raises, so views can call it."""
         return self._child.latest()
 
     def finish(self, *, quorum: bool = True) -> PlayersResult:
-        """No new commands; wait for the answers that are due, read every acknowledged command
-        back, and return the counts.
+        """Stop sending commands, wait for pending responses, read every acknowledged command back,
+        and return the counts.
 
-        Without a ``quorum`` that could answer, what cannot be read is counted as unreadable. With
-        one it raises ``ReporterFailed``, as it does when the process died.
+        Raises ``ReporterFailed`` if the process died, or if commands are unreadable even though the
+        cluster has a ``quorum``.
         """
         return final_count(self._child, self._url, "commands", "the players'", quorum=quorum)

@@ -11,10 +11,10 @@ from quorumshift_rehearsal.players import ANSWER_SECONDS, PACE, SESSION_SECONDS
 
 
 def main() -> int:
-    """Run until ``finish SECONDS`` comes by standard input (so long may reading back take); ends
-    quietly when that is closed."""
+    """Run the players until ``finish SECONDS`` arrives on standard input, then read their commands
+    back for at most that long. Exit quietly if standard input closes."""
     die_with_parent()
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C: the rehearsal ends us in its own order
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # on Ctrl-C, the rehearsal stops this process
     shortest, longest = SESSION_SECONDS
     parser = argparse.ArgumentParser(prog="quorumshift_rehearsal.players")
     parser.add_argument("--url", required=True, help="the service's URL, as http://host:port")

@@ -1,4 +1,7 @@
-"""All players together: they come, give commands at an even pace, and are replaced as they go."""
+"""Runs all the players, and has them send commands at a steady rate.
+
+There's a fixed number of *seats*. When a player leaves, a new player takes over its seat.
+"""
 
 from __future__ import annotations
 
@@ -16,10 +19,10 @@ from quorumshift_rehearsal.players.tally import PlayersResult, PlayersSnapshot, 
 from quorumshift_rehearsal.reporting import standard_input, write_report
 
 ARRIVALS_A_SECOND = 300
-"""How fast the first players come."""
+"""The rate at which the initial players connect."""
 _REPORT_SECONDS = 0.5
 _SETTLE_SECONDS = 5.0
-"""After the end so much longer than for one answer."""
+"""How much longer than the response timeout to wait for pending responses at the end."""
 
 
 def run(url: str, count: int, pace: float, session: tuple[float, float], timeout: float) -> int:
@@ -30,29 +33,33 @@ def run(url: str, count: int, pace: float, session: tuple[float, float], timeout
 async def _run(
     url: str, count: int, pace: float, session: tuple[float, float], timeout: float
 ) -> int:
-    orders = await standard_input()
+    """Run the players until ``finish SECONDS`` arrives on standard input, and report the result."""
+    stdin = await standard_input()
     async with aiohttp.TCPConnector(limit=0) as connector:
         crowd = Crowd(connector, url, count, pace, session, timeout)
-        told = asyncio.create_task(orders.readline())
-        endless = [asyncio.create_task(each) for each in (crowd.play(), crowd.command())]
-        endless.append(asyncio.create_task(crowd.watch()))
-        ended, _ = await asyncio.wait([told, *endless], return_when=asyncio.FIRST_COMPLETED)
+        next_line = asyncio.create_task(stdin.readline())
+        background = [asyncio.create_task(each) for each in (crowd.play(), crowd.command())]
+        background.append(asyncio.create_task(crowd.watch()))
+        ended, _ = await asyncio.wait([next_line, *background], return_when=asyncio.FIRST_COMPLETED)
         for task in ended:
-            task.result()  # raises what went wrong in one that should not have ended
-        endless[1].cancel()
-        order = told.result().split()
-        if order[:1] == [b"finish"]:
-            write_report(result=await crowd.finish(float(order[1])))
+            task.result()  # re-raise the error if a background task crashed
+        background[1].cancel()
+        words = next_line.result().split()
+        if words[:1] == [b"finish"]:
+            write_report(result=await crowd.finish(float(words[1])))
         crowd.arena.over = True
-        for task in endless:
+        for task in background:
             task.cancel()
-        await asyncio.gather(*endless, return_exceptions=True)
+        await asyncio.gather(*background, return_exceptions=True)
     return 0
 
 
 class Crowd:
-    """``pace``: commands a second, of all. ``session``: seconds, at least and at most.
-    ``timeout``: seconds for an answer."""
+    """Keeps ``count`` players connected, who together send ``pace`` commands per second.
+
+    ``session`` is a player's minimum and maximum stay, and ``timeout`` is the response timeout,
+    both in seconds.
+    """
 
     def __init__(
         self,
@@ -65,9 +72,9 @@ class Crowd:
     ) -> None:
         self._url = url.rstrip("/")
         self._pace = pace
-        self._session = session
-        self._run = f"p{secrets.token_hex(4)}"
-        self._numbers = itertools.count()
+        self._session_seconds = session
+        self._run_id = f"p{secrets.token_hex(4)}"
+        self._player_numbers = itertools.count()
         self._seats: list[Player | None] = [None] * count
         self._clock = asyncio.get_running_loop().time
         self._began = self._clock()
@@ -75,31 +82,31 @@ class Crowd:
         self.arena = Arena(f"{self._url}/ws", connector, self._tally, self.elapsed, timeout)
 
     def elapsed(self) -> float:
-        """Seconds since the first player came."""
+        """Return the seconds since the first player arrived."""
         return self._clock() - self._began
 
     async def play(self) -> None:
-        """Until they are asked to finish."""
+        """Keep every seat occupied until cancelled."""
         async with asyncio.TaskGroup() as seats:
             for seat in range(len(self._seats)):
-                seats.create_task(self._take(seat))
+                seats.create_task(self._keep_seat_occupied(seat))
             await asyncio.Event().wait()
 
     async def command(self) -> None:
-        """One command after the other, each player in turn, for ever. Nobody gives one in the
-        place of a player who has left."""
+        """Have the players take turns sending a command, until cancelled. If a seat's player is
+        absent, its turn is skipped."""
         for number in itertools.count():
-            ahead = number / self._pace - self.elapsed()
-            if ahead > 0:
-                await asyncio.sleep(ahead)
+            delay = number / self._pace - self.elapsed()
+            if delay > 0:
+                await asyncio.sleep(delay)
             player = self._seats[number % len(self._seats)]
             if player is not None:
-                await player.command(f"{self._run}-{number:08d}")
+                await player.command(f"{self._run_id}-{number:08d}")
 
     async def watch(self) -> None:
-        """Report, note every second who is connected, and handle what is overdue."""
-        for beat in itertools.count():
-            await asyncio.sleep(max(0.0, beat * _REPORT_SECONDS - self.elapsed()))
+        """Periodically update the timeline, drop unresponsive connections and report a snapshot."""
+        for tick in itertools.count():
+            await asyncio.sleep(max(0.0, tick * _REPORT_SECONDS - self.elapsed()))
             at = self.elapsed()
             self._tally.tick(int(at))
             for player in self._players():
@@ -107,36 +114,38 @@ class Crowd:
             write_report(snapshot=self.snapshot())
 
     def snapshot(self) -> PlayersSnapshot:
-        """The counts so far."""
-        return self._tally.snapshot(self.elapsed(), self._waiting())
+        return self._tally.snapshot(self.elapsed(), self._count_pending_commands())
 
     async def finish(self, seconds: float) -> PlayersResult:
-        """Wait for answers, read back for at most so many ``seconds``, and count it all up."""
+        """Wait for pending responses, read commands back for at most ``seconds``, and return the
+        counts."""
         at_end = self.snapshot()
         self.arena.finishing = True
         deadline = self._clock() + min(seconds, self.arena.timeout + _SETTLE_SECONDS)
-        while self._waiting() and self._clock() < deadline:
+        while self._count_pending_commands() and self._clock() < deadline:
             await asyncio.sleep(0.02)
-        unanswered, at = self._waiting(), self.elapsed()
+        unanswered, at = self._count_pending_commands(), self.elapsed()
         async with aiohttp.ClientSession(
             timeout=aiohttp.ClientTimeout(total=self.arena.timeout),
             cookie_jar=aiohttp.DummyCookieJar(),
         ) as session:
-            stored = ReadBack(session, self._url, f"{self._run}-")
+            reader = ReadBack(session, self._url, f"{self._run_id}-")
             acknowledged = tuple(self._tally.acknowledged)
-            lost, unreadable = await stored.compare(acknowledged, seconds)
+            lost, unreadable = await reader.compare(acknowledged, seconds)
         return self._tally.result(at_end, at, unanswered, lost, unreadable)
 
-    async def _take(self, seat: int) -> None:
-        """One player after the other."""
+    async def _keep_seat_occupied(self, seat: int) -> None:
+        """Run one player after another in this seat. The initial delay staggers the arrivals."""
         await asyncio.sleep(seat / ARRIVALS_A_SECOND)
         while True:
-            player = Player(self.arena, next(self._numbers), random.uniform(*self._session))
+            player = Player(
+                self.arena, next(self._player_numbers), random.uniform(*self._session_seconds)
+            )
             self._seats[seat] = player
             await player.play()
 
     def _players(self) -> list[Player]:
         return [player for player in self._seats if player is not None]
 
-    def _waiting(self) -> int:
+    def _count_pending_commands(self) -> int:
         return sum(player.waiting for player in self._players())

@@ -1,8 +1,8 @@
-"""One player: commands now and then, over one connection, and over the next when it has to be.
+"""Simulates one player, who sends commands over a WebSocket (a *link*) and reconnects as needed.
 
-Told ``Shutdown``, it opens the next connection first and leaves the old one when that owes it no
-answer. When a connection breaks, it opens another at once. What was not answered when its
-connection ended goes out again over the next one under the same id, so that it is done once.
+After a ``Shutdown`` message, the player opens a new link first, and closes the old one once all its
+commands are answered. If a link breaks, the player reconnects immediately. Unanswered commands are
+resent with the same ID, so that the service applies them only once.
 """
 
 from __future__ import annotations
@@ -21,16 +21,20 @@ from quorumshift_rehearsal.counting.read_back import value_of
 from quorumshift_rehearsal.players.tally import Cause, Tally
 
 SETTLED_SECONDS = 1.0
-"""A connection that ends sooner counts as a failure, after which the player takes its time."""
+"""A connection that ends sooner counts as a failure, and makes the player back off."""
 BACK_OFF_SECONDS = (0.05, 1.0)
-"""After the first failure, doubling, and at most; each varies by half of itself."""
+"""The initial and maximum delay. It doubles after each failure, with 50% jitter."""
 
 
 @dataclass
 class Arena:
-    """What all players share. ``elapsed``: seconds since the first came. ``timeout``: a connection
-    that owes an answer for so many seconds is given up. ``finishing``: nobody leaves any more.
-    ``over``: nor is anything sent again."""
+    """The state that all players share.
+
+    ``elapsed``: returns the seconds since the first player arrived.
+    ``timeout``: seconds to wait for a response before dropping the connection.
+    ``finishing``: the run is ending, so players no longer leave.
+    ``over``: the run has ended, so commands are no longer resent.
+    """
 
     url: str
     connector: aiohttp.BaseConnector
@@ -43,7 +47,11 @@ class Arena:
 
 @dataclass
 class _Command:
-    """``link``: where it went out last; ``None``: nowhere, or that one has ended."""
+    """An unanswered command. It has been sent ``times`` times, most recently at ``at`` over
+    ``link``.
+
+    ``link`` is ``None`` if the command still has to be sent or resent.
+    """
 
     key: str
     link: Link | None = None
@@ -52,170 +60,179 @@ class _Command:
 
 
 class Player:
-    """:meth:`play` is its whole life: it wants to leave after so many ``seconds``."""
+    """A player whose session lasts for ``seconds``. :meth:`play` runs the whole session."""
 
     def __init__(self, arena: Arena, number: int, seconds: float) -> None:
         self._arena = arena
         self._tally = arena.tally
         self._number = number
-        self._came = arena.elapsed()
-        self._ends = self._came + seconds
+        self._arrived_at = arena.elapsed()
+        self._leaves_at = self._arrived_at + seconds
         self._session = aiohttp.ClientSession(
             connector=arena.connector,
             connector_owner=False,
-            cookie_jar=aiohttp.CookieJar(unsafe=True),  # of an address: there is no name
+            cookie_jar=aiohttp.CookieJar(unsafe=True),  # accept cookies from an IP address
         )
         self._link: Link | None = None
         self._links: set[Link] = set()
-        self._waiting: dict[str, _Command] = {}
-        self._stirred = asyncio.Event()
-        self._failed = 0
-        self._gone = False
+        self._pending: dict[str, _Command] = {}
+        self._state_changed = asyncio.Event()
+        self._failure_streak = 0
+        self._has_left = False
         self._tasks: set[asyncio.Task[None]] = set()
 
     @property
     def waiting(self) -> int:
-        """Commands without an answer."""
-        return len(self._waiting)
+        """The number of unanswered commands."""
+        return len(self._pending)
 
     async def play(self) -> None:
-        """Come, stay, and leave when nothing waits for an answer any more."""
+        """Stay connected until the session has expired and every command is answered, then
+        leave."""
         async with self._session:
             cause: Cause | None = None
-            while (link := await self._next(cause)) is not None:
-                old, self._link = self._link, link
-                if old is not None:
-                    self._leave(old)
-                await self._send_what_waits()
-                await self._stay(link)
+            while (link := await self._connect(cause)) is not None:
+                old_link, self._link = self._link, link
+                if old_link is not None:
+                    self._drain(old_link)
+                await self._send_pending()
+                await self._wait_while_usable(link)
                 cause = Cause.TOLD if link.told else Cause.BROKEN
-                lived = self._arena.elapsed() - link.since
-                self._failed = 0 if lived >= SETTLED_SECONDS else self._failed + 1
-            self._gone = True
+                lifetime = self._arena.elapsed() - link.since
+                self._failure_streak = (
+                    0 if lifetime >= SETTLED_SECONDS else self._failure_streak + 1
+                )
+            self._has_left = True
             self._tally.gone(self._number)
             for link in tuple(self._links):
-                self._leave(link)
+                self._drain(link)
             await asyncio.gather(*self._tasks)
 
     async def command(self, key: str) -> None:
-        """Give a command, unless it is not in yet or about to leave."""
-        if self._link is None or self._wants_to_leave():
+        """Send a command, unless the player hasn't connected yet or is about to leave."""
+        if self._link is None or self._is_session_expired():
             return
         self._tally.sent += 1
-        self._waiting[key] = _Command(key)
-        await self._send_what_waits()
+        self._pending[key] = _Command(key)
+        await self._send_pending()
 
     def check(self, at: float) -> None:
-        """Give up connections that owe an answer for too long."""
-        late = {
+        """Close the connections on which a response is overdue at time ``at``."""
+        overdue_links = {
             command.link
-            for command in self._waiting.values()
+            for command in self._pending.values()
             if command.link is not None and at - command.at > self._arena.timeout
         }
-        for link in late:
+        for link in overdue_links:
             if link is not None and not link.fault:
                 link.fault = f"no response within {self._arena.timeout:.0f} s"
                 self._close(link)
 
-    def _wants_to_leave(self) -> bool:
-        return self._arena.elapsed() >= self._ends
+    def _is_session_expired(self) -> bool:
+        return self._arena.elapsed() >= self._leaves_at
 
-    def _may_go(self) -> bool:
-        return self._wants_to_leave() and not self._waiting and not self._arena.finishing
+    def _can_leave(self) -> bool:
+        return self._is_session_expired() and not self._pending and not self._arena.finishing
 
-    async def _next(self, cause: Cause | None) -> Link | None:
-        """The next connection, tried for until it is there; ``None``: the player may go."""
-        while not self._may_go():
-            if self._failed:
-                least, most = BACK_OFF_SECONDS
-                pause = min(most, least * 2 ** min(self._failed - 1, 10))
+    async def _connect(self, cause: Cause | None) -> Link | None:
+        """Open a link, retrying with backoff. Return ``None`` if the player can leave instead.
+
+        ``cause`` is the reason for reconnecting, or ``None`` for the first connection.
+        """
+        while not self._can_leave():
+            if self._failure_streak:
+                initial, maximum = BACK_OFF_SECONDS
+                pause = min(maximum, initial * 2 ** min(self._failure_streak - 1, 10))
                 await asyncio.sleep(pause * random.uniform(0.5, 1.5))
             try:
                 arena = self._arena
                 link = await open_link(self._session, arena.url, arena.elapsed, arena.timeout)
             except NoLink as error:
-                self._failed += 1
+                self._failure_streak += 1
                 self._tally.failures.note(f"connecting: {error}", self._arena.elapsed())
                 continue
             finally:
                 if cause is None:
-                    self._tally.entered(self._arena.elapsed() - self._came)
+                    self._tally.entered(self._arena.elapsed() - self._arrived_at)
             self._tally.opened(self._number, link.version, link.node, link.since, cause)
             self._links.add(link)
-            self._start(self._read(link))
+            self._start(self._receive_messages(link))
             return link
         return None
 
-    async def _stay(self, link: Link) -> None:
-        """Until it has to change over, or may go."""
-        while not (link.told or link.ended or self._may_go()):
-            self._stirred.clear()
-            left = self._ends - self._arena.elapsed()
+    async def _wait_while_usable(self, link: Link) -> None:
+        """Wait until the link receives ``Shutdown`` or closes, or until the player can leave."""
+        while not (link.told or link.ended or self._can_leave()):
+            self._state_changed.clear()
+            remaining = self._leaves_at - self._arena.elapsed()
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(left if left > 0 else None):
-                    await self._stirred.wait()
+                async with asyncio.timeout(remaining if remaining > 0 else None):
+                    await self._state_changed.wait()
 
-    async def _read(self, link: Link) -> None:
+    async def _receive_messages(self, link: Link) -> None:
         try:
-            async for said in link.words():
-                self._heard(link, said)
+            async for payload in link.words():
+                self._handle_message(link, payload)
         finally:
-            self._ended(link)
+            self._handle_disconnect(link)
 
-    def _heard(self, link: Link, said: dict[str, Any]) -> None:
-        kind = said.get("type")
+    def _handle_message(self, link: Link, payload: dict[str, Any]) -> None:
+        kind = payload.get("type")
         if kind == "Shutdown":
             link.told = True
-            self._stirred.set()
+            self._state_changed.set()
         elif kind in ("Ack", "Nack"):
-            reason = f"rejected: {said.get('reason')}" if kind == "Nack" else None
-            self._answered(str(said.get("id")), reason)
+            reason = f"rejected: {payload.get('reason')}" if kind == "Nack" else None
+            self._handle_response(str(payload.get("id")), reason)
 
-    def _answered(self, key: str, refused: str | None) -> None:
-        command = self._waiting.pop(key, None)
+    def _handle_response(self, key: str, rejection: str | None) -> None:
+        """Count a command's Ack or Nack, and close its link if that has finished draining."""
+        command = self._pending.pop(key, None)
         if command is None:
-            return  # it went out twice, and has been answered on the other connection
-        if refused is None:
+            return  # it was sent twice, and already answered on the other connection
+        if rejection is None:
             self._tally.acknowledged.append(key)
         else:
             self._tally.nacked += 1
-            self._tally.failures.note(refused, self._arena.elapsed())
+            self._tally.failures.note(rejection, self._arena.elapsed())
         if command.link is not None:
             command.link.owes -= 1
             if command.link.leaving and not command.link.owes:
                 self._close(command.link)
-        if not self._waiting:
-            self._stirred.set()
+        if not self._pending:
+            self._state_changed.set()
 
-    def _ended(self, link: Link) -> None:
+    def _handle_disconnect(self, link: Link) -> None:
+        """Record that a link has closed, and resend its unanswered commands."""
         link.ended = True
         self._links.discard(link)
         at = self._arena.elapsed()
-        self._tally.closed(self._number, link.version, link.node, at, wanted=self._gone)
+        self._tally.closed(self._number, link.version, link.node, at, wanted=self._has_left)
         if not link.told and not link.leaving:
             self._tally.failures.note(f"connection: {link.fault}", at)
-        for command in self._waiting.values():
+        for command in self._pending.values():
             if command.link is link:
                 command.link = None
         if not self._arena.over:
-            self._start(self._send_what_waits())
-        self._stirred.set()
+            self._start(self._send_pending())
+        self._state_changed.set()
 
-    async def _send_what_waits(self) -> None:
-        """Send over the present connection what is not under way over any."""
+    async def _send_pending(self) -> None:
+        """Send the unanswered commands that aren't in flight, if the current link is open."""
         link = self._link
         if link is None or link.ended:
             return
-        for command in [each for each in self._waiting.values() if each.link is None]:
+        for command in [pending for pending in self._pending.values() if pending.link is None]:
             command.link, command.at = link, self._arena.elapsed()
             command.times += 1
             self._tally.resent += command.times > 1
             link.owes += 1
-            text = {"type": "Command", "id": command.key, "value": value_of(command.key)}
+            payload = {"type": "Command", "id": command.key, "value": value_of(command.key)}
             with contextlib.suppress(aiohttp.ClientError, ConnectionError):
-                await link.socket.send_str(json.dumps(text))  # who reads learns that it has ended
+                await link.socket.send_str(json.dumps(payload))  # the reader handles a disconnect
 
-    def _leave(self, link: Link) -> None:
+    def _drain(self, link: Link) -> None:
+        """Close the link as soon as all of its commands are answered."""
         link.leaving = True
         if not link.owes and not link.ended:
             self._close(link)
@@ -229,12 +246,12 @@ class Player:
         task.add_done_callback(self._tasks.discard)
 
 
-# One connection of a player, from its Welcome to its end.
+# A player's WebSocket connection.
 
 
 _TIMEOUT = aiohttp.ClientWSTimeout(ws_close=1.0)  # ty: ignore[unknown-argument] # of attrs
-_LONGEST_MESSAGE = 1 << 16
-_ENDS = (
+_MAX_MESSAGE_BYTES = 1 << 16
+_CLOSING_TYPES = (
     aiohttp.WSMsgType.CLOSE,
     aiohttp.WSMsgType.CLOSING,
     aiohttp.WSMsgType.CLOSED,
@@ -243,13 +260,18 @@ _ENDS = (
 
 
 class NoLink(Exception):
-    """There is none; the message says why."""
+    """A connection couldn't be opened. The message has the reason."""
 
 
 @dataclass(eq=False)
 class Link:
-    """One connection. ``told``: it heard ``Shutdown``; ``leaving``: the player wants to be rid of
-    it; ``owes``: commands without an answer; ``fault``: why it was, or should be, given up."""
+    """A WebSocket connection to a node, opened ``since`` seconds into the run.
+
+    ``told``: the node has sent ``Shutdown``.
+    ``leaving``: the player will close the link once its commands are answered.
+    ``owes``: the number of unanswered commands.
+    ``fault``: why the link closed, or is being dropped.
+    """
 
     socket: aiohttp.ClientWebSocketResponse
     version: str
@@ -262,13 +284,13 @@ class Link:
     fault: str = ""
 
     async def words(self) -> AsyncIterator[dict[str, Any]]:
-        """What the node says, until the connection has ended."""
-        while (message := await self.socket.receive()).type not in _ENDS:
-            yield _read(message)
-        self.fault = self.fault or f"closed with {_shown(message)}"
+        """Yield the node's JSON messages until the connection closes, then record why it closed."""
+        while (message := await self.socket.receive()).type not in _CLOSING_TYPES:
+            yield _parse_message(message)
+        self.fault = self.fault or f"closed with {_describe_message(message)}"
 
     async def close(self) -> None:
-        """In due form; what is still said is not heard."""
+        """Close the WebSocket with a handshake, discarding any further messages."""
         await self.socket.close()
 
 
@@ -278,7 +300,9 @@ async def open_link(
     """Connect and wait for the Welcome, at most ``timeout`` seconds. Raises :class:`NoLink`."""
     try:
         async with asyncio.timeout(timeout):
-            socket = await session.ws_connect(url, timeout=_TIMEOUT, max_msg_size=_LONGEST_MESSAGE)
+            socket = await session.ws_connect(
+                url, timeout=_TIMEOUT, max_msg_size=_MAX_MESSAGE_BYTES
+            )
             try:
                 first = await socket.receive()
             except BaseException:
@@ -290,25 +314,25 @@ async def open_link(
         raise NoLink(f"no response within {timeout:.0f} s") from None
     except (aiohttp.ClientError, OSError) as error:
         raise NoLink(f"{type(error).__name__}: {error}") from error
-    said = _read(first)
-    if said.get("type") != "Welcome":
+    payload = _parse_message(first)
+    if payload.get("type") != "Welcome":
         await socket.close()
-        raise NoLink(f"expected a Welcome message, but got {_shown(first)}")
-    return Link(socket, str(said.get("version")), str(said.get("node")), clock())
+        raise NoLink(f"expected a Welcome message, but got {_describe_message(first)}")
+    return Link(socket, str(payload.get("version")), str(payload.get("node")), clock())
 
 
-def _read(message: aiohttp.WSMessage) -> dict[str, Any]:
-    """The object it holds; an empty one where it is something else."""
+def _parse_message(message: aiohttp.WSMessage) -> dict[str, Any]:
+    """Return the JSON object in a message, or an empty dictionary if it contains anything else."""
     if message.type is not aiohttp.WSMsgType.TEXT:
         return {}
     try:
-        said = json.loads(message.data)
+        payload = json.loads(message.data)
     except ValueError:
         return {}
-    return said if isinstance(said, dict) else {}
+    return payload if isinstance(payload, dict) else {}
 
 
-def _shown(message: aiohttp.WSMessage) -> str:
+def _describe_message(message: aiohttp.WSMessage) -> str:
     if message.type is aiohttp.WSMsgType.TEXT:
         return f"{str(message.data)[:100]!r}"
     if message.type is aiohttp.WSMsgType.CLOSE:

@@ -1,4 +1,7 @@
-"""What the players count. Pure: times are passed in, in seconds since the first of them came."""
+"""Collects the players' statistics. Callers pass in times, in seconds since the run started.
+
+A *gap* is a period in which a player has lost its connection and has no other.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ LONG_SECONDS = 1.0
 
 
 class Cause(StrEnum):
-    """Why a player opens another connection: it was told ``Shutdown``, or the old one broke."""
+    """Why a player reconnected: its node sent ``Shutdown`` (``TOLD``), or the connection broke."""
 
     TOLD = "told"
     BROKEN = "broken"
@@ -30,14 +33,15 @@ class Presence:
 
 @dataclass(frozen=True, slots=True)
 class PlayersSnapshot:
-    """So far, ``at`` seconds after the first player came (``began``: epoch seconds).
+    """The statistics ``at`` seconds into a run that started at the epoch time ``began``.
 
-    ``count``: how many players there should be; ``connected``: those who have a connection.
-    ``versions`` and ``nodes``: open connections, where a player who changes over has two. ``told``,
-    ``broken``: players who took another connection, see :class:`Cause`; ``left``: who left by
-    themselves. ``longest_gap_seconds``: the longest time that a player was without one, 0 where the
-    next was open before the old was closed; ``long_gaps``: those of more than a second. ``sent``:
-    commands, each counted once however often it went out; ``waiting`` of them have no answer yet.
+    ``count``: the intended number of players, of whom ``connected`` have a connection.
+    ``versions``, ``nodes``: open connections. A player who is switching nodes has two.
+    ``told``, ``broken``: reconnections after ``Shutdown``, and after a broken connection.
+    ``left``: players who left at the end of their session.
+    ``longest_gap_seconds``: 0 if each new connection opened before the old one closed.
+    ``long_gaps``: gaps of more than a second.
+    ``sent``: commands, not counting resends. ``waiting`` of them are unanswered.
     """
 
     at: float
@@ -59,19 +63,20 @@ class PlayersSnapshot:
 
     @property
     def reconnects(self) -> int:
-        """Those that no player wanted."""
+        """How often players were forced to reconnect."""
         return self.told + self.broken
 
 
 @dataclass(frozen=True, slots=True)
 class PlayersResult:
-    """The whole time; the words of :class:`PlayersSnapshot`.
+    """The statistics of a whole run. :class:`PlayersSnapshot` describes the shared fields.
 
-    ``connected``: when the players were asked to finish. ``longest_entry_seconds``: a new player's
-    longest wait for its first connection. ``resent``: commands that went out once more, over
-    another connection. ``acknowledged`` ones were read back; ``lost`` of them were missing or
-    wrong, and nobody could tell of the ``unreadable`` ones. ``unanswered``: sent, and neither
-    acknowledged nor refused in the end. ``timeline``: every second.
+    ``connected``: players who had a connection when the run was asked to finish.
+    ``longest_entry_seconds``: the longest wait for a player's first connection.
+    ``resent``: how often a command was sent again over another connection.
+    ``unanswered``: commands that were never acknowledged or rejected.
+    ``lost``: acknowledged commands that were missing or wrong when read back.
+    ``unreadable``: acknowledged commands that couldn't be checked in time.
     """
 
     began: float
@@ -96,13 +101,15 @@ class PlayersResult:
 
     @property
     def reconnects(self) -> int:
-        """Those that no player wanted."""
+        """How often players were forced to reconnect."""
         return self.told + self.broken
 
 
 class Tally:
-    """Counts what happens to ``count`` players at a time, who are told apart by number.
-    ``began``: epoch seconds."""
+    """Counts the connections and commands of ``count`` concurrent players, identified by number.
+
+    ``began`` is the epoch time at which the run started.
+    """
 
     def __init__(self, count: int, began: float) -> None:
         self.count = count
@@ -116,61 +123,63 @@ class Tally:
         self._reconnects: Counter[Cause] = Counter()
         self._versions: Counter[str] = Counter()
         self._nodes: Counter[str] = Counter()
-        self._links: Counter[int] = Counter()
-        self._without: dict[int, float] = {}
+        self._connections: Counter[int] = Counter()
+        self._gap_starts: dict[int, float] = {}
         self._longest_gap = 0.0
         self._long_gaps = 0
         self._longest_entry = 0.0
         self._timeline: list[Presence] = []
 
     def opened(self, player: int, version: str, node: str, at: float, cause: Cause | None) -> None:
-        """A connection is open. ``cause``: why it had to be; ``None``: the player is new."""
+        """Record a new connection. ``cause`` is ``None`` for a player's first connection."""
         self._versions[version] += 1
         self._nodes[node] += 1
-        self._links[player] += 1
+        self._connections[player] += 1
         if cause is not None:
             self._reconnects[cause] += 1
         self._end_gap(player, at)
 
     def closed(self, player: int, version: str, node: str, at: float, *, wanted: bool) -> None:
-        """A connection has ended. Without another one, the player's gap begins, unless it
+        """Record a closed connection. If the player has no other, a gap starts, unless the player
         ``wanted`` to leave."""
         self._versions[version] -= 1
         self._nodes[node] -= 1
-        self._links[player] -= 1
-        if not self._links[player]:
-            del self._links[player]
+        self._connections[player] -= 1
+        if not self._connections[player]:
+            del self._connections[player]
             if not wanted:
-                self._without[player] = at
+                self._gap_starts[player] = at
 
     def entered(self, took: float) -> None:
-        """A new player has, or still waits for, its first connection since ``took`` seconds."""
+        """Record that a new player has waited ``took`` seconds so far for its first connection."""
         self._longest_entry = max(self._longest_entry, took)
 
     def gone(self, player: int) -> None:
-        """It has left by itself, which is no gap."""
-        self._without.pop(player, None)
+        """Record that a player left at the end of its session, and discard its ongoing gap, if
+        any."""
+        self._gap_starts.pop(player, None)
         self.left += 1
 
     def tick(self, at: int) -> None:
-        """It is second ``at``; told more often, the first time counts."""
+        """Add the open connections to the timeline, unless second ``at`` already has an entry."""
         if not self._timeline or self._timeline[-1].at < at:
-            self._timeline.append(Presence(at, _present(self._versions)))
+            self._timeline.append(Presence(at, _drop_zero_counts(self._versions)))
 
     def snapshot(self, at: float, waiting: int) -> PlayersSnapshot:
-        """The counts at this time. ``waiting``: commands without an answer."""
+        """Return the statistics at time ``at``. ``waiting`` is the number of unanswered
+        commands."""
         return PlayersSnapshot(
             at=round(at, 2),
             began=self.began,
             count=self.count,
-            connected=len(self._links),
-            versions=_present(self._versions),
-            nodes=_present(self._nodes),
+            connected=len(self._connections),
+            versions=_drop_zero_counts(self._versions),
+            nodes=_drop_zero_counts(self._nodes),
             told=self._reconnects[Cause.TOLD],
             broken=self._reconnects[Cause.BROKEN],
             left=self.left,
-            longest_gap_seconds=self._longest(at),
-            long_gaps=self._long(at),
+            longest_gap_seconds=self._longest_gap_seconds(at),
+            long_gaps=self._count_long_gaps(at),
             sent=self.sent,
             acknowledged=len(self.acknowledged),
             nacked=self.nacked,
@@ -181,7 +190,8 @@ class Tally:
     def result(
         self, at_end: PlayersSnapshot, at: float, unanswered: int, lost: int, unreadable: int
     ) -> PlayersResult:
-        """The whole time. ``at_end``: when they were asked to finish; ``at``: now."""
+        """Return the whole run's statistics at time ``at``. ``at_end`` is the snapshot from when
+        the run was asked to finish."""
         return PlayersResult(
             began=self.began,
             count=self.count,
@@ -190,8 +200,8 @@ class Tally:
             told=self._reconnects[Cause.TOLD],
             broken=self._reconnects[Cause.BROKEN],
             left=self.left,
-            longest_gap_seconds=self._longest(at),
-            long_gaps=self._long(at),
+            longest_gap_seconds=self._longest_gap_seconds(at),
+            long_gaps=self._count_long_gaps(at),
             longest_entry_seconds=round(self._longest_entry, 3),
             sent=self.sent,
             resent=self.resent,
@@ -205,19 +215,21 @@ class Tally:
         )
 
     def _end_gap(self, player: int, at: float) -> None:
-        since = self._without.pop(player, None)
+        since = self._gap_starts.pop(player, None)
         if since is not None:
             self._longest_gap = max(self._longest_gap, at - since)
             self._long_gaps += at - since > LONG_SECONDS
 
-    def _longest(self, at: float) -> float:
-        """One that lasts still included."""
-        running = max((at - since for since in self._without.values()), default=0.0)
-        return round(max(self._longest_gap, running), 3)
+    def _longest_gap_seconds(self, at: float) -> float:
+        """Return the length of the longest gap, including gaps that are ongoing at time ``at``."""
+        ongoing = max((at - since for since in self._gap_starts.values()), default=0.0)
+        return round(max(self._longest_gap, ongoing), 3)
 
-    def _long(self, at: float) -> int:
-        return self._long_gaps + sum(at - since > LONG_SECONDS for since in self._without.values())
+    def _count_long_gaps(self, at: float) -> int:
+        return self._long_gaps + sum(
+            at - since > LONG_SECONDS for since in self._gap_starts.values()
+        )
 
 
-def _present(counts: Mapping[str, int]) -> dict[str, int]:
+def _drop_zero_counts(counts: Mapping[str, int]) -> dict[str, int]:
     return {name: count for name, count in sorted(counts.items()) if count}

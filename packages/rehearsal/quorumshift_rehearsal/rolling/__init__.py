@@ -1,1 +1,1 @@
-"""Rehearses the engine ``rolling``: its two shapes, who deploys them, and its faults."""
+"""Rehearses the ``rolling`` engine: its service layouts, ways of deploying, and faults."""

@@ -1,4 +1,8 @@
-"""Deploys as a team's own pipeline does: one UpdateService for each service, all at once."""
+"""Starts and tracks rolling deployments: through quorumshift, through another tool, or unguarded.
+
+The last two work like a team's own pipeline, and call UpdateService on all services at once. Each
+class implements the rehearsal's ``Deployer`` protocol.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +23,11 @@ from quorumshift_rehearsal.result import Hook, Outcome
 from quorumshift_rehearsal.running import RunningService
 from quorumshift_rehearsal.waiting import wait_for
 
-_FOLLOW_SECONDS, _SCHEDULE_SECONDS = 30.0, 3600.0
-"""Real seconds for an execution to start, and AWS's for the periodic reconciler to come."""
-_REGISTERED = (
+_EXECUTION_START_SECONDS = 30.0
+"""Real time to allow for an execution to start."""
+_RECONCILER_SECONDS = 3600.0
+"""Simulated time to allow for the periodic reconciler to run."""
+_COPIED_KEYS = (
     *("family", "networkMode", "requiresCompatibilities", "cpu", "memory", "volumes"),
     *("executionRoleArn", "taskRoleArn", "containerDefinitions"),
 )
@@ -31,76 +37,96 @@ _ECS_DEFAULTS = {"minimumHealthyPercent": 100, "maximumPercent": 200}
 def update_service(
     world: World, configuration: Configuration, service: str, tag: str, **changes: Any
 ) -> None:
-    """Register the service's revision with another image, and deploy it."""
+    """Register a copy of the service's task definition with the image ``tag``, and deploy it.
+
+    ``changes`` are extra arguments for UpdateService.
+    """
     ecs, names = world.client("ecs"), configuration.names
-    (found,) = ecs.describe_services(cluster=names.cluster, services=[service])["services"]
-    old = ecs.describe_task_definition(taskDefinition=found["taskDefinition"])["taskDefinition"]
+    (details,) = ecs.describe_services(cluster=names.cluster, services=[service])["services"]
+    old = ecs.describe_task_definition(taskDefinition=details["taskDefinition"])["taskDefinition"]
     old["containerDefinitions"][0]["image"] = f"{registry()}/{names.repository}:{tag}"
-    new = ecs.register_task_definition(**{key: old[key] for key in _REGISTERED if old.get(key)})
+    new = ecs.register_task_definition(**{key: old[key] for key in _COPIED_KEYS if old.get(key)})
     revision = new["taskDefinition"]["taskDefinitionArn"]
     ecs.update_service(cluster=names.cluster, service=service, taskDefinition=revision, **changes)
 
 
 class Guarded(Execution):
-    """Deploys with an execution. If another deployment supersedes it, follows that one's."""
+    """Deploys by starting an execution. If another deployment supersedes it, tracks that
+    instead."""
 
     def __init__(self, now: RunningService) -> None:
         super().__init__(now.world, now.configuration.names, now.request)
         self._now = now
 
     def ended(self) -> bool:
-        """Whether the last execution has ended, and ECS is done or held. Raises ``NotSeen`` if ECS
-        goes on without an execution."""
+        """Return whether the last execution has ended, and the ECS deployment is finished or held.
+
+        If a service still has tasks from several deployments, waits for the guard to start another
+        execution, and switches to it. Raises ``NotSeen`` if ECS continues without one.
+        """
         if not super().ended():
             return False
         if self.error() == DeploymentHeld.__name__:
             return True
-        world, services = self._now.world, len(self._now.configuration.ecs_services)
+        world, service_count = self._now.world, len(self._now.configuration.ecs_services)
 
-        def settled_or_followed() -> bool:
+        def is_settled_or_tracked() -> bool:
             self.arn = next(iter(running(world, self._names.deploy)), self.arn)
-            with_tasks = [one for one in _deployments(self._now) if one["runningCount"]]
-            return not Execution.ended(self) or len(with_tasks) <= services
+            with_tasks = [
+                deployment
+                for deployment in _fetch_ecs_deployments(self._now)
+                if deployment["runningCount"]
+            ]
+            return not Execution.ended(self) or len(with_tasks) <= service_count
 
-        self._wait(settled_or_followed)
+        self._wait(is_settled_or_tracked)
         return super().ended()
 
-    def _wait(self, followed: Callable[[], bool]) -> None:
-        seconds = _FOLLOW_SECONDS + self._now.world.real(_SCHEDULE_SECONDS)
+    def _wait(self, is_tracked: Callable[[], bool]) -> None:
+        seconds = _EXECUTION_START_SECONDS + self._now.world.real(_RECONCILER_SECONDS)
         wait_for(
-            self._now.world, followed, "the guard to start tracking the ECS deployment", seconds
+            self._now.world, is_tracked, "the guard to start tracking the ECS deployment", seconds
         )
 
 
 class Outside(Guarded):
-    """Updates the services, and follows the execution that the guard starts for that."""
+    """Updates the services as another tool would, and tracks the execution that the guard
+    starts."""
 
     def __init__(self, now: RunningService, tag: str = NEW_TAG, **changes: Any) -> None:
-        """``changes``: further arguments of UpdateService."""
+        """``changes`` are extra arguments for UpdateService."""
         super().__init__(now)
         self._tag, self._changes = tag, changes
 
     def start(self) -> None:
-        """Return when the execution is there."""
-        before = self._newest()
+        """Update the services, and wait until the guard has started an execution."""
+        previous_arn = self._newest()
         self.update()
-        self._wait(lambda: self._newest() != before)
+        self._wait(lambda: self._newest() != previous_arn)
         self.arn = self._newest()
 
     def update(self) -> None:
         """Update all services at once."""
-        now = self._now
-        for service in now.configuration.ecs_services:
-            update_service(now.world, now.configuration, service, self._tag, **self._changes)
+        running_service = self._now
+        for service in running_service.configuration.ecs_services:
+            update_service(
+                running_service.world,
+                running_service.configuration,
+                service,
+                self._tag,
+                **self._changes,
+            )
 
     def _newest(self) -> str:
         machine = machine_arn(self._names.deploy)
-        found = self._client.list_executions(stateMachineArn=machine, maxResults=1)["executions"]
-        return str(found[0]["executionArn"]) if found else ""
+        executions = self._client.list_executions(stateMachineArn=machine, maxResults=1)[
+            "executions"
+        ]
+        return str(executions[0]["executionArn"]) if executions else ""
 
 
 class ByTag(Outside):
-    """Gives an image the tag that runs, and forces a deployment of each service's revision."""
+    """Moves the running tag to another image, and forces a new deployment of each service."""
 
     def update(self) -> None:
         """Move the tag, and update all services at once."""
@@ -121,13 +147,14 @@ class ByTag(Outside):
 
 
 class Unguarded:
-    """The same deployment while nothing is locked. One service gets ECS's default percentages."""
+    """Deploys without a guard, so no task is locked."""
 
     def __init__(self, now: RunningService) -> None:
         self._now = now
 
     def start(self) -> None:
-        """Update the services."""
+        """Update the services. A single service that runs all nodes gets ECS's default
+        percentages."""
         world, configuration = self._now.world, self._now.configuration
         changes = (
             {} if configuration.cluster.services else {"deploymentConfiguration": _ECS_DEFAULTS}
@@ -136,35 +163,36 @@ class Unguarded:
             update_service(world, configuration, service, NEW_TAG, **changes)
 
     def ended(self) -> bool:
-        """Whether ECS has completed each service, or given one up."""
-        states = [one["rolloutState"] for one in _deployments(self._now)]
+        """Return whether all ECS deployments have completed, or any has failed."""
+        states = [deployment["rolloutState"] for deployment in _fetch_ecs_deployments(self._now)]
         return "FAILED" in states or "IN_PROGRESS" not in states
 
     def outcome(self) -> tuple[Outcome, str]:
-        """What ECS says. It knows of tasks, and of no quorum."""
-        for one in _deployments(self._now):
-            if one["rolloutState"] == "FAILED":
-                return Outcome.FAILED, str(one["rolloutStateReason"])
+        """Return the outcome and cause according to ECS, which knows nothing about the quorum."""
+        for deployment in _fetch_ecs_deployments(self._now):
+            if deployment["rolloutState"] == "FAILED":
+                return Outcome.FAILED, str(deployment["rolloutStateReason"])
         return Outcome.DEPLOYED, ""
 
     def states(self) -> tuple[str, ...]:
-        """None: there is no execution."""
+        """Return no states, because no state machine runs."""
         return ()
 
     def hooks(self) -> tuple[Hook, ...]:
-        """None."""
+        """Return no results, because no hooks run."""
         return ()
 
     def initiator(self) -> str:
-        """Nobody."""
+        """Return an empty string, because nothing records who started the deployment."""
         return ""
 
 
-def _deployments(now: RunningService) -> list[dict[str, Any]]:
-    found = now.world.client("ecs").describe_services(
-        cluster=now.configuration.names.cluster, services=list(now.configuration.ecs_services)
+def _fetch_ecs_deployments(running_service: RunningService) -> list[dict[str, Any]]:
+    response = running_service.world.client("ecs").describe_services(
+        cluster=running_service.configuration.names.cluster,
+        services=list(running_service.configuration.ecs_services),
     )
-    return [one for service in found["services"] for one in service["deployments"]]
+    return [deployment for service in response["services"] for deployment in service["deployments"]]
 
 
 GUARDED = Way("quorumshift", "the guard unlocks one node at a time", False, 1.0, Guarded)
@@ -178,12 +206,18 @@ BY_TAG = replace(
     OUTSIDE, about="another tool moves the image tag and force-deploys every service", begin=ByTag
 )
 WAY_OF_FAULT = {Action.TWINS: WITH_TWINS, Action.MOVE_TAG: BY_TAG, Action.HANG_MAJORITY: OUTSIDE}
-"""The faults that say who deploys, and how."""
+"""The faults that require a particular way of deploying."""
 
 
 def baseline(*, per_node: bool, declared: bool = False) -> Way:
-    """The deployment without a guard. The new tasks of one service must then vote by themselves."""
-    about = "ECS restarts every node at once" if per_node else "new tasks join as voters"
-    about = "ECS replaces every node at once" if declared and not per_node else about
-    joins = not (per_node or declared)
-    return Way("baseline", f"{about}, with no locks", joins, 10.0, Unguarded, guarded=False)
+    """Return the deployment mode for ``--baseline``, which runs without a guard.
+
+    In a single service, the new tasks must then join as voters on their own, unless the server is a
+    ``declared`` one.
+    """
+    description = "ECS restarts every node at once" if per_node else "new tasks join as voters"
+    description = "ECS replaces every node at once" if declared and not per_node else description
+    self_joining = not (per_node or declared)
+    return Way(
+        "baseline", f"{description}, with no locks", self_joining, 10.0, Unguarded, guarded=False
+    )

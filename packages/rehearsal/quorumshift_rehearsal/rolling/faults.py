@@ -1,4 +1,7 @@
-"""Acts faults out in a rolling deployment. Its moments are the changes of the vote locks."""
+"""Injects faults into a rolling deployment, at *moments* that are defined by lock changes.
+
+The available faults depend on the cluster's *shape*: a single service, or one service per node.
+"""
 
 from __future__ import annotations
 
@@ -34,37 +37,44 @@ _FIRST_LOCK = Moment(Phase.STEP, 1, StepKind.LOCK)
 
 
 def check_fault(fault: Fault, *, per_node: bool, declared: bool = False) -> None:
-    """Raise ``CannotStart`` for a fault or a moment that this shape does not have."""
-    name, at, _ = fault.name.partition("@")
-    known = IN_SERVICE_PER_NODE if per_node else IN_BOTH_SHAPES if declared else IN_ONE_SERVICE
-    if name not in known:
+    """Raise ``CannotStart`` if the cluster's shape doesn't support the fault or its timing."""
+    name, separator, _ = fault.name.partition("@")
+    supported = IN_SERVICE_PER_NODE if per_node else IN_BOTH_SHAPES if declared else IN_ONE_SERVICE
+    if name not in supported:
         shape = "one service per node" if per_node else "a single service"
         raise CannotStart(
             f"--fault {name} does not apply to a rolling deployment with {shape}; choose one of "
-            + ", ".join(known)
+            + ", ".join(supported)
         )
-    if at and fault.moment and not _can_come(fault.moment):
+    if separator and fault.moment and not _is_rolling_moment(fault.moment):
         raise CannotStart(
             f"--fault {fault.name}: in a rolling deployment, the timing must be @before, @during, "
             "or a step such as @release-1, @lock-1 or @release-2"
         )
 
 
-def _can_come(moment: Moment) -> bool:
+def _is_rolling_moment(moment: Moment) -> bool:
     return moment in (_BEFORE, _DURING) or moment.kind in (StepKind.LOCK, StepKind.RELEASE)
 
 
 class RollingInjector(FaultInjector):
-    """``before``: the first poll. ``release-N``: the Nth task has lost its lock. ``lock-N``: the
-    Nth new task has got one. ``during`` is ``lock-1``. The function waits until the fault has
-    struck.
+    """Injects one fault into a rolling deployment. The guard's function waits for the injection.
 
-    A restarted node is locked before its vote counts again. To kill another in between takes two
-    nodes down, which three cannot survive. So a kill ``during`` comes with that vote."""
+    ``before`` is the first poll, ``release-N`` is when the Nth task is unlocked, and ``lock-N`` is
+    when the Nth new task is locked. ``during`` means ``lock-1``.
+
+    A restarted node is locked before it votes again. Killing another node in between would take two
+    nodes down, which a three-node cluster can't survive. A kill at ``during`` therefore waits until
+    the restarted node is a voter.
+    """
 
     @contextlib.contextmanager
     def during(self, fault: Fault | None) -> Iterator[None]:
-        """See ``FaultInjector``. A late failure has no moment: it strikes each new task."""
+        """Inject the fault into the deployment that runs in the ``with`` block.
+
+        Two kinds of fault have no moment: a hung majority starts immediately, and a late crash or
+        hang affects every new task. The base class handles the rest.
+        """
         if fault and fault.action is Action.HANG_MAJORITY:
             with self._hung_majority(fault):
                 yield
@@ -84,47 +94,55 @@ class RollingInjector(FaultInjector):
 
     @contextlib.contextmanager
     def _hung_majority(self, fault: Fault) -> Iterator[None]:
+        """Freeze most nodes. If there's a guard, simulate an operator who follows its advice."""
         is_guarded = any(task.protected for task in self._ecs.tasks())
-        self._claim()
+        self._claim_injection()
         freeze_majority(self._world, self._ecs, self._observer, self._victims)
         with contextlib.ExitStack() as stack:
             if is_guarded:
-                stack.enter_context(operator(self._world, self._long_faults.command, self._start))
-            self._done.set()
+                stack.enter_context(
+                    operator(self._world, self._long_faults.command, self._run_in_thread)
+                )
+            self._action_started.set()
             yield
-        self._finish(fault)
+        self._wait_for_action(fault)
 
-    def _strike_at_step(self, fault: Fault, moment: Moment) -> None:
-        moment = moment if _can_come(moment) else _DURING  # the default of blue/green
-        self._world.events.listen(self._strike_at_event(replace(fault, moment=moment), moment))
+    def _inject_at_step(self, fault: Fault, moment: Moment) -> None:
+        """Arrange to inject the fault at a lock or release. If the fault's default moment is a step
+        that only blue/green deployments have, use ``during`` instead."""
+        moment = moment if _is_rolling_moment(moment) else _DURING
+        self._world.events.listen(self._build_event_listener(replace(fault, moment=moment), moment))
 
-    def _strike_at_event(self, fault: Fault, moment: Moment) -> Callable[[Event], None]:
-        wanted = _FIRST_LOCK if moment == _DURING else moment
-        seen = {(task.arn, True) for task in self._ecs.tasks()}
+    def _build_event_listener(self, fault: Fault, moment: Moment) -> Callable[[Event], None]:
+        """Return an event listener that counts locks and releases, and injects the fault at
+        ``moment``."""
+        target = _FIRST_LOCK if moment == _DURING else moment
+        # Count each (task, protected) pair once, so that renewing a lock isn't a moment.
+        lock_changes = {(task.arn, True) for task in self._ecs.tasks()}
         count: Counter[StepKind] = Counter()
-        restarts = bool(self._configuration.cluster.services)
+        per_node = bool(self._configuration.cluster.services)
 
         def listen(event: Event) -> None:
-            said = event.data
-            if (said.get("state"), said.get("verb")) == (POLL_DEPLOYMENT, "entered"):
-                now = _BEFORE
-            elif "protected" in said and (said["task"], said["protected"]) not in seen:
-                seen.add((said["task"], said["protected"]))
-                kind = StepKind.LOCK if said["protected"] else StepKind.RELEASE
+            data = event.data
+            if (data.get("state"), data.get("verb")) == (POLL_DEPLOYMENT, "entered"):
+                reached = _BEFORE
+            elif "protected" in data and (data["task"], data["protected"]) not in lock_changes:
+                lock_changes.add((data["task"], data["protected"]))
+                kind = StepKind.LOCK if data["protected"] else StepKind.RELEASE
                 count[kind] += 1
-                now = Moment(Phase.STEP, count[kind], kind)
+                reached = Moment(Phase.STEP, count[kind], kind)
             else:
                 return
-            self._came.append(str(now))
-            if now == wanted and self._claim():
-                needs_vote = restarts and moment == _DURING and fault.action in _KILLS
-                if needs_vote and not self._votes(said["task"]):
-                    self._start(lambda: strike_at_vote(said["task"]))
+            self._reached_moments.append(str(reached))
+            if reached == target and self._claim_injection():
+                needs_vote = per_node and moment == _DURING and fault.action in _KILLS
+                if needs_vote and not self._votes(data["task"]):
+                    self._run_in_thread(lambda: inject_once_voter(data["task"]))
                 else:
-                    self._try(lambda: self._do(fault.action, moment, None))
-                self._done.set()
+                    self._run_recording_error(lambda: self._do(fault.action, moment, None))
+                self._action_started.set()
 
-        def strike_at_vote(task: str) -> None:
+        def inject_once_voter(task: str) -> None:
             wait_for(
                 self._world,
                 lambda: self._votes(task),
@@ -135,11 +153,14 @@ class RollingInjector(FaultInjector):
 
         return listen
 
-    def _votes(self, task: str) -> bool:
+    def _votes(self, task_arn: str) -> bool:
         voters = self._victims.voters()
-        return any(one.arn == task and one.address in voters for one in self._ecs.tasks())
+        return any(
+            record.arn == task_arn and record.address in voters for record in self._ecs.tasks()
+        )
 
     def _do(self, action: Action, moment: Moment, step: Step | None) -> None:
+        """Perform a fault's action. Alarms, preemption and stops differ from blue/green."""
         if action is Action.FIRE_ALARM:
             alarm = alarm_of(self._configuration)
             self._world.events.say("fault", f"the alarm {alarm} fires", alarm=alarm)

@@ -1,4 +1,5 @@
-"""Makes most nodes of the running version hang, and has the operator do as the guard advises."""
+"""Makes most of the running nodes hang, and simulates an operator who follows the guard's
+advice."""
 
 from __future__ import annotations
 
@@ -17,15 +18,15 @@ from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.rolling.late_failure import HANG
 from quorumshift_rehearsal.waiting import wait_for
 
-_SEEN_SECONDS = 30.0
-_REACTS_SECONDS, _LOOKS_SECONDS = 60.0, 10.0
-"""Real seconds until the operator's first look at ``status``, and between two. The guard's own
-waits are real too."""
-_FOLLOWED = ("unlock", "resume")
+_QUORUM_LOSS_SECONDS = 30.0
+_FIRST_STATUS_SECONDS = 60.0
+_STATUS_INTERVAL_SECONDS = 10.0
+"""The operator's delays are in real time, like the guard's own waits."""
+_ACCEPTED_COMMANDS = ("unlock", "resume")
 
 
 def freeze_majority(world: World, ecs: EcsEngine, observer: Observer, victims: Victims) -> None:
-    """The leader and so many others hang that no quorum is left. ECS sees nothing wrong."""
+    """Freeze the leader and just enough other voters to lose the quorum. ECS sees nothing wrong."""
     leader = victims.leader()
     voters = sorted(victims.voters(), key=lambda address: address != leader)
     hung = voters[: len(voters) - quorum(len(voters)) + 1]
@@ -36,34 +37,38 @@ def freeze_majority(world: World, ecs: EcsEngine, observer: Observer, victims: V
         world,
         lambda: not observer.snapshot().has_quorum,
         "the cluster to lose quorum",
-        _SEEN_SECONDS,
+        _QUORUM_LOSS_SECONDS,
     )
 
 
 @contextlib.contextmanager
 def operator(
     world: World,
-    command: Callable[..., subprocess.CompletedProcess[str]],
-    start: Callable[[Callable[[], None]], None],
+    run_cli: Callable[..., subprocess.CompletedProcess[str]],
+    run_in_thread: Callable[[Callable[[], None]], None],
 ) -> Iterator[None]:
-    """Until this is left, somebody types what ``status`` says. ``command``: runs quorumshift.
-    ``start``: runs an action in a thread, and keeps its failure."""
-    over = threading.Event()
+    """Poll ``status`` during the ``with`` block, and run any ``unlock`` or ``resume`` it
+    recommends.
 
-    def attend() -> None:
-        pause = _REACTS_SECONDS
-        while not over.wait(pause):
-            pause, shown = _LOOKS_SECONDS, command("status", "--output", "json")
-            advised = json.loads(shown.stdout or "{}").get("nextCommand") or ""
-            if (words := shlex.split(advised)[1:]) and words[0] in _FOLLOWED:
+    ``run_cli`` runs a quorumshift command. ``run_in_thread`` must record its action's failure.
+    """
+    finished = threading.Event()
+
+    def follow_advice() -> None:
+        pause = _FIRST_STATUS_SECONDS
+        while not finished.wait(pause):
+            pause, status = _STATUS_INTERVAL_SECONDS, run_cli("status", "--output", "json")
+            next_command = json.loads(status.stdout or "{}").get("nextCommand") or ""
+            if (arguments := shlex.split(next_command)[1:]) and arguments[0] in _ACCEPTED_COMMANDS:
                 world.events.say(
-                    "fault", f"the operator runs the command that `status` recommends: {advised}"
+                    "fault",
+                    f"the operator runs the command that `status` recommends: {next_command}",
                 )
-                if (said := command(*words, "--yes")).returncode:
-                    raise RuntimeError(f"`{advised}` failed: {said.stderr}")
+                if (result := run_cli(*arguments, "--yes")).returncode:
+                    raise RuntimeError(f"`{next_command}` failed: {result.stderr}")
 
-    start(attend)
+    run_in_thread(follow_advice)
     try:
         yield
     finally:
-        over.set()
+        finished.set()

@@ -14,41 +14,45 @@ from awsstage.ecs.engine import EcsEngine
 
 
 def add_instances(
-    ecs: EcsEngine, cluster: str, subnets: Sequence[str], group: str, count: int
+    ecs: EcsEngine, cluster: str, subnets: Sequence[str], security_group: str, count: int
 ) -> None:
-    """Launch so many, in one subnet after the other."""
-    ecs.add_instances(cluster, islice(cycle(subnets), count), group)
+    """Launch ``count`` container instances, spread evenly across the subnets."""
+    ecs.add_instances(cluster, islice(cycle(subnets), count), security_group)
 
 
 def add_instances_for(ecs: EcsEngine, cluster: str, service: str, count: int) -> None:
-    """The same, in the network of a service."""
+    """Launch ``count`` container instances in a service's subnets and first security group."""
     network = ecs.service(cluster, service).record.network_configuration["awsvpcConfiguration"]
     add_instances(ecs, cluster, network["subnets"], network["securityGroups"][0], count)
 
 
 def with_launch_type_ec2(assembly: Path, folder: Path) -> Path:
-    """Return a copy of the assembly in ``folder``, whose service runs on instances."""
+    """Copy a CDK cloud assembly into ``folder``, switch its services to EC2, and return the
+    copy."""
     copy = shutil.copytree(assembly, folder / "assembly")
     for file in copy.glob("*.template.json"):
         template = json.loads(file.read_bytes())
-        for one in template["Resources"].values():
-            if one["Type"] == "AWS::ECS::Service":
+        for resource in template["Resources"].values():
+            if resource["Type"] == "AWS::ECS::Service":
                 for key in ("CapacityProviderStrategy", "PlatformVersion"):
-                    one["Properties"].pop(key, None)
-                one["Properties"]["LaunchType"] = "EC2"
+                    resource["Properties"].pop(key, None)
+                resource["Properties"]["LaunchType"] = "EC2"
         file.write_text(json.dumps(template))
     return copy
 
 
 def point_names_at_instances(world: World, ecs: EcsEngine, registries: Mapping[str, str]) -> None:
-    """With host and bridge networking ECS registers only SRV records. So a team points each node's
-    name at its instance when its task starts. ``registries``: service → its name in Cloud Map."""
+    """Point each node's DNS name at its EC2 instance whenever its task starts.
+
+    Teams have to do this themselves, because ECS registers only SRV records with host and bridge
+    networking. ``registries`` maps each ECS service to the ARN of its Cloud Map service.
+    """
 
     def register(event: Event) -> None:
-        said = event.data
-        if said.get("status") == "RUNNING" and (
-            registry := registries.get(said.get("service", ""))
+        data = event.data
+        if data.get("status") == "RUNNING" and (
+            registry := registries.get(data.get("service", ""))
         ):
-            ecs.cloud_map.register(registry, "node", {ADDRESS_ATTRIBUTE: said["address"]}, True)
+            ecs.cloud_map.register(registry, "node", {ADDRESS_ATTRIBUTE: data["address"]}, True)
 
     world.events.listen(register)

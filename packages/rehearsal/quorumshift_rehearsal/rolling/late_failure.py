@@ -17,34 +17,37 @@ from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.waiting import POLL_SECONDS
 
 SECONDS = 60.0
-"""AWS's seconds for which the version votes well."""
-_LEAST_SECONDS = 3.0
-"""Real seconds. The functions and the servers get no faster with the rehearsal's speed, so that
-minute has a floor, as the bake has."""
+"""Simulated time for which a bad task works as a voter before it fails."""
+_MIN_HEALTHY_REAL_SECONDS = 3.0
+"""Like the bake, this period needs a minimum, because the Lambda functions and the servers don't
+speed up with the simulated clock."""
 CRASH, HANG = signal.SIGKILL, signal.SIGSTOP
 
 
 class LateFailure:
-    """Made while the good version runs: every task with another image is bad. Its server gets the
-    signal ``how`` a minute after it has begun to vote, also after a restart, and whether or not the
-    cluster can spare it. ``count``: how often that has happened."""
+    """Sends ``failure_signal`` to each bad task's server a minute after it becomes a voter.
+
+    Create it while the good version is running, because any other image counts as bad. A server
+    fails again after each restart, even if the cluster can't spare it. ``count`` is the number of
+    failures so far.
+    """
 
     def __init__(
         self, world: World, ecs: EcsEngine, observer: Observer, how: signal.Signals
     ) -> None:
-        self._world, self._ecs, self._observer, self._how = world, ecs, observer, how
-        self._good = {task.image_digest for task in ecs.tasks() if task.wanted}
-        self._due: dict[TaskRecord, float] = {}
+        self._world, self._ecs, self._observer, self._signal = world, ecs, observer, how
+        self._good_digests = {task.image_digest for task in ecs.tasks() if task.wanted}
+        self._fails_at: dict[TaskRecord, float] = {}
         """When each bad voter fails next."""
         self.count = 0
 
     @contextlib.contextmanager
     def in_effect(self) -> Iterator[None]:
-        """The version fails until this is left."""
-        over = threading.Event()
+        """Keep failing bad tasks from a background thread until the ``with`` block exits."""
+        finished = threading.Event()
 
         def watch() -> None:
-            while not over.wait(POLL_SECONDS):
+            while not finished.wait(POLL_SECONDS):
                 self._poll()
 
         thread = threading.Thread(target=watch, name="fault", daemon=True)
@@ -52,33 +55,39 @@ class LateFailure:
         try:
             yield
         finally:
-            over.set()
+            finished.set()
             thread.join()
 
     def is_bad(self, task: TaskRecord) -> bool:
-        """Whether the server of this running task is to fail."""
-        return task.image_digest not in self._good
+        """Return whether this running task's server should fail."""
+        return task.image_digest not in self._good_digests
 
     def _poll(self) -> None:
+        """Start a timer for each bad voter that has none, and fail those whose timer has
+        expired."""
         members, now = self._observer.snapshot().members, time.monotonic()
-        voting = {
-            one.address for one in members if one.standing is RaftRole.VOTER and one.answering
+        voters = {
+            member.address
+            for member in members
+            if member.standing is RaftRole.VOTER and member.answering
         }
         for task in self._ecs.tasks():
             if task.pid is None or not self.is_bad(task):
                 continue
-            if task.address in voting:
-                self._due.setdefault(task, now + max(self._world.real(SECONDS), _LEAST_SECONDS))
-            # A launcher restarts its server so soon that the observer may not miss it.
-            if now >= self._due.get(task, math.inf):
-                del self._due[task]
-                if task.address in voting:
+            if task.address in voters:
+                self._fails_at.setdefault(
+                    task, now + max(self._world.real(SECONDS), _MIN_HEALTHY_REAL_SECONDS)
+                )
+            # Reset the timer now: a launcher may restart its server before the observer notices.
+            if now >= self._fails_at.get(task, math.inf):
+                del self._fails_at[task]
+                if task.address in voters:
                     self._strike(task)
 
     def _strike(self, task: TaskRecord) -> None:
         with contextlib.suppress(LookupError):  # the task has just ended
-            self._ecs.signal_server(task.arn, self._how)
+            self._ecs.signal_server(task.arn, self._signal)
             self.count += 1
-            does = "hangs" if self._how is HANG else "crashes"
-            said = f"the server at {task.address} {does} one minute after joining"
-            self._world.events.say("fault", said, node=task.address)
+            verb = "hangs" if self._signal is HANG else "crashes"
+            message = f"the server at {task.address} {verb} one minute after joining"
+            self._world.events.say("fault", message, node=task.address)

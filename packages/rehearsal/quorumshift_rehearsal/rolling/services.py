@@ -1,9 +1,11 @@
-"""Creates what a team runs before it has heard of quorumshift: one ECS service for each node.
+"""Creates the ECS services that a team has before it adopts quorumshift: one for each node.
 
-Each runs one stock server, and stops it before it starts the next (0/100). The members are listed
-by their names in Cloud Map, and their data are on EFS, so a node comes back under its old id.
+Each service runs one unmodified server, and stops its task before starting the next (0/100).
+Members are listed by their Cloud Map names and keep their data on EFS, so a node rejoins with the
+same ID.
 
-A declared server may instead have one service without a volume, which starts one task more first.
+A declared server can instead use a single service without a volume, which starts one extra task
+before it stops an old one.
 """
 
 from __future__ import annotations
@@ -21,8 +23,8 @@ from quorumshift_rehearsal.rolling.shapes import AWSVPC, Network
 from quorumshift_rehearsal.service.node import CLIENT_PORT, PEER_PORT
 from quorumshift_rehearsal.stock.base import StockServer
 
-_VOLUME = "/srv"
-_TO_START = (
+_MOUNT_PATH = "/srv"
+_EXECUTION_ROLE_ACTIONS = (
     *("ecr:GetAuthorizationToken", "ecr:BatchCheckLayerAvailability", "ecr:BatchGetImage"),
     *("ecr:GetDownloadUrlForLayer", "logs:CreateLogStream", "logs:PutLogEvents"),
 )
@@ -30,7 +32,7 @@ _TO_START = (
 
 
 def create_network(world: World) -> Network:
-    """Create a VPC with three zones, a way out, a security group and an execution role."""
+    """Create a VPC with three zones, a NAT gateway, a security group and an execution role."""
     from moto.moto_api._internal import mock_random
 
     ec2 = world.client("ec2")
@@ -47,36 +49,42 @@ def create_network(world: World) -> Network:
         group = ec2.create_security_group(GroupName="nodes", Description="etcd", VpcId=vpc)
     finally:
         mock_random.seed()
-    each_other = {"IpProtocol": "-1", "UserIdGroupPairs": [{"GroupId": group["GroupId"]}]}
-    ec2.authorize_security_group_ingress(GroupId=group["GroupId"], IpPermissions=[each_other])
-    _create_way_out(ec2, vpc, subnets)
-    tasks = {"Service": "ecs-tasks.amazonaws.com"}
-    trust = {"Statement": [{"Effect": "Allow", "Principal": tasks, "Action": "sts:AssumeRole"}]}
-    iam, may = world.client("iam"), {"Effect": "Allow", "Action": _TO_START, "Resource": "*"}
+    within_group = {"IpProtocol": "-1", "UserIdGroupPairs": [{"GroupId": group["GroupId"]}]}
+    ec2.authorize_security_group_ingress(GroupId=group["GroupId"], IpPermissions=[within_group])
+    _create_internet_route(ec2, vpc, subnets)
+    principal = {"Service": "ecs-tasks.amazonaws.com"}
+    trust = {"Statement": [{"Effect": "Allow", "Principal": principal, "Action": "sts:AssumeRole"}]}
+    iam, statement = (
+        world.client("iam"),
+        {"Effect": "Allow", "Action": _EXECUTION_ROLE_ACTIONS, "Resource": "*"},
+    )
     role = iam.create_role(RoleName="execution", AssumeRolePolicyDocument=json.dumps(trust))
-    policy = json.dumps({"Version": "2012-10-17", "Statement": [may]})
+    policy = json.dumps({"Version": "2012-10-17", "Statement": [statement]})
     iam.put_role_policy(RoleName="execution", PolicyName="start", PolicyDocument=policy)
     return Network(vpc, subnets, group["GroupId"], role["Role"]["Arn"])
 
 
-def _create_way_out(ec2: Any, vpc: str, subnets: Sequence[str]) -> None:
-    """A NAT gateway in a public subnet."""
+def _create_internet_route(ec2: Any, vpc: str, subnets: Sequence[str]) -> None:
+    """Route the subnets' outbound traffic through a NAT gateway in a new public subnet."""
     public = ec2.create_subnet(VpcId=vpc, CidrBlock="10.0.255.0/24")["Subnet"]["SubnetId"]
     internet = ec2.create_internet_gateway()["InternetGateway"]["InternetGatewayId"]
     ec2.attach_internet_gateway(InternetGatewayId=internet, VpcId=vpc)
     address = ec2.allocate_address(Domain="vpc")["AllocationId"]
     nat = ec2.create_nat_gateway(SubnetId=public, AllocationId=address)["NatGateway"]
-    ways = (((public,), {"GatewayId": internet}), (subnets, {"NatGatewayId": nat["NatGatewayId"]}))
-    for some, target in ways:
+    routes = (
+        ((public,), {"GatewayId": internet}),
+        (subnets, {"NatGatewayId": nat["NatGatewayId"]}),
+    )
+    for routed_subnets, target in routes:
         table = ec2.create_route_table(VpcId=vpc)["RouteTable"]["RouteTableId"]
         ec2.create_route(RouteTableId=table, DestinationCidrBlock="0.0.0.0/0", **target)
-        for subnet in some:
+        for subnet in routed_subnets:
             ec2.associate_route_table(RouteTableId=table, SubnetId=subnet)
 
 
 @dataclass(frozen=True, slots=True)
 class NodeServices:
-    """The services ``names`` in ``cluster``. Each is ``<name>.<namespace>`` in Cloud Map."""
+    """Creates an ECS service for each of ``names``, with the DNS name ``<name>.<namespace>``."""
 
     world: World
     network: Network
@@ -85,13 +93,12 @@ class NodeServices:
     namespace: str
     container: str = "app"
     server: StockServer | None = None
-    """``None``: etcd."""
+    """The server to run, or ``None`` for etcd."""
     ec2: str | None = None
-    """The network mode on instances; ``None``: Fargate."""
+    """The network mode on EC2 instances, or ``None`` for Fargate."""
     sidecar: str = ""
-    """The name of a container that carries the server's ``ready_command``; empty: there is none."""
+    """The name of an optional container whose health check is the server's ``ready_command``."""
     each: int = 1
-    """How many nodes a service runs."""
 
     @property
     def hosts(self) -> list[str]:
@@ -99,7 +106,8 @@ class NodeServices:
         return [f"{name.lower()}.{self.namespace}" for name in self.names]
 
     def create(self, image: str, engine: EcsEngine) -> None:
-        """Create the cluster, the volume, the names and the services. The tasks start later."""
+        """Create the cluster, volume, DNS names and services, without waiting for tasks to
+        start."""
         ecs, network = self.world.client("ecs"), self.network
         ecs.create_cluster(clusterName=self.cluster)
         volume, registries = self.create_volume(), self.create_registries()
@@ -118,21 +126,31 @@ class NodeServices:
         return f"/ecs/{self.cluster}/{name}"
 
     def service(self, name: str, registry: str) -> dict[str, Any]:
-        """The other arguments of CreateService for one node."""
+        """Return a service's CreateService arguments, except for the task definition."""
         subnets = self.network.subnets
-        own = [*subnets] if self.each > 1 else [subnets[self.names.index(name) % len(subnets)]]
-        least, most = (100, math.ceil(100 + 100 / self.each)) if self.each > 1 else (0, 100)
-        where = {"subnets": own, "securityGroups": [self.network.security_group]}
+        service_subnets = (
+            [*subnets] if self.each > 1 else [subnets[self.names.index(name) % len(subnets)]]
+        )
+        min_percent, max_percent = (
+            (100, math.ceil(100 + 100 / self.each)) if self.each > 1 else (0, 100)
+        )
+        vpc_configuration = {
+            "subnets": service_subnets,
+            "securityGroups": [self.network.security_group],
+        }
         awsvpc = {
             "serviceRegistries": [{"registryArn": registry}],
-            "networkConfiguration": {"awsvpcConfiguration": where},
+            "networkConfiguration": {"awsvpcConfiguration": vpc_configuration},
         }
         return {
             "cluster": self.cluster,
             "serviceName": name,
             "desiredCount": self.each,
             "launchType": "EC2" if self.ec2 else "FARGATE",
-            "deploymentConfiguration": {"minimumHealthyPercent": least, "maximumPercent": most},
+            "deploymentConfiguration": {
+                "minimumHealthyPercent": min_percent,
+                "maximumPercent": max_percent,
+            },
             **(awsvpc if self._has_interfaces else {}),
         }
 
@@ -141,15 +159,15 @@ class NodeServices:
         return self.ec2 in (None, AWSVPC)
 
     def create_volume(self) -> str:
-        """Create the file system that all nodes share; return its id."""
-        made = self.world.client("efs").create_file_system(CreationToken=self.namespace)
-        return str(made["FileSystemId"])
+        """Create the EFS file system that all nodes share, and return its ID."""
+        response = self.world.client("efs").create_file_system(CreationToken=self.namespace)
+        return str(response["FileSystemId"])
 
     def create_registries(self) -> dict[str, str]:
-        """Create the namespace. Returns service → ARN of its name in Cloud Map."""
+        """Create the Cloud Map namespace and services. Return their ARNs by ECS service name."""
         client = self.world.client("servicediscovery")
-        made = client.create_private_dns_namespace(Name=self.namespace, Vpc=self.network.vpc)
-        operation = client.get_operation(OperationId=made["OperationId"])["Operation"]
+        response = client.create_private_dns_namespace(Name=self.namespace, Vpc=self.network.vpc)
+        operation = client.get_operation(OperationId=response["OperationId"])["Operation"]
         return {
             name: client.create_service(
                 Name=name,
@@ -160,13 +178,16 @@ class NodeServices:
         }
 
     def definition(self, name: str, image: str, volume: str) -> dict[str, Any]:
-        """The arguments of RegisterTaskDefinition for one node."""
+        """Return a service's RegisterTaskDefinition arguments. ``volume`` is the EFS file system
+        ID."""
         hosts = dict(zip(self.names, self.hosts, strict=True))
         volumes = [{"name": "data", "efsVolumeConfiguration": {"fileSystemId": volume}}]
         if self.server and self.each > 1:
             variables, volumes = self.server.pool(hosts[name], self.each), []
         else:
-            variables = (self.server.node if self.server else _etcd_node)(name, hosts, _VOLUME)
+            variables = (self.server.node if self.server else _build_etcd_environment)(
+                name, hosts, _MOUNT_PATH
+            )
         ports = self.server.ports if self.server else (CLIENT_PORT, PEER_PORT)
         logs = {"group": self._log_group(name), "region": REGION, "stream-prefix": "ecs"}
         container = {
@@ -175,7 +196,7 @@ class NodeServices:
             "essential": True,
             "portMappings": [{"containerPort": port, "hostPort": port} for port in ports],
             "environment": [{"name": key, "value": value} for key, value in variables.items()],
-            "mountPoints": [{"sourceVolume": "data", "containerPath": _VOLUME}] * len(volumes),
+            "mountPoints": [{"sourceVolume": "data", "containerPath": _MOUNT_PATH}] * len(volumes),
             "logConfiguration": {
                 "logDriver": "awslogs",
                 "options": {f"awslogs-{key}": value for key, value in logs.items()},
@@ -193,6 +214,8 @@ class NodeServices:
         }
 
     def _sidecars(self, image: str) -> Iterator[dict[str, Any]]:
+        """Yield the definition of an idle container that runs the readiness check, if
+        configured."""
         if self.sidecar and self.server:
             check = {"command": ["CMD", *self.server.ready_command], "interval": 5, "retries": 1}
             yield {
@@ -204,12 +227,12 @@ class NodeServices:
             }
 
 
-def _etcd_node(name: str, hosts: Mapping[str, str], volume: str) -> dict[str, str]:
-    peers = {one: f"http://{host}:{PEER_PORT}" for one, host in hosts.items()}
+def _build_etcd_environment(name: str, hosts: Mapping[str, str], volume: str) -> dict[str, str]:
+    peers = {member: f"http://{host}:{PEER_PORT}" for member, host in hosts.items()}
     return {
         "ETCD_NAME": name,
         "ETCD_DATA_DIR": f"{volume}/{name}",
-        "ETCD_INITIAL_CLUSTER": ",".join(f"{one}={url}" for one, url in peers.items()),
+        "ETCD_INITIAL_CLUSTER": ",".join(f"{member}={url}" for member, url in peers.items()),
         "ETCD_INITIAL_ADVERTISE_PEER_URLS": peers[name],
         "ETCD_ADVERTISE_CLIENT_URLS": f"http://{hosts[name]}:{CLIENT_PORT}",
     }

@@ -1,4 +1,8 @@
-"""Says what a rehearsal of the engine ``rolling`` changes in a configuration."""
+"""Builds the configuration overrides for rehearsing with or without the ``rolling`` engine.
+
+Overrides map dotted keys to values, and ``original`` is the configuration that they apply to. A
+cluster's *shape* is either a single service or one service per node.
+"""
 
 from __future__ import annotations
 
@@ -19,23 +23,23 @@ ONE_SERVICE, SERVICE_PER_NODE = SHAPES = ("one-service", "service-per-node")
 QUORUMSHIFT, OUTSIDE = DEPLOYERS = ("quorumshift", "outside")
 AWSVPC = "awsvpc"
 NETWORK_MODES = (AWSVPC, "host", "bridge")
-_LEAST_NODE_MINUTES = 2
-"""A node takes real time, and a poll counts in it."""
-_LEAST_BAKE_SECONDS = 5
-"""A real server needs some seconds to lead, and the guard some polls to see it fail."""
-_OF_BLUE_GREEN = (
+_MIN_NODE_MINUTES = 2
+"""Replacing a node takes real time, and the guard's polls measure this timeout in real time."""
+_MIN_BAKE_SECONDS = 5
+"""A real server needs a few seconds to become leader, and the guard a few polls to see it fail."""
+_BLUE_GREEN_KEYS = (
     "load_balancer.* trial.* alarms.* service.trial_path service.websocket_path "
     "names.application names.deployment_group deployment.bake_minutes deployment.hook_minutes "
     "deployment.moved_from_codedeploy raft.drain_connections raft.drain_minutes "
     "raft.bake_before_majority cluster.*"
 )
-_OF_CREATED_TASKS = (
+_CREATED_SERVICE_KEYS = (
     "service.command service.health_command service.disk_gib service.architecture "
     "service.health_port service.environment service.secrets discovery.* scaling.* names.service "
     "raft.launcher raft.bootstrap_port raft.recovery_port raft.voters raft.max_learners "
     "service.kms_key_variable"
 )
-_OF_ETCD = {
+_ETCD_OVERRIDES = {
     "service.port": CLIENT_PORT,
     "service.health_path": "/health",
     "raft.port": CLIENT_PORT,
@@ -45,7 +49,8 @@ _OF_ETCD = {
 
 @dataclass(frozen=True, slots=True)
 class Network:
-    """The ids of what the team's services run in. The defaults only let a configuration load."""
+    """The IDs of the team's existing resources. The defaults are placeholders that pass
+    validation."""
 
     vpc: str = "vpc-00000000"
     subnets: tuple[str, ...] = ("subnet-00000001", "subnet-00000002")
@@ -54,49 +59,50 @@ class Network:
 
 
 def alarm_of(configuration: Configuration) -> str:
-    """The name of the team's alarm, which the rehearsal creates."""
+    """Return the name of the team's own alarm, which the rehearsal creates."""
     return f"{configuration.service.name}-errors"
 
 
-def for_blue_green(plain: Configuration) -> dict[str, Any]:
-    """Overrides that remove the keys of the engine ``rolling``, which the others refuse."""
-    changed = _defaults(plain, "deployment.node_minutes deployment.node_bake_seconds")
-    if plain.deployment.roll_back_others:
-        changed["deployment.roll_back_others"] = False  # TOML has no value for "not set"
-    if plain.raft.launcher and plain.service.port == plain.raft.port:
-        changed["service.port"] = HTTP_PORT  # a new task must serve before its server runs
-    return changed
+def for_blue_green(original: Configuration) -> dict[str, Any]:
+    """Return overrides that reset the ``rolling`` engine's settings, which other engines reject."""
+    overrides = _reset_to_defaults(original, "deployment.node_minutes deployment.node_bake_seconds")
+    if original.deployment.roll_back_others:
+        overrides["deployment.roll_back_others"] = False  # TOML has no value for "not set"
+    if original.raft.launcher and original.service.port == original.raft.port:
+        overrides["service.port"] = HTTP_PORT  # a new task must serve before its server runs
+    return overrides
 
 
-def for_rolling(plain: Configuration, speed: float, *, bakes: bool) -> dict[str, Any]:
-    """Overrides with which ``plain`` is deployed by rolling, as one service."""
-    bake = plain.deployment.node_bake_seconds if bakes else 0
-    changed = _defaults(plain, _OF_BLUE_GREEN) | {
+def for_rolling(original: Configuration, speed: float, *, bakes: bool) -> dict[str, Any]:
+    """Return overrides that switch to the ``rolling`` engine with a single service.
+
+    The node timeout and bake time are divided by ``speed``. Without ``bakes``, there's no bake.
+    """
+    bake = original.deployment.node_bake_seconds if bakes else 0
+    overrides = _reset_to_defaults(original, _BLUE_GREEN_KEYS) | {
         "deployment.engine": ROLLING,
         "deployment.config": ROLLING,
         "deployment.termination_wait_minutes": 0,
         "deployment.node_minutes": max(
-            _LEAST_NODE_MINUTES, math.ceil(plain.deployment.node_minutes / speed)
+            _MIN_NODE_MINUTES, math.ceil(original.deployment.node_minutes / speed)
         ),
-        "deployment.node_bake_seconds": min(
-            bake, max(_LEAST_BAKE_SECONDS, math.ceil(bake / speed))
-        ),
-        "alarms.own": [alarm_of(plain)],
+        "deployment.node_bake_seconds": min(bake, max(_MIN_BAKE_SECONDS, math.ceil(bake / speed))),
+        "alarms.own": [alarm_of(original)],
     }
-    if not plain.discovery.cloud_map:
-        changed["discovery.cloud_map"] = f"{plain.service.name}.internal"
-    return changed
+    if not original.discovery.cloud_map:
+        overrides["discovery.cloud_map"] = f"{original.service.name}.internal"
+    return overrides
 
 
-def for_node_services(plain: Configuration, count: int, network: Network) -> dict[str, Any]:
-    """Further overrides, with which it adopts so many services of a stock server."""
-    services = plain.cluster.services
+def for_node_services(original: Configuration, count: int, network: Network) -> dict[str, Any]:
+    """Return the extra overrides that adopt ``count`` existing services of an unmodified server."""
+    services = original.cluster.services
     if len(services) != count:
-        numbered = (f"{plain.service.name}-{number}" for number in range(1, count + 1))
-        services = tuple(numbered) if count > 1 else (plain.service.name,)
+        numbered = (f"{original.service.name}-{number}" for number in range(1, count + 1))
+        services = tuple(numbered) if count > 1 else (original.service.name,)
     return (
-        _defaults(plain, _OF_CREATED_TASKS)
-        | ({} if sample_of(plain).stock else _OF_ETCD)
+        _reset_to_defaults(original, _CREATED_SERVICE_KEYS)
+        | ({} if sample_of(original).stock else _ETCD_OVERRIDES)
         | {
             "discovery.cloud_map": "",
             "names.family": services[0],
@@ -111,14 +117,17 @@ def for_node_services(plain: Configuration, count: int, network: Network) -> dic
     )
 
 
-def _defaults(plain: Configuration, patterns: str) -> dict[str, Any]:
-    """The defaults of those of these keys that ``plain`` sets."""
-    changed = {}
+def _reset_to_defaults(original: Configuration, patterns: str) -> dict[str, Any]:
+    """Return overrides that restore the default of each matching key that has another value.
+
+    ``patterns`` is a space-separated list of ``table.key`` or ``table.*``.
+    """
+    overrides = {}
     for pattern in patterns.split():
-        table, wanted = pattern.split(".")
-        values = getattr(plain, "given_names" if table == "names" else table)
+        table, key_pattern = pattern.split(".")
+        values = getattr(original, "given_names" if table == "names" else table)
         for name, key in get_key_fields(values).items():
             default = key.default if key.default_factory is MISSING else key.default_factory()
-            if wanted in ("*", name) and getattr(values, name) != default:
-                changed[f"{table}.{name}"] = to_json(default)
-    return changed
+            if key_pattern in ("*", name) and getattr(values, name) != default:
+                overrides[f"{table}.{name}"] = to_json(default)
+    return overrides

@@ -1,4 +1,4 @@
-"""Consul's servers, with load on the key-value store."""
+"""Rehearses Consul servers, with load on the key-value store."""
 
 from __future__ import annotations
 

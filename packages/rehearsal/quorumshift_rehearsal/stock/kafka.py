@@ -35,15 +35,18 @@ if TYPE_CHECKING:
     from awsstage.core.world import World
     from quorumshift.config import Configuration
 
-TOPIC, _PARTITIONS, _REPLICAS = "orders", 6, 3
+TOPIC = "orders"
+_PARTITIONS = 6
+_REPLICAS = 3
 _REPLICATION_PORT = 9094
-_MOST_COMBINED, _CONTROLLERS = 5, 3
+_MAX_COMBINED_NODES = 5
+_CONTROLLERS = 3
 JVM = (
     *("-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData"),
     *("-Djava.net.preferIPv4Stack=true", "-Dorg.slf4j.simpleLogger.showDateTime=true"),
     *("-Dsun.net.inetaddr.ttl=1", "-Dsun.net.inetaddr.negative.ttl=1"),
 )
-"""Small, because several nodes share this machine."""
+"""Options that keep the JVM small, because several nodes share this machine."""
 _ENTRYPOINT = f"""{OWN_ADDRESS}
 import subprocess, sys
 with open("server.properties", "w") as file:
@@ -82,7 +85,8 @@ class Kafka(StockServer):
         self._addresses: dict[str, str] = {}
 
     def version(self) -> str:
-        """See ``StockServer``."""
+        """Check that Java is installed, and return the new image's Kafka version from a jar's
+        name."""
         self.program("java")
         folder = self.find_jars("2")
         for jar in folder.glob("kafka-clients-*.jar"):
@@ -98,21 +102,28 @@ class Kafka(StockServer):
         return self.program("kafka-server-start.sh").parents[1] / "libs"
 
     def count_voters(self, nodes: int) -> int:
-        """See ``StockServer``."""
-        return nodes if nodes <= _MOST_COMBINED else _CONTROLLERS
+        """Return the number of controllers in a cluster of this size."""
+        return nodes if nodes <= _MAX_COMBINED_NODES else _CONTROLLERS
 
     def overrides(self, plain: Configuration, *, per_node: bool) -> dict[str, Any]:
-        """See ``StockServer``."""
+        """Return the configuration overrides that select Kafka's ports."""
         return {"raft.port": BROKER_PORT, "raft.peer_port": CONTROLLER_PORT}
 
     def image(self, world: World, version: str, *, per_node: bool) -> Image:
-        """See ``StockServer``."""
-        hosts = f"-Djdk.net.hosts.file={world.directory / cloud_map.HOSTS_FILE}"
-        java = [str(self.program("java")), *JVM, hosts, "-cp", f"{self.find_jars(version)}/*"]
+        """Return an image that runs Kafka, and resolves names through the simulated Cloud Map."""
+        hosts_option = f"-Djdk.net.hosts.file={world.directory / cloud_map.HOSTS_FILE}"
+        java = [
+            str(self.program("java")),
+            *JVM,
+            hosts_option,
+            "-cp",
+            f"{self.find_jars(version)}/*",
+        ]
         return Image([sys.executable, "-c", _ENTRYPOINT, *java], replication_login("rehearsal"))
 
     def node(self, name: str, hosts: Mapping[str, str], volume: str) -> dict[str, str]:
-        """See ``StockServer``."""
+        """Return the environment variables for the node ``name``. Its position in ``hosts``
+        (service name to DNS name) determines its ID and roles."""
         ids = {service: number for number, service in enumerate(hosts, 1)}
         voters = list(hosts)[: self.count_voters(len(hosts))]
         roles = []
@@ -151,7 +162,8 @@ class Kafka(StockServer):
         }
 
     def set_up(self, world: World, configuration: Configuration, addresses: Sequence[str]) -> bool:
-        """Create the topic, and wait until all of its replicas are in sync."""
+        """Create the topic by requesting its metadata, and return whether all replicas are in
+        sync."""
         from kafka.protocol.metadata import MetadataRequest
 
         topics = [MetadataRequest.MetadataRequestTopic(name=TOPIC)]
@@ -164,21 +176,28 @@ class Kafka(StockServer):
         return False
 
     def look(self, folder: Path, address: str, seconds: float) -> NodeView:
-        """See ``StockServer``. A standby controller names neither itself nor its leader, so its ID
-        comes from Cloud Map, and the others are asked who leads."""
-        leading = self._describe_quorum(address, seconds)
+        """Fetch a controller's view of the cluster.
+
+        A standby controller reports neither its own ID nor the leader's, so this finds the ID
+        through Cloud Map, and the leader by querying the other controllers.
+        """
+        quorum = self._describe_quorum(address, seconds)
         for member in self._members:
-            for found in cloud_map.read_hosts(folder / cloud_map.HOSTS_FILE, [member.address]):
-                self._addresses[member.raft_id] = found
-        ids = {found: raft_id for raft_id, found in self._addresses.copy().items()}
+            for member_address in cloud_map.read_hosts(
+                folder / cloud_map.HOSTS_FILE, [member.address]
+            ):
+                self._addresses[member.raft_id] = member_address
+        ids = {
+            member_address: raft_id for raft_id, member_address in self._addresses.copy().items()
+        }
         if address not in ids:
             raise ConnectionError(f"{address} has not joined yet")
         for other in ids.keys() - {address}:
             with contextlib.suppress(OSError):
-                leading = leading or self._describe_quorum(other, seconds / 4)
-        if leading is None:
+                quorum = quorum or self._describe_quorum(other, seconds / 4)
+        if quorum is None:
             return NodeView(ids[address], 0, None, self._members)
-        return NodeView(ids[address], leading.leader_epoch, str(leading.leader_id), self._members)
+        return NodeView(ids[address], quorum.leader_epoch, str(quorum.leader_id), self._members)
 
     def _describe_quorum(self, address: str, seconds: float) -> Any:
         """Return the state of the metadata log if this controller leads, and otherwise ``None``."""
@@ -197,12 +216,13 @@ class Kafka(StockServer):
         return log
 
     async def connect(self, folder: Path, addresses: Callable[[], list[str]]) -> Store:
-        """See ``StockServer``."""
+        """Return the load generator's Kafka client."""
         _resolve_with_cloud_map(folder / cloud_map.HOSTS_FILE)
-        return await asyncio.to_thread(_Records, addresses, asyncio.get_running_loop())
+        return await asyncio.to_thread(_TopicStore, addresses, asyncio.get_running_loop())
 
 
 def _call(address: str, port: int, request: Any, seconds: float) -> Any:
+    """Send one Kafka protocol request over a new connection, and return the response."""
     from kafka.protocol.parser import KafkaProtocol
 
     protocol = KafkaProtocol(client_id="rehearsal")
@@ -226,9 +246,9 @@ def _resolve_with_cloud_map(hosts: Path) -> None:
     vars(socket)["getaddrinfo"] = look_up
 
 
-class _Records(Store):
-    """A record for each key. One consumer serves the reads during the run, and another reads the
-    whole topic again at the end."""
+class _TopicStore(Store):
+    """Stores each key as a record. One consumer serves the reads during the run, and another reads
+    the whole topic again at the end."""
 
     def __init__(self, addresses: Callable[[], list[str]], loop: asyncio.AbstractEventLoop) -> None:
         from kafka import KafkaProducer
@@ -243,7 +263,8 @@ class _Records(Store):
         threading.Thread(target=self._follow, args=(self._open_consumer(),), daemon=True).start()
 
     def _settings(self) -> dict[str, Any]:
-        """Bootstrap from the brokers' names, which outlive their tasks."""
+        """Return client settings that bootstrap from the brokers' names, which outlive their
+        tasks."""
         from kafka.protocol.metadata import MetadataRequest
 
         request = MetadataRequest(version=7, topics=[])
@@ -264,6 +285,7 @@ class _Records(Store):
         return consumer
 
     def _follow(self, consumer: Any) -> None:
+        """Pass new records to the event loop, until ``rewind`` has read the whole topic."""
         with contextlib.closing(consumer):
             while self._final is None:
                 for key, value in _poll(consumer):
@@ -275,19 +297,22 @@ class _Records(Store):
 
     async def put(self, key: str, value: str) -> None:
         done = asyncio.Event()
-        sent = await asyncio.to_thread(self._producer.send, TOPIC, value.encode(), key.encode())
-        sent.add_both(lambda _: self._loop.call_soon_threadsafe(done.set))
+        future = await asyncio.to_thread(self._producer.send, TOPIC, value.encode(), key.encode())
+        future.add_both(lambda _: self._loop.call_soon_threadsafe(done.set))
         await done.wait()
-        if sent.exception:
-            raise sent.exception
+        if future.exception:
+            raise future.exception
 
     async def get(self, key: str) -> str | None:
+        """Wait until the key's record is consumed, or after ``rewind``, look it up without
+        waiting."""
         if self._final is not None:
             return self._final.get(key)
         await self._arrived[key].wait()
         return self._values[key]
 
     async def rewind(self) -> None:
+        """Read the whole topic again, so that later reads show what Kafka has actually kept."""
         self._final = await asyncio.to_thread(self._read_all)
 
     def _read_all(self) -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""Nomad's servers, with load on its variables."""
+"""Rehearses Nomad servers, with load on Nomad Variables."""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
-"""RabbitMQ with two quorum queues, a service for each node.
+"""Rehearses RabbitMQ with two quorum queues and one service per node.
 
-A write is a confirmed message to both. One queue is consumed at once, which serves the reads. The
-other keeps every message through all restarts, and is consumed in the end.
+A write is a confirmed message to both queues. The ``live`` queue is consumed immediately, and
+serves the reads. The ``kept`` queue retains every message through all restarts, and is consumed at
+the end to check for losses.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ if TYPE_CHECKING:
 
 _AMQP, _HTTP, _PEERS, _EPMD = 5672, 15672, 25672, 4369
 _USER, _GUARD = "rehearsal", "guard"
-"""Each is also its own password."""
+"""The usernames for the rehearsal and the guard. Each user's password is its name."""
 _LIVE, _KEPT, _EXCHANGE = "live", "kept", "amq.fanout"
 _ENTRYPOINT = f"""{OWN_ADDRESS}
 import socket, sys, time
@@ -74,10 +75,13 @@ os.environ.update(
 )
 os.execv(sys.argv[1], sys.argv[1:])
 """  # noqa: E501 # a program
-"""Erlang's port mapper always takes 127.0.0.1 too, so only one task could run it. The nodes do
-without, on a fixed port, and a stub answers the one question that RabbitMQ still asks.
-``RABBITMQ_DIST_PORT`` is then only checked for being free on all addresses."""
-_ERLANG = (
+"""Configures and starts RabbitMQ without Erlang's port mapper (epmd).
+
+epmd always binds 127.0.0.1 too, so only one task could run it. Instead, the nodes use a fixed port,
+and a stub answers the one epmd request that RabbitMQ still sends. RabbitMQ then only checks that
+``RABBITMQ_DIST_PORT`` is free on all addresses.
+"""
+_ERLANG_FLAGS = (
     f"-start_epmd false -erl_epmd_port {_PEERS} -dist_listen false "
     "+S 1:1 +SDcpu 1:1 +SDio 2 +sbwt none +sbwtdcpu none +sbwtdio none"
 )
@@ -91,31 +95,31 @@ class RabbitMq(StockServer):
     asks_every = 0.5
 
     def version(self) -> str:
-        """See ``StockServer``. Its own command would start Erlang."""
+        """Return the installed version from a plugin's name, which avoids starting Erlang."""
         plugins = self.program("rabbitmq-server").parents[1] / "plugins"
         return next(plugins.glob("rabbit-[0-9]*")).name.removeprefix("rabbit-")
 
     def overrides(self, plain: Configuration, *, per_node: bool) -> dict[str, Any]:
-        """See ``StockServer``."""
+        """Return the configuration override that names the guard's secret."""
         return {"raft.secret": f"{plain.service.name}/{_GUARD}"}
 
     def prepare(self, world: World, configuration: Configuration) -> None:
-        """See ``StockServer``."""
-        user = json.dumps({"username": _GUARD, "password": _GUARD})
+        """Create the secret with the guard's credentials."""
+        credentials = json.dumps({"username": _GUARD, "password": _GUARD})
         secrets = world.client("secretsmanager")
-        secrets.create_secret(Name=configuration.raft.secret, SecretString=user)
+        secrets.create_secret(Name=configuration.raft.secret, SecretString=credentials)
 
     def image(self, world: World, version: str, *, per_node: bool) -> Image:
-        """See ``StockServer``. conda-forge's build brings its own Erlang."""
+        """Return an image that runs RabbitMQ with the Erlang that conda-forge's build includes."""
         home = self.program_of("rabbitmq-server", version).resolve().parents[1]
         path = os.pathsep.join((str(home.parents[1] / "bin"), os.defpath))
-        variables = {"PATH": path, "ERL_FLAGS": _ERLANG, "LANG": "C.UTF-8"}
+        variables = {"PATH": path, "ERL_FLAGS": _ERLANG_FLAGS, "LANG": "C.UTF-8"}
         # Only the server listens, and not the helper that it starts to find its peers.
         variables["RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS"] = "-dist_listen true"
         return Image([sys.executable, "-c", _ENTRYPOINT, f"{home}/sbin/rabbitmq-server"], variables)
 
     def node(self, name: str, hosts: Mapping[str, str], volume: str) -> dict[str, str]:
-        """See ``StockServer``."""
+        """Return the environment variables for the node ``name``. ``hosts`` has all DNS names."""
         return {
             "RABBITMQ_NODENAME": f"rabbit@{hosts[name]}",
             "RABBITMQ_USE_LONGNAME": "true",
@@ -124,49 +128,55 @@ class RabbitMq(StockServer):
         }
 
     def set_up(self, world: World, configuration: Configuration, addresses: Sequence[str]) -> bool:
-        """Create the queues on all nodes, and the guard's user."""
-        at, size = addresses[0], len(addresses)
+        """Create the queues and the guard's user if all nodes have joined. Return whether they
+        had."""
+        first_node, size = addresses[0], len(addresses)
         for address in addresses:
             _api(address, "health/checks/is-in-service")
-        if sum(one["running"] for one in _api(at, "nodes")) < size:
+        if sum(node["running"] for node in _api(first_node, "nodes")) < size:
             return False
-        _api(at, f"users/{_GUARD}", "PUT", {"password": _GUARD, "tags": "monitoring"})
-        kind = {"x-queue-type": "quorum", "x-quorum-initial-group-size": size}
+        _api(first_node, f"users/{_GUARD}", "PUT", {"password": _GUARD, "tags": "monitoring"})
+        arguments = {"x-queue-type": "quorum", "x-quorum-initial-group-size": size}
         for queue in (_LIVE, _KEPT):
-            _api(at, f"queues/%2F/{queue}", "PUT", {"durable": True, "arguments": kind})
-            _api(at, f"bindings/%2F/e/{_EXCHANGE}/q/{queue}", "POST", {"routing_key": ""})
+            _api(
+                first_node, f"queues/%2F/{queue}", "PUT", {"durable": True, "arguments": arguments}
+            )
+            _api(first_node, f"bindings/%2F/e/{_EXCHANGE}/q/{queue}", "POST", {"routing_key": ""})
         return True
 
     def look(self, folder: Path, address: str, seconds: float) -> NodeView:
-        """See ``StockServer``. The Raft group is that of the queue that keeps the messages."""
-        said = _api(address, f"queues/%2F/{_KEPT}?disable_stats=true", seconds=seconds)
-        members = [ListedMember(one, one.partition("@")[2]) for one in said.get("members", ())]
+        """Fetch a node's view of the ``kept`` queue's Raft group, which stands for the cluster."""
+        queue = _api(address, f"queues/%2F/{_KEPT}?disable_stats=true", seconds=seconds)
+        members = [
+            ListedMember(member, member.partition("@")[2]) for member in queue.get("members", ())
+        ]
         hosts = folder / cloud_map.HOSTS_FILE
-        for one in members:
-            if address in cloud_map.read_hosts(hosts, [one.address]):
-                self._names[address] = one.raft_id
-        if self._names.get(address) not in said.get("online", ()):
+        for name in members:
+            if address in cloud_map.read_hosts(hosts, [name.address]):
+                self._node_names[address] = name.raft_id
+        if self._node_names.get(address) not in queue.get("online", ()):
             raise OSError("the node's replica is not running")
-        leader = said["leader"] if said.get("leader") in said["online"] else None
-        return NodeView(self._names[address], 0, leader, members)
+        leader = queue["leader"] if queue.get("leader") in queue["online"] else None
+        return NodeView(self._node_names[address], 0, leader, members)
 
     def __init__(self) -> None:
-        self._names: dict[str, str] = {}
+        self._node_names: dict[str, str] = {}
 
     async def connect(self, folder: Path, addresses: Callable[[], list[str]]) -> Store:
-        """See ``StockServer``."""
-        return _Queues(addresses)
+        """Return the load generator's AMQP client."""
+        return _QueueStore(addresses)
 
 
 def _api(
     address: str, path: str, method: str = "GET", body: Any = None, seconds: float = 10
 ) -> Any:
-    user = {"Authorization": f"Basic {base64.b64encode(f'{_USER}:{_USER}'.encode()).decode()}"}
-    return ask_json(address, _HTTP, f"/api/{path}", method, body, seconds, user)
+    headers = {"Authorization": f"Basic {base64.b64encode(f'{_USER}:{_USER}'.encode()).decode()}"}
+    return ask_json(address, _HTTP, f"/api/{path}", method, body, seconds, headers)
 
 
-class _Queues(Store):
-    """Through aio-pika. After a connection has broken, the next call opens another."""
+class _QueueStore(Store):
+    """Stores keys as messages, through aio-pika. If the connection breaks, the next call
+    reconnects."""
 
     def __init__(self, addresses: Callable[[], list[str]]) -> None:
         for name in ("aio_pika", "aiormq"):
@@ -176,9 +186,11 @@ class _Queues(Store):
         self._channel: Any = None
         self._address, self._rewound = "", False
         self._values: dict[str, str] = {}
-        self._came: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
+        self._arrived: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
 
     async def _open(self) -> Any:
+        """Return an open channel. If necessary, reconnect and resume consuming the ``live``
+        queue."""
         import aio_pika
 
         async with self._opening:
@@ -194,10 +206,11 @@ class _Queues(Store):
     async def _take(self, message: Any) -> None:
         if not self._rewound:
             self._values[message.message_id] = message.body.decode()
-            self._came[message.message_id].set()
+            self._arrived[message.message_id].set()
         await message.ack()
 
     async def put(self, key: str, value: str) -> str:
+        """Publish a persistent message to both queues, and return the connected node's address."""
         import aio_pika
 
         exchange = await (await self._open()).get_exchange(_EXCHANGE, ensure=False)
@@ -207,14 +220,17 @@ class _Queues(Store):
         return self._address
 
     async def get(self, key: str) -> str | None:
+        """Wait until the key's message is consumed, or after ``rewind``, look it up without
+        waiting."""
         if not self._rewound:
             await self._open()
-            await self._came[key].wait()
+            await self._arrived[key].wait()
         return self._values.get(key)
 
     async def rewind(self) -> None:
+        """Drain the ``kept`` queue, so that later reads show what survived the restarts."""
         queue = await (await self._open()).get_queue(_KEPT)
-        if not self._rewound:  # a second try goes on
+        if not self._rewound:  # a retry must keep the messages that were already consumed
             self._rewound, self._values = True, {}
         while message := await queue.get(no_ack=True, fail=False):
             self._values[message.message_id] = message.body.decode()
