@@ -63,7 +63,9 @@ class ReadBack:
             try:
                 return await self._fetch_page(after)
             except (aiohttp.ClientError, OSError, TimeoutError) as error:
-                if last_error != (last_error := f"{type(error).__name__}: {error}"):
+                message = f"{type(error).__name__}: {error}"
+                if message != last_error:
+                    last_error = message
                     where = f"after {after}" if after else "from the start"
                     print(
                         f"could not read back the keys {where}: {last_error}",

@@ -13,6 +13,7 @@ import re
 import signal
 from collections.abc import Iterator
 from pathlib import Path
+from typing import NamedTuple
 
 from awsstage.core.world import World
 from quorumshift.adapters.connection import CallFailed
@@ -37,33 +38,40 @@ def lose_writes(world: World, container_pid: int, follower: str, leader: str) ->
         raise RuntimeError(f"the task at {follower} is not running etcd")
     os.kill(pid, signal.SIGSTOP)
     try:
-        wait_for(world, lambda: _fetch_position(leader)[0] > 0, "the leader", _DEADLINE_SECONDS)
-        target_revision = _fetch_position(leader)[0] + LOST_WRITES
+        wait_for(
+            world, lambda: _fetch_position(leader).revision > 0, "the leader", _DEADLINE_SECONDS
+        )
+        target_revision = _fetch_position(leader).revision + LOST_WRITES
         wait_for(
             world,
-            lambda: _fetch_position(leader)[0] >= target_revision,
+            lambda: _fetch_position(leader).revision >= target_revision,
             "writes",
             _DEADLINE_SECONDS,
         )
-        index = _fetch_position(leader)[1]
+        index = _fetch_position(leader).commit_index
         claim_applied(data_dir, index)
     finally:
         os.kill(pid, signal.SIGKILL)
     world.events.say("fault", f"etcd at {follower} crashes and loses writes", node=follower)
     wait_for(
         world,
-        lambda: _fetch_position(follower)[1] > index,
+        lambda: _fetch_position(follower).commit_index > index,
         "the crashed etcd to restart",
         _DEADLINE_SECONDS,
     )
 
 
-def _fetch_position(address: str) -> tuple[int, int]:
+class _Position(NamedTuple):
+    revision: int
+    commit_index: int
+
+
+def _fetch_position(address: str) -> _Position:
     """Return a member's revision and commit index, or zeros if it doesn't respond."""
     with contextlib.suppress(CallFailed, KeyError):
         status = EtcdClient(CLIENT_PORT).post(address, "/v3/maintenance/status", {}, 2).body
-        return int(status["header"]["revision"]), int(status["raftIndex"])
-    return 0, 0
+        return _Position(int(status["header"]["revision"]), int(status["raftIndex"]))
+    return _Position(0, 0)
 
 
 def _etcds_under(pid: int) -> Iterator[tuple[int, Path]]:

@@ -33,10 +33,8 @@ _POLL_SECONDS = 0.002
 def silence_hook(world: World, names: Names) -> None:
     """Replace a hook's code with a handler that always returns ``IN_PROGRESS``, like a bad
     release."""
-    function, file = (
-        names.function(SILENT_HOOK),
-        f"{get_handler_module(SILENT_HOOK).replace('.', '/')}.py",
-    )
+    function = names.function(SILENT_HOOK)
+    file = f"{get_handler_module(SILENT_HOOK).replace('.', '/')}.py"
     package = build_zip_package({file: _ALWAYS_IN_PROGRESS_CODE})
     world.client("lambda").update_function_code(FunctionName=function, ZipFile=package)
     world.events.say("fault", f"the Lambda function {function} will never return a final result")
@@ -60,7 +58,9 @@ def kill_hook(
         raise NotSeen(f"{function} finished before it could be killed")
     message = f"killed the running Lambda function {function}"
     world.events.say("fault", message, function=function)
-    for pause in RETRY_SECONDS if tried_again else ():
+    if not tried_again:
+        return
+    for pause in RETRY_SECONDS:
         timeout = LoadAwareTimeout(world.real(pause) + BEGIN_SECONDS)
         while not aws.lambdas.kill(function):
             if timeout.is_over() or world.stopping.wait(_POLL_SECONDS):

@@ -77,11 +77,13 @@ class FaultInjector:
     ) -> None:
         """``write_config`` writes a configuration file for CLI commands, and returns its path."""
         self._world = world
-        self._configuration, self._ecs = configuration, ecs
+        self._configuration = configuration
+        self._ecs = ecs
         self._names = configuration.names
         self._desired_count = configuration.service.desired_count
         self._uses_ecs_engine = configuration.deployment.engine == ECS
-        self._aws, self._observer = aws, observer
+        self._aws = aws
+        self._observer = observer
         self._victims = Victims(world, ecs, observer)
         self._long_faults = LongFaults(
             world, configuration, ecs, aws.lambdas, self._victims, described
@@ -182,7 +184,8 @@ class FaultInjector:
     def _claim_injection(self) -> bool:
         """Mark the fault as injected, and return whether this caller was the first to do so."""
         with self._lock:
-            is_first, self._injected = not self._injected, True
+            is_first = not self._injected
+            self._injected = True
             return is_first
 
     def _start_long_fault(self, long_fault: Iterator[None]) -> None:
@@ -223,10 +226,10 @@ class FaultInjector:
             error = self._failures[0]
             raise RuntimeError(f"{fault.name}: {type(error).__name__}: {error}") from error
         if not self._injected:
-            came = f"reached: {', '.join(dict.fromkeys(self._reached_moments)) or 'none'}"
+            reached = f"reached: {', '.join(dict.fromkeys(self._reached_moments)) or 'none'}"
             raise NeverCame(
                 f"the {fault.name} fault was not injected, because the deployment never reached "
-                f"that point ({came})"
+                f"that point ({reached})"
             )
 
     def _do(self, action: Action, moment: Moment, step: Step | None) -> None:
@@ -353,9 +356,8 @@ class FaultInjector:
         """Make a hook crash by corrupting one of its environment variables, like a bad release."""
         function = self._names.function(CRASHING_HOOK)
         client = self._world.client("lambda")
-        variables = client.get_function_configuration(FunctionName=function)["Environment"][
-            "Variables"
-        ]
+        response = client.get_function_configuration(FunctionName=function)
+        variables = response["Environment"]["Variables"]
         variables[f"{PREFIX}POLICY"] = "spoilt"
         client.update_function_configuration(
             FunctionName=function, Environment={"Variables": variables}

@@ -94,16 +94,17 @@ async def _run(
         generator = (generator_class or Generator)(session, url, rate, writes, service)
         await generator.connect()
         next_command = asyncio.create_task(commands.readline())
-        endless = [
-            asyncio.create_task(generator.issue()),
-            asyncio.create_task(_report_progress(generator)),
-        ]
+        senders = [asyncio.create_task(generator.issue())]
+        reporter = asyncio.create_task(_report_progress(generator))
         hot_keys = HotKeys(session, url, generator.protocol) if service.hot_keys else None
-        endless += [asyncio.create_task(hot_keys.overwrite())] if hot_keys else []
-        ended, _ = await asyncio.wait([next_command, *endless], return_when=asyncio.FIRST_COMPLETED)
+        if hot_keys:
+            senders.append(asyncio.create_task(hot_keys.overwrite()))
+        ended, _ = await asyncio.wait(
+            [next_command, reporter, *senders], return_when=asyncio.FIRST_COMPLETED
+        )
         for task in ended:
             task.result()  # re-raise the error if a background task crashed
-        for task in (endless[0], *endless[2:]):
+        for task in senders:
             task.cancel()
         command = next_command.result().split()
         if command[:1] != [b"finish"]:
@@ -115,7 +116,7 @@ async def _run(
         acknowledged = len(generator.acknowledged)
         result = generator.tally.result(acknowledged=acknowledged, lost=lost, unreadable=unreadable)
         result = replace(result, overwrites=await overwrites if overwrites else None)
-        endless[1].cancel()
+        reporter.cancel()
         write_report(result=result)
     return 0
 
@@ -247,7 +248,9 @@ class Generator:
         if address not in self._digests:
             self._digests |= read_instances(instances)
         digest = self._digests.get(address)
-        return digest and ("1" if digest == self._service.first else "2")
+        if not digest:
+            return digest
+        return "1" if digest == self._service.first else "2"
 
     async def read_back(self, seconds: float) -> tuple[int, int]:
         """Return how many acknowledged writes were lost, and how many couldn't be read in time."""
@@ -317,19 +320,21 @@ class HotKeys:
         """Overwrite each key in turn and check that a read returns the new value, until
         cancelled."""
         for number, key in enumerate(itertools.cycle(KEYS)):
-            write = (key, str(number))
+            value = str(number)
+            write = (key, value)
             self._unconfirmed_writes.add(write)
             with contextlib.suppress(*_FAILED):
                 await self._ask(self._protocol.write(*write))
                 self._unconfirmed_writes.remove(write)
-                self._acknowledged[key] = write[1]
+                self._acknowledged[key] = value
                 if problem := await self._check_key(key):
                     self._stale.append(f"stale read: {problem}")
             await asyncio.sleep(PAUSE_SECONDS)
 
     async def finish(self, seconds: float) -> Overwrites:
         """Check each key's final value, retrying for at most ``seconds``, and return the counts."""
-        lost, unchecked = [], list(self._acknowledged)
+        lost = []
+        unchecked = list(self._acknowledged)
         with contextlib.suppress(TimeoutError):
             async with within_limit(seconds):
                 while unchecked:

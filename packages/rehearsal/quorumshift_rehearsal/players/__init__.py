@@ -67,8 +67,8 @@ class Players:
         if snapshot.connected < self._count:
             raise ReporterFailed(
                 f"only {snapshot.connected} of {self._count} players connected to {self._url}/ws "
-                f"within {snapshot.at:.0f} s ({snapshot.last_error or 'no response'}); check that the "
-                "service is running and accepts WebSockets"
+                f"within {snapshot.at:.0f} s ({snapshot.last_error or 'no response'}); "
+                "check that the service is running and accepts WebSockets"
             )
 
     def snapshot(self) -> PlayersSnapshot:

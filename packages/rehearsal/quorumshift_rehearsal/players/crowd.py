@@ -38,12 +38,13 @@ async def _run(
     async with aiohttp.TCPConnector(limit=0) as connector:
         crowd = Crowd(connector, url, count, pace, session, timeout)
         next_line = asyncio.create_task(stdin.readline())
-        background = [asyncio.create_task(each) for each in (crowd.play(), crowd.command())]
-        background.append(asyncio.create_task(crowd.watch()))
+        sessions = asyncio.create_task(crowd.play())
+        sender = asyncio.create_task(crowd.command())
+        background = [sessions, sender, asyncio.create_task(crowd.watch())]
         ended, _ = await asyncio.wait([next_line, *background], return_when=asyncio.FIRST_COMPLETED)
         for task in ended:
             task.result()  # re-raise the error if a background task crashed
-        background[1].cancel()
+        sender.cancel()
         words = next_line.result().split()
         if words[:1] == [b"finish"]:
             write_report(result=await crowd.finish(float(words[1])))
@@ -124,7 +125,8 @@ class Crowd:
         deadline = self._clock() + min(seconds, self.arena.timeout + _SETTLE_SECONDS)
         while self._count_pending_commands() and self._clock() < deadline:
             await asyncio.sleep(0.02)
-        unanswered, at = self._count_pending_commands(), self.elapsed()
+        unanswered = self._count_pending_commands()
+        at = self.elapsed()
         async with aiohttp.ClientSession(
             timeout=aiohttp.ClientTimeout(total=self.arena.timeout),
             cookie_jar=aiohttp.DummyCookieJar(),

@@ -225,7 +225,8 @@ class Player:
         for command in [pending for pending in self._pending.values() if pending.link is None]:
             command.link, command.at = link, self._arena.elapsed()
             command.times += 1
-            self._tally.resent += command.times > 1
+            if command.times > 1:
+                self._tally.resent += 1
             link.owes += 1
             payload = {"type": "Command", "id": command.key, "value": value_of(command.key)}
             with contextlib.suppress(aiohttp.ClientError, ConnectionError):

@@ -218,7 +218,8 @@ class Tally:
         since = self._gap_starts.pop(player, None)
         if since is not None:
             self._longest_gap = max(self._longest_gap, at - since)
-            self._long_gaps += at - since > LONG_SECONDS
+            if at - since > LONG_SECONDS:
+                self._long_gaps += 1
 
     def _longest_gap_seconds(self, at: float) -> float:
         """Return the length of the longest gap, including gaps that are ongoing at time ``at``."""

@@ -68,7 +68,8 @@ class Guarded(Execution):
             return False
         if self.error() == DeploymentHeld.__name__:
             return True
-        world, service_count = self._now.world, len(self._now.configuration.ecs_services)
+        world = self._now.world
+        service_count = len(self._now.configuration.ecs_services)
 
         def is_settled_or_tracked() -> bool:
             self.arn = next(iter(running(world, self._names.deploy)), self.arn)
@@ -215,8 +216,12 @@ def baseline(*, per_node: bool, declared: bool = False) -> Way:
     In a single service, the new tasks must then join as voters on their own, unless the server is a
     ``declared`` one.
     """
-    description = "ECS restarts every node at once" if per_node else "new tasks join as voters"
-    description = "ECS replaces every node at once" if declared and not per_node else description
+    if per_node:
+        description = "ECS restarts every node at once"
+    elif declared:
+        description = "ECS replaces every node at once"
+    else:
+        description = "new tasks join as voters"
     self_joining = not (per_node or declared)
     return Way(
         "baseline", f"{description}, with no locks", self_joining, 10.0, Unguarded, guarded=False

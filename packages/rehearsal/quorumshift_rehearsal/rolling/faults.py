@@ -39,7 +39,8 @@ _FIRST_LOCK = Moment(Phase.STEP, 1, StepKind.LOCK)
 def check_fault(fault: Fault, *, per_node: bool, declared: bool = False) -> None:
     """Raise ``CannotStart`` if the cluster's shape doesn't support the fault or its timing."""
     name, separator, _ = fault.name.partition("@")
-    supported = IN_SERVICE_PER_NODE if per_node else IN_BOTH_SHAPES if declared else IN_ONE_SERVICE
+    single_service_faults = IN_BOTH_SHAPES if declared else IN_ONE_SERVICE
+    supported = IN_SERVICE_PER_NODE if per_node else single_service_faults
     if name not in supported:
         shape = "one service per node" if per_node else "a single service"
         raise CannotStart(

@@ -57,9 +57,11 @@ def operator(
     def follow_advice() -> None:
         pause = _FIRST_STATUS_SECONDS
         while not finished.wait(pause):
-            pause, status = _STATUS_INTERVAL_SECONDS, run_cli("status", "--output", "json")
+            pause = _STATUS_INTERVAL_SECONDS
+            status = run_cli("status", "--output", "json")
             next_command = json.loads(status.stdout or "{}").get("nextCommand") or ""
-            if (arguments := shlex.split(next_command)[1:]) and arguments[0] in _ACCEPTED_COMMANDS:
+            arguments = shlex.split(next_command)[1:]
+            if arguments and arguments[0] in _ACCEPTED_COMMANDS:
                 world.events.say(
                     "fault",
                     f"the operator runs the command that `status` recommends: {next_command}",

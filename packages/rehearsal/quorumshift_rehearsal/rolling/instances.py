@@ -50,9 +50,9 @@ def point_names_at_instances(world: World, ecs: EcsEngine, registries: Mapping[s
 
     def register(event: Event) -> None:
         data = event.data
-        if data.get("status") == "RUNNING" and (
-            registry := registries.get(data.get("service", ""))
-        ):
+        if data.get("status") != "RUNNING":
+            return
+        if registry := registries.get(data.get("service", "")):
             ecs.cloud_map.register(registry, "node", {ADDRESS_ATTRIBUTE: data["address"]}, True)
 
     world.events.listen(register)

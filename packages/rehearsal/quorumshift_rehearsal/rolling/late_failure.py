@@ -35,7 +35,10 @@ class LateFailure:
     def __init__(
         self, world: World, ecs: EcsEngine, observer: Observer, how: signal.Signals
     ) -> None:
-        self._world, self._ecs, self._observer, self._signal = world, ecs, observer, how
+        self._world = world
+        self._ecs = ecs
+        self._observer = observer
+        self._signal = how
         self._good_digests = {task.image_digest for task in ecs.tasks() if task.wanted}
         self._fails_at: dict[TaskRecord, float] = {}
         """When each bad voter fails next."""
@@ -65,7 +68,8 @@ class LateFailure:
     def _poll(self) -> None:
         """Start a timer for each bad voter that has none, and fail those whose timer has
         expired."""
-        members, now = self._observer.snapshot().members, time.monotonic()
+        members = self._observer.snapshot().members
+        now = time.monotonic()
         voters = {
             member.address
             for member in members

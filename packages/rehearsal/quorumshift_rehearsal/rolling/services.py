@@ -54,10 +54,8 @@ def create_network(world: World) -> Network:
     _create_internet_route(ec2, vpc, subnets)
     principal = {"Service": "ecs-tasks.amazonaws.com"}
     trust = {"Statement": [{"Effect": "Allow", "Principal": principal, "Action": "sts:AssumeRole"}]}
-    iam, statement = (
-        world.client("iam"),
-        {"Effect": "Allow", "Action": _EXECUTION_ROLE_ACTIONS, "Resource": "*"},
-    )
+    iam = world.client("iam")
+    statement = {"Effect": "Allow", "Action": _EXECUTION_ROLE_ACTIONS, "Resource": "*"}
     role = iam.create_role(RoleName="execution", AssumeRolePolicyDocument=json.dumps(trust))
     policy = json.dumps({"Version": "2012-10-17", "Statement": [statement]})
     iam.put_role_policy(RoleName="execution", PolicyName="start", PolicyDocument=policy)
@@ -110,9 +108,12 @@ class NodeServices:
         start."""
         ecs, network = self.world.client("ecs"), self.network
         ecs.create_cluster(clusterName=self.cluster)
-        volume, registries = self.create_volume(), self.create_registries()
+        volume = self.create_volume()
+        registries = self.create_registries()
         if self.ec2:
-            count = len(self.names) * self.each + (self.each > 1)
+            count = len(self.names) * self.each
+            if self.each > 1:
+                count += 1  # for the extra task during a deployment
             add_instances(engine, self.cluster, network.subnets, network.security_group, count)
         if not self._has_interfaces:
             point_names_at_instances(self.world, engine, registries)
@@ -128,12 +129,12 @@ class NodeServices:
     def service(self, name: str, registry: str) -> dict[str, Any]:
         """Return a service's CreateService arguments, except for the task definition."""
         subnets = self.network.subnets
-        service_subnets = (
-            [*subnets] if self.each > 1 else [subnets[self.names.index(name) % len(subnets)]]
-        )
-        min_percent, max_percent = (
-            (100, math.ceil(100 + 100 / self.each)) if self.each > 1 else (0, 100)
-        )
+        if self.each > 1:  # allow one extra task during a deployment
+            service_subnets = [*subnets]
+            min_percent, max_percent = 100, math.ceil(100 + 100 / self.each)
+        else:
+            service_subnets = [subnets[self.names.index(name) % len(subnets)]]
+            min_percent, max_percent = 0, 100
         vpc_configuration = {
             "subnets": service_subnets,
             "securityGroups": [self.network.security_group],
@@ -183,20 +184,22 @@ class NodeServices:
         hosts = dict(zip(self.names, self.hosts, strict=True))
         volumes = [{"name": "data", "efsVolumeConfiguration": {"fileSystemId": volume}}]
         if self.server and self.each > 1:
-            variables, volumes = self.server.pool(hosts[name], self.each), []
+            variables = self.server.pool(hosts[name], self.each)
+            volumes = []
         else:
             variables = (self.server.node if self.server else _build_etcd_environment)(
                 name, hosts, _MOUNT_PATH
             )
         ports = self.server.ports if self.server else (CLIENT_PORT, PEER_PORT)
         logs = {"group": self._log_group(name), "region": REGION, "stream-prefix": "ecs"}
+        mount_point = {"sourceVolume": "data", "containerPath": _MOUNT_PATH}
         container = {
             "name": self.container,
             "image": image,
             "essential": True,
             "portMappings": [{"containerPort": port, "hostPort": port} for port in ports],
             "environment": [{"name": key, "value": value} for key, value in variables.items()],
-            "mountPoints": [{"sourceVolume": "data", "containerPath": _MOUNT_PATH}] * len(volumes),
+            "mountPoints": [mount_point] if volumes else [],
             "logConfiguration": {
                 "logDriver": "awslogs",
                 "options": {f"awslogs-{key}": value for key, value in logs.items()},

@@ -208,7 +208,10 @@ class Kafka(StockServer):
         topics = [data(topic_name="__cluster_metadata", partitions=[first])]
         request = DescribeQuorumRequest(version=2, topics=topics)
         response = _call(address, CONTROLLER_PORT, request, seconds)
-        if response.error_code or (log := response.topics[0].partitions[0]).error_code:
+        if response.error_code:
+            return None
+        log = response.topics[0].partitions[0]
+        if log.error_code:
             return None
         self._members = [
             ListedMember(str(node.node_id), node.listeners[0].host) for node in response.nodes

@@ -147,13 +147,11 @@ class RabbitMq(StockServer):
     def look(self, folder: Path, address: str, seconds: float) -> NodeView:
         """Fetch a node's view of the ``kept`` queue's Raft group, which stands for the cluster."""
         queue = _api(address, f"queues/%2F/{_KEPT}?disable_stats=true", seconds=seconds)
-        members = [
-            ListedMember(member, member.partition("@")[2]) for member in queue.get("members", ())
-        ]
+        members = [ListedMember(name, name.partition("@")[2]) for name in queue.get("members", ())]
         hosts = folder / cloud_map.HOSTS_FILE
-        for name in members:
-            if address in cloud_map.read_hosts(hosts, [name.address]):
-                self._node_names[address] = name.raft_id
+        for member in members:
+            if address in cloud_map.read_hosts(hosts, [member.address]):
+                self._node_names[address] = member.raft_id
         if self._node_names.get(address) not in queue.get("online", ()):
             raise OSError("the node's replica is not running")
         leader = queue["leader"] if queue.get("leader") in queue["online"] else None
@@ -181,10 +179,12 @@ class _QueueStore(Store):
     def __init__(self, addresses: Callable[[], list[str]]) -> None:
         for name in ("aio_pika", "aiormq"):
             logging.getLogger(name).setLevel(logging.CRITICAL)
-        self._addresses, self._opening = addresses, asyncio.Lock()
+        self._addresses = addresses
+        self._opening = asyncio.Lock()
         self._connection: Any = None
         self._channel: Any = None
-        self._address, self._rewound = "", False
+        self._address = ""
+        self._rewound = False
         self._values: dict[str, str] = {}
         self._arrived: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
 
@@ -231,7 +231,8 @@ class _QueueStore(Store):
         """Drain the ``kept`` queue, so that later reads show what survived the restarts."""
         queue = await (await self._open()).get_queue(_KEPT)
         if not self._rewound:  # a retry must keep the messages that were already consumed
-            self._rewound, self._values = True, {}
+            self._rewound = True
+            self._values = {}
         while message := await queue.get(no_ack=True, fail=False):
             self._values[message.message_id] = message.body.decode()
 
