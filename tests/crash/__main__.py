@@ -1,4 +1,4 @@
-"""Runs the crash matrix: ``make soak``, or one schedule again.
+"""Runs the crash matrix for ``make soak``, or replays one fault schedule (see ``faults.py``).
 
 python -m tests.crash --schedules 100000 --jobs 2
 python -m tests.crash --seed 386
@@ -46,16 +46,16 @@ from tests.crash.rolling.world import (
     SHAPES_AND_ANSWERS,
 )
 
-_SEVERAL = {
+_ENGINE_GROUPS = {
     ECS: BY_ECS,
     ROLLING: ROLLING_ENGINES,
     "declared": (*DECLARED_ENGINES, *SHAPES_AND_ANSWERS),
     "attended": EVERY_SHAPE,
     "degraded": DEGRADED_ENGINES,
 }
-_AT_ONCE = 50
+_SEEDS_PER_BATCH = 50
 _PARTS = 40
-_SINGLES: dict[str, Callable[[str], Iterator[Schedule]]] = {
+_SINGLE_FAULTS: dict[str, Callable[[str], Iterator[Schedule]]] = {
     "calls": of_calls,
     "paths": lambda engine: of_paths() if engine == CODEDEPLOY else iter(()),
     "deeds": of_deeds,
@@ -64,7 +64,7 @@ _SINGLES: dict[str, Callable[[str], Iterator[Schedule]]] = {
 
 
 def main() -> int:
-    """The exit code: 0 when nothing was wrong."""
+    """Run the command, and return 0 if no invariant was violated."""
     parser = argparse.ArgumentParser(prog="python -m tests.crash", description=__doc__)
     parser.add_argument("--schedules", type=int, default=100_000, help="how many seeds")
     parser.add_argument("--first", type=int, default=0, help="the first of them")
@@ -74,73 +74,81 @@ def main() -> int:
     parser.add_argument("--size", type=int, help="tasks of the service")
     parser.add_argument(
         "--engine",
-        choices=(CODEDEPLOY, *_SEVERAL, *itertools.chain(*_SEVERAL.values())),
+        choices=(CODEDEPLOY, *_ENGINE_GROUPS, *itertools.chain(*_ENGINE_GROUPS.values())),
         metavar="ENGINE",
         default=CODEDEPLOY,
         help="who deploys; the seeds of ecs try all that AWS does not document, and those of "
         "rolling every shape",
     )
-    given = parser.parse_args()
-    if given.faults is not None:
-        return _one(read(given.faults, KINDS), given.size or 3, given.engine)
-    engines = _SEVERAL.get(given.engine, (given.engine,))
-    if given.seed is not None:
-        engine = engine_of(given.seed, engines)
-        return _one(seeded(given.seed, engine), given.size or size_of(given.seed, engine), engine)
-    return _all(given.schedules, given.first, given.jobs, engines)
+    arguments = parser.parse_args()
+    if arguments.faults is not None:
+        return _replay_schedule(
+            read(arguments.faults, KINDS), arguments.size or 3, arguments.engine
+        )
+    engines = _ENGINE_GROUPS.get(arguments.engine, (arguments.engine,))
+    if arguments.seed is not None:
+        engine = engine_of(arguments.seed, engines)
+        return _replay_schedule(
+            seeded(arguments.seed, engine),
+            arguments.size or size_of(arguments.seed, engine),
+            engine,
+        )
+    return _run_matrix(arguments.schedules, arguments.first, arguments.jobs, engines)
 
 
-def _one(schedule: Schedule, size: int, engine: str) -> int:
-    ran = again(schedule, size, engine)
-    if ran.wrong:
-        print(page(ran, size, None, engine))
+def _replay_schedule(schedule: Schedule, size: int, engine: str) -> int:
+    run = again(schedule, size, engine)
+    if run.wrong:
+        print(page(run, size, None, engine))
     else:
-        print(f"{tell(schedule)}: {ran.ends}, nothing wrong, {ran.calls} calls, {ran.lasted:.0f} s")
-    return 1 if ran.wrong else 0
+        print(f"{tell(schedule)}: {run.ends}, nothing wrong, {run.calls} calls, {run.lasted:.0f} s")
+    return 1 if run.wrong else 0
 
 
-def _all(schedules: int, first: int, jobs: int, engines: tuple[str, ...]) -> int:
-    began, whole = time.monotonic(), Tally()
-    known = plain(engine=engines[0])
-    print(f"{len(known.calls)} calls, {known.lasted:.0f} s without a fault", flush=True)
+def _run_matrix(schedules: int, first_seed: int, jobs: int, engines: tuple[str, ...]) -> int:
+    """Run the single faults on the first engine, then random schedules on all the engines."""
+    began, total = time.monotonic(), Tally()
+    baseline = plain(engine=engines[0])
+    print(f"{len(baseline.calls)} calls, {baseline.lasted:.0f} s without a fault", flush=True)
     with multiprocessing.get_context("fork").Pool(jobs) as pool:
-        for name in () if engines[0].endswith(ATTENDED) else _SINGLES:
-            found = Tally()
+        for name in () if engines[0].endswith(ATTENDED) else _SINGLE_FAULTS:
+            singles = Tally()
             for part in pool.imap_unordered(
-                _part, [(name, engines[0], at, 8 * jobs) for at in range(8 * jobs)]
+                _run_single_fault_batch,
+                [(name, engines[0], index, 8 * jobs) for index in range(8 * jobs)],
             ):
-                found.merge(part)
-            print(f"single {name}: {found.text}", flush=True)
-            whole.merge(found)
+                singles.merge(part)
+            print(f"single {name}: {singles.text}", flush=True)
+            total.merge(singles)
         seeds = Tally()
         for part in pool.imap_unordered(
-            functools.partial(_seeds, engines), _ranges(first, schedules)
+            functools.partial(_run_seed_batch, engines), _split_seeds(first_seed, schedules)
         ):
-            for each in part.wrong:
-                print(each, flush=True)
+            for report in part.wrong:
+                print(report, flush=True)
             seeds.merge(part)
-            if seeds.ends.total() % 5_000 < _AT_ONCE:
+            if seeds.ends.total() % 5_000 < _SEEDS_PER_BATCH:
                 print(f"{time.monotonic() - began:.0f} s, seeds: {seeds.text}", flush=True)
-        whole.merge(seeds)
-    for each in whole.wrong:
-        print(each)
-    print(f"seeds {first} to {first + schedules - 1}: {seeds.text}")
-    print(f"all: {whole.text}; {time.monotonic() - began:.0f} s")
-    return 1 if whole.wrong else 0
+        total.merge(seeds)
+    for report in total.wrong:
+        print(report)
+    print(f"seeds {first_seed} to {first_seed + schedules - 1}: {seeds.text}")
+    print(f"all: {total.text}; {time.monotonic() - began:.0f} s")
+    return 1 if total.wrong else 0
 
 
-def _part(which: tuple[str, str, int, int]) -> Tally:
-    name, engine, at, parts = which
-    return tally(part(_SINGLES[name](engine), at, parts), engine)
+def _run_single_fault_batch(batch: tuple[str, str, int, int]) -> Tally:
+    name, engine, index, parts = batch
+    return tally(part(_SINGLE_FAULTS[name](engine), index, parts), engine)
 
 
-def _seeds(engines: tuple[str, ...], which: range) -> Tally:
-    return tally_of_seeds(which, engines)
+def _run_seed_batch(engines: tuple[str, ...], seeds: range) -> Tally:
+    return tally_of_seeds(seeds, engines)
 
 
-def _ranges(first: int, schedules: int) -> Iterator[range]:
-    for at in range(first, first + schedules, _AT_ONCE):
-        yield range(at, min(at + _AT_ONCE, first + schedules))
+def _split_seeds(first: int, schedules: int) -> Iterator[range]:
+    for start in range(first, first + schedules, _SEEDS_PER_BATCH):
+        yield range(start, min(start + _SEEDS_PER_BATCH, first + schedules))
 
 
 if __name__ == "__main__":

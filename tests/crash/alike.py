@@ -1,8 +1,8 @@
-"""Runs that go on alike.
+"""Detects equivalent runs, so that the crash matrix can end them early.
 
-What follows a call that went wrong depends on its function: on what it returned or raised, on what
-it changed, and on how long it ran. So a run stops there if an earlier one went on from the same,
-and went well.
+After a fault in an API call, the rest of the run depends on what the Lambda function returned or
+raised, what it changed, and how long it ran. A run stops at that point if an earlier run had the
+same outcome there and violated no invariant.
 """
 
 from __future__ import annotations
@@ -15,43 +15,52 @@ from tests.crash.faults import Schedule, tell
 from tests.crash.recording import Call, Invocation, reads
 
 PASSING = ("refused", "slow", "lost", "throttled", "twice", "stale", "strange", "ignored", "killed")
-"""What happens to one call and must not cost a deployment."""
-_TEXTS = ("logs", "sns")
-"""APIs whose calls hold words for people. The words name the call that failed."""
+"""The transient call faults, which must not make a deployment fail."""
+_MESSAGE_APIS = ("logs", "sns")
+"""APIs whose arguments aren't compared, because their messages mention the call that failed."""
 
 
 def passes(kind: str, api: str) -> bool:
-    """Whether such a fault of one call must not cost a deployment. Green that does not answer its
-    users, even once, is not what was hoped for."""
+    """Return whether a deployment must succeed despite this call fault. Probes are exempt, because
+    green shouldn't fail even one user request."""
     return kind in PASSING and api != "probe"
 
 
-def outcome(schedule: Schedule, number: int, one: Invocation) -> str:
-    """What the rest of a run depends on, once its last fault has struck this invocation, the
-    ``number``-th of the run. Empty if none of its calls was struck."""
-    calls = [deed for deed in one.deeds if isinstance(deed, tuple)]
-    struck = next((call for call, _ in calls if call.fault), None)
-    if struck is None:
+def outcome(schedule: Schedule, number: int, invocation: Invocation) -> str:
+    """Return a key that is equal for runs that continue in the same way after this invocation.
+
+    ``number`` is the invocation's index in the run. The key is empty if no fault hit its calls.
+    """
+    calls = [action for action in invocation.deeds if isinstance(action, tuple)]
+    faulted_call = next((call for call, _ in calls if call.fault), None)
+    if faulted_call is None:
         return ""
-    changes = [_change(call, given) for call, given in calls if not reads(call.operation)]
-    lasted = round((struck.at if one.ended == math.inf else one.ended) - calls[0][0].at)
-    ended = type(one.error).__name__ if one.error else _rounded(one.value)
-    ended = "killed" if one.ended == math.inf else ended
-    judged = passes(struck.fault, struck.api), struck.operation == "publish"
-    found = (tell(schedule[:-1]), number, one.state, ended, lasted, changes, judged)
-    return json.dumps(found, default=str, sort_keys=True)
+    changes = [_change(call, arguments) for call, arguments in calls if not reads(call.operation)]
+    lasted = round(
+        (faulted_call.at if invocation.ended == math.inf else invocation.ended) - calls[0][0].at
+    )
+    result = (
+        type(invocation.error).__name__ if invocation.error else _round_floats(invocation.value)
+    )
+    result = "killed" if invocation.ended == math.inf else result
+    verdict_inputs = (
+        passes(faulted_call.fault, faulted_call.api),
+        faulted_call.operation == "publish",
+    )
+    key = (tell(schedule[:-1]), number, invocation.state, result, lasted, changes, verdict_inputs)
+    return json.dumps(key, default=str, sort_keys=True)
 
 
-def _change(call: Call, given: Any) -> tuple[str, str, str, str]:
-    return call.api, call.operation, call.fault, "" if call.api in _TEXTS else str(given)
+def _change(call: Call, arguments: Any) -> tuple[str, str, str, str]:
+    return call.api, call.operation, call.fault, "" if call.api in _MESSAGE_APIS else str(arguments)
 
 
-def _rounded(value: Any) -> Any:
-    """With whole seconds: a fault earlier or later makes a difference of milliseconds."""
+def _round_floats(value: Any) -> Any:
+    """Round times to whole seconds, because the position of a fault shifts them by milliseconds."""
     if isinstance(value, float):
         return round(value)
     if isinstance(value, dict):
-        return {key: _rounded(item) for key, item in value.items()}
+        return {key: _round_floats(item) for key, item in value.items()}
     if isinstance(value, (list, tuple)):
-        return [_rounded(item) for item in value]
+        return [_round_floats(item) for item in value]
     return value

@@ -1,4 +1,4 @@
-"""AWS as the handlers see it: every client's operations, answered by the simulated world."""
+"""Implements the AWS API operations that the handlers call, on top of the simulation's models."""
 
 from __future__ import annotations
 
@@ -33,12 +33,12 @@ _GROUP = "arn:aws:elasticloadbalancing:us-east-1:1:targetgroup/{}/1"
 
 @functools.lru_cache
 def when(seconds: float) -> datetime:
-    """As AWS tells times."""
+    """Convert epoch seconds to a timestamp as boto3 returns it."""
     return datetime.fromtimestamp(seconds, UTC)
 
 
 class Alarms(set):
-    """The names of those that fire. ``since``: when each began to."""
+    """The names of the firing alarms. ``since`` maps each name to the time it started firing."""
 
     def __init__(self, now: Callable[[], float]) -> None:
         self._now, self.since = now, {}
@@ -50,10 +50,15 @@ class Alarms(set):
 
 
 class Aws:
-    """``messages``: what people were told, and when; ``unserved``: those that say who serves, and
-    came while users were led to nobody. ``suspended``, ``tags``: of the scalable target.
-    ``alarms``: names of those that ring; ``listens``: whether the group stops for them.
-    ``source``: where revisions come from. ``operations``: service → operation → answer."""
+    """The simulated AWS account.
+
+    ``operations``: the function that implements each operation, by API and operation name.
+    ``messages``: the time, subject and text of each SNS notification.
+    ``unserved``: the notifications that were sent while production traffic reached no task.
+    ``suspended``, ``tags``: the scalable target's suspended activities and tags.
+    ``listens``: whether the deployment group's alarms are enabled.
+    ``source``: the builds, images and task definitions.
+    """
 
     def __init__(self, hub: Hub, service: Service, engine: Engine, machines: Machines) -> None:
         self._hub = hub
@@ -106,7 +111,9 @@ class Aws:
         return {
             "list_deployments": self._list_deployments,
             "batch_get_deployments": lambda deploymentIds: {
-                "deploymentsInfo": [self._info(self._engine.all[each]) for each in deploymentIds]
+                "deploymentsInfo": [
+                    self._info(self._engine.all[deployment_id]) for deployment_id in deploymentIds
+                ]
             },
             "create_deployment": self._create_deployment,
             "get_deployment": self._get_deployment,
@@ -133,28 +140,32 @@ class Aws:
         begin = datetime.fromisoformat(since.replace("Z", "+00:00")).timestamp() if since else 0
         return {
             "deployments": [
-                one.id
-                for one in reversed(self._engine.all.values())
-                if (not includeOnlyStatuses or one.status in includeOnlyStatuses)
-                and one.created >= begin
+                deployment.id
+                for deployment in reversed(self._engine.all.values())
+                if (not includeOnlyStatuses or deployment.status in includeOnlyStatuses)
+                and deployment.created >= begin
             ]
         }
 
-    def _info(self, one: Deployment) -> dict[str, Any]:
-        return {**info(one), "createTime": when(one.created)}
+    def _info(self, deployment: Deployment) -> dict[str, Any]:
+        return {**info(deployment), "createTime": when(deployment.created)}
 
     def _create_deployment(
-        self, description: str, revision: dict[str, Any], **given: Any
+        self, description: str, revision: dict[str, Any], **request: Any
     ) -> dict[str, Any]:
         spec = json.loads(revision["appSpecContent"]["content"])
-        asked = spec["Resources"][0]["TargetService"]["Properties"]["TaskDefinition"]
-        off = (given.get("overrideAlarmConfiguration") or {}).get("enabled") is False
-        made = self._engine.create(description, asked, ignores_alarms=off)
-        if made is None:
+        task_definition = spec["Resources"][0]["TargetService"]["Properties"]["TaskDefinition"]
+        alarms_disabled = (request.get("overrideAlarmConfiguration") or {}).get("enabled") is False
+        deployment = self._engine.create(
+            description, task_definition, ignores_alarms=alarms_disabled
+        )
+        if deployment is None:
             raise refusal("DeploymentLimitExceededException")
-        if watched := (given.get("overrideAlarmConfiguration") or {}).get("alarms"):
-            made.unwatched = {ALARM, *self.alarm_groups} - {one["name"] for one in watched}
-        return {"deploymentId": made.id}
+        if watched := (request.get("overrideAlarmConfiguration") or {}).get("alarms"):
+            deployment.unwatched = {ALARM, *self.alarm_groups} - {
+                alarm["name"] for alarm in watched
+            }
+        return {"deploymentId": deployment.id}
 
     def _get_deployment(self, deploymentId: str) -> dict[str, Any]:
         if deploymentId not in self._engine.all:
@@ -162,9 +173,10 @@ class Aws:
         return {"deploymentInfo": self._info(self._engine.all[deploymentId])}
 
     def _target(self, deploymentId: str, **_: Any) -> dict[str, Any]:
-        one = self._engine.all[deploymentId]
+        deployment = self._engine.all[deploymentId]
         events = [
-            {"lifecycleEventName": name, "status": status} for name, status in one.stages.items()
+            {"lifecycleEventName": name, "status": status}
+            for name, status in deployment.stages.items()
         ]
         return {"deploymentTarget": {"ecsTarget": {"lifecycleEvents": events}}}
 
@@ -176,10 +188,10 @@ class Aws:
     def _answer(
         self, deploymentId: str, lifecycleEventHookExecutionId: str, status: str
     ) -> dict[str, Any]:
-        one = self._engine.all[deploymentId]
-        wrong = self._engine.answer(one, lifecycleEventHookExecutionId, status)
-        if wrong:
-            raise refusal(wrong)
+        deployment = self._engine.all[deploymentId]
+        error_code = self._engine.answer(deployment, lifecycleEventHookExecutionId, status)
+        if error_code:
+            raise refusal(error_code)
         return {"lifecycleEventHookExecutionId": lifecycleEventHookExecutionId}
 
     # ECS
@@ -212,25 +224,25 @@ class Aws:
         service = self._service
         return [
             {
-                "id": one.id,
-                "externalId": one.external,
+                "id": task_set.id,
+                "externalId": task_set.external,
                 "status": "PRIMARY"
-                if one is service.primary
+                if task_set is service.primary
                 else "DRAINING"
-                if one.draining
+                if task_set.draining
                 else "ACTIVE",
-                "createdAt": when(one.made),
-                "taskDefinition": one.revision,
-                "stabilityStatus": "STEADY_STATE" if service.steady(one) else "STABILIZING",
+                "createdAt": when(task_set.made),
+                "taskDefinition": task_set.revision,
+                "stabilityStatus": "STEADY_STATE" if service.steady(task_set) else "STABILIZING",
             }
-            for one in service.sets
+            for task_set in service.sets
         ]
 
     def _task(self, task: Task) -> dict[str, Any]:
-        begins = not task.running and task in self._service.tasks
-        return _task_as_told(
+        is_starting = not task.running and task in self._service.tasks
+        return _render_task(
             task.arn,
-            "" if begins else task.address,
+            "" if is_starting else task.address,
             task.set.id,
             task.set.revision,
             self.source.digest(task.set.revision),
@@ -240,9 +252,9 @@ class Aws:
         )
 
     def _stopped(self) -> list[tuple[float, Task, str]]:
-        """ECS remembers them for an hour."""
+        """List the tasks that stopped in the last hour. ECS forgets older ones."""
         since = self._hub.now - 3600
-        return [one for one in self._service.stopped if one[0] > since]
+        return [entry for entry in self._service.stopped if entry[0] > since]
 
     def _describe_tasks(self, tasks: list[str], **_: Any) -> dict[str, Any]:
         running = [self._task(task) for task in self._service.tasks if task.arn in tasks]
@@ -269,7 +281,7 @@ class Aws:
         return {
             "protectedTasks": [
                 {
-                    "taskArn": task.arn,  # an id: here is only one cluster
+                    "taskArn": task.arn,  # just an ID, because there is only one cluster
                     "protectionEnabled": True,
                     "expirationDate": when(task.locked_until or 0),
                 }
@@ -283,17 +295,17 @@ class Aws:
     ) -> dict[str, Any]:
         service, now, failures = self._service, self._hub.now, []
         for arn in tasks:
-            found = next((task for task in service.tasks if task.arn == arn), None)
-            if found is None:
+            target = next((task for task in service.tasks if task.arn == arn), None)
+            if target is None:
                 failures.append({"arn": arn, "reason": "MISSING"})
             elif not protectionEnabled:
-                service.lock(found, None)
-            elif reason := service.refuses_lock(found):
+                service.lock(target, None)
+            elif reason := service.refuses_lock(target):
                 failures.append({"arn": arn, "reason": reason})
             else:
-                if not found.saw:
-                    found.protected_until = None
-                service.lock(found, now + expiresInMinutes * 60)
+                if not target.saw:
+                    target.protected_until = None
+                service.lock(target, now + expiresInMinutes * 60)
         return {"protectedTasks": [], "failures": failures}
 
     def _tag_task(self, resourceArn: str, tags: list[dict[str, str]]) -> dict[str, Any]:
@@ -312,7 +324,7 @@ class Aws:
     # The load balancer
 
     def _listeners(self, LoadBalancerArn: str = "", **request: Any) -> dict[str, Any]:
-        def told(arn: str, port: int, weights: dict[str, int]) -> dict[str, Any]:
+        def render_listener(arn: str, port: int, weights: dict[str, int]) -> dict[str, Any]:
             groups = [
                 {"TargetGroupArn": _GROUP.format(group), "Weight": weight}
                 for group, weight in weights.items()
@@ -325,8 +337,8 @@ class Aws:
                 "DefaultActions": [forward],
             }
 
-        production = told(SETTINGS.listener, 443, self._service.production)
-        test = told(TEST_LISTENER, 9090, self._service.test)
+        production = render_listener(SETTINGS.listener, 443, self._service.production)
+        test = render_listener(TEST_LISTENER, 9090, self._service.test)
         if LoadBalancerArn:
             return {"Listeners": [production, test]}
         return {"Listeners": [test if request["ListenerArns"] == [TEST_LISTENER] else production]}
@@ -344,7 +356,7 @@ class Aws:
             ]
         }
 
-    # What is left of AWS
+    # SNS, CloudWatch and Application Auto Scaling
 
     def _publish(
         self, Subject: str, Message: str, MessageAttributes: Any = None, **_: Any
@@ -359,10 +371,10 @@ class Aws:
         return {"MessageId": "1"}
 
     def _leaves_it_open(self, message: str) -> bool:
-        """Whether it claims nothing about the traffic, because a later deployment really has
-        started. That one may have ended again before the message arrives."""
+        """Return whether the message makes no claim about the traffic, because a later deployment
+        really has started. That deployment may have ended before the message arrives."""
         later = list(self._engine.all)[1:]
-        return any(f"Deployment {one} has taken over, so" in message for one in later)
+        return any(f"Deployment {deployment} has taken over, so" in message for deployment in later)
 
     def _describe_alarms(self, AlarmNames: list[str], **_: Any) -> dict[str, Any]:
         return {
@@ -414,38 +426,39 @@ class Aws:
 
     def _start(self, stateMachineArn: str, name: str, input: str) -> dict[str, Any]:
         machine = next(key for key, arn in ARNS.items() if arn == stateMachineArn)
-        made = self._machines.start(machine, name, input)
-        if made is None:
+        execution = self._machines.start(machine, name, input)
+        if execution is None:
             raise refusal("ExecutionAlreadyExists")
-        return {"executionArn": made.arn, "startDate": when(made.started)}
+        return {"executionArn": execution.arn, "startDate": when(execution.started)}
 
     def _describe_execution(self, executionArn: str) -> dict[str, Any]:
-        one = self._machines.named(executionArn)
-        if one is None:
+        execution = self._machines.named(executionArn)
+        if execution is None:
             raise refusal("ExecutionDoesNotExist")
-        return {**_told(one), "input": one.given, "redriveCount": one.redrives}
+        return {**_told(execution), "input": execution.given, "redriveCount": execution.redrives}
 
     def _redrive(self, executionArn: str, **_: Any) -> dict[str, Any]:
-        one = self._machines.named(executionArn)
-        if one is None or not self._machines.redrive(one):
+        execution = self._machines.named(executionArn)
+        if execution is None or not self._machines.redrive(execution):
             raise refusal("ExecutionNotRedrivable")
         return {"redriveDate": when(self._hub.now)}
 
     def _list_executions(
         self, stateMachineArn: str, statusFilter: str = "", **_: Any
     ) -> dict[str, Any]:
-        newest = sorted(self._machines.all.values(), key=lambda one: -one.started)
+        newest = sorted(self._machines.all.values(), key=lambda execution: -execution.started)
         return {
             "executions": [
-                _told(one)
-                for one in itertools.islice(newest, 100)
-                if ARNS[one.machine] == stateMachineArn and statusFilter in ("", one.status)
+                _told(execution)
+                for execution in itertools.islice(newest, 100)
+                if ARNS[execution.machine] == stateMachineArn
+                and statusFilter in ("", execution.status)
             ]
         }
 
 
 @functools.lru_cache
-def _task_as_told(
+def _render_task(
     arn: str,
     address: str,
     task_set: str,
@@ -468,12 +481,12 @@ def _task_as_told(
     }
 
 
-def _told(one: Execution) -> dict[str, Any]:
+def _told(execution: Execution) -> dict[str, Any]:
     return {
-        "executionArn": one.arn,
-        "stateMachineArn": ARNS[one.machine],
-        "name": one.name,
-        "status": one.status,
-        "startDate": when(one.started),
-        **({"stopDate": when(one.stopped)} if one.stopped is not None else {}),
+        "executionArn": execution.arn,
+        "stateMachineArn": ARNS[execution.machine],
+        "name": execution.name,
+        "status": execution.status,
+        "startDate": when(execution.started),
+        **({"stopDate": when(execution.stopped)} if execution.stopped is not None else {}),
     }

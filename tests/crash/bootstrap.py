@@ -1,13 +1,15 @@
-"""The crash matrix of the bootstrap: a service that begins without a Raft cluster.
+"""Simulates the bootstrap of a service that has no Raft cluster yet, with injected faults.
 
-Besides the faults of calls and the outages (``dynamodb``, and ``nodes`` for the bootstrap port), a
-schedule may have these events:
+Schedules use the notation in ``faults.py``. Besides call faults and outages (including
+``dynamodb``, and ``nodes`` for the bootstrap port), they can contain these events:
 
-``task``, ``reused``: task number ``#which`` is lost; and its replacement gets its address.
-``two``, ``all``, ``allReused``: two tasks are lost; all; all, and their addresses are used again.
-``keep``: the periodic reconciler runs once more.
-``recover``: an operator runs ``quorumshift recover``, and agrees to what it offers.
-``noEvents``: ECS's events are lost from then on.
+- ``task``: task number ``#WHICH`` is lost. With ``reused``, its replacement gets its address.
+- ``two``, ``all``: two tasks or all tasks are lost. ``allReused`` also reuses their addresses.
+- ``keep``: the periodic reconciler runs an extra time.
+- ``recover``: an operator runs ``quorumshift recover``, and confirms its plan.
+- ``noEvents``: ECS's events are lost from then on.
+
+For example, to lose all tasks at second 20 and recover at second 200:
 
     python -m tests.crash.bootstrap 'all@20 recover@200'
 """
@@ -41,9 +43,9 @@ from tests.crash.world import BEGAN, World
 from tests.servers.memory_cluster import MemoryNode
 
 LISTENS_SECONDS = (0.0, 2.0, 1.0)
-"""From a task's start until its process answers, in turn."""
+"""The delays from a task's start until its process responds. Tasks use them in rotation."""
 QUIET_SECONDS = 3 * RECONCILER_INTERVAL_SECONDS + 120
-"""After the last fault, until a run is judged."""
+"""How long a run continues after the last fault, before the final checks."""
 LOSSES = ("task", "reused", "two", "all", "allReused")
 KINDS = (*LOSSES, "keep", "recover", "noEvents", "outage:dynamodb", "outage:nodes")
 RECOVERED = read("all@100 recover@200", KINDS)
@@ -52,7 +54,8 @@ RECOVERED = read("all@100 recover@200", KINDS)
 
 @dataclass(eq=False)
 class Process:
-    """The process of one task, which keeps the contract of the bootstrap port."""
+    """A task's server process, as the bootstrap port reports it. ``token`` identifies the cluster
+    whose data it holds, and is empty until it has joined one."""
 
     task: Task
     id: str
@@ -63,31 +66,35 @@ class Process:
 
 @dataclass
 class Table:
-    """DynamoDB with one item. A read that is not consistent gets the item before."""
+    """A DynamoDB table with one item. An eventually consistent read gets the previous version."""
 
     items: list[dict] = field(default_factory=list)
 
     def get_item(self, ConsistentRead=False, **_):
-        known = self.items if ConsistentRead else self.items[:-1]
-        return {"Item": known[-1]} if known else {}
+        versions = self.items if ConsistentRead else self.items[:-1]
+        return {"Item": versions[-1]} if versions else {}
 
     def put_item(self, Item, ConditionExpression="", ExpressionAttributeValues=None, **_):
         stored = self.items[-1] if self.items else {}
-        holds = {
+        conditions = {
             "": True,
             "attribute_not_exists(id)": not stored,
             "version = :before": {":before": stored.get("version")} == ExpressionAttributeValues,
         }
-        if not holds[ConditionExpression]:
+        if not conditions[ConditionExpression]:
             raise refusal("ConditionalCheckFailedException")
         self.items.append(Item)
         return {}
 
 
 class BootstrapWorld(World):
-    """``tokens``: of all clusters that a node has started. ``agreed``: what operators agreed to.
-    ``formed``: when a quorum of a cluster's nodes first ran. ``recoveries``: what came of each
-    agreement."""
+    """A simulation whose tasks start without a cluster.
+
+    ``tokens``: the token of every cluster that a node has started.
+    ``formed``: when each cluster first had a quorum, by token.
+    ``agreed``: the confirmation keys of the recovery plans that operators confirmed.
+    ``recoveries``: the result of each confirmed recovery.
+    """
 
     def __init__(self, schedule: Schedule = (), size=3, *, tasks_first=True, **policy):
         """``tasks_first``: the tasks run before the functions exist, as with CodeDeploy."""
@@ -136,6 +143,7 @@ class BootstrapWorld(World):
             super()._task_changed(task, status)
 
     def _at(self, address):
+        """Return the process that is listening at this address, if any."""
         running = (task for task in self.service.tasks if task.running and task.address == address)
         process = self.processes.get(next(running, None))
         return process if process and process.listens_at <= self.hub.now else None
@@ -163,12 +171,12 @@ class BootstrapWorld(World):
     def _bootstrap(self, address, cluster, nodes):
         if (process := self._at(address)) is None:
             return None
-        named = {"address": address, "node": process.id} in nodes
-        if not named or process.token not in ("", cluster):
+        is_listed = {"address": address, "node": process.id} in nodes
+        if not is_listed or process.token not in ("", cluster):
             return JsonResponse(409, {"error": "not a bootstrap node"})
         if not process.token:
             process.token, process.fresh = cluster, False
-            self._start_member(address, cluster, [one["address"] for one in nodes])
+            self._start_member(address, cluster, [node["address"] for node in nodes])
         return JsonResponse(202, {})
 
     def _start_member(self, address, token, addresses):
@@ -183,19 +191,22 @@ class BootstrapWorld(World):
 
     def _new_cluster(self, token, addresses):
         cluster = self.cluster
-        if self.tokens and any(one.up for one in cluster.nodes.values()):
+        if self.tokens and any(node.up for node in cluster.nodes.values()):
             self.watcher.say("two", f"{token} began while a member of {self.tokens[-1]} ran")
         self.tokens.append(token)
         if len(self.tokens) > 1 + len(self.agreed):
             self.watcher.say("second", f"a second cluster, and nobody agreed to it: {self.tokens}")
         self._forget_cluster()
         ids = [str(len(cluster.nodes) + number) for number in range(1, len(addresses) + 1)]
-        cluster.nodes |= {one: MemoryNode(at, one) for one, at in zip(ids, addresses, strict=True)}
+        cluster.nodes |= {
+            raft_id: MemoryNode(address, raft_id)
+            for raft_id, address in zip(ids, addresses, strict=True)
+        }
         cluster.log.append(dict.fromkeys(ids, RaftRole.VOTER))
         self._first_entry = len(cluster.log)
 
     def _post(self, address, port, path, body, seconds):
-        """Stands for ``json_http.post``, under the real adapter."""
+        """Replace the HTTP request that the real control port adapter makes."""
         operation = "get_member" if path == "/member" else "bootstrap"
         try:
             answer = self.calls.make("nodes", operation, {"address": address, **body})
@@ -205,13 +216,13 @@ class BootstrapWorld(World):
             raise NotSent("connection refused")
         return answer or JsonResponse(200, {})
 
-    # What happens.
+    # Faults, and running a schedule.
 
     def _do(self, fault):
         tasks = self.service.tasks
         if fault.kind in LOSSES:
-            turned = [tasks[(fault.which + step) % len(tasks)] for step in range(len(tasks))]
-            for task in turned[: {"task": 1, "reused": 1, "two": 2}.get(fault.kind)]:
+            rotated = [tasks[(fault.which + step) % len(tasks)] for step in range(len(tasks))]
+            for task in rotated[: {"task": 1, "reused": 1, "two": 2}.get(fault.kind)]:
                 self.service.end(task, LOST, again=fault.kind in ("reused", "allReused"))
         elif fault.kind == "recover":
             self.hub.spawn(self._recover)
@@ -222,29 +233,30 @@ class BootstrapWorld(World):
             self.events = False
 
     def call_recover(self, event):
-        """Call the function as the command does. Only from within a process."""
+        """Invoke the ``Recover`` function as the command does. Call this from a simulated
+        process."""
         if "way" in event:
             self.agreed.add(event["way"])
         return self.functions.call("Recover", event)
 
     def _recover(self):
         with contextlib.suppress(FunctionError):  # the operator reads the error
-            if way := from_json(Recovered, self.call_recover({})).plan.confirmation_key:
-                self.recoveries.append(from_json(Recovered, self.call_recover({"way": way})))
+            if key := from_json(Recovered, self.call_recover({})).plan.confirmation_key:
+                self.recoveries.append(from_json(Recovered, self.call_recover({"way": key})))
 
     def run(self) -> tuple[str, ...]:
-        """Everything; returns what was wrong, a sentence each."""
+        """Run the schedule, and return a description of each invariant violation."""
         adapter = "quorumshift.adapters.control_port"
         with (
             self._wired(),
             mock.patch(f"{adapter}.post", self._post),
-            mock.patch(f"{adapter}.in_parallel", lambda call, each: list(map(call, each))),
+            mock.patch(f"{adapter}.in_parallel", lambda call, items: list(map(call, items))),
         ):
             for fault in self._timed:
                 if not fault.api:
                     self.hub.after(fault.at, functools.partial(self._do, fault))
             self.hub.after(0, self._keep)  # a new schedule fires at once
-            last = max((one.at + one.seconds for one in self._timed), default=0)
+            last = max((timed.at + timed.seconds for timed in self._timed), default=0)
             self.hub.run(lambda: False, last + QUIET_SECONDS)
             self._judge()
             self.hub.close()
@@ -257,28 +269,29 @@ class BootstrapWorld(World):
         return done
 
     def _judge(self):
-        say, cluster, messages = self.watcher.say, self.cluster, self.aws.messages
-        lost = any(one.kind in LOSSES for one in self.schedule)
-        first = min(self.formed.values(), default=self.hub.now)
-        if any(at < first and "lost its quorum" in subject for at, subject, _ in messages):
-            say("early", "a lost quorum was reported before there was one")
+        report, cluster, messages = self.watcher.say, self.cluster, self.aws.messages
+        lost = any(fault.kind in LOSSES for fault in self.schedule)
+        formed_at = min(self.formed.values(), default=self.hub.now)
+        if any(at < formed_at and "lost its quorum" in subject for at, subject, _ in messages):
+            report("early", "a lost quorum was reported before there was one")
         if not cluster.leads():
             if not lost:
-                say("none", "no task was lost, and there is no cluster")
+                report("none", "no task was lost, and there is no cluster")
             if not any("quorumshift recover" in text for _, _, text in messages):
-                say("untold", "there is no cluster, and nobody was told of `recover`")
+                report("untold", "there is no cluster, and nobody was told of `recover`")
             return
         if not self.settings.policy.reconcile:
             return
-        voters = {one.address for one in cluster.voters() if one.up}
+        voters = {node.address for node in cluster.voters() if node.up}
         wanted = self.settings.policy.wanted_voters(self.size) or self.size
         locked = {task.address for task in self.service.tasks if task.locked(self.hub.now)}
         if not len(voters) == len(cluster.config()) == wanted or not voters <= locked:
-            say("votes", f"{wanted} locked voters are wanted: {voters=}, {locked=}")
+            report("votes", f"{wanted} locked voters are wanted: {voters=}, {locked=}")
 
 
 def of_calls(base: Schedule = (), since=0.0, seconds=15.0, **options) -> Iterator[Schedule]:
-    """Each fault of each call that is made in so many seconds of the run with ``base``."""
+    """Yield ``base`` plus one call fault, for every fault of every call that is made in the
+    ``seconds`` after ``since``."""
     world = BootstrapWorld(base, **options)
     world.run()
     for call, kind in itertools.product(world.calls.made, CALLS):
@@ -289,39 +302,41 @@ def of_calls(base: Schedule = (), since=0.0, seconds=15.0, **options) -> Iterato
 
 
 def of_losses(base: Schedule = (), since=0.0, seconds=15.0, **options) -> Iterator[Schedule]:
-    """Each loss just before each call of the table or the bootstrap port in that time."""
+    """Yield ``base`` plus one task loss, just before each DynamoDB or bootstrap port call that is
+    made in the ``seconds`` after ``since``."""
     world = BootstrapWorld(base, **options)
     world.run()
-    times = [one.at - BEGAN for one in world.calls.made if one.api in ("dynamodb", "nodes")]
+    times = [call.at - BEGAN for call in world.calls.made if call.api in ("dynamodb", "nodes")]
     for at, kind, which in itertools.product(times, LOSSES, range(world.size)):
         if since <= at < since + seconds and not (which and kind.startswith("all")):
             yield (*base, Fault(kind, round(at + 0.01, 2), which=which))
 
 
 def of_races() -> Iterator[Schedule]:
-    """Each write of the record is late. Meanwhile a second function runs, and tasks are lost."""
+    """Yield schedules that delay a write of the bootstrap record, while a second function runs and
+    tasks are lost."""
     world = BootstrapWorld()
     world.run()
-    writes = [one for one in world.calls.made if one.operation == "put_item"]
+    writes = [call for call in world.calls.made if call.operation == "put_item"]
     for call, kind in itertools.product(writes, LOSSES):
         at = round(call.at - BEGAN, 2)
         yield Fault("slow", call.number), Fault("keep", at + 1), Fault(kind, at + 10)
 
 
 def seeded(seed: int) -> tuple[Schedule, dict]:
-    """Several faults within the bootstrap and a recovery, and the options of the world."""
-    dice = random.Random(seed)
-    options = {"size": dice.choice((3, 3, 5)), "tasks_first": dice.random() < 0.5}
+    """Return random faults for a bootstrap and a recovery, and options for ``BootstrapWorld``."""
+    rng = random.Random(seed)
+    options = {"size": rng.choice((3, 3, 5)), "tasks_first": rng.random() < 0.5}
     faults = []
-    for _ in range(dice.randint(2, 5)):
-        at = round(dice.choice((0, 0, 8, 100, 210)) + dice.uniform(0, 5), 2)
-        api = dice.choice(("dynamodb", "nodes", "ecs", "raft", "lambda", "sns"))
-        faults += dice.choice(
+    for _ in range(rng.randint(2, 5)):
+        at = round(rng.choice((0, 0, 8, 100, 210)) + rng.uniform(0, 5), 2)
+        api = rng.choice(("dynamodb", "nodes", "ecs", "raft", "lambda", "sns"))
+        faults += rng.choice(
             (
-                [Fault(dice.choice(LOSSES), at, which=dice.randrange(3))],
-                [Fault(dice.choice(("keep", "noEvents")), at)],
-                [Fault(f"outage:{api}", at, dice.choice((1, 30, 700)))],
-                [Fault(dice.choice(("slow", "lost", "twice", "killed")), dice.randrange(150))],
+                [Fault(rng.choice(LOSSES), at, which=rng.randrange(3))],
+                [Fault(rng.choice(("keep", "noEvents")), at)],
+                [Fault(f"outage:{api}", at, rng.choice((1, 30, 700)))],
+                [Fault(rng.choice(("slow", "lost", "twice", "killed")), rng.randrange(150))],
                 [Fault("recover", 200), Fault("recover", 200 + at % 20)],
             )
         )
@@ -329,9 +344,13 @@ def seeded(seed: int) -> tuple[Schedule, dict]:
 
 
 def wrong(schedules, **options) -> list[str]:
-    """What was wrong in each run, after its schedule."""
-    found = ((one, BootstrapWorld(one, **options).run()) for one in schedules)
-    return [f"{tell(one)} {options}: {'; '.join(said)}" for one, said in found if said]
+    """Run the schedules, and return a line for each one that violates an invariant."""
+    results = ((schedule, BootstrapWorld(schedule, **options).run()) for schedule in schedules)
+    return [
+        f"{tell(schedule)} {options}: {'; '.join(violations)}"
+        for schedule, violations in results
+        if violations
+    ]
 
 
 if __name__ == "__main__":

@@ -1,6 +1,8 @@
-"""ECS itself deploys: one deployment that goes back by itself, and hooks that answer by what they
-return. What AWS does not document can be either way, as on a stage
-(``awsstage/ecs/uncertain.py``).
+"""Simulates ECS's native blue/green deployments.
+
+Unlike with CodeDeploy, a rollback is part of the same deployment, and a hook reports its status in
+its return value. Behaviour that AWS doesn't document is configurable, as in
+``awsstage/ecs/uncertain.py``.
 """
 
 from __future__ import annotations
@@ -33,28 +35,36 @@ SERVICE = f"arn:aws:ecs:us-east-1:{ACCOUNT}:service/sample-cluster/sample"
 DEPLOYMENTS = SERVICE.replace(":service/", ":service-deployment/")
 RULE = f"arn:aws:elasticloadbalancing:us-east-1:{ACCOUNT}:listener-rule/app/sample/1/{{}}/1"
 AGAIN_SECONDS = 30.0
-"""Until a hook that said IN_PROGRESS is asked again, unless it says when."""
+"""The default delay before ECS invokes a hook again that returned IN_PROGRESS."""
 LAST_STAGE, CLEAN_UP = "POST_PRODUCTION_TRAFFIC_SHIFT", "CLEAN_UP"
 BY_ECS = ("ecs", "ecs:again", "ecs:early,deaf", "ecs:again,early")
-"""Engines of a run. ``again``: while Lambda is out of order hooks are asked again, and do not fail.
-``early``: a rollback ends green's tasks before it asks. ``deaf``: no alarm counts while the last
-hook is asked."""
+"""The variants of the ECS engine. The options after the colon select undocumented behaviour:
+
+- ``again``: during a Lambda outage, ECS retries hooks instead of failing them.
+- ``early``: a rollback stops the green tasks before it invokes its hook.
+- ``deaf``: ECS ignores alarms while it waits for the last hook.
+"""
 _REASONS = {
     HOOK_FAILED: "Service deployment rolled back because lifecycle hook(s) failed.",
     "MANUAL_STOP": "Service deployment rolled back by user.",
     "ALARM_ACTIVE": "Service deployment rolled back because of alarms in ALARM.",
 }
-_HOOKS = {to_kebab_case(each.hook): each for each in list_hook_stages()}
+_HOOKS = {to_kebab_case(spec.hook): spec for spec in list_hook_stages()}
 
 Start = Callable[[str, Any, Callable[[Process], None]], Process]
-"""Runs a function with an event, and tells of its end."""
+"""Invokes a Lambda function with an event, and calls back when the invocation ends."""
 
 
 @dataclass
 class ServiceDeployment(Deployment):
-    """``revision_id``: what its tasks are started by. ``source``: the revision before.
-    ``configuration``: as it was given. ``stage``: in ECS's word. ``production``: percent of the
-    users."""
+    """An ECS service deployment.
+
+    ``revision_id``: the ``startedBy`` value of its tasks.
+    ``source``: the blue task set.
+    ``configuration``: the ``deploymentConfiguration`` that was passed to UpdateService.
+    ``stage``: ECS's ``lifecycleStage``.
+    ``production``: green's percentage of the production traffic.
+    """
 
     revision_id: str = ""
     source: TaskSet | None = None
@@ -64,7 +74,8 @@ class ServiceDeployment(Deployment):
 
 
 class OwnDeployments(Engine):
-    """``configuration``: the service's, which the last deployment has left."""
+    """ECS's own deployment controller. ``configuration`` is the service's deployment configuration,
+    as the last UpdateService call set it."""
 
     def __init__(self, hub: Hub, service: Service, start: Start, engine: str) -> None:
         """``engine``: one of :data:`BY_ECS`."""
@@ -79,15 +90,15 @@ class OwnDeployments(Engine):
             "lifecycleHooks": [
                 {
                     "hookTargetArn": f"arn:aws:lambda:us-east-1:{ACCOUNT}:function:sample-{name}",
-                    "lifecycleStages": [*each.stages],
-                    "timeoutConfiguration": {"timeoutInMinutes": each.minutes},
+                    "lifecycleStages": [*spec.stages],
+                    "timeoutConfiguration": {"timeoutInMinutes": spec.minutes},
                 }
-                for name, each in _HOOKS.items()
+                for name, spec in _HOOKS.items()
             ],
         }
 
     def operations(self) -> dict[str, Callable[..., Any]]:
-        """Those of ECS's API that differ from a service of CodeDeploy's."""
+        """Return the ECS operations that behave differently than for a CodeDeploy service."""
         return {
             "describe_services": lambda **_: {"services": [self._service_told()]},
             "update_service": self._update,
@@ -99,7 +110,7 @@ class OwnDeployments(Engine):
         }
 
     def rules(self, RuleArns: list[str]) -> dict[str, Any]:
-        """DescribeRules: for users, and for the hooks."""
+        """Implement DescribeRules for the production and test listener rules."""
         (arn,) = RuleArns
         weights = self._service.test if "/test/" in arn else self._service.production
         group = "arn:aws:elasticloadbalancing:us-east-1:1:targetgroup/{}/1"
@@ -108,17 +119,17 @@ class OwnDeployments(Engine):
         return {"Rules": [{"RuleArn": arn, "Actions": [forward]}]}
 
     def ends_with(self, function: str) -> bool:
-        """ECS takes a hook that ends without an answer for a no."""
+        """ECS fails a deployment whose hook dies without returning a status."""
         return function in HOOKS
 
     def gave_up(self) -> bool:
-        """Whether the last rollback failed, as when Lambda is out of order. Then ECS does nothing
-        more, and green's tasks are left until the next deployment."""
+        """Return whether the last rollback failed, for example in a Lambda outage. ECS then leaves
+        the green tasks running until the next deployment."""
         *_, last = self._own.values()
         return self._status(last) == "ROLLBACK_FAILED"
 
     def stop(self, one: Deployment) -> bool:
-        """Refused once blue ends."""
+        """Stop the deployment, unless ECS is already stopping the blue tasks."""
         return not one.final and super().stop(one)
 
     # The API
@@ -126,35 +137,44 @@ class OwnDeployments(Engine):
     def _update(
         self, taskDefinition: str, deploymentConfiguration: dict[str, Any], **_: Any
     ) -> dict[str, Any]:
-        """A deployment that is under way ends half-way for it."""
+        """Implement UpdateService. The new deployment interrupts any that is in progress."""
         self.configuration = deploymentConfiguration
         number = len(self._own) + 1
-        told = (one.get("hookDetails") or {} for one in deploymentConfiguration["lifecycleHooks"])
-        purpose = next((str(each[DESCRIPTION_KEY]) for each in told if DESCRIPTION_KEY in each), "")
-        made = ServiceDeployment(f"d-{number:09}", purpose, taskDefinition, self._hub.now)
-        made.revision_id = f"ecs-svc/r{number}"
-        made.source = self._service.primary
-        made.configuration = deploymentConfiguration
-        made.ignores_alarms = deploymentConfiguration["alarms"]["enable"] is False
-        before = self.running()
-        if before is not None:
-            self._own[before.undoes or before.id].replaced = before.stopped = True
-        self.all[made.id] = self._own[made.id] = made
+        hook_details = (
+            hook.get("hookDetails") or {} for hook in deploymentConfiguration["lifecycleHooks"]
+        )
+        description = next(
+            (
+                str(details[DESCRIPTION_KEY])
+                for details in hook_details
+                if DESCRIPTION_KEY in details
+            ),
+            "",
+        )
+        deployment = ServiceDeployment(f"d-{number:09}", description, taskDefinition, self._hub.now)
+        deployment.revision_id = f"ecs-svc/r{number}"
+        deployment.source = self._service.primary
+        deployment.configuration = deploymentConfiguration
+        deployment.ignores_alarms = deploymentConfiguration["alarms"]["enable"] is False
+        previous = self.running()
+        if previous is not None:
+            self._own[previous.undoes or previous.id].replaced = previous.stopped = True
+        self.all[deployment.id] = self._own[deployment.id] = deployment
         self._service.touch()
-        made.process = self._hub.spawn(lambda: self._after(before, made))
+        deployment.process = self._hub.spawn(lambda: self._after(previous, deployment))
         return {"service": self._service_told()}
 
     def _list(
         self, status: tuple[str, ...] = (), createdAt: dict[str, Any] | None = None, **_: Any
     ) -> dict[str, Any]:
         after = (createdAt or {}).get("after")
-        found = [self._brief(one) for one in self._own.values()]
+        summaries = [self._brief(deployment) for deployment in self._own.values()]
         return {
             "serviceDeployments": [
-                one
-                for one in reversed(found)
-                if (not status or one["status"] in status)
-                and (after is None or one["createdAt"] > _time(after))
+                summary
+                for summary in reversed(summaries)
+                if (not status or summary["status"] in status)
+                and (after is None or summary["createdAt"] > _parse_time(after))
             ]
         }
 
@@ -168,7 +188,9 @@ class OwnDeployments(Engine):
 
     def _service_told(self) -> dict[str, Any]:
         service = self._service
-        rules = {f"{each}ListenerRule": RULE.format(each) for each in ("production", "test")}
+        rules = {
+            f"{listener}ListenerRule": RULE.format(listener) for listener in ("production", "test")
+        }
         return {
             "serviceArn": SERVICE,
             "status": "ACTIVE",
@@ -178,179 +200,195 @@ class OwnDeployments(Engine):
             "loadBalancers": [{"advancedConfiguration": rules}],
             "deployments": [
                 {
-                    "id": one.id,
-                    "status": "PRIMARY" if one is service.sets[-1] else "ACTIVE",
-                    "taskDefinition": one.revision,
-                    "desiredCount": 0 if one.draining else one.wanted,
-                    "runningCount": sum(task.healthy for task in one.tasks),
-                    "pendingCount": sum(not task.healthy for task in one.tasks),
-                    "createdAt": when(one.made),
+                    "id": task_set.id,
+                    "status": "PRIMARY" if task_set is service.sets[-1] else "ACTIVE",
+                    "taskDefinition": task_set.revision,
+                    "desiredCount": 0 if task_set.draining else task_set.wanted,
+                    "runningCount": sum(task.healthy for task in task_set.tasks),
+                    "pendingCount": sum(not task.healthy for task in task_set.tasks),
+                    "createdAt": when(task_set.made),
                 }
-                for one in service.sets
+                for task_set in service.sets
             ],
         }
 
-    def _brief(self, one: ServiceDeployment) -> dict[str, Any]:
+    def _brief(self, deployment: ServiceDeployment) -> dict[str, Any]:
         return {
-            "serviceDeploymentArn": f"{DEPLOYMENTS}/{one.id}",
-            "createdAt": when(one.created),
-            "targetServiceRevisionArn": _revision(one.revision_id),
-            "status": self._status(one),
+            "serviceDeploymentArn": f"{DEPLOYMENTS}/{deployment.id}",
+            "createdAt": when(deployment.created),
+            "targetServiceRevisionArn": _build_revision_arn(deployment.revision_id),
+            "status": self._status(deployment),
         }
 
-    def _told(self, one: ServiceDeployment) -> dict[str, Any]:
-        told = self._brief(one)
+    def _told(self, deployment: ServiceDeployment) -> dict[str, Any]:
+        """Render a deployment as DescribeServiceDeployments returns it."""
+        summary = self._brief(deployment)
         target = {
-            "arn": told.pop("targetServiceRevisionArn"),
-            "requestedProductionTrafficWeight": one.production,
+            "arn": summary.pop("targetServiceRevisionArn"),
+            "requestedProductionTrafficWeight": deployment.production,
         }
-        source = one.source and {
-            "arn": _revision(one.source.id),
-            "requestedProductionTrafficWeight": 100 - one.production,
-            "runningTaskCount": len(one.source.tasks),
+        source = deployment.source and {
+            "arn": _build_revision_arn(deployment.source.id),
+            "requestedProductionTrafficWeight": 100 - deployment.production,
+            "runningTaskCount": len(deployment.source.tasks),
         }
-        reason = {"reason": _REASONS.get(one.code, one.code)} if one.code else {}
+        reason = (
+            {"reason": _REASONS.get(deployment.code, deployment.code)} if deployment.code else {}
+        )
         return {
-            **told,
+            **summary,
             "targetServiceRevision": target,
             "sourceServiceRevisions": [source] if source else [],
-            "deploymentConfiguration": one.configuration,
-            "lifecycleStage": one.stage,
-            "alarms": {"triggeredAlarmNames": [ALARM] if one.code == "ALARM_ACTIVE" else []},
+            "deploymentConfiguration": deployment.configuration,
+            "lifecycleStage": deployment.stage,
+            "alarms": {"triggeredAlarmNames": [ALARM] if deployment.code == "ALARM_ACTIVE" else []},
             **({"rollback": reason, "statusReason": reason["reason"]} if reason else {}),
         }
 
-    def _status(self, one: ServiceDeployment) -> str:
-        if one.status == "Succeeded":
+    def _status(self, deployment: ServiceDeployment) -> str:
+        if deployment.status == "Succeeded":
             return "SUCCESSFUL"
-        if one.replaced:
-            return "STOPPED" if one.over else "STOP_REQUESTED"
-        if not one.over:
-            if one.stopped:
+        if deployment.replaced:
+            return "STOPPED" if deployment.over else "STOP_REQUESTED"
+        if not deployment.over:
+            if deployment.stopped:
                 return "ROLLBACK_REQUESTED"
-            return "PENDING" if one.status == "Created" else "IN_PROGRESS"
-        undo = self.all[one.undone_by]
+            return "PENDING" if deployment.status == "Created" else "IN_PROGRESS"
+        undo = self.all[deployment.undone_by]
         if not undo.over:
             return "ROLLBACK_IN_PROGRESS"
         return "ROLLBACK_SUCCESSFUL" if undo.status == "Succeeded" else "ROLLBACK_FAILED"
 
-    # Its life
+    # The deployment lifecycle
 
-    def _after(self, before: Deployment | None, one: ServiceDeployment) -> None:
-        while before is not None and not before.over:
+    def _after(self, previous: Deployment | None, deployment: ServiceDeployment) -> None:
+        """Run the deployment once the previous one has ended."""
+        while previous is not None and not previous.over:
             self._service.moved.wait(FOREVER)
-        self._act(one, self._forward)
+        self._act(deployment, self._forward)
 
-    def _forward(self, one: Deployment) -> None:
-        assert isinstance(one, ServiceDeployment)
+    def _forward(self, deployment: Deployment) -> None:
+        """Run the stages of a deployment, from scaling up green to stopping blue."""
+        assert isinstance(deployment, ServiceDeployment)
         service, blue = self._service, self._service.primary
-        others = [each for each in service.sets if each is not blue]
+        others = [task_set for task_set in service.sets if task_set is not blue]
         if others:
-            self._enter(one, "RECONCILE_SERVICE")
-            self._lead(one, blue, 0)
-            for each in others:
-                service.drain(each)
-            self._wait(one, lambda: service.sets == [blue], FOREVER, "")
-        self._enter(one, "PRE_SCALE_UP")
-        one.stage = "SCALE_UP"
-        green = one.green = service.make_set(one.id, one.revision)
-        green.id = one.revision_id
-        self._wait(one, lambda: service.steady(green), INSTALL_SECONDS, "TIMEOUT")
-        self._enter(one, "POST_SCALE_UP")
-        self._enter(one, "TEST_TRAFFIC_SHIFT", test=100)
+            self._enter(deployment, "RECONCILE_SERVICE")
+            self._lead(deployment, blue, 0)
+            for task_set in others:
+                service.drain(task_set)
+            self._wait(deployment, lambda: service.sets == [blue], FOREVER, "")
+        self._enter(deployment, "PRE_SCALE_UP")
+        deployment.stage = "SCALE_UP"
+        green = deployment.green = service.make_set(deployment.id, deployment.revision)
+        green.id = deployment.revision_id
+        self._wait(deployment, lambda: service.steady(green), INSTALL_SECONDS, "TIMEOUT")
+        self._enter(deployment, "POST_SCALE_UP")
+        self._enter(deployment, "TEST_TRAFFIC_SHIFT", test=100)
         service.lead(service.production, {green.group: 100})
-        self._enter(one, "POST_TEST_TRAFFIC_SHIFT")
+        self._enter(deployment, "POST_TEST_TRAFFIC_SHIFT")
         for share in SHIFT:
-            self._enter(one, "PRE_PRODUCTION_TRAFFIC_SHIFT", production=one.production)
-            self._enter(one, "PRODUCTION_TRAFFIC_SHIFT", production=share)
-            self._lead(one, blue, share)
-            self._pause(one, SHIFT_SECONDS)
-        self._enter(one, LAST_STAGE)
-        one.answers[f"{one.id}/AfterAllowTraffic"] = "Succeeded"  # from now on blue may end
-        one.stage, one.final = CLEAN_UP, True
+            self._enter(
+                deployment, "PRE_PRODUCTION_TRAFFIC_SHIFT", production=deployment.production
+            )
+            self._enter(deployment, "PRODUCTION_TRAFFIC_SHIFT", production=share)
+            self._lead(deployment, blue, share)
+            self._pause(deployment, SHIFT_SECONDS)
+        self._enter(deployment, LAST_STAGE)
+        deployment.answers[f"{deployment.id}/AfterAllowTraffic"] = "Succeeded"  # blue may now stop
+        deployment.stage, deployment.final = CLEAN_UP, True
         service.primary = green
         service.drain(blue)
-        self._wait(one, lambda: blue not in service.sets, FOREVER, "")
+        self._wait(deployment, lambda: blue not in service.sets, FOREVER, "")
 
     def _heeds_alarms(self, one: Deployment) -> bool:
         assert isinstance(one, ServiceDeployment)
         return super()._heeds_alarms(one) and not (self._deaf and one.stage == LAST_STAGE)
 
-    def _lead(self, one: ServiceDeployment, blue: TaskSet, share: int) -> None:
-        one.production = share
-        green = {one.green.group: share} if one.green else {}
+    def _lead(self, deployment: ServiceDeployment, blue: TaskSet, share: int) -> None:
+        """Route ``share`` percent of the production traffic to green, and the rest to blue."""
+        deployment.production = share
+        green = {deployment.green.group: share} if deployment.green else {}
         self._service.lead({**green, blue.group: 100 - share})
 
     def _undo(self, one: Deployment) -> None:
-        """The same deployment goes back. Here that is another one, as for CodeDeploy."""
+        """Start the rollback. The model keeps it as a separate deployment, as for CodeDeploy, but
+        the API reports both as one."""
         assert isinstance(one, ServiceDeployment)
         if one.undoes or one.replaced:
             return
-        undo = ServiceDeployment(f"{one.id}-rollback", "", "", self._hub.now, undoes=one.id)
-        undo.ignores_alarms = True
-        one.undone_by = undo.id
-        self.all[undo.id] = undo
-        undo.process = self._hub.spawn(lambda: self._act(undo, lambda _: self._back(one, undo)))
+        rollback = ServiceDeployment(f"{one.id}-rollback", "", "", self._hub.now, undoes=one.id)
+        rollback.ignores_alarms = True
+        one.undone_by = rollback.id
+        self.all[rollback.id] = rollback
+        rollback.process = self._hub.spawn(
+            lambda: self._act(rollback, lambda _: self._back(one, rollback))
+        )
 
-    def _back(self, one: ServiceDeployment, undo: ServiceDeployment) -> None:
-        service, blue = self._service, one.source
+    def _back(self, deployment: ServiceDeployment, rollback: ServiceDeployment) -> None:
+        """Run the rollback: route the traffic to blue, invoke the hook and stop green."""
+        service, blue = self._service, deployment.source
         assert blue is not None
-        if one.green is not None:
-            self._lead(one, blue, 0)
+        if deployment.green is not None:
+            self._lead(deployment, blue, 0)
             if self._ends_early:
-                self._end(undo, one.green)
-        self._ask_all(one, undo, "TEST_TRAFFIC_SHIFT", {"test": 0})
+                self._end(rollback, deployment.green)
+        self._ask_all(deployment, rollback, "TEST_TRAFFIC_SHIFT", {"test": 0})
         service.lead(service.production, {blue.group: 100})
-        one.stage = CLEAN_UP
-        if one.green is not None:
-            self._end(undo, one.green)
+        deployment.stage = CLEAN_UP
+        if deployment.green is not None:
+            self._end(rollback, deployment.green)
 
     def _end(self, undo: ServiceDeployment, green: TaskSet) -> None:
         self._service.drain(green)
         self._wait(undo, lambda: green not in self._service.sets, FOREVER, "")
 
-    def _enter(self, one: ServiceDeployment, stage: str, **weights: float) -> None:
-        """The next stage begins with its hooks."""
-        one.stage = stage
-        self._ask_all(one, one, stage, weights)
+    def _enter(self, deployment: ServiceDeployment, stage: str, **weights: float) -> None:
+        """Enter a lifecycle stage, and run its hooks."""
+        deployment.stage = stage
+        self._ask_all(deployment, deployment, stage, weights)
 
     def _ask_all(
         self,
-        one: ServiceDeployment,
-        asking: ServiceDeployment,
+        deployment: ServiceDeployment,
+        caller: ServiceDeployment,
         stage: str,
         weights: dict[str, float],
     ) -> None:
-        """``asking``: whose interruption counts, the deployment's or its rollback's."""
-        one.stage = stage
-        for hook in one.configuration["lifecycleHooks"]:
+        """Run a stage's hooks. ``caller`` is the deployment or its rollback, and stopping it
+        interrupts the hooks."""
+        deployment.stage = stage
+        for hook in deployment.configuration["lifecycleHooks"]:
             if stage in hook["lifecycleStages"]:
-                self._ask_one(one, asking, hook, weights)
+                self._ask_one(deployment, caller, hook, weights)
 
     def _ask_one(
         self,
-        one: ServiceDeployment,
-        asking: ServiceDeployment,
+        deployment: ServiceDeployment,
+        caller: ServiceDeployment,
         hook: dict[str, Any],
         weights: dict[str, float],
     ) -> None:
-        known = _HOOKS[hook["hookTargetArn"].rpartition(":sample-")[2]]
+        """Invoke a hook until it succeeds. Raise ``Over`` if it fails or times out."""
+        spec = _HOOKS[hook["hookTargetArn"].rpartition(":sample-")[2]]
         details = dict(hook.get("hookDetails") or {})
         deadline = self._hub.now + 60 * hook["timeoutConfiguration"]["timeoutInMinutes"]
-        target = _revision(one.revision_id)
-        told = {f"{kind}TrafficWeights": {target: share} for kind, share in weights.items()}
+        target = _build_revision_arn(deployment.revision_id)
+        traffic_weights = {
+            f"{kind}TrafficWeights": {target: share} for kind, share in weights.items()
+        }
         while True:
             event = {
-                "lifecycleStage": one.stage,
-                "resourceArn": self._brief(one)["serviceDeploymentArn"],
-                "executionDetails": {"targetServiceRevisionArn": target, **told},
+                "lifecycleStage": deployment.stage,
+                "resourceArn": self._brief(deployment)["serviceDeploymentArn"],
+                "executionDetails": {"targetServiceRevisionArn": target, **traffic_weights},
                 "hookDetails": {**details},
             }
-            process = self._start(known.hook, event, lambda _: self._service.touch())
-            left = deadline - self._hub.now
-            self._wait(asking, lambda process=process: process.over, left, HOOK_FAILED)
-            again = self.asks_again and getattr(process.error, "asl", "") == OUT_OF_ORDER
-            unanswered = {"hookStatus": "IN_PROGRESS" if again else "FAILED"}
+            process = self._start(spec.hook, event, lambda _: self._service.touch())
+            seconds_left = deadline - self._hub.now
+            self._wait(caller, lambda process=process: process.over, seconds_left, HOOK_FAILED)
+            should_retry = self.asks_again and getattr(process.error, "asl", "") == OUT_OF_ORDER
+            unanswered = {"hookStatus": "IN_PROGRESS" if should_retry else "FAILED"}
             answer: dict[str, Any] = process.value or unanswered
             status = answer["hookStatus"]
             if status == "SUCCEEDED":
@@ -359,13 +397,13 @@ class OwnDeployments(Engine):
             if status == "FAILED":
                 raise Over("Failed", HOOK_FAILED)
             details |= answer.get("hookDetails") or {}
-            self._pause(asking, float(answer.get("callBackDelay", AGAIN_SECONDS)))
+            self._pause(caller, float(answer.get("callBackDelay", AGAIN_SECONDS)))
 
 
-def _revision(set_id: str) -> str:
+def _build_revision_arn(set_id: str) -> str:
     name = set_id.removeprefix("ecs-svc/")
     return f"{SERVICE.replace(':service/', ':service-revision/')}/{name}"
 
 
-def _time(given: str | datetime) -> datetime:
-    return datetime.fromisoformat(given) if isinstance(given, str) else given
+def _parse_time(value: str | datetime) -> datetime:
+    return datetime.fromisoformat(value) if isinstance(value, str) else value

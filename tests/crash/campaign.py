@@ -1,4 +1,7 @@
-"""Which schedules are run, and what is said of one that goes wrong."""
+"""Generates the crash matrix's fault schedules, runs them, and reports the ones that fail.
+
+``faults.py`` explains the notation: ``alarm@60+30`` fires an alarm at second 60, for 30 seconds.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +21,8 @@ from tests.crash.rolling.world import ROLLING, RollingWorld, own_faults
 from tests.crash.world import SERVICE, Ran, World
 
 OF_READS = ("refused", "stale", "strange", "denied", "killed")
-"""What is told apart where a call changes nothing: there ``throttled`` is ``refused`` (the client
-says the same of both), and a read that is repeated is a read."""
+"""The faults that have distinct effects on a read. The client reports ``throttled`` in the same way
+as ``refused``, and repeating a read changes nothing."""
 OF_CHANGES = ("refused", "slow", "lost", "throttled", "twice", "denied", "killed")
 DONE_AT = (
     "stop:deploy",
@@ -37,7 +40,9 @@ DONE_AT = (
     "freeze",
     "few",
 )
+"""The external faults that are injected at regular times throughout a deployment."""
 DRAINING = Fault(USERS, 0, 240)
+"""Keeps users connected to blue for the first 240 seconds."""
 PATHS = (
     "build@0",
     "build@0 stop:deploy@8",
@@ -50,36 +55,37 @@ PATHS = (
     "replace@60",
     "events@0",
 )
-"""What leads where a run without a fault does not go: a commit that is built, an approval, the
-watchdog, the ways back with and without votes on green, a deployment that is refused, one that is
-skipped, one that takes the place of another, an execution that events wake."""
+"""Schedules that reach code which a fault-free run doesn't: a build, an approval, the watchdog,
+rollbacks with and without green voters, refused, skipped and replacing deployments, and an
+execution that events wake."""
 RARE_PATHS = (
     "nospace@20+600",
     "stop:deployment@66 outage:raft@66+100",
     "outage:all@66+5000 stop:deploy@66",
 )
-"""Paths that few calls need: a deployment that fails and is not rolled back, a way back that waits,
-the keeper after everybody else has died. Only calls that no other path makes are struck there."""
+"""Schedules that reach a few more calls: a deployment that fails without a rollback, a reverse
+handover that waits, and cleanup by the periodic reconciler after everything else has died. They get
+faults only in the calls that no other path makes."""
 EVERY_SECONDS = 4.0
-"""Between two moments at which something is done or begins."""
+"""The interval between the times at which an external fault is tried."""
 OUT = (30.0, 240.0, 3600.0, 3 * 3600.0)
+"""The outage durations to try, in seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class Plain:
-    """A run without any fault. ``lasted``: seconds."""
+    """A fault-free run. ``lasted`` is its duration in seconds."""
 
     recording: Recording
     lasted: float
 
     @property
     def calls(self) -> tuple[Call, ...]:
-        """Those that it makes."""
         return self.recording.calls
 
 
 def world_of(engine: str) -> type[World]:
-    """The kind of world in which this engine deploys."""
+    """Return the simulation class for this engine."""
     if engine.endswith(ATTENDED):
         return AttendedWorld
     if engine in DEGRADED_ENGINES:
@@ -89,80 +95,82 @@ def world_of(engine: str) -> type[World]:
 
 @functools.cache
 def plain(size: int = 3, engine: str = CODEDEPLOY) -> Plain:
-    """It has to go well."""
+    """Record a fault-free run, and assert that it deploys without violating an invariant."""
     world = world_of(engine)(size=size, strict=True, engine=engine)
-    ran = world.run()
-    assert not ran.wrong, ran
+    result = world.run()
+    assert not result.wrong, result
     assert world.first.ended is not None
-    assert world.first.ended.at == "Deployed", ran
-    return Plain(world.recording(), ran.lasted)
+    assert world.first.ended.at == "Deployed", result
+    return Plain(world.recording(), result.lasted)
 
 
 def of_calls(engine: str = CODEDEPLOY) -> Iterator[Schedule]:
-    """Every call × everything that can happen to it, as far as it makes a difference."""
+    """Yield a schedule for each distinct fault of each call in a fault-free run."""
     for call in plain(engine=engine).calls:
-        for kind in _kinds(call):
+        for kind in _list_fault_kinds(call):
             yield (Fault(kind, call.number),)
 
 
 def of_paths() -> Iterator[Schedule]:
-    """The same, for the calls that are made on other paths only. Of what a function asks over and
-    over (a poll) the first and the last count."""
-    known = {_what(call) for call in plain().calls}
+    """Yield call faults for the calls that only ``PATHS`` and ``RARE_PATHS`` reach. If a function
+    repeats a call, as in a poll, only the first and the last get faults."""
+    covered = {_identify_call(call) for call in plain().calls}
     for path in map(read, PATHS):
-        yield from _of_path(path, known)
+        yield from _generate_path_faults(path, covered)
     for path in map(read, PATHS):
-        known |= {_what(call) for call in _made(path).calls}
+        covered |= {_identify_call(call) for call in _record_run(path).calls}
     for path in map(read, RARE_PATHS):
-        yield from _of_path(path, known)
-        known |= {_what(call) for call in _made(path).calls}
+        yield from _generate_path_faults(path, covered)
+        covered |= {_identify_call(call) for call in _record_run(path).calls}
 
 
-def _of_path(path: Schedule, known: set[tuple[str, str, str]]) -> Iterator[Schedule]:
-    for call in _ends(call for call in _made(path).calls if _what(call) not in known):
-        for kind in _kinds(call):
+def _generate_path_faults(path: Schedule, covered: set[tuple[str, str, str]]) -> Iterator[Schedule]:
+    for call in _keep_first_and_last(
+        call for call in _record_run(path).calls if _identify_call(call) not in covered
+    ):
+        for kind in _list_fault_kinds(call):
             yield (*path, Fault(kind, call.number))
 
 
 def struck() -> set[str]:
-    """The functions whose calls fail in some run."""
-    paths = (_made(read(path)).calls for path in (*PATHS, *RARE_PATHS))
+    """Return the names of the Lambda functions into whose calls the matrix injects faults."""
+    paths = (_record_run(read(path)).calls for path in (*PATHS, *RARE_PATHS))
     return {call.by for calls in (plain().calls, *paths) for call in calls}
 
 
 def known_run(schedule: Schedule, size: int = 3, engine: str = CODEDEPLOY) -> Recording:
-    """A run that begins as one with this schedule does."""
+    """Return a recording that matches the start of a run with this schedule, for replaying."""
     path, engine = schedule[:-1], engine.removesuffix(ATTENDED)
     if engine == CODEDEPLOY and path in map(read, PATHS):
-        return _made(path, size)
+        return _record_run(path, size)
     if path and path[0].kind in (EVENTS, USERS):
-        return _made(path[:1], size, engine)
+        return _record_run(path[:1], size, engine)
     return plain(size, engine).recording
 
 
-def _what(call: Call) -> tuple[str, str, str]:
+def _identify_call(call: Call) -> tuple[str, str, str]:
     return call.by, call.api, call.operation
 
 
 @functools.cache
-def _made(schedule: Schedule, size: int = 3, engine: str = CODEDEPLOY) -> Recording:
+def _record_run(schedule: Schedule, size: int = 3, engine: str = CODEDEPLOY) -> Recording:
     world = world_of(engine)(schedule, size, engine=engine)
     world.run()
     return world.recording()
 
 
-def _ends(calls: Iterable[Call]) -> Iterator[Call]:
-    """The first and the last of each kind, in their order."""
+def _keep_first_and_last(calls: Iterable[Call]) -> Iterator[Call]:
+    """Yield each function's first and last call of each operation, in call order."""
     first: dict[tuple[str, str, str], Call] = {}
     last: dict[tuple[str, str, str], Call] = {}
     for call in calls:
-        first.setdefault(_what(call), call)
-        last[_what(call)] = call
+        first.setdefault(_identify_call(call), call)
+        last[_identify_call(call)] = call
     both = {call.number: call for call in (*first.values(), *last.values())}
     yield from (both[number] for number in sorted(both))
 
 
-def _kinds(call: Call) -> tuple[str, ...]:
+def _list_fault_kinds(call: Call) -> tuple[str, ...]:
     if call.api == "raft":
         more = ("stale",) if reads(call.operation) else ("ignored", "lost", "twice")
         return ("refused", "denied", "killed", *more)
@@ -170,69 +178,78 @@ def _kinds(call: Call) -> tuple[str, ...]:
 
 
 def of_deeds(engine: str = CODEDEPLOY) -> Iterator[Schedule]:
-    """Everything that somebody may do × moments, and once while blue's users drain."""
+    """Yield each external fault at regular times in a deployment, and during connection
+    draining."""
     for kind in DONE_AT:
         seconds = {"alarm": 30.0, "nospace": 30.0, "freeze": 30.0, "few": 700.0}.get(kind, 0.0)
-        for number, at in enumerate(_moments(EVERY_SECONDS, engine)):
+        for number, at in enumerate(_generate_fault_times(EVERY_SECONDS, engine)):
             yield (Fault(kind, at, seconds, number % 3 if kind in ("freeze", "few") else 0),)
         for which in range(6):
             yield DRAINING, Fault(kind, DRAINING.seconds - 30, seconds, which)
 
 
 def of_outages(engine: str = CODEDEPLOY) -> Iterator[Schedule]:
-    """Every API, and all at once, out of order × how long × moments."""
+    """Yield an outage of each API, and of all of AWS, for each duration and start time."""
     for api in APIS:
         for seconds in OUT:
-            for at in _moments(4 * EVERY_SECONDS, engine):
+            for at in _generate_fault_times(4 * EVERY_SECONDS, engine):
                 yield (Fault(f"outage:{api}", at, seconds),)
 
 
-def _moments(apart: float, engine: str) -> Iterator[float]:
+def _generate_fault_times(interval: float, engine: str) -> Iterator[float]:
     at = 0.5
     while at < plain(engine=engine).lasted:
         yield at
-        at += apart
+        at += interval
 
 
 def seeded(seed: int, engine: str = CODEDEPLOY) -> Schedule:
-    """The schedule of a seed. In two of five, events arrive. In three of eleven, the faults
-    strike close together while the votes move: faults at any time hardly ever meet there. In one of
-    thirteen, they do so while blue's users drain."""
+    """Return the random schedule for a seed.
+
+    For blue/green, events are delivered in two of five seeds. Three of eleven seeds concentrate
+    their faults in the handover, where evenly spread faults would rarely coincide. One of thirteen
+    concentrates them in connection draining.
+    """
     if engine.endswith(ATTENDED):
         usual = seeded(seed, engine.removesuffix(ATTENDED))
         return sick_day(seed, usual, size_of(seed, engine), engine)
-    known = plain(engine=engine)
+    baseline = plain(engine=engine)
     if engine.startswith(ROLLING):
-        first, last = _votes_move(size_of(seed), engine)
+        first, last = _find_handover_span(size_of(seed), engine)
         # Most of that time is the bake, in which nothing moves.
         spans = ((first, first + 45), (first + SERVICE.node_bake_seconds, last), (first, last))
         span = random.Random(seed).choice(spans)
         own = own_faults(seed, *span, may_end_holds=",hold" not in engine)
         others = (
-            crowded(seed, *span) if seed % 2 else shuffled(seed, len(known.calls), known.lasted)
+            crowded(seed, *span)
+            if seed % 2
+            else shuffled(seed, len(baseline.calls), baseline.lasted)
         )
         return (*own, *others[len(own) // 2 :])
     events = (Fault(EVENTS, 0),) if seed % 5 < 2 else ()
     if seed % 13 == 0:
         return (DRAINING, *events, *crowded(seed, DRAINING.seconds - 60, DRAINING.seconds + 20))
     if seed % 11 < 3:
-        first, last = _votes_move(size_of(seed), engine)
+        first, last = _find_handover_span(size_of(seed), engine)
         return (*events, *crowded(seed, first - 3, last + 8))
-    return (*events, *shuffled(seed, len(known.calls), known.lasted))
+    return (*events, *shuffled(seed, len(baseline.calls), baseline.lasted))
 
 
 @functools.cache
-def _votes_move(size: int, engine: str) -> tuple[float, float]:
-    """From when to when, in seconds of a run without a fault."""
-    known = plain(size, engine).recording
-    steps = [one.at for one in known.calls if one.api == "raft" and not reads(one.operation)]
+def _find_handover_span(size: int, engine: str) -> tuple[float, float]:
+    """Return the seconds at which a fault-free run starts and finishes replacing voters."""
+    recording = plain(size, engine).recording
+    steps = [
+        call.at for call in recording.calls if call.api == "raft" and not reads(call.operation)
+    ]
     if engine.startswith(ROLLING):  # a static membership changes only locks
-        steps = [one.at for one in known.calls if one.operation == "update_task_protection"]
-    return steps[0] - known.began, steps[-1] - known.began
+        steps = [call.at for call in recording.calls if call.operation == "update_task_protection"]
+    return steps[0] - recording.began, steps[-1] - recording.began
 
 
 def size_of(seed: int, engine: str = "") -> int:
-    """How many tasks the service has in the run of a seed. The commands take no even number."""
+    """Return the service's task count for a seed. Attended runs get odd counts, because the
+    commands reject even ones."""
     if engine.endswith(ATTENDED):
         return 5 if seed % 5 == 0 else 3
     if engine in DEGRADED_ENGINES:
@@ -241,7 +258,7 @@ def size_of(seed: int, engine: str = "") -> int:
 
 
 def engine_of(seed: int, engines: Sequence[str]) -> str:
-    """Which of these deploys in the run of a seed."""
+    """Choose one of the engines for a seed."""
     return engines[seed % len(engines)]
 
 
@@ -254,8 +271,10 @@ def run(
     *,
     shortcuts: bool = False,
 ) -> Ran:
-    """One run; see :class:`World`. What it leaves is collected later: there is little of it, and
-    looking takes long."""
+    """Run one schedule. :class:`World` describes the arguments.
+
+    Garbage collection is paused meanwhile, because it's slow and a run leaves little garbage.
+    """
     gc.disable()
     try:
         return world_of(engine)(
@@ -266,24 +285,32 @@ def run(
 
 
 def again(schedule: Schedule, size: int, engine: str = CODEDEPLOY) -> Ran:
-    """The very run that the matrix makes of it. Functions that are not called warm no cache, so one
-    that calls them all may be a few calls ahead, and strike others."""
+    """Run a schedule exactly as the matrix does, by replaying its start from a recording.
+
+    Replayed functions don't warm any caches. A run without the recording can therefore be a few
+    calls ahead, so that the same fault hits a different call.
+    """
     return run(schedule, size, known_run(schedule, size, engine), engine=engine)
 
 
 def shortest(schedule: Schedule, size: int, engine: str = CODEDEPLOY) -> Schedule:
-    """The shortest part of a schedule that goes wrong as well."""
-    for at in range(len(schedule)):
-        less = schedule[:at] + schedule[at + 1 :]
-        if again(less, size, engine).wrong:
-            return shortest(less, size, engine)
+    """Remove faults from a failing schedule for as long as it still fails."""
+    for index in range(len(schedule)):
+        reduced = schedule[:index] + schedule[index + 1 :]
+        if again(reduced, size, engine).wrong:
+            return shortest(reduced, size, engine)
     return schedule
 
 
 @dataclass
 class Tally:
-    """``ends``: how many ended how. ``alike``: how many of them went on as an earlier one had.
-    ``wrong``: a page for each run that went wrong."""
+    """The combined results of many runs.
+
+    ``ends``: the number of runs, by the final state of their first ``deploy`` execution.
+    ``alike``: how many runs ended early, because they were equivalent to an earlier one.
+    ``twins_died``: how many scenarios end without a quorum when they run without a guard.
+    ``wrong``: a report for each run that violated an invariant.
+    """
 
     ends: Counter[str] = field(default_factory=Counter)
     alike: int = 0
@@ -300,19 +327,21 @@ class Tally:
         alike: dict[str, Ran] | None = None,
         engine: str = CODEDEPLOY,
     ) -> None:
-        """Run one more."""
-        known = known_run(schedule, size, engine)
-        ran = run(schedule, size, known, alike, engine, shortcuts=seed is not None)
-        self.ends[next((end for name, end in ran.ends.items() if "deploy/" in name), "none")] += 1
-        self.alike += ran.alike
-        self.twins_died += ran.twin_died
-        if ran.forced:
-            self.forced.append((seed, ran.forced))
-        if ran.wrong:
-            self.wrong.append(page(ran, size, seed, engine))
+        """Run a schedule, and count its result."""
+        recording = known_run(schedule, size, engine)
+        result = run(schedule, size, recording, alike, engine, shortcuts=seed is not None)
+        self.ends[
+            next((end for name, end in result.ends.items() if "deploy/" in name), "none")
+        ] += 1
+        self.alike += result.alike
+        self.twins_died += result.twin_died
+        if result.forced:
+            self.forced.append((seed, result.forced))
+        if result.wrong:
+            self.wrong.append(page(result, size, seed, engine))
 
     def merge(self, other: Tally) -> None:
-        """Both together."""
+        """Add the other tally's results to this one."""
         self.ends += other.ends
         self.alike += other.alike
         self.twins_died += other.twins_died
@@ -321,49 +350,53 @@ class Tally:
 
     @property
     def text(self) -> str:
-        """One line."""
-        ends = ", ".join(f"{end} {many:,}" for end, many in self.ends.most_common())
+        """A one-line summary."""
+        ends = ", ".join(f"{end} {count:,}" for end, count in self.ends.most_common())
         alike = f" ({self.alike:,} went on alike)" if self.alike else ""
-        reasons = Counter(why for _, why in self.forced)
-        forced = "".join(f"; {many:,} excused: {why}" for why, many in reasons.most_common())
+        reasons = Counter(reason for _, reason in self.forced)
+        forced = "".join(
+            f"; {count:,} excused: {reason}" for reason, count in reasons.most_common()
+        )
         died = f"; {self.twins_died:,} do not survive without a guard" * bool(self.twins_died)
         return f"{self.ends.total():,} runs{alike}: {ends}; {len(self.wrong)} wrong{forced}{died}"
 
 
-def page(ran: Ran, size: int, seed: int | None, engine: str = CODEDEPLOY) -> str:
-    """What went wrong, with which faults, and how to see it again."""
-    less = shortest(ran.schedule, size, engine)
-    which = f"seed {seed}: " if seed is not None else ""
+def page(result: Ran, size: int, seed: int | None, engine: str = CODEDEPLOY) -> str:
+    """Format a failed run's faults and violations, with a command that reproduces the failure."""
+    reduced = shortest(result.schedule, size, engine)
+    prefix = f"seed {seed}: " if seed is not None else ""
     return "\n".join(
         [
-            f"{which}{tell(ran.schedule)}",
-            *(f"  {said}" for said in ran.wrong),
-            f"  ends: {ran.ends}",
+            f"{prefix}{tell(result.schedule)}",
+            *(f"  {violation}" for violation in result.wrong),
+            f"  ends: {result.ends}",
             f"  again: python -m tests.crash --engine {engine} --size {size}"
-            f" --faults '{tell(less)}'",
+            f" --faults '{tell(reduced)}'",
         ]
     )
 
 
 def part(schedules: Iterable[Schedule], number: int, of: int) -> tuple[Schedule, ...]:
-    """One of so many parts. Neighbours stay together: they strike the same function, and many of
-    them go on alike."""
-    known = tuple(schedules)
-    return known[len(known) * number // of : len(known) * (number + 1) // of]
+    """Split the schedules into ``of`` parts, and return part ``number``. Neighbours stay together,
+    because they hit the same function and are often equivalent."""
+    all_schedules = tuple(schedules)
+    return all_schedules[
+        len(all_schedules) * number // of : len(all_schedules) * (number + 1) // of
+    ]
 
 
 def tally(schedules: Iterable[Schedule], engine: str = CODEDEPLOY) -> Tally:
-    """Run these."""
-    found, alike = Tally(), dict[str, Ran]()
+    """Run the schedules, and return their combined results."""
+    results, alike = Tally(), dict[str, Ran]()
     for schedule in schedules:
-        found.add(schedule, alike=alike if schedule[-1].of_a_call else None, engine=engine)
-    return found
+        results.add(schedule, alike=alike if schedule[-1].of_a_call else None, engine=engine)
+    return results
 
 
 def tally_of_seeds(seeds: Iterable[int], engines: Sequence[str] = (CODEDEPLOY,)) -> Tally:
-    """Run the schedules of these seeds, with one engine after the other."""
-    found = Tally()
+    """Run the random schedule of each seed, rotating through the engines."""
+    results = Tally()
     for seed in seeds:
         engine = engine_of(seed, engines)
-        found.add(seeded(seed, engine), size_of(seed, engine), seed, engine=engine)
-    return found
+        results.add(seeded(seed, engine), size_of(seed, engine), seed, engine=engine)
+    return results

@@ -1,5 +1,4 @@
-"""The Raft cluster in memory on the hub's time: it ticks while something moves in it, and jumps
-while nothing does."""
+"""Runs the in-memory Raft cluster in virtual time, skipping the ticks in which nothing changes."""
 
 from __future__ import annotations
 
@@ -15,7 +14,7 @@ _SHOWN = operator.attrgetter("up", "applied", "term", "cut", "full", "address")
 
 
 class JumpingCluster(MemoryCluster):
-    """Its time begins at ``now``, with connections that are old enough."""
+    """A cluster that starts at ``now``, with a leader and settled connections."""
 
     def __init__(self, addresses: Sequence[str], now: float) -> None:
         self._configs: dict[int, Config] = {}
@@ -30,33 +29,33 @@ class JumpingCluster(MemoryCluster):
             node.since = now - SETTLED
 
     def config(self, applied: int | None = None) -> Config:
-        """See there; each is looked for once."""
-        at = len(self.log) if applied is None else applied
-        known = self._configs.get(at)
-        if known is None:
-            known = self._configs[at] = super().config(at)
-        return known
+        """Return the membership at a log index, from a cache if possible."""
+        index = len(self.log) if applied is None else applied
+        membership = self._configs.get(index)
+        if membership is None:
+            membership = self._configs[index] = super().config(index)
+        return membership
 
     def voters(self) -> list[MemoryNode]:
-        """See there; found anew when the log has grown."""
+        """Return the voters, which are cached until the log grows."""
         if self._voters[0] != len(self.log):
             self._voters = (len(self.log), super().voters())
         return self._voters[1]
 
     def at(self, address: str) -> MemoryNode | None:
-        """See there; found anew when the log has grown."""
+        """Return the member at this address. The lookup table is cached until the log grows."""
         if self._at[0] != len(self.log):
-            members = [self.nodes[one] for one in self.config()]
-            self._at = (len(self.log), {one.address: one for one in reversed(members)})
+            members = [self.nodes[raft_id] for raft_id in self.config()]
+            self._at = (len(self.log), {node.address: node for node in reversed(members)})
         return self._at[1].get(address)
 
     def move(self, node: MemoryNode, address: str) -> None:
-        """A member that is down is at another address from now on, and has to catch up."""
+        """Give a stopped member a new address, and make it catch up from the start of the log."""
         node.address, node.applied = address, 0
         self._at = (0, {})
 
     def pass_to(self, when: float) -> None:
-        """Let the time until then pass."""
+        """Advance the cluster's clock to ``when``."""
         while self.now + TICK <= when:
             if self._quiet():
                 self.now += TICK * int((when - self.now) / TICK)
@@ -71,25 +70,29 @@ class JumpingCluster(MemoryCluster):
 
     def _nothing_moves(self) -> bool:
         if self.leads():
-            whole, nodes = len(self.log), self.nodes
-            return not any(nodes[one].up and nodes[one].applied != whole for one in self.config())
+            last_index, nodes = len(self.log), self.nodes
+            return not any(
+                nodes[raft_id].up and nodes[raft_id].applied != last_index
+                for raft_id in self.config()
+            )
         return self.leader is None and not self.has_quorum()
 
     def has_quorum(self) -> bool:
         """Whether a quorum of the voters is up."""
         voters = self.voters()
-        return sum(one.up for one in voters) >= quorum(len(voters))
+        return sum(node.up for node in voters) >= quorum(len(voters))
 
 
 class RememberingRaft(MemoryRaft):
-    """Tells the same again while nothing has changed."""
+    """A ``MemoryRaft`` that caches its view of each cluster state."""
 
     def __init__(self, cluster: MemoryCluster) -> None:
         super().__init__(cluster)
         self._views: dict[Hashable, RaftView] = {}
 
     def observe(self, addresses: Sequence[str]) -> RaftView:
-        """See there. A look may raise a node's term, but then that state never comes again."""
+        """Return the cached view. Observing can raise a node's term, but that's safe to cache,
+        because the earlier state never recurs."""
         cluster = self._cluster
         nodes = map(_SHOWN, cluster.nodes.values())
         key = (cluster.leader, cluster.term, len(cluster.log), *nodes, *addresses)

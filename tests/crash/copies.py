@@ -12,20 +12,25 @@ WHOLE, DAMAGED = "all keys", "some keys"
 
 
 class WithCopies:
-    """Mix it into a world. A new member copies the leader, or is damaged if ``spoils`` holds.
+    """A mixin for ``World`` in which each new member copies the leader's data.
 
-    ``held``: address → its copy, if that is not whole. ``alarm``: the address that the server's
-    alarm names. ``full``: whether new members have no room. ``blind``: no comparison succeeds.
-    ``given_up``: the first members that were removed or released, in order.
+    ``held``: each address's copy, which is ``WHOLE`` unless it's set here.
+    ``spoils``: whether every new member's copy is damaged.
+    ``alarm``: the address that the server's own alarm reports as damaged.
+    ``full``: whether new members have a full disk.
+    ``blind``: whether every comparison is inconclusive.
+    ``compared``: the number of comparisons so far.
+    ``old``, ``homes``: the original members' addresses, as a list and by Raft ID.
+    ``given_up``: the original members that were removed or released, in order.
     """
 
     spoils = full = blind = False
     alarm = ""
 
-    def __init__(self, *given, **more):
-        super().__init__(*given, **more)
+    def __init__(self, *args, **options):
+        super().__init__(*args, **options)
         self.held, self.given_up, self.compared = {}, [], 0
-        self.homes = {one.raft_id: one.address for one in self.cluster.voters()}
+        self.homes = {node.raft_id: node.address for node in self.cluster.voters()}
         self.old = list(self.homes.values())
 
     @property
@@ -34,19 +39,20 @@ class WithCopies:
 
     @property
     def follower(self):
-        """The one that would go last."""
-        return max(at for at in self.old if at != self.leader)
+        """The address of the follower that would be replaced last."""
+        return max(address for address in self.old if address != self.leader)
 
     @property
     def told(self):
+        """The text of all notifications, on one line."""
         return " ".join(" ".join(text for _, _, text in self.aws.messages).split())
 
     def copies(self):
-        """Those of the voters."""
-        return sorted(self.copy_at(one.address) for one in self.cluster.voters())
+        """Return the voters' copies, sorted."""
+        return sorted(self.copy_at(node.address) for node in self.cluster.voters())
 
     def copy_at(self, address):
-        """A static member keeps its copy at a new address."""
+        """Return a member's copy. A static member keeps its copy when its address changes."""
         if self.spoils and self.is_new(address):
             return DAMAGED
         return self.held.get(self.homes.get(self.cluster.at(address).raft_id, address), WHOLE)
@@ -55,23 +61,27 @@ class WithCopies:
         return address not in self.old
 
     def _wrapped(self, raft):
-        return super()._wrapped(_Comparing(raft, self))
+        return super()._wrapped(_ComparingRaft(raft, self))
 
     def _step(self, operation, whom, do, sent=0):
-        at = {task.arn: task.address for task in self.service.tasks}
-        at |= {one.raft_id: one.address for one in self.cluster.nodes.values()}
-        done = super()._step(operation, whom, do, sent)
+        addresses = {task.arn: task.address for task in self.service.tasks}
+        addresses |= {node.raft_id: node.address for node in self.cluster.nodes.values()}
+        result = super()._step(operation, whom, do, sent)
         if operation == "admit":
             self.held[whom] = self.copy_at(self.leader)
         if operation in self.giving_up:
-            gone = (at.get(one) for one in whom.split(", "))
-            self.given_up += [one for one in gone if one in self.old and one not in self.given_up]
-        return done
+            gone = (addresses.get(target) for target in whom.split(", "))
+            self.given_up += [
+                address for address in gone if address in self.old and address not in self.given_up
+            ]
+        return result
 
     giving_up = ("remove",)
 
 
-class _Comparing:
+class _ComparingRaft:
+    """Wraps a Raft adapter, so that it reports the damage that ``WithCopies`` describes."""
+
     def __init__(self, raft, world):
         self._raft, self._world = raft, world
 
@@ -80,14 +90,16 @@ class _Comparing:
 
     def observe(self, addresses):
         view, world = self._raft.observe(addresses), self._world
-        named = tuple(one for one, at in world.homes.items() if at == world.alarm)
+        damaged_ids = tuple(
+            raft_id for raft_id, address in world.homes.items() if address == world.alarm
+        )
         reports = {
-            at: replace(
-                one,
-                damaged=named,
-                no_space_reason="has a full disk" if world.full and world.is_new(at) else "",
+            address: replace(
+                report,
+                damaged=damaged_ids,
+                no_space_reason="has a full disk" if world.full and world.is_new(address) else "",
             )
-            for at, one in view.reports.items()
+            for address, report in view.reports.items()
         }
         return replace(view, reports=reports)
 
@@ -95,5 +107,5 @@ class _Comparing:
         self._world.compared += 1
         if self._world.blind:
             return build_unknown_comparison("A member is busy")
-        values = {at: self._world.copy_at(at) for at in addresses}
+        values = {address: self._world.copy_at(address) for address in addresses}
         return compare_readings("their keys", [Reading("the keys", values)])

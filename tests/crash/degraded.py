@@ -33,7 +33,7 @@ class DegradedWatcher(Watcher):
         world = self.world
         assert isinstance(world, DegradedWorld)
         green = {task.address for task in world.service.tasks if task.set is not world.old}
-        up = {one.address for one in world.cluster.voters() if one.up}
+        up = {node.address for node in world.cluster.voters() if node.up}
         usable = {task.address for task in world.old.tasks if task.healthy} - world.hung
         if len(up - green) == 2 and usable <= world.voters:
             return 2
@@ -52,7 +52,7 @@ class DegradedWorld(Scripted):
         self.old = self.service.primary
         self.hung: set[str] = set()
         self._is_broken = True
-        self._condition = next(one for one in CONDITIONS if engine.endswith(one))
+        self._condition = next(name for name in CONDITIONS if engine.endswith(name))
         self._start_task, self._boot_node = self.service._runs, self.service.boot
         vars(self.service).update(_runs=self._start_unless_broken, boot=self._boot_unless_hung)
         failing = [task.address for task in self.old.tasks[1 : (self.size + 1) // 2]]

@@ -1,4 +1,4 @@
-"""CodeDeploy: one deployment after the other, its stages and questions, its rollbacks."""
+"""Simulates CodeDeploy's deployments, lifecycle hooks and rollbacks."""
 
 from __future__ import annotations
 
@@ -11,9 +11,10 @@ from tests.crash.virtual_time import FOREVER, Hub, Process
 
 HOOK_FAILED = "HOOK_EXECUTION_FAILURE"
 HOOK_SECONDS = 3600.0
-"""How long CodeDeploy waits for an answer."""
+"""How long CodeDeploy waits for a hook to report its status."""
 INSTALL_SECONDS = 3600.0
 SHIFT = (10, 50, 100)
+"""Green's percentage of the production traffic after each step."""
 SHIFT_SECONDS = 10.0
 TERMINATION_SECONDS = 30.0
 TEST_SECONDS = 1.0
@@ -31,14 +32,20 @@ OVER = ("Succeeded", "Failed", "Stopped")
 
 
 class Over(Exception):
-    """It goes no further. The first two arguments: status, and the error's code."""
+    """Ends a deployment early. The arguments are the final status and the error code."""
 
 
 @dataclass
 class Deployment:
-    """``stages``: name → status. ``asked``: question → when it was put; ``answers``: question →
-    answer. ``late``: the questions whose hour passed without one. ``final``: blue is being ended,
-    which nobody stops any more. ``replaced``: another one has begun, which only ECS allows."""
+    """A deployment or a rollback.
+
+    ``stages``: the status of each lifecycle event.
+    ``asked``, ``answers``: when each hook was invoked and what it reported, by hook execution ID.
+    ``late``: the hook executions that timed out.
+    ``undoes``, ``undone_by``: the IDs that link a rollback and its deployment.
+    ``final``: blue is being terminated, so the deployment can no longer be stopped.
+    ``replaced``: a newer deployment has interrupted this one, which only ECS allows.
+    """
 
     id: str
     description: str
@@ -63,12 +70,13 @@ class Deployment:
 
     @property
     def over(self) -> bool:
-        """Whether it has ended."""
+        """Whether the deployment has ended."""
         return self.status in OVER
 
 
 class Engine:
-    """``ask`` sends a hook's question to its function; ``rings`` tells of the group's alarms."""
+    """Runs one CodeDeploy deployment at a time. ``ask`` invokes a hook's Lambda function, and
+    ``rings`` returns whether an alarm that a deployment watches is firing."""
 
     def __init__(
         self, hub: Hub, service: Service, ask: Callable[[str, dict[str, str]], None]
@@ -78,37 +86,37 @@ class Engine:
         self.tell: Callable[[], None] = lambda: None
         """Called when a hook has answered, and when a deployment has ended."""
         self.asks_again = True
-        """Whether a hook is called again if Lambda was out of order."""
+        """Whether a hook is called again after a Lambda outage."""
         self._hub = hub
         self._service = service
         self._ask = ask
 
     def running(self) -> Deployment | None:
-        """The one that has not ended."""
-        return next((one for one in self.all.values() if not one.over), None)
+        """Return the active deployment or rollback, if any."""
+        return next((deployment for deployment in self.all.values() if not deployment.over), None)
 
     def create(self, description: str, revision: str, *, ignores_alarms: bool) -> Deployment | None:
-        """Begin one, unless one is under way."""
+        """Start a deployment, or return ``None`` if another one is active."""
         if self.running() is not None:
             return None
-        number = sum(not one.undoes for one in self.all.values()) + 1
-        made = Deployment(f"d-{number:09}", description, revision, self._hub.now)
-        made.ignores_alarms = ignores_alarms
-        made.stages = dict.fromkeys(STAGES, "Pending")
-        self.all[made.id] = made
-        made.process = self._hub.spawn(lambda: self._act(made, self._roll_out))
-        return made
+        number = sum(not other.undoes for other in self.all.values()) + 1
+        deployment = Deployment(f"d-{number:09}", description, revision, self._hub.now)
+        deployment.ignores_alarms = ignores_alarms
+        deployment.stages = dict.fromkeys(STAGES, "Pending")
+        self.all[deployment.id] = deployment
+        deployment.process = self._hub.spawn(lambda: self._act(deployment, self._roll_out))
+        return deployment
 
     def ends_with(self, function: str) -> bool:
-        """Whether a deployment fails if this function dies while it answers."""
+        """Return whether a deployment fails if this Lambda function dies."""
         return False
 
     def gave_up(self) -> bool:
-        """Whether it has left a rollback half-way, for good."""
+        """Return whether the engine has permanently abandoned a rollback."""
         return False
 
     def stop(self, one: Deployment) -> bool:
-        """Stop it and roll it back; whether it had not ended."""
+        """Request a stop with a rollback. Return false if the deployment has already ended."""
         if one.over:
             return False
         if not one.undoes:
@@ -116,114 +124,130 @@ class Engine:
             self._service.touch()
         return True
 
-    def answer(self, one: Deployment, question: str, status: str) -> str:
-        """Take an answer; why not, or empty."""
-        if question not in one.asked:
+    def answer(self, deployment: Deployment, hook_id: str, status: str) -> str:
+        """Record a hook's status. Return the error code if it's rejected, or an empty string."""
+        if hook_id not in deployment.asked:
             return "InvalidLifecycleEventHookExecutionIdException"
-        if question in one.answers or question in one.late or one.over:
+        if hook_id in deployment.answers or hook_id in deployment.late or deployment.over:
             return "LifecycleEventAlreadyCompletedException"
-        one.answers[question] = status
+        deployment.answers[hook_id] = status
         self._service.touch()
         return ""
 
-    def _act(self, one: Deployment, how: Callable[[Deployment], None]) -> None:
+    def _act(self, deployment: Deployment, run_stages: Callable[[Deployment], None]) -> None:
+        """Run a deployment's stages, set its final status, and roll it back if it ends early."""
         self._hub.sleep(2)
-        one.status = "InProgress"
+        deployment.status = "InProgress"
         try:
-            how(one)
-        except Over as why:
-            status, code = why.args
-            for name, stage in one.stages.items():
+            run_stages(deployment)
+        except Over as ending:
+            status, code = ending.args
+            for name, stage in deployment.stages.items():
                 if stage == "InProgress":
-                    one.stages[name] = "Failed"
-            one.code, one.message = code, "The deployment did not succeed"
-            self._undo(one)
-            one.status = status
+                    deployment.stages[name] = "Failed"
+            deployment.code, deployment.message = code, "The deployment did not succeed"
+            self._undo(deployment)
+            deployment.status = status
         else:
-            one.status = "Succeeded"
+            deployment.status = "Succeeded"
         self.tell()
 
-    def _roll_out(self, one: Deployment) -> None:
+    def _roll_out(self, deployment: Deployment) -> None:
         service = self._service
-        self._hook(one, "BeforeInstall")
-        one.stages["Install"] = "InProgress"
-        green = one.green = service.make_set(one.id, one.revision)
-        self._wait(one, lambda: service.steady(green), INSTALL_SECONDS, "TIMEOUT")
-        one.stages["Install"] = "Succeeded"
-        self._hook(one, "AfterInstall")
-        one.stages["AllowTestTraffic"] = "InProgress"
+        self._hook(deployment, "BeforeInstall")
+        deployment.stages["Install"] = "InProgress"
+        green = deployment.green = service.make_set(deployment.id, deployment.revision)
+        self._wait(deployment, lambda: service.steady(green), INSTALL_SECONDS, "TIMEOUT")
+        deployment.stages["Install"] = "Succeeded"
+        self._hook(deployment, "AfterInstall")
+        deployment.stages["AllowTestTraffic"] = "InProgress"
         service.lead(service.production, {green.group: 100})
-        self._pause(one, TEST_SECONDS)
-        one.stages["AllowTestTraffic"] = "Succeeded"
-        self._hook(one, "AfterAllowTestTraffic")
-        self._hook(one, "BeforeAllowTraffic")
-        one.stages["AllowTraffic"] = "InProgress"
+        self._pause(deployment, TEST_SECONDS)
+        deployment.stages["AllowTestTraffic"] = "Succeeded"
+        self._hook(deployment, "AfterAllowTestTraffic")
+        self._hook(deployment, "BeforeAllowTraffic")
+        deployment.stages["AllowTraffic"] = "InProgress"
         blue = service.primary
         for share in SHIFT:
             service.lead({green.group: share, blue.group: 100 - share})
-            self._pause(one, SHIFT_SECONDS)
-        one.stages["AllowTraffic"] = "Succeeded"
-        self._hook(one, "AfterAllowTraffic")
-        self._pause(one, TERMINATION_SECONDS)
-        one.final = True
+            self._pause(deployment, SHIFT_SECONDS)
+        deployment.stages["AllowTraffic"] = "Succeeded"
+        self._hook(deployment, "AfterAllowTraffic")
+        self._pause(deployment, TERMINATION_SECONDS)
+        deployment.final = True
         service.primary = green
         service.drain(blue)
-        self._wait(one, lambda: blue not in service.sets, FOREVER, "")
+        self._wait(deployment, lambda: blue not in service.sets, FOREVER, "")
 
-    def _hook(self, one: Deployment, stage: str) -> None:
-        one.stages[stage] = "InProgress"
-        question = f"{one.id}/{stage}"
-        one.asked[question] = self._hub.now
-        self._ask(stage, {"DeploymentId": one.id, "LifecycleEventHookExecutionId": question})
+    def _hook(self, deployment: Deployment, stage: str) -> None:
+        deployment.stages[stage] = "InProgress"
+        hook_id = f"{deployment.id}/{stage}"
+        deployment.asked[hook_id] = self._hub.now
+        self._ask(stage, {"DeploymentId": deployment.id, "LifecycleEventHookExecutionId": hook_id})
         try:
-            self._wait(one, lambda: question in one.answers, HOOK_SECONDS, "HOOK_TIMEOUT")
-        except Over as why:
-            if why.args[1] == "HOOK_TIMEOUT":
-                one.late.append(question)
-                raise Over("Failed", HOOK_FAILED) from why
+            self._wait(
+                deployment, lambda: hook_id in deployment.answers, HOOK_SECONDS, "HOOK_TIMEOUT"
+            )
+        except Over as ending:
+            if ending.args[1] == "HOOK_TIMEOUT":
+                deployment.late.append(hook_id)
+                raise Over("Failed", HOOK_FAILED) from ending
             raise
         self.tell()
-        if one.answers[question] != "Succeeded":
+        if deployment.answers[hook_id] != "Succeeded":
             raise Over("Failed", HOOK_FAILED)
-        one.stages[stage] = "Succeeded"
+        deployment.stages[stage] = "Succeeded"
 
     def _heeds_alarms(self, one: Deployment) -> bool:
         return not (one.ignores_alarms or one.final)
 
-    def _pause(self, one: Deployment, seconds: float) -> None:
-        self._wait(one, lambda: False, seconds, "")
+    def _pause(self, deployment: Deployment, seconds: float) -> None:
+        self._wait(deployment, lambda: False, seconds, "")
 
     def _wait(
-        self, one: Deployment, holds: Callable[[], bool], seconds: float, otherwise: str
+        self,
+        deployment: Deployment,
+        condition: Callable[[], bool],
+        seconds: float,
+        timeout_code: str,
     ) -> None:
+        """Wait up to ``seconds`` for the condition. Raise ``Over`` on a stop or an alarm, and on a
+        timeout unless ``timeout_code`` is empty."""
         deadline = self._hub.now + seconds
         while True:
-            if one.stopped and not one.final:
+            if deployment.stopped and not deployment.final:
                 raise Over("Stopped", "MANUAL_STOP")
-            if self.rings(one) and self._heeds_alarms(one):
+            if self.rings(deployment) and self._heeds_alarms(deployment):
                 raise Over("Stopped", "ALARM_ACTIVE")
-            if holds():
+            if condition():
                 return
             if self._hub.now >= deadline:
-                if otherwise:
-                    raise Over("Failed", otherwise)
+                if timeout_code:
+                    raise Over("Failed", timeout_code)
                 return
             self._service.moved.wait(deadline - self._hub.now)
 
     def _undo(self, one: Deployment) -> None:
-        """The rollback, where there is something to roll back."""
+        """Start a rollback, if the deployment has created a green task set."""
         if one.undoes or one.green is None:
             return
-        undo = Deployment(f"{one.id}-UNDO", "", "", self._hub.now, undoes=one.id)
-        one.undone_by = undo.id
-        self.all[undo.id] = undo
+        rollback = Deployment(f"{one.id}-UNDO", "", "", self._hub.now, undoes=one.id)
+        one.undone_by = rollback.id
+        self.all[rollback.id] = rollback
         green: TaskSet = one.green
-        undo.process = self._hub.spawn(lambda: self._act(undo, lambda _: self._rollback(green)))
+        rollback.process = self._hub.spawn(
+            lambda: self._act(rollback, lambda _: self._rollback(green))
+        )
 
     def _rollback(self, green: TaskSet) -> None:
         service = self._service
         blue = next(
-            (each for each in service.sets if each is not green and not each.draining), None
+            (
+                task_set
+                for task_set in service.sets
+                if task_set is not green and not task_set.draining
+            ),
+            None,
         )
         if blue is None:
             raise Over("Failed", "ECS_UPDATE_ERROR")
@@ -235,20 +259,20 @@ class Engine:
             service.moved.wait(FOREVER)
 
 
-def info(one: Deployment) -> dict[str, Any]:
-    """What GetDeployment tells of it, times apart."""
-    undo = {
-        "rollbackDeploymentId": one.undone_by,
-        "rollbackTriggeringDeploymentId": one.undoes,
+def info(deployment: Deployment) -> dict[str, Any]:
+    """Render a deployment as GetDeployment returns it, without the timestamps."""
+    rollback_info = {
+        "rollbackDeploymentId": deployment.undone_by,
+        "rollbackTriggeringDeploymentId": deployment.undoes,
     }
-    told: dict[str, Any] = {
-        "deploymentId": one.id,
-        "status": one.status,
-        "description": one.description,
-        "rollbackInfo": {key: value for key, value in undo.items() if value},
+    response: dict[str, Any] = {
+        "deploymentId": deployment.id,
+        "status": deployment.status,
+        "description": deployment.description,
+        "rollbackInfo": {key: value for key, value in rollback_info.items() if value},
     }
-    if one.code:
-        told["errorInformation"] = {"code": one.code, "message": one.message}
-    if one.ignores_alarms:
-        told["overrideAlarmConfiguration"] = {"enabled": False}
-    return told
+    if deployment.code:
+        response["errorInformation"] = {"code": deployment.code, "message": deployment.message}
+    if deployment.ignores_alarms:
+        response["overrideAlarmConfiguration"] = {"enabled": False}
+    return response

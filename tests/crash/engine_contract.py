@@ -1,5 +1,5 @@
-"""What both engines promise, the crash matrix's and the rehearsal's: asked of either in the same
-words."""
+"""Contract tests that both CodeDeploy simulators must pass: the crash matrix's and the
+rehearsal's."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ Ids = dict[str, str]
 
 
 class Bench(Protocol):
-    """One service and its deployments, as their clients see them. ``held``: the hooks whose
-    questions wait for :meth:`answer`; others are answered with Succeeded."""
+    """A client for one simulated service and its deployments. The hooks in ``held`` wait for
+    :meth:`answer`, and all others succeed automatically."""
 
     held: set[str]
 
@@ -22,39 +22,40 @@ class Bench(Protocol):
         """Create a deployment. Raises ``ClientError``."""
 
     def stop(self, deployment: str) -> None:
-        """Stop it with its rollback. Raises ``ClientError``."""
+        """Stop a deployment and roll it back. Raises ``ClientError``."""
 
     def info(self, deployment: str) -> dict[str, Any]:
-        """GetDeployment's."""
+        """Return GetDeployment's ``deploymentInfo``."""
 
     def question(self, stage: str) -> Ids:
-        """What a held hook is asked, once it is."""
+        """Wait until a hook in ``held`` is invoked, and return the IDs in its event."""
 
     def answer(self, ids: Ids, status: str) -> None:
-        """Raises ``ClientError``."""
+        """Report a hook's status. Raises ``ClientError``."""
 
     def tasks(self, status: str) -> list[str]:
-        """ARNs of the tasks of the task sets of this status."""
+        """Return the ARNs of the tasks in the task sets that have this status."""
 
     def protect(self, tasks: list[str], on: bool) -> list[dict[str, Any]]:
-        """The failures of UpdateTaskProtection."""
+        """Call UpdateTaskProtection, and return its failures."""
 
     def until(self, holds: Callable[[], Any]) -> None:
-        """Let time pass until it holds."""
+        """Wait until the condition is true."""
 
 
 def ended(bench: Bench, deployment: str) -> dict[str, Any]:
-    """How it ended."""
+    """Wait for a deployment to end, and return its ``deploymentInfo``."""
     bench.until(lambda: bench.info(deployment)["status"] in ("Succeeded", "Failed", "Stopped"))
     return bench.info(deployment)
 
 
 def one_deployment_at_a_time_and_a_stop_before_install_rolls_nothing_back(bench: Bench) -> None:
-    """Questions that are past, and deployments that have ended, are said to be so."""
+    """Also check that a hook status and a second stop are rejected once the deployment has
+    ended."""
     bench.held = {"BeforeInstall"}
     first = bench.deploy()
-    asked = bench.question("BeforeInstall")
-    assert asked["DeploymentId"] == first
+    hook_ids = bench.question("BeforeInstall")
+    assert hook_ids["DeploymentId"] == first
     with pytest.raises(ClientError, match="DeploymentLimitExceeded"):
         bench.deploy()
     bench.stop(first)
@@ -62,13 +63,14 @@ def one_deployment_at_a_time_and_a_stop_before_install_rolls_nothing_back(bench:
     assert (info["status"], info["errorInformation"]["code"]) == ("Stopped", "MANUAL_STOP")
     assert "rollbackDeploymentId" not in info.get("rollbackInfo", {})
     with pytest.raises(ClientError, match="LifecycleEventAlreadyCompleted"):
-        bench.answer(asked, "Succeeded")
+        bench.answer(hook_ids, "Succeeded")
     with pytest.raises(ClientError, match="DeploymentAlreadyCompleted"):
         bench.stop(first)
 
 
 def protected_tasks_outlive_both_ends_until_they_are_released(bench: Bench) -> None:
-    """First those of blue after a success, then those of green after a no."""
+    """Protected blue tasks delay the end of a successful deployment, and protected green tasks
+    delay the end of a rollback after a failed hook."""
     blue = bench.tasks("PRIMARY")
     assert bench.protect(blue, True) == []
     bench.held = set()
@@ -81,27 +83,27 @@ def protected_tasks_outlive_both_ends_until_they_are_released(bench: Bench) -> N
 
     bench.held = {"AfterAllowTraffic"}
     second = bench.deploy()
-    asked = bench.question("AfterAllowTraffic")
+    hook_ids = bench.question("AfterAllowTraffic")
     green = bench.tasks("ACTIVE")
     others = bench.tasks("PRIMARY")
     assert bench.protect(green, True) == []
     refused = bench.protect([others[0]], True)
-    assert [one["reason"] for one in refused] == ["DEPLOYMENT_BLOCKED"]
-    bench.answer(asked, "Failed")
+    assert [failure["reason"] for failure in refused] == ["DEPLOYMENT_BLOCKED"]
+    bench.answer(hook_ids, "Failed")
     info = ended(bench, second)
     assert (info["status"], info["errorInformation"]["code"]) == (
         "Failed",
         "HOOK_EXECUTION_FAILURE",
     )
-    undo = info["rollbackInfo"]["rollbackDeploymentId"]
+    rollback = info["rollbackInfo"]["rollbackDeploymentId"]
     bench.until(lambda: bench.tasks("DRAINING"))
-    assert bench.info(undo)["rollbackInfo"]["rollbackTriggeringDeploymentId"] == second
-    assert bench.info(undo)["status"] == "InProgress"
+    assert bench.info(rollback)["rollbackInfo"]["rollbackTriggeringDeploymentId"] == second
+    assert bench.info(rollback)["status"] == "InProgress"
     assert sorted(bench.tasks("PRIMARY")) == sorted(others)
     with pytest.raises(ClientError, match="DeploymentLimitExceeded"):
         bench.deploy()
     bench.protect(green, False)
-    assert ended(bench, undo)["status"] == "Succeeded"
+    assert ended(bench, rollback)["status"] == "Succeeded"
     bench.until(lambda: not bench.tasks("DRAINING"))
 
 

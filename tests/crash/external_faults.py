@@ -1,4 +1,4 @@
-"""What people and the weather do: every fault that is neither of one call nor an outage."""
+"""Injects the faults that operators and the infrastructure cause, as listed in ``faults.DEEDS``."""
 
 from __future__ import annotations
 
@@ -21,13 +21,17 @@ if TYPE_CHECKING:
     from tests.crash.world import World
 
 APPROVES_SECONDS = 5.0
-"""Between two tries of the person who approves."""
+"""The interval at which the operator checks for a pending approval."""
 RESTARTS_SECONDS = STARTS_SECONDS + HEALTHY_SECONDS
 
 
 class Deeds:
-    """``frozen``: the tasks of the voters that are, by Raft ID. ``full_since``: when a voter last
-    ran out of space, in epoch seconds. ``events_arrive``: whether they wake the execution."""
+    """Applies external faults to a simulation.
+
+    ``frozen``: the tasks of the unresponsive voters, by Raft ID.
+    ``full_since``: when a voter last ran out of disk space, in epoch seconds.
+    ``events_arrive``: whether events wake the execution.
+    """
 
     def __init__(self, world: World) -> None:
         self.frozen: dict[str, Task] = {}
@@ -39,11 +43,12 @@ class Deeds:
         self._service, self._cluster = world.service, world.cluster
 
     def is_misled(self, at: float) -> bool:
-        """Whether a person leads users to nobody at this time, or wants one task at most."""
+        """Return whether an operator is to blame if traffic reaches no task at this time, because
+        they misrouted the listener or set the desired count below two."""
         return any(begin <= at <= end for begin, end in self._misled)
 
     def do(self, fault: Fault) -> None:
-        """Now."""
+        """Apply the fault now."""
         match fault.kind:
             case "stop:deploy" | "stop:handover" | "stop:deployment":
                 self._stop(fault.kind.removeprefix("stop:"))
@@ -79,10 +84,11 @@ class Deeds:
         if not task.locked(self._hub.now):
             task.protected_until, task.saw = self._hub.now + fault.seconds, False
             self._service.lock(task, task.protected_until)
-            if task.tags:  # of a lock that failed: it looks like our own
+            if task.tags:  # a failed lock left its tag, so this protection looks like ours
                 task.protected_until = None
 
     def _ring(self, fault: Fault) -> None:
+        """Fire the alarm for the fault's duration."""
         self._aws.listens = fault.kind == "alarm"
         self._aws.alarms.add(ALARM)
         self._service.touch()
@@ -90,49 +96,55 @@ class Deeds:
 
     def _stop(self, what: str) -> None:
         if what == "deployment":
-            one = self._world.engine.running()
-            if one is not None:
-                self._world.engine.stop(one)
+            deployment = self._world.engine.running()
+            if deployment is not None:
+                self._world.engine.stop(deployment)
             return
         for execution in list(self._world.machines.all.values()):
             if execution.machine == what:
                 self._world.machines.stop(execution)
 
     def _deployment(self) -> str:
-        """The id of the one that runs; empty: none."""
-        one = self._world.engine.running()
-        return one.id if one else ""
+        """Return the active deployment's ID, or an empty string."""
+        deployment = self._world.engine.running()
+        return deployment.id if deployment else ""
 
     def _approve(self) -> None:
-        """With ``quorumshift approve``, whenever the deployment waits for it."""
+        """Approve each pause of the active deployment, as ``quorumshift approve`` does."""
         deployment = self._deployment()
         if not deployment:
             return
-        aws = {name: types.SimpleNamespace(**its) for name, its in self._aws.operations.items()}
+        aws = {
+            name: types.SimpleNamespace(**operations)
+            for name, operations in self._aws.operations.items()
+        }
         clock = Clock(self._world.functions)
         engine = registry.engine(self._world.settings.engine)
         context = Context(self._world.settings, lambda name, *_: aws[name], clock, None)
-        approving = Approver(
+        approver = Approver(
             evidence=engine.storage(context).evidence,
             answers=engine.hook_answers(aws.__getitem__),
             handovers=StepFunctionsHandovers(aws["stepfunctions"], SETTINGS.handover),
             clock=clock,
             after_approval=engine.messages(SETTINGS).after_approval,
         )
-        if approving.find_pending_pause(deployment):
+        if approver.find_pending_pause(deployment):
             with suppress(InvalidRequest):  # too late
-                approving.decide(deployment, approved=True, who="ada")
+                approver.decide(deployment, approved=True, who="ada")
         self._hub.after(APPROVES_SECONDS, self._approve)
 
     def _lose(self, fault: Fault) -> None:
-        """One task, unless that is one failure more than the cluster tolerates."""
+        """Stop one task, unless the cluster can't tolerate another failure."""
         tasks = self._service.tasks
         if tasks and self._watcher.tolerates({(task := tasks[fault.which % len(tasks)]).address}):
             self._service.end(task, LOST, again=fault.kind == "reused")
 
     def _want_too_few(self, fault: Fault) -> None:
-        """ECS then ends what is not locked. That is a failure of the unlocked voters, so it is left
-        out if another failure has spent the tolerance, and before the first lock."""
+        """Lower the desired count for a while, so that ECS stops the unlocked tasks.
+
+        If that would cost the quorum, the fault is skipped while another voter is down, and before
+        the first lock is set.
+        """
         service, now = self._service, self._hub.now
         excused = self._watcher.has_failures() or not service.guarded
         if excused and not self._watcher.tolerates(self._watcher.without_our_lock()):
@@ -144,44 +156,45 @@ class Deeds:
         self._hub.after(fault.seconds, lambda: service.scale(max(before, service.desired)))
 
     def _mislead(self, fault: Fault) -> None:
-        """Unless somebody has led them elsewhere since, they are led back."""
+        """Route production traffic to no task for a while. Then restore the weights, unless
+        something else has changed them."""
         service = self._service
         if not any(service.production.values()):
             return  # two at once would leave the first one's weights behind
-        before, nobody = service.production, dict.fromkeys(service.production, 0)
+        before, zero_weights = service.production, dict.fromkeys(service.production, 0)
         self._misled.append((self._hub.now, self._hub.now + fault.seconds))
-        service.lead(nobody)
+        service.lead(zero_weights)
 
-        def back() -> None:
-            if service.production is nobody:
+        def restore_weights() -> None:
+            if service.production is zero_weights:
                 service.lead(before)
 
-        self._hub.after(fault.seconds, back)
+        self._hub.after(fault.seconds, restore_weights)
 
     def _freeze(self, fault: Fault) -> None:
-        """One voter, if the cluster stands without it; it comes back."""
-        voters = [one for one in self._cluster.voters() if one.up]
-        one = voters[fault.which % len(voters)] if voters else None
-        if one is None or not self._watcher.tolerates({one.address}):
+        """Make one voter unresponsive for a while, unless that would cost the quorum."""
+        voters = [voter for voter in self._cluster.voters() if voter.up]
+        node = voters[fault.which % len(voters)] if voters else None
+        if node is None or not self._watcher.tolerates({node.address}):
             return
-        (task,) = (task for task in self._service.tasks if task.address == one.address)
-        one.up = False
-        self.frozen[one.raft_id] = task
+        (task,) = (task for task in self._service.tasks if task.address == node.address)
+        node.up = False
+        self.frozen[node.raft_id] = task
         self._service.touch()
 
-        def back() -> None:
-            del self.frozen[one.raft_id]
+        def unfreeze() -> None:
+            del self.frozen[node.raft_id]
             if task in self._service.tasks:
-                one.up, one.since = True, self._cluster.now
+                node.up, node.since = True, self._cluster.now
                 self._service.touch()
 
-        self._hub.after(fault.seconds, back)
+        self._hub.after(fault.seconds, unfreeze)
 
     def _fill(self, fault: Fault) -> None:
-        """One voter has no space left, until somebody has made some."""
-        voters = [one for one in self._cluster.voters() if one.up]
+        """Fill one voter's disk for the fault's duration."""
+        voters = [voter for voter in self._cluster.voters() if voter.up]
         if voters:
-            one = voters[fault.which % len(voters)]
-            one.full = True
+            node = voters[fault.which % len(voters)]
+            node.full = True
             self.full_since = self._hub.now
-            self._hub.after(fault.seconds, lambda: setattr(one, "full", False))
+            self._hub.after(fault.seconds, lambda: setattr(node, "full", False))

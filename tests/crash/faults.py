@@ -1,7 +1,18 @@
-"""What can go wrong, and when: one call, an API for a while, or something that somebody does.
+"""Defines the crash matrix's faults, and parses and generates schedules of them.
 
-A schedule is a line of text, so that what a run prints replays it:
-``lost@137 outage:ecs@42.5+240 stop:deploy@80``.
+A *schedule* is a line of text, so a failed run can be replayed from its report. Each fault is
+written ``KIND@AT[+SECONDS][#WHICH]``:
+
+- ``KIND`` is a call fault (``CALLS``), ``outage:`` and an API (``APIS``), an external fault
+  (``DEEDS``), or a scenario option (``BUILD``, ``APPROVE``, ``EVENTS`` or ``USERS``).
+- ``AT`` is the call's number for a call fault, and otherwise the seconds since the run started.
+- ``SECONDS`` is how long the fault lasts.
+- ``WHICH`` is an index into the current tasks, or into the healthy voters for ``freeze`` and
+  ``nospace``. It defaults to 0 and wraps around. With three tasks of each colour, 0 to 2 are blue
+  and 3 to 5 are green. Faults without a target ignore it.
+
+For example, ``lost@137 outage:ecs@42.5+240 task@80#3`` loses the response to call 137, takes ECS
+down at second 42.5 for 240 seconds, and stops the fourth task at second 80.
 """
 
 from __future__ import annotations
@@ -22,11 +33,18 @@ CALLS = (
     "denied",
     "killed",
 )
-"""Of one call, by its number. ``refused``: no connection, in all tries of the SDK. ``slow``:
-answered late. ``lost``: done, and no reply came; the SDK repeats what may be repeated. ``twice``:
-done twice, answered once. ``stale``: what the same question was answered last, if that is not long
-ago. ``strange``: a proxy answered. ``ignored``: of Raft, answered as done and not done. ``denied``:
-no permission. ``killed``: done, and whoever asked is dead."""
+"""The faults that hit a single call:
+
+- ``refused``: every connection attempt by the SDK fails.
+- ``slow``: the call takes effect and returns late.
+- ``lost``: the call takes effect, but its response is lost. The SDK retries it if that's allowed.
+- ``throttled``, ``denied``: the call fails with a throttling or permission error.
+- ``twice``: the call takes effect twice, and returns once.
+- ``stale``: a read returns the previous response to the same request, if that is recent.
+- ``strange``: a proxy responds instead of AWS.
+- ``ignored``: a Raft change reports success, but has no effect.
+- ``killed``: the call takes effect, and then the Lambda function dies.
+"""
 APIS = (
     "codedeploy",
     "ecs",
@@ -40,7 +58,7 @@ APIS = (
     "lambda",
     "all",
 )
-"""Which may be out of order for a while; ``all`` is all of AWS, and Lambda runs on."""
+"""The APIs that can have an outage. ``raft`` is the nodes, and ``all`` is all of AWS but Lambda."""
 DEEDS = (
     "stop:deploy",
     "stop:handover",
@@ -60,40 +78,49 @@ DEEDS = (
     "nospace",
     "few",
 )
-"""What is done at a time. ``stop:``: an execution is stopped, or the deployment by a person, with
-its rollback. ``second``, ``skip``, ``replace``: another execution is started, one that asks not to
-run beside another, one that stops another first. ``scaleIn``, ``scaleOut``: what automatic scaling
-does if nobody suspended it. ``task``: a task ends (Spot); ``reused``: and its replacement gets its
-address. ``freeze``: a voter answers nobody any more. ``alarm``: rings. ``silenced``: rings, and was
-switched off in the deployment group. ``protect``: a person protects a task, for so long.
-``misled``: a person leads the production listener to nobody, for so long. ``nospace``: a voter
-answers and takes no writes, and says so in its status, for so long. ``few``: a person sets the
-desired count to 0, 1 or 2, for so long."""
+"""The external faults, which happen at a given time:
+
+- ``stop:deploy``, ``stop:handover``: that state machine's executions are aborted.
+- ``stop:deployment``: an operator stops the deployment, with a rollback.
+- ``second``: another ``deploy`` execution starts, named after the fault.
+- ``skip``, ``replace``: the same, with that value for ``whenBusy``.
+- ``scaleIn``, ``scaleOut``: auto scaling removes or adds a task, unless it's suspended.
+- ``task``: a task is lost to a Spot interruption.
+- ``reused``: the same, and its replacement gets its address.
+- ``freeze``: a voter stops responding. This is unrelated to a deployment freeze.
+- ``alarm``: an alarm fires.
+- ``silenced``: an alarm fires, but the deployment group's alarms are disabled.
+- ``protect``: an operator protects a task.
+- ``misled``: an operator routes the production listener to no task.
+- ``nospace``: a voter responds, but rejects writes and reports a full disk.
+- ``few``: an operator sets the desired count to ``WHICH`` modulo 3.
+"""
 BUILD = "build"
-"""No fault: the first request names a commit, which is built first."""
+"""A scenario option: the first request deploys a commit, which has to be built."""
 APPROVE = "approve"
-"""No fault: a person must approve the first deployment twice, and does so from then on."""
+"""A scenario option: the first deployment needs two approvals, which are given from ``AT`` on."""
 EVENTS = "events"
-"""No fault: from then on events wake the execution. Without it all of them are lost."""
+"""A scenario option: events wake the execution from ``AT`` on. By default, they are all lost."""
 USERS = "users"
-"""No fault: users stay connected to blue for so long, and the policy waits up to five minutes."""
-_LAST = ("freeze", "alarm", "silenced", "protect", "misled", "nospace", "few")
-_CROWD = (
+"""A scenario option: users stay connected to blue for ``SECONDS``, and the policy waits up to five
+minutes for them to drain."""
+_KINDS_WITH_DURATION = ("freeze", "alarm", "silenced", "protect", "misled", "nospace", "few")
+_HANDOVER_FAULTS = (
     *DEEDS,
     *("stop:deploy", "stop:deployment", "alarm", "task", "freeze", "protect"),
     *(f"outage:{api}" for api in ("ecs", "raft", "lambda", "logs", "stepfunctions")),
 )
-"""What strikes while the votes move. What ends a task or takes a lock's place counts twice."""
+"""The faults to inject during a handover. Those that take a node down or use up a protection slot
+are listed twice, to make them more likely."""
 LONGEST_OUTAGE = 3 * 3600.0
-_TEXT = re.compile(
+_FAULT_PATTERN = re.compile(
     r"(?P<kind>[\w:-]+)@(?P<at>[\d.]+)(?:\+(?P<seconds>[\d.]+))?(?:#(?P<which>\d+))?"
 )
 
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """``at``: number of the call, or seconds since the start. ``seconds``: how long it lasts.
-    ``which``: of several tasks or voters."""
+    """One ``KIND@AT+SECONDS#WHICH`` entry of a schedule."""
 
     kind: str
     at: float
@@ -107,12 +134,12 @@ class Fault:
 
     @property
     def of_a_call(self) -> bool:
-        """Whether ``at`` counts calls."""
+        """Whether the fault hits a single call, so that ``at`` is a call number."""
         return self.kind in CALLS
 
     @property
     def api(self) -> str:
-        """What is out of order; else empty."""
+        """The API that an outage takes down, or an empty string for other faults."""
         return self.kind.removeprefix("outage:") if self.kind.startswith("outage:") else ""
 
 
@@ -120,51 +147,53 @@ Schedule = tuple[Fault, ...]
 
 
 def read(text: str, more: tuple[str, ...] = ()) -> Schedule:
-    """From text. ``more``: the kinds that another world adds. Raises ``ValueError``."""
-    return tuple(_read(one, more) for one in text.split())
+    """Parse a schedule, or raise ``ValueError``. ``more`` lists additional fault kinds to
+    accept."""
+    return tuple(_parse_fault(entry, more) for entry in text.split())
 
 
-def _read(text: str, more: tuple[str, ...]) -> Fault:
-    found = _TEXT.fullmatch(text)
+def _parse_fault(text: str, extra_kinds: tuple[str, ...]) -> Fault:
+    match = _FAULT_PATTERN.fullmatch(text)
     outages = (f"outage:{api}" for api in APIS)
-    known = (*CALLS, *DEEDS, BUILD, APPROVE, EVENTS, USERS, *more, *outages)
-    if found is None or found["kind"] not in known:
-        raise ValueError(f"{text} is no fault: KIND@AT[+SECONDS][#WHICH], KIND one of {known}")
-    at, seconds = float(found["at"]), float(found["seconds"] or 0)
-    return Fault(found["kind"], at, seconds, int(found["which"] or 0))
+    kinds = (*CALLS, *DEEDS, BUILD, APPROVE, EVENTS, USERS, *extra_kinds, *outages)
+    if match is None or match["kind"] not in kinds:
+        raise ValueError(f"{text} is no fault: KIND@AT[+SECONDS][#WHICH], KIND one of {kinds}")
+    at, seconds = float(match["at"]), float(match["seconds"] or 0)
+    return Fault(match["kind"], at, seconds, int(match["which"] or 0))
 
 
 def tell(schedule: Schedule) -> str:
-    """As text."""
+    """Format a schedule as text."""
     return " ".join(map(str, schedule)) or "nothing"
 
 
 def shuffled(seed: int, calls: int, seconds: float) -> Schedule:
-    """Two to four faults, in a run that makes so many calls and lasts so long without any."""
-    dice = random.Random(seed)
-    return tuple(_one(dice, calls, seconds) for _ in range(dice.choice((2, 2, 3, 4))))
+    """Return two to four random faults, given a fault-free run's call count and duration."""
+    rng = random.Random(seed)
+    return tuple(_draw_fault(rng, calls, seconds) for _ in range(rng.choice((2, 2, 3, 4))))
 
 
 def crowded(seed: int, begin: float, end: float) -> Schedule:
-    """Two or three faults within seconds of each other. The first is between these seconds."""
-    dice = random.Random(seed)
-    at, found = dice.uniform(begin, end), []
-    for kind in dice.sample(_CROWD, dice.choice((2, 3, 3))):
-        lasts = dice.choice((10.0, 40.0, 120.0, 400.0))
-        timed = kind in _LAST or kind.startswith("outage:")
-        found.append(Fault(kind, round(at, 1), lasts if timed else 0.0, dice.randrange(6)))
-        at += dice.choice((0.2, 1, 3, 8))
-    return tuple(found)
+    """Return two or three random faults that are seconds apart. The first one is between ``begin``
+    and ``end``."""
+    rng = random.Random(seed)
+    at, faults = rng.uniform(begin, end), []
+    for kind in rng.sample(_HANDOVER_FAULTS, rng.choice((2, 3, 3))):
+        lasts = rng.choice((10.0, 40.0, 120.0, 400.0))
+        timed = kind in _KINDS_WITH_DURATION or kind.startswith("outage:")
+        faults.append(Fault(kind, round(at, 1), lasts if timed else 0.0, rng.randrange(6)))
+        at += rng.choice((0.2, 1, 3, 8))
+    return tuple(faults)
 
 
-def _one(dice: random.Random, calls: int, seconds: float) -> Fault:
-    roll = dice.random()
-    at = round(dice.uniform(0, seconds * 1.1), 1)
+def _draw_fault(rng: random.Random, calls: int, seconds: float) -> Fault:
+    roll = rng.random()
+    at = round(rng.uniform(0, seconds * 1.1), 1)
     if roll < 0.5:
-        return Fault(dice.choice(CALLS), dice.randrange(calls))
+        return Fault(rng.choice(CALLS), rng.randrange(calls))
     if roll < 0.7:
-        longest = dice.choice((60.0, 60.0, 300.0, 300.0, 1800.0, LONGEST_OUTAGE))
-        return Fault(f"outage:{dice.choice(APIS)}", at, round(dice.uniform(1, longest), 1))
-    lasts = round(dice.uniform(5, 300), 1)
-    kind = dice.choice(DEEDS)
-    return Fault(kind, at, lasts if kind in _LAST else 0.0, dice.randrange(3))
+        longest = rng.choice((60.0, 60.0, 300.0, 300.0, 1800.0, LONGEST_OUTAGE))
+        return Fault(f"outage:{rng.choice(APIS)}", at, round(rng.uniform(1, longest), 1))
+    lasts = round(rng.uniform(5, 300), 1)
+    kind = rng.choice(DEEDS)
+    return Fault(kind, at, lasts if kind in _KINDS_WITH_DURATION else 0.0, rng.randrange(3))

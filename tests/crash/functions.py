@@ -1,4 +1,7 @@
-"""Lambda: the real handlers, called and waited for, or called and repeated until one goes well."""
+"""Simulates Lambda, which runs the real handlers synchronously, or asynchronously with retries.
+
+A ``state`` is a function's name, such as ``PollDeployment``.
+"""
 
 from __future__ import annotations
 
@@ -19,52 +22,51 @@ from tests.crash.recording import Call, Invocation
 from tests.crash.virtual_time import Hub, Process
 
 _SETTLES_SECONDS = 600
-"""What a function that waits for the cluster may run at least, in all."""
+"""The minimum timeout of a function that waits for the cluster to settle."""
 TIMEOUT = {
     spec.name: max(spec.timeout_seconds, _SETTLES_SECONDS if spec.settles else 0) for spec in SPECS
 }
 PAUSES = (60.0, 120.0)
-"""Before the second and the third try of what nobody waits for (Lambda Developer Guide,
+"""The delays before the two retries of an asynchronous invocation (Lambda Developer Guide,
 "Asynchronous invocation")."""
 OUT_OF_ORDER = "Lambda.ServiceException"
 KEPT_SECONDS = 6 * 3600.0
 LONGEST_PAUSE = 300.0
-"""What nobody waits for is kept for six hours while Lambda itself is out of order, and tried every
-five minutes at least (the same page); such a try does not count."""
+"""During its own outage, Lambda keeps an asynchronous event for six hours, and tries it at least
+every five minutes (same page). Those attempts don't count as retries."""
 
 
 class FunctionError(Exception):
-    """How Step Functions hears of a function that failed: ``asl`` is the error's name."""
+    """A failed invocation, as Step Functions sees it. ``asl`` is the error's name."""
 
-    def __init__(self, asl: str, said: str) -> None:
-        super().__init__(said)
+    def __init__(self, asl: str, message: str) -> None:
+        super().__init__(message)
         self.asl = asl
 
 
 def handler(state: str) -> Callable[[Any, object], Any]:
-    """The real one, which the spec of the environment's engine names."""
-    found: Callable[[Any, object], Any] = _module(engine(), state).handler
-    return found
+    """Return a function's real handler, for the engine that the environment selects."""
+    function: Callable[[Any, object], Any] = _import_handler_module(engine(), state).handler
+    return function
 
 
 @functools.cache
-def _module(engine: Engine, state: str) -> types.ModuleType:
+def _import_handler_module(engine: Engine, state: str) -> types.ModuleType:
     return importlib.import_module(build_engine_specs(engine)[state].module)
 
 
 class Context:
-    """What a handler may ask Lambda."""
+    """The context object that Lambda passes to a handler."""
 
     def __init__(self, hub: Hub, until: float) -> None:
         self._hub, self._until = hub, until
 
     def get_remaining_time_in_millis(self) -> int:
-        """Milliseconds."""
         return round((self._until - self._hub.now) * 1000)
 
 
 class Functions:
-    """Lambda itself."""
+    """The simulated Lambda service."""
 
     def __init__(
         self,
@@ -72,19 +74,23 @@ class Functions:
         out: Callable[[], bool],
         repeat: Callable[[Call, Any], None],
         shown: Sequence[Invocation | None] = (),
-        ended: Callable[[int, Invocation], None] = lambda number, one: None,
+        ended: Callable[[int, Invocation], None] = lambda number, invocation: None,
     ) -> None:
-        """``out``: whether Lambda is out of order. ``shown``: what another run has shown of each
-        invocation; ``repeat`` makes its calls again. ``ended``: told of each that ended, or was
-        killed, and which of the run it was."""
+        """Set up Lambda for one run.
+
+        ``out``: returns whether Lambda is down.
+        ``repeat``: replays a recorded call.
+        ``shown``: for each invocation, a recording to replay, or ``None`` to run the handler.
+        ``ended``: called with the index and the invocation when a handler ends or is killed.
+        """
         self.hub = hub
         self.timeouts = TIMEOUT
         self.running: dict[int, Invocation] = {}
-        """What a greenlet runs, by the greenlet's identity."""
+        """The invocation that each greenlet is running, by the greenlet's ID."""
         self.invocations: list[Invocation] = []
-        """In the order in which they began."""
+        """All invocations, in the order in which they started."""
         self.undelivered: list[tuple[str, str]] = []
-        """What failed three times and had nowhere to go."""
+        """The function and error of each event that ran out of retries and had no destination."""
         self._waiting = 0
         self._out = out
         self._repeat = repeat
@@ -94,7 +100,7 @@ class Functions:
     def start(
         self, state: str, event: Any, ended: Callable[[Process], None] | None = None
     ) -> Process:
-        """Run it once. It dies when it has run for longer than it may."""
+        """Start one invocation, which is killed at the function's timeout."""
         until = self.hub.now + self.timeouts[state]
         process = self.hub.spawn(lambda: self._run(state, event, until), ended)
         self.hub.after(self.timeouts[state], process.kill)
@@ -102,49 +108,50 @@ class Functions:
 
     def _run(self, state: str, event: Any, until: float) -> Any:
         number = len(self.invocations)
-        shown = self._shown[number] if number < len(self._shown) else None
-        if shown is not None and (shown.state, shown.began) != (state, self.hub.now):
-            # What was not run has warmed no cache, so this run is some calls behind the other one.
-            # What was granted there may be refused now.
-            self._shown, shown = (), None
-        one = shown or Invocation(state, self.hub.now)
-        self.invocations.append(one)
-        if shown is not None:
-            return self._again(shown)
-        self.running[id(getcurrent())] = one  # who calls AWS is asked by it
+        recorded = self._shown[number] if number < len(self._shown) else None
+        if recorded is not None and (recorded.state, recorded.began) != (state, self.hub.now):
+            # Replayed functions warm no caches, so this run has fallen behind the recording.
+            # Stop replaying, because a call that succeeded there may be rejected now.
+            self._shown, recorded = (), None
+        invocation = recorded or Invocation(state, self.hub.now)
+        self.invocations.append(invocation)
+        if recorded is not None:
+            return self._again(recorded)
+        self.running[id(getcurrent())] = invocation  # lets Calls identify the caller
         try:
             if self._out():
                 raise FunctionError(OUT_OF_ORDER, "Lambda is out of order")
-            one.value = handler(state)(event, Context(self.hub, until))
-            one.ended = self.hub.now
+            invocation.value = handler(state)(event, Context(self.hub, until))
+            invocation.ended = self.hub.now
         except Exception as error:
-            one.error, one.ended = error, self.hub.now
+            invocation.error, invocation.ended = error, self.hub.now
             raise
         finally:
-            self._ended(number, one)
-        return one.value
+            self._ended(number, invocation)
+        return invocation.value
 
-    def _again(self, one: Invocation) -> Any:
-        for deed in one.deeds:
-            if isinstance(deed, tuple):
-                self._repeat(*deed)
+    def _again(self, invocation: Invocation) -> Any:
+        """Replay a recorded invocation's calls, pauses and result, without running its handler."""
+        for action in invocation.deeds:
+            if isinstance(action, tuple):
+                self._repeat(*action)
             else:
-                self.hub.sleep(deed)
-        if one.error is not None:
-            raise one.error.with_traceback(None)
-        return one.value
+                self.hub.sleep(action)
+        if invocation.error is not None:
+            raise invocation.error.with_traceback(None)
+        return invocation.value
 
     def pause(self, seconds: float) -> None:
-        """Let the function that runs wait."""
+        """Sleep in the current invocation, and record the pause."""
         self.running[id(getcurrent())].deeds.append(seconds)
         self.hub.sleep(seconds)
 
     def busy(self) -> bool:
-        """Whether one runs, or is to run."""
+        """Return whether an asynchronous invocation is running or waiting for a retry."""
         return self._waiting > 0
 
     def call(self, state: str, event: Any) -> Any:
-        """Run it and wait for it. Raises ``FunctionError``."""
+        """Invoke a function synchronously. Raises ``FunctionError``."""
         process = self.start(state, event)
         process.join()
         if process.killed:
@@ -155,37 +162,38 @@ class Functions:
         return process.value
 
     def send(self, state: str, event: Any, failed: Callable[[Any], None] | None = None) -> None:
-        """Have it run; three times if need be. ``failed`` is told of the third one's end, in the
-        words of Lambda's destinations."""
+        """Invoke a function asynchronously, with up to two retries. ``failed`` is the on-failure
+        destination."""
         self._waiting += 1
-        self._try(_Sent(state, event, failed, self.hub.now))
+        self._try(_AsyncEvent(state, event, failed, self.hub.now))
 
-    def _try(self, sent: _Sent) -> None:
+    def _try(self, sent: _AsyncEvent) -> None:
         self.start(sent.state, sent.event, lambda process: self._tried(sent, process))
 
-    def _tried(self, sent: _Sent, process: Process) -> None:
+    def _tried(self, sent: _AsyncEvent, process: Process) -> None:
+        """After a failed attempt, schedule a retry or give up."""
         if not process.killed and process.error is None:
             self._waiting -= 1
             return
-        out = getattr(process.error, "asl", "") == OUT_OF_ORDER
-        if out and self.hub.now - sent.at < KEPT_SECONDS:
+        is_outage = getattr(process.error, "asl", "") == OUT_OF_ORDER
+        if is_outage and self.hub.now - sent.at < KEPT_SECONDS:
             sent.kept += 1
             self.hub.after(min(LONGEST_PAUSE, 2.0**sent.kept), lambda: self._try(sent))
-        elif not out and sent.tried < len(PAUSES):
+        elif not is_outage and sent.tried < len(PAUSES):
             sent.tried += 1
             self.hub.after(PAUSES[sent.tried - 1], lambda: self._try(sent))
         else:
             self._waiting -= 1
             name = "Sandbox.Timedout" if process.killed else type(process.error).__name__
-            said = f"{sent.state} died" if process.killed else str(process.error)
+            message = f"{sent.state} died" if process.killed else str(process.error)
             if sent.failed is None:
-                self.undelivered.append((sent.state, f"{name}: {said}"))
+                self.undelivered.append((sent.state, f"{name}: {message}"))
             else:
-                sent.failed(_record(sent.state, sent.event, name, said))
+                sent.failed(_build_failure_record(sent.state, sent.event, name, message))
 
 
 class Clock:
-    """``ports.Clock``."""
+    """A ``ports.Clock`` in virtual time."""
 
     def __init__(self, functions: Functions) -> None:
         self._functions = functions
@@ -195,14 +203,14 @@ class Clock:
         return self._functions.hub.now
 
     def sleep(self, seconds: float) -> None:
-        """Wait; others go on."""
+        """Sleep, while the rest of the simulation continues."""
         self._functions.pause(seconds)
 
 
 @dataclass
-class _Sent:
-    """What nobody waits for. ``tried``: how often it failed; ``kept``: how often it could not be
-    tried."""
+class _AsyncEvent:
+    """A queued event. ``tried`` counts the function's failures, and ``kept`` counts the attempts
+    that a Lambda outage prevented."""
 
     state: str
     event: Any
@@ -212,7 +220,7 @@ class _Sent:
     kept: int = 0
 
 
-def _record(state: str, event: Any, error: str, said: str) -> dict[str, Any]:
+def _build_failure_record(state: str, event: Any, error: str, message: str) -> dict[str, Any]:
     """A record for an on-failure destination (Lambda Developer Guide, "Capturing records of
     asynchronous invocations")."""
     arn = f"arn:aws:lambda:us-east-1:123456789012:function:sample-{to_kebab_case(state)}:$LATEST"
@@ -224,5 +232,5 @@ def _record(state: str, event: Any, error: str, said: str) -> dict[str, Any]:
             "approximateInvokeCount": 1 + len(PAUSES),
         },
         "requestPayload": event,
-        "responsePayload": {"errorType": error, "errorMessage": said},
+        "responsePayload": {"errorType": error, "errorMessage": message},
     }

@@ -1,4 +1,4 @@
-"""What must hold all the time, whatever goes wrong: looked at after everything that happens."""
+"""Checks the blue/green safety invariants after every event in the simulation."""
 
 from __future__ import annotations
 
@@ -15,12 +15,15 @@ if TYPE_CHECKING:
 
 
 REMEMBERED_SECONDS = 3600.0
-"""For how long ECS tells of an ended task."""
+"""How long ECS still lists a stopped task."""
 
 
 class Watcher:
-    """``wrong``: what should never be, each said once. ``rested``: when the last execution and the
-    last deployment had ended."""
+    """Collects invariant violations.
+
+    ``wrong``: the first violation of each invariant, by the invariant's name.
+    ``rested``: when the last execution and the last deployment had ended.
+    """
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -32,107 +35,126 @@ class Watcher:
         self._said_yes = False
 
     def look(self) -> None:
-        """After each thing that happened."""
+        """Check that the cluster has a quorum, traffic reaches a task, and the engine can't stop a
+        voter."""
         world = self.world
-        seen = (world.service.version, len(world.cluster.log))
-        if seen == self._seen:
+        versions = (world.service.version, len(world.cluster.log))
+        if versions == self._seen:
             return
-        self._seen = seen
+        self._seen = versions
         if not world.cluster.has_quorum():
             self.say("quorum", "the cluster has lost its quorum")
         if not world.service.serving() and not world.deeds.is_misled(world.hub.now):
             self.say("traffic", "the production listener leads to nobody")
         self._exposed()
 
-    def _is_frozen(self, one: MemoryNode) -> bool:
-        """Whether its task runs, and it will come back."""
-        task = self.world.deeds.frozen.get(one.raft_id)
+    def _is_frozen(self, node: MemoryNode) -> bool:
+        """Return whether the node is only temporarily unresponsive, and its task is still
+        running."""
+        task = self.world.deeds.frozen.get(node.raft_id)
         return task is not None and task in self.world.service.tasks
 
     def healthy_voters(self) -> int:
         """How many voters are up."""
-        return sum(one.up for one in self.world.cluster.voters())
+        return sum(node.up for node in self.world.cluster.voters())
 
     def fewest_voters(self) -> int:
         """The number of healthy voters that a step of ours must leave, if it had that many."""
         return min(3, self.world.size)
 
     def stepped(self, step: str, before: int, stood: bool, died: int) -> None:
-        """After a step of ours: how many voters were up ``before`` it, whether they were a quorum,
-        and how many had ``died`` since it was sent; negative: so many came back."""
-        after, least = self.healthy_voters(), self.fewest_voters()
-        if step.startswith("release") and self.world.service.desired < least:
-            least = 0  # a person wants too few tasks, so ECS ends the released blue voter
+        """Check that a lock or membership change by quorumshift did no harm.
+
+        ``before``: how many voters were up before the step.
+        ``stood``: whether they formed a quorum.
+        ``died``: how many voters failed while the request was in flight; negative if some
+        recovered.
+        """
+        after, minimum = self.healthy_voters(), self.fewest_voters()
+        if step.startswith("release") and self.world.service.desired < minimum:
+            minimum = 0  # a person wants too few tasks, so ECS ends the released blue voter
         if stood and not self.world.cluster.has_quorum():
             self.say("quorum", f"{step} lost the quorum")
         if overruled := self._overruled():
             self.say("overruled", f"{step}: {overruled}")
-        if after + max(0, died) < min(before + min(0, died), least):
+        if after + max(0, died) < min(before + min(0, died), minimum):
             self.say("minimum", f"{step} left {after} of {before} healthy voters")
 
     def _exposed(self) -> None:
-        """Whether the engine may end a voter: a green one by a rollback, or a blue one once it was
-        told that it may."""
+        """Report any unlocked voter that the engine may stop: a green one in a rollback, or a blue
+        one after the last hook has succeeded."""
         world = self.world
         running = world.engine.running()
-        one = world.engine.all[running.undoes or running.id] if running else None
-        if one is None or one.green is None:
+        deployment = world.engine.all[running.undoes or running.id] if running else None
+        if deployment is None or deployment.green is None:
             return
-        said_yes = one is running and one.answers.get(f"{one.id}/AfterAllowTraffic") == "Succeeded"
-        if said_yes and not self._said_yes:
-            self._released({task.address for task in one.green.tasks})
-        self._said_yes = said_yes
+        last_hook_passed = (
+            deployment is running
+            and deployment.answers.get(f"{deployment.id}/AfterAllowTraffic") == "Succeeded"
+        )
+        if last_hook_passed and not self._said_yes:
+            self._released({task.address for task in deployment.green.tasks})
+        self._said_yes = last_hook_passed
         alive = {
             node.address for node in world.cluster.voters() if node.up or self._is_frozen(node)
         }
         for task in world.service.tasks:
-            doomed = not one.final if task.set is one.green else said_yes
+            doomed = not deployment.final if task.set is deployment.green else last_hook_passed
             if doomed and task.address in alive and not task.locked(world.hub.now):
                 self.say("exposed", f"{task.address} votes, and the engine may end it")
 
     def _released(self, green: set[str]) -> None:
-        """CodeDeploy was just told that blue may end, which green outlives, and takes writes."""
+        """When the last hook lets the engine stop blue, check that enough green voters remain and
+        that the cluster accepts writes."""
         world = self.world
         voters = world.cluster.voters()
         full = world.hub.now - world.deeds.full_since > MEASURED_SECONDS
-        if full and any(one.full for one in voters):
+        if full and any(node.full for node in voters):
             self.say("writes", "blue may end, and the cluster takes no writes")
         lost = self._just_lost(MEASURED_SECONDS, "ecs")
-        stay = sum(
-            one.address in lost or (one.address in green and (one.up or self._is_frozen(one)))
-            for one in voters
+        remaining = sum(
+            node.address in lost or (node.address in green and (node.up or self._is_frozen(node)))
+            for node in voters
         )
-        if stay < min(3, world.size):
-            self.say("minimum", f"blue may end, which leaves {stay} healthy voters")
+        if remaining < min(3, world.size):
+            self.say("minimum", f"blue may end, which leaves {remaining} healthy voters")
 
     def _just_lost(self, seconds: float, *needed: str) -> set[str]:
-        """Addresses whose tasks nobody ended on purpose, a short while ago, or since one of
-        ``needed`` is out of order: meanwhile nobody can lock another task."""
+        """Return the addresses of the tasks that were lost in the last ``seconds``. An outage of a
+        ``needed`` API extends that period, because no other task can be locked meanwhile."""
         since = min(map(self.world.calls.worked, needed)) - seconds
-        return {at for when, at, why in self.world.service.ended if why == LOST and when > since}
+        return {
+            address
+            for when, address, reason in self.world.service.ended
+            if reason == LOST and when > since
+        }
 
     def has_failures(self) -> bool:
         """Whether a voter is down."""
-        return not all(one.up for one in self.world.cluster.voters())
+        return not all(node.up for node in self.world.cluster.voters())
 
     def without_our_lock(self) -> set[str]:
-        """Addresses of the tasks that a desired count which is too low ends, now or later."""
+        """Return the addresses of the tasks that a low desired count would stop, now or later."""
         now, tasks = self.world.hub.now, self.world.service.tasks
         return {
-            t.address for t in tasks if not t.locked(now) or t.locked_until == t.protected_until
+            task.address
+            for task in tasks
+            if not task.locked(now) or task.locked_until == task.protected_until
         }
 
     def tolerates(self, addresses: set[str]) -> bool:
-        """Whether a quorum is left if the nodes at these addresses fail too. The world strikes only
-        then, so no lost quorum is ever excused."""
+        """Return whether a quorum remains if these nodes fail too. Faults are injected only in that
+        case, so a lost quorum is always a violation."""
         voters = self.world.cluster.voters()
         if self.world.service.desired < min(3, self.world.size):
             addresses = addresses | self.without_our_lock()
-        return sum(one.up and one.address not in addresses for one in voters) >= quorum(len(voters))
+        return sum(node.up and node.address not in addresses for node in voters) >= quorum(
+            len(voters)
+        )
 
     def at_rest(self) -> bool:
-        """Whether nobody has anything to do any more: looked at again after a while, because what
-        was sent may still arrive."""
+        """Return whether the simulation has been idle and clean for five seconds. The delay lets
+        events that are in flight arrive."""
         world = self.world
         busy = (
             world.first.status == "RUNNING"  # the usual case, and quick to see
@@ -153,18 +175,18 @@ class Watcher:
         return now - self._quiet_since >= 5
 
     def _executes(self) -> bool:
-        return any(one.status == "RUNNING" for one in self.world.machines.all.values())
+        return any(execution.status == "RUNNING" for execution in self.world.machines.all.values())
 
     def astray(self) -> str:
-        """What a deployment has left, in words."""
+        """Describe the first thing that still needs cleaning up, or return an empty string."""
         world = self.world
-        serve = {task.address for task in world.service.primary.tasks}
+        serving = {task.address for task in world.service.primary.tasks}
         config = world.cluster.config()
-        votes = {world.cluster.nodes[one].address for one in config}
-        learners = [one for one in config if config[one] is RaftRole.LEARNER]
-        if (votes != serve and not self.held_up()) or learners:
-            return f"the members are {sorted(votes)}, the serving tasks {sorted(serve)}"
-        dead = sorted(one.address for one in world.cluster.voters() if not one.up)
+        members = {world.cluster.nodes[raft_id].address for raft_id in config}
+        learners = [raft_id for raft_id in config if config[raft_id] is RaftRole.LEARNER]
+        if (members != serving and not self.held_up()) or learners:
+            return f"the members are {sorted(members)}, the serving tasks {sorted(serving)}"
+        dead = sorted(node.address for node in world.cluster.voters() if not node.up)
         if dead and not any("is not healthy" in subject for _, subject, _ in world.aws.messages):
             return f"the voters of {dead} are dead, and nobody was told"
         if len(world.service.sets) > 1 and not world.engine.gave_up():
@@ -178,26 +200,32 @@ class Watcher:
         return self.world.hub.now - one.started < 3600 and self.held_up()
 
     def held_up(self) -> bool:
-        """Whether a voter is dead, its task's successor has its address, and nobody could see that
-        within the hour for which ECS remembers the ended task. Then the vote stays, because its
-        task seems to run, and people are told. Each try to give another task a vote ends after a
-        while, and the keeper begins the next one."""
+        """Return whether a dead voter can't be replaced, which is a known exception.
+
+        This happens if a new task reuses the voter's address, and an outage hides that for the hour
+        in which ECS lists the stopped task. The voter's task then seems to be running, so it keeps
+        its vote and the operator is notified. Each handover to another task gives up after a while,
+        and the periodic reconciler starts the next one.
+        """
         world = self.world
-        blind = any(one.api and one.seconds > REMEMBERED_SECONDS / 2 for one in world.schedule)
+        had_long_outage = any(
+            fault.api and fault.seconds > REMEMBERED_SECONDS / 2 for fault in world.schedule
+        )
         addresses = {task.address for task in world.service.tasks}
-        dead = [one for one in world.cluster.voters() if not one.up]
-        told = any("is not healthy" in subject for _, subject, _ in world.aws.messages)
-        return blind and told and any(one.address in addresses for one in dead)
+        dead = [node for node in world.cluster.voters() if not node.up]
+        was_reported = any("is not healthy" in subject for _, subject, _ in world.aws.messages)
+        return had_long_outage and was_reported and any(node.address in addresses for node in dead)
 
     def _locks(self) -> str:
-        """Every task votes by now. Each vote is locked, and so is what a person had protected."""
-        alive = {one.address for one in self.world.cluster.voters() if one.up}
+        """Describe a healthy voter without a lock, or an operator's protection that was lost."""
+        alive = {node.address for node in self.world.cluster.voters() if node.up}
         for task in self.world.service.tasks:
             if task.address in alive and not task.locked(self.world.hub.now):
                 return f"{task.address} votes and is not locked"
         return self._overruled()
 
     def _overruled(self) -> str:
+        """Describe an operator's task protection that was cut short, or return an empty string."""
         now = self.world.hub.now
         for task in self.world.service.tasks:
             until = task.protected_until
@@ -206,7 +234,7 @@ class Watcher:
         return ""
 
     def say(self, kind: str, said: str) -> None:
-        """Something is wrong; only the first of a kind is kept."""
+        """Record a violation, unless one of this kind is already recorded."""
         if kind not in self.wrong:
             after = self.world.hub.now - self.world.began
             self.wrong[kind] = f"{said} ({after:.1f} s after the start)"

@@ -1,4 +1,4 @@
-"""CloudWatch Logs: streams of lines, in one group."""
+"""Simulates one CloudWatch Logs group, including its pagination."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class Logs:
         self._now = now
 
     def operations(self) -> dict[str, Callable[..., Any]]:
-        """Each, and who answers it."""
+        """Return the function that implements each API operation."""
         return {
             "create_log_stream": self._make,
             "put_log_events": self._put,
@@ -30,7 +30,7 @@ class Logs:
         }
 
     def age(self, seconds: float) -> None:
-        """Make every line so much older."""
+        """Move every line's timestamp this far into the past."""
         for name in self.streams:
             self._times[name] = [at - int(seconds * 1000) for at in self._times_of(name)]
 
@@ -42,25 +42,25 @@ class Logs:
 
     def _put(self, logStreamName: str, logEvents: list[dict[str, Any]], **_: Any) -> dict[str, Any]:
         times = self._times_of(logStreamName)
-        for one in logEvents:
-            times.append(max(one["timestamp"], times[-1] + 1 if times else 0))
-            self.streams[logStreamName].append(str(one["message"]))
+        for event in logEvents:
+            times.append(max(event["timestamp"], times[-1] + 1 if times else 0))
+            self.streams[logStreamName].append(str(event["message"]))
         return {}
 
     def _times_of(self, stream: str) -> list[int]:
-        """A test may have put lines into ``streams``. They are of now."""
+        """Return a stream's timestamps. Lines that a test added directly get the current time."""
         times = self._times.setdefault(stream, [])
         times += [int(self._now() * 1000)] * (len(self.streams[stream]) - len(times))
         return times
 
     def _read(
-        self, logStreamName: str, startFromHead: bool = False, nextToken: str = "", **more: Any
+        self, logStreamName: str, startFromHead: bool = False, nextToken: str = "", **request: Any
     ) -> dict[str, Any]:
-        """The first page is empty, though more follow."""
+        """Implement GetLogEvents. The first page is always empty, even if more pages follow."""
         if logStreamName not in self.streams:
             raise refusal("ResourceNotFoundException")
         times, now = self._times_of(logStreamName), int(self._now() * 1000)
-        first = max(more.get("startTime", 0), times[0] if times else now)
+        first = max(request.get("startTime", 0), times[0] if times else now)
         end = max(now, *times[-1:], first) + 1
         if not nextToken:
             low = high = first if startFromHead else end
@@ -70,9 +70,9 @@ class Logs:
         else:
             high = int(nextToken)
             low = min(high, max(high - _SPAN, first))
-        found = range(bisect_left(times, low), bisect_left(times, high))
+        indexes = range(bisect_left(times, low), bisect_left(times, high))
         lines = self.streams[logStreamName]
         events = [
-            {"message": lines[n], "timestamp": times[n], "ingestionTime": times[n]} for n in found
+            {"message": lines[n], "timestamp": times[n], "ingestionTime": times[n]} for n in indexes
         ]
         return {"events": events, "nextForwardToken": str(high), "nextBackwardToken": str(low)}

@@ -1,4 +1,4 @@
-"""Step Functions: executions of the rendered machines, which can be stopped and resumed."""
+"""Simulates Step Functions executions of the real state machines, including stops and redrives."""
 
 from __future__ import annotations
 
@@ -23,14 +23,20 @@ ARNS = {DEPLOY: SETTINGS.deploy, HANDOVER: SETTINGS.handover}
 
 @functools.cache
 def definition(machine: str) -> dict[str, Any]:
-    """As it is deployed."""
+    """Load a state machine's deployed definition from its golden file."""
     return dict(json.loads((GOLDEN / f"{machine}.asl.json").read_text(encoding="utf-8")))
 
 
 @dataclass
 class Execution:
-    """``state`` and ``data``: what was entered last. ``calls``: of functions. ``ended``: how, if it
-    did so by itself."""
+    """One run of a state machine.
+
+    ``given``: its input, as JSON.
+    ``state``, ``data``: the last state that it entered, and that state's input.
+    ``states``: all the states that it entered, in order.
+    ``calls``: the number of Lambda invocations.
+    ``ended``: its result, unless it's running, was aborted or timed out.
+    """
 
     machine: str
     name: str
@@ -46,24 +52,23 @@ class Execution:
     ended: Ended | None = None
     process: Process | None = None
     variant: str = ""
-    """The golden file of its definition, if that has not the machine's name."""
+    """The name of the definition's golden file, if that differs from the state machine's name."""
 
     @property
     def events(self) -> int:
-        """Of its history (``tests/workflows/event_costs.py``), all tries of its tasks included."""
+        """The number of history events, including retries (``tests/workflows/event_costs.py``)."""
         states = definition(self.variant or self.machine)["States"]
         tokens = sum(waits_for_token(states[name]) for name in self.states)
         return BOTH_ENDS + 2 * len(self.states) + 3 * self.calls + 4 * tokens
 
     @property
     def arn(self) -> str:
-        """Its own."""
         return ARNS[self.machine].replace(":stateMachine:", ":execution:") + f":{self.name}"
 
 
 class Machines:
-    """``changed`` is told of each end, as EventBridge would be. ``copied``, ``listen``: see the
-    interpreter."""
+    """The Step Functions service. ``changed`` is called when an execution ends, in place of
+    EventBridge. ``copied`` and ``listen`` are passed to ``tests/workflows/interpreter.py``."""
 
     def __init__(
         self,
@@ -82,22 +87,24 @@ class Machines:
         self._listen = listen
 
     def start(self, machine: str, name: str, given: str) -> Execution | None:
-        """Start one. The same name and input, while it runs, is the same execution; ``None``: the
-        name is taken (API reference of StartExecution)."""
-        known = self.all.get(f"{machine}/{name}")
-        if known is not None:
-            return known if known.status == "RUNNING" and known.given == given else None
-        one = Execution(machine, name, given, self._hub.now, variant=self.variants.get(machine, ""))
-        self.all[f"{machine}/{name}"] = one
-        self._go(one, "", json.loads(given))
-        return one
+        """Start an execution, or return ``None`` if its name is taken. Repeating the name and input
+        of a running execution returns that execution (API reference of StartExecution)."""
+        existing = self.all.get(f"{machine}/{name}")
+        if existing is not None:
+            return existing if existing.status == "RUNNING" and existing.given == given else None
+        execution = Execution(
+            machine, name, given, self._hub.now, variant=self.variants.get(machine, "")
+        )
+        self.all[f"{machine}/{name}"] = execution
+        self._go(execution, "", json.loads(given))
+        return execution
 
     def named(self, arn: str) -> Execution | None:
-        """By its ARN."""
-        return next((one for one in self.all.values() if one.arn == arn), None)
+        """Return the execution with this ARN, if any."""
+        return next((execution for execution in self.all.values() if execution.arn == arn), None)
 
     def stop(self, one: Execution, status: str = "ABORTED") -> None:
-        """End it from outside. A function that is at work goes on."""
+        """Abort an execution. A Lambda function that it has invoked keeps running."""
         if one.status != "RUNNING":
             return
         one.status, one.stopped = status, self._hub.now
@@ -105,49 +112,56 @@ class Machines:
             one.process.kill()
         self._hub.after(1, lambda: self._changed(one))
 
-    def redrive(self, one: Execution) -> bool:
-        """Let it go on at the state where it ended. Whether that can be."""
-        if one.status in ("RUNNING", "SUCCEEDED"):
+    def redrive(self, execution: Execution) -> bool:
+        """Resume an execution at the state where it ended. Return whether it was redrivable."""
+        if execution.status in ("RUNNING", "SUCCEEDED"):
             return False
-        one.status, one.stopped, one.ended = "RUNNING", None, None
-        one.redrives += 1
-        self._go(one, one.state, one.data)
+        execution.status, execution.stopped, execution.ended = "RUNNING", None, None
+        execution.redrives += 1
+        self._go(execution, execution.state, execution.data)
         return True
 
-    def _go(self, one: Execution, begin: str, data: Any) -> None:
-        at = datetime.fromtimestamp(one.started, UTC).isoformat().replace("+00:00", "Z")
-        context = {"Execution": {"Id": one.arn, "Name": one.name, "StartTime": at}}
+    def _go(self, execution: Execution, begin: str, data: Any) -> None:
+        """Run an execution in a new process, from the state ``begin`` or else from the start."""
+        start_time = (
+            datetime.fromtimestamp(execution.started, UTC).isoformat().replace("+00:00", "Z")
+        )
+        context = {
+            "Execution": {"Id": execution.arn, "Name": execution.name, "StartTime": start_time}
+        }
         process: Process | None = None
 
-        def told(name: str, state: Any) -> None:
-            one.state, one.data = name, state
-            one.states.append(name)
+        def record_state(name: str, state: Any) -> None:
+            execution.state, execution.data = name, state
+            execution.states.append(name)
 
-        def body() -> Ended:
-            asl = definition(one.variant or one.machine)
+        def interpret() -> Ended:
+            asl = definition(execution.variant or execution.machine)
             sleep = self._hub.sleep
 
             def call(state: str, payload: Any) -> Any:
-                one.calls += 1
+                execution.calls += 1
                 return self._functions.call(state, payload)
 
-            return run(asl, data, call, context, sleep, begin, told, self._copied, self._listen)
+            return run(
+                asl, data, call, context, sleep, begin, record_state, self._copied, self._listen
+            )
 
-        def ended(process: Process) -> None:
-            if process is not one.process or one.status != "RUNNING":
+        def record_result(process: Process) -> None:
+            if process is not execution.process or execution.status != "RUNNING":
                 return
             if process.error is not None:
                 raise process.error
-            found: Ended = process.value
-            one.ended, one.stopped = found, self._hub.now
-            one.status = "FAILED" if found.error else "SUCCEEDED"
-            self._hub.after(1, lambda: self._changed(one))
+            result: Ended = process.value
+            execution.ended, execution.stopped = result, self._hub.now
+            execution.status = "FAILED" if result.error else "SUCCEEDED"
+            self._hub.after(1, lambda: self._changed(execution))
 
-        process = one.process = self._hub.spawn(body, ended)
-        limit = definition(one.variant or one.machine)["TimeoutSeconds"]
+        process = execution.process = self._hub.spawn(interpret, record_result)
+        limit = definition(execution.variant or execution.machine)["TimeoutSeconds"]
 
-        def late() -> None:
-            if process is one.process:
-                self.stop(one, "TIMED_OUT")
+        def time_out() -> None:
+            if process is execution.process:
+                self.stop(execution, "TIMED_OUT")
 
-        self._hub.after(limit, late)
+        self._hub.after(limit, time_out)

@@ -1,4 +1,4 @@
-"""What quorumshift costs when nothing happens: a deployment, and then a week in virtual time."""
+"""Counts the Lambda invocations and state transitions in an idle week after a deployment."""
 
 from __future__ import annotations
 
@@ -9,16 +9,16 @@ from tests.crash.world import FIRST, LONGEST_SECONDS, World
 
 WEEK_SECONDS = 7 * 86_400.0
 MOST = 2000
-"""The goal, for the function calls and for the state transitions of a quiet week."""
+"""The budget for an idle week's Lambda invocations, and for its state transitions."""
 STEADY_SECONDS = 3600.0
-"""How often ECS tells that a service is steady, which calls ``Reconcile``. ECS only says that it
-does so "periodically" (Amazon ECS service action events); we assume once an hour."""
+"""The interval between ECS's steady-state events, which invoke ``Reconcile``. AWS only says that
+they are sent "periodically" (Amazon ECS service action events), so we assume once an hour."""
 
 
 @dataclass(frozen=True, slots=True)
 class Week:
-    """``calls``: of each function. ``transitions``: of the state machines. ``wrong``: what must
-    never be, a sentence each."""
+    """A week's invocations by function (``calls``), state ``transitions``, and invariant violations
+    (``wrong``)."""
 
     calls: dict[str, int]
     transitions: int
@@ -31,18 +31,23 @@ class _QuietWorld(World):
             self.begin(FIRST, {})
             self.hub.after(RECONCILER_INTERVAL_SECONDS, self._keep)
             self.hub.run(self.watcher.at_rest, LONGEST_SECONDS)
-            known, entered = len(self.functions.invocations), self._entered()
+            invocations_before, transitions_before = (
+                len(self.functions.invocations),
+                self._entered(),
+            )
             self.hub.after(STEADY_SECONDS, self._is_steady)
             self.hub.run(lambda: False, WEEK_SECONDS)
-            if left := self.watcher.astray():
-                self.watcher.say("astray", left)
+            if leftover := self.watcher.astray():
+                self.watcher.say("astray", leftover)
             self.hub.close()
-        made = [one.state for one in self.functions.invocations[known:]]
-        calls = {state: made.count(state) for state in sorted(set(made))}
-        return Week(calls, self._entered() - entered, tuple(self.watcher.wrong.values()))
+        invoked = [
+            invocation.state for invocation in self.functions.invocations[invocations_before:]
+        ]
+        calls = {state: invoked.count(state) for state in sorted(set(invoked))}
+        return Week(calls, self._entered() - transitions_before, tuple(self.watcher.wrong.values()))
 
     def _entered(self) -> int:
-        return sum(len(one.states) for one in self.machines.all.values())
+        return sum(len(execution.states) for execution in self.machines.all.values())
 
     def _is_steady(self) -> None:
         self.functions.send("Reconcile", {"source": "aws.ecs"})

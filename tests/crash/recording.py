@@ -1,7 +1,7 @@
-"""What the functions of one run did, so that a later run need not compute it again.
+"""Records a run's Lambda invocations, so that later runs can replay them to save time.
 
-Until its first fault a run equals the run without that fault. So the functions that end before it
-are not called: what they did to the world is done again, and they return what they returned.
+Until its first fault, a run is identical to the run without that fault. Handlers that end before
+the fault therefore don't need to run: their recorded calls and results are replayed instead.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ from typing import Any, NamedTuple
 from tests.crash.faults import Fault, Schedule
 
 LATENCY = 0.03
-"""Of each call, in seconds."""
+"""The duration of each call, in seconds."""
 _READS = ("describe", "list", "get", "batch", "observe")
 
 
 @functools.cache
 def reads(operation: str) -> bool:
-    """Whether such a call changes nothing."""
+    """Return whether the operation is read-only."""
     return operation.startswith(_READS)
 
 
@@ -29,7 +29,7 @@ class Call:
     """One call that a function made."""
 
     number: int
-    """Which of the run, counting from 0."""
+    """The call's index in the run, counting from 0."""
     at: float
     """Epoch seconds."""
     by: str
@@ -37,19 +37,19 @@ class Call:
     api: str
     operation: str
     fault: str = ""
-    """What was done to it, if anything."""
+    """The kind of fault that was injected into the call, if any."""
 
 
 def strikes(kind: str, call: Call) -> bool:
-    """Whether such a fault makes a difference to this call."""
+    """Return whether this kind of fault has any effect on the call."""
     read, raft = reads(call.operation), call.api == "raft"
-    only = {
+    applies = {
         "twice": not read,
         "stale": read and call.api != "dynamodb",  # its reads are consistent
         "strange": read and not raft,
         "ignored": raft and not read,
     }
-    return only.get(kind, True)
+    return applies.get(kind, True)
 
 
 @dataclass(slots=True)
@@ -57,13 +57,13 @@ class Invocation:
     """One run of one function."""
 
     state: str
-    """Its name."""
+    """The function's name."""
     began: float
     """Epoch seconds."""
     deeds: list[float | tuple[Call, Any]] = field(default_factory=list)
-    """In their order: a pause in seconds, or a call and its arguments."""
+    """The function's actions, in order. Each is a pause in seconds, or a call and its arguments."""
     ended: float = math.inf
-    """Epoch seconds; infinite if it was killed, or runs."""
+    """Epoch seconds, or infinity if the invocation was killed or is still running."""
     value: Any = None
     """What it returned."""
     error: Exception | None = None
@@ -71,24 +71,27 @@ class Invocation:
 
 
 class Recording(NamedTuple):
-    """A whole run."""
+    """All the calls and invocations of a finished run."""
 
     schedule: Schedule
-    """What went wrong in it."""
+    """The faults that were injected."""
     began: float
     """Epoch seconds."""
     calls: tuple[Call, ...]
-    """In their order."""
+    """In the order in which they were made."""
     invocations: tuple[Invocation, ...]
     """In the order in which they began."""
 
     def shown(self, schedule: Schedule) -> tuple[Invocation | None, ...]:
-        """The invocations of a run with this schedule: those that are the same, else ``None``."""
+        """Return the invocations that a run with this schedule can replay, with ``None`` in place
+        of each one that may differ."""
         until = min(map(self._when, set(schedule) ^ set(self.schedule)), default=math.inf)
-        return tuple(one if one.ended < until else None for one in self.invocations)
+        return tuple(
+            invocation if invocation.ended < until else None for invocation in self.invocations
+        )
 
     def _when(self, fault: Fault) -> float:
-        """When it would have made a difference to a function of this run."""
+        """Return the earliest time at which the fault could affect a function in this recording."""
         begin = self.began + fault.at
         if fault.of_a_call:
             number = int(fault.at)

@@ -39,43 +39,43 @@ AFTER_BAKE = {"hookDetails": {"waited": 300}}
 HAD_DEPLOYMENT = "touched"
 """The key in a cleanup's result that says whether the execution had created a deployment."""
 IMAGE = f"{REPOSITORY}@sha256:{'3' * 64}"
-"""What does not run yet: it becomes revision 12."""
+"""The new image that tests deploy. It becomes revision 12, and the service starts on 11."""
 SERVER_ERROR, ACCESS_DENIED = refusal("InternalError", status=500), refusal("AccessDeniedException")
 NO_FINAL_NOTIFICATION = f"told {FIRST}"
 """The invariant check that fails if the first execution's result is never sent."""
 
 Before = Callable[["Scripted", str, int], object]
-"""Gets the world, a function that is about to run, and how often it has been invoked. It may change
-the world, or raise in place of the function."""
+"""A callback that runs before each invocation, with the simulation, the function's name and its
+invocation count (from 1). It can change the simulation, or raise in place of the function."""
 
 
 class FunctionCrash(Exception):
-    """The process of a function has ended. ``asl``: the error that Step Functions makes of it."""
+    """A Lambda function's process has exited. ``asl`` is the error name in Step Functions."""
 
     asl = "Runtime.ExitError"
 
 
 class Scripted(World):
-    """What a test reads from the world, and changes in it."""
+    """A simulation with helpers that let a test inspect and change it."""
 
     def configure(self, **changes: Any) -> None:
         """Change the settings of the functions."""
         self.settings = replace(self.settings, **changes)
 
     def answer(self, call: str, answer: Any) -> Callable[[], None]:
-        """From now on ``api.operation`` gets a value, an error, or what a function returns.
-        Returns how to undo that."""
+        """Stub ``api.operation`` with a response, an exception, or a function that returns either.
+        Return a function that removes the stub."""
         api, operation = call.split(".")
         operations = self.aws.operations.setdefault(api, {})
         before = dict(operations)
 
-        def answers(**given: Any) -> Any:
-            found = answer(**given) if callable(answer) else answer
-            if isinstance(found, Exception):
-                raise found
-            return found
+        def respond(**arguments: Any) -> Any:
+            response = answer(**arguments) if callable(answer) else answer
+            if isinstance(response, Exception):
+                raise response
+            return response
 
-        operations[operation] = answers
+        operations[operation] = respond
         return lambda: operations.update({operation: before[operation]})
 
     def fail_once(self, call: str, error: Exception) -> None:
@@ -127,10 +127,10 @@ class Scripted(World):
         return self.machines.all[f"{DEPLOY}/{name}"]
 
     def task(self, address: str) -> Task:
-        return next(one for one in self.service.tasks if one.address == address)
+        return next(task for task in self.service.tasks if task.address == address)
 
     def lose(self, *addresses: str) -> None:
-        """These tasks end, and ECS starts others."""
+        """Stop these tasks as a Spot interruption does. ECS then replaces them."""
         for address in addresses:
             self.service.end(self.task(address), LOST)
 
@@ -172,11 +172,11 @@ class Scripted(World):
 
     @property
     def voters(self) -> set[str]:
-        return {one.address for one in self.cluster.voters()}
+        return {node.address for node in self.cluster.voters()}
 
     @property
     def locked(self) -> set[str]:
-        return {one.address for one in self.service.tasks if one.locked(self.hub.now)}
+        return {task.address for task in self.service.tasks if task.locked(self.hub.now)}
 
     @property
     def messages(self) -> list[str]:
@@ -184,14 +184,18 @@ class Scripted(World):
 
     @property
     def evidence(self) -> list[dict[str, Any]]:
-        """What was logged about the first deployment."""
+        """The first deployment's evidence log entries."""
         return [*map(json.loads, self.aws.logs.streams.get(DEPLOYMENT, ()))]
 
     @property
     def handovers(self) -> dict[str, Execution]:
-        """By name, without the first deployment's id: ``green``, ``blue-1``."""
-        found = (one for one in self.machines.all.values() if one.machine == HANDOVER)
-        return {one.name.removeprefix(f"{DEPLOYMENT}-"): one for one in found}
+        """The handover executions, by name without the first deployment's ID, such as ``green``."""
+        executions = (
+            execution for execution in self.machines.all.values() if execution.machine == HANDOVER
+        )
+        return {
+            execution.name.removeprefix(f"{DEPLOYMENT}-"): execution for execution in executions
+        }
 
     @property
     def end(self) -> tuple[str, str]:
@@ -227,27 +231,31 @@ def run_deployment(
     world.configure(**settings)
     world.request = {"image": IMAGE} if request is mock.sentinel else request
 
-    def meddled(function: str) -> Any:
+    def load_handler(function: str) -> Any:
         times[function] += 1
         before(world, function, times[function])
         return handler(function)
 
-    with mock.patch("tests.crash.functions.handler", meddled):
-        ran = world.run()
-    assert set(ran.kinds) - {"deployed"} == set(expected_violations), ran.wrong
+    with mock.patch("tests.crash.functions.handler", load_handler):
+        result = world.run()
+    assert set(result.kinds) - {"deployed"} == set(expected_violations), result.wrong
     return world
 
 
-class _Reached(Exception):
+class _StateReached(Exception):
     """An execution has come to the state at which the test takes over."""
 
 
 class Stepped(Scripted):
-    """ECS, the engine and Raft go on whenever somebody sleeps. Executions do not move, events
-    reach nobody, and every hook passes unasked, up to the one that the test wants to call.
+    """A simulation in which the test invokes each Lambda function itself.
 
-    ``state``: the data of ``deploy``. ``event``: of the hook that waits. ``aws_calls``: the
-    calls since the last :meth:`advance_to_hook`.
+    ECS, the engine and Raft advance whenever the test or a handler sleeps. Executions don't run,
+    and events aren't delivered. Hooks succeed without running, up to the one that the test waits
+    for.
+
+    ``state``: the ``deploy`` execution's data.
+    ``event``: the pending hook's event.
+    ``aws_calls``: the calls since the last :meth:`advance_to_hook`.
     """
 
     def __init__(self, engine: str = "codedeploy") -> None:
@@ -261,7 +269,7 @@ class Stepped(Scripted):
         vars(self.machines)["_go"] = lambda *_: None
 
     def configure(self, **changes: Any) -> None:
-        """The next call is a cold start."""
+        """Change the functions' settings, and make the next invocation a cold start."""
         for name in self.settings.environment():
             del os.environ[name]
         super().configure(**changes)
@@ -273,7 +281,7 @@ class Stepped(Scripted):
         self.hub.run(lambda: False, seconds)
 
     def call(self, function: str, event: Any = None, lambda_timeout: int = 0) -> Any:
-        """Run a function. Without ``lambda_timeout`` to run, it tries each call of AWS once."""
+        """Invoke a handler. Without a ``lambda_timeout``, it has no time to retry AWS calls."""
         context = Context(self.hub, self.hub.now + lambda_timeout) if lambda_timeout else None
         return through_json(handler(function)(through_json(event or {}), context))
 
@@ -290,7 +298,7 @@ class Stepped(Scripted):
         return self.run_state("ValidateRequest")
 
     def deploy(self, until_hook: str = "AfterAllowTraffic", **request: Any) -> None:
-        """Create a deployment, and :meth:`advance_to_hook` a hook."""
+        """Create a deployment, and run it until the engine waits for ``until_hook``."""
         self._wanted = until_hook
         self.validate_request(**(request or {"image": IMAGE}))
         self.run_state("RegisterTaskDefinition")
@@ -302,17 +310,17 @@ class Stepped(Scripted):
         self.deploy("AfterAllowTraffic", **request)
 
     def advance_to_hook(self, hook: str) -> None:
-        """Let the engine go on until it waits for this hook."""
-        if self._waits and (question := self.event.get("LifecycleEventHookExecutionId")):
-            self.engine.answer(self.deployment, question, "Succeeded")  # unless it has its answer
+        """Let the pending hook succeed, and run the engine until it waits for this hook."""
+        if self._waits and (hook_id := self.event.get("LifecycleEventHookExecutionId")):
+            self.engine.answer(self.deployment, hook_id, "Succeeded")  # ignored if already set
         self._wanted, self._waits = hook, ""
         self.hub.run(lambda: self._waits == hook, 600)
         assert self._waits == hook
         self.aws_calls.clear()
 
-    def invoke_hook(self, lambda_timeout: int = 0, **more: Any) -> str:
+    def invoke_hook(self, lambda_timeout: int = 0, **event_fields: Any) -> str:
         """Invoke the pending hook. Return the status that the engine gets, or an empty string."""
-        return self.call(self._waits, self.event | more, lambda_timeout).get(
+        return self.call(self._waits, self.event | event_fields, lambda_timeout).get(
             "hookStatus", self.reported_status
         )
 
@@ -327,11 +335,11 @@ class Stepped(Scripted):
         self.sleep(0)
 
     def mark_deployment_succeeded(self) -> None:
-        """The deployment has succeeded, whatever was left to do."""
+        """Set the deployment's status to Succeeded, without running its remaining stages."""
         self.deployment.status = "Succeeded"
 
     def lock(self, *addresses: str, minutes: int = 120) -> None:
-        """With a record, as an earlier function has left them."""
+        """Lock these tasks and tag them with a lock record, as an earlier function would have."""
         until = self.hub.now + 60 * minutes
         for task in map(self.task, addresses):
             task.tags[TAG] = LockRecord(until, None).text()
@@ -345,7 +353,7 @@ class Stepped(Scripted):
         return round(((self.task(address).locked_until or 0) - self.hub.now) / 60)
 
     def add_members(self, *addresses: str, votes: bool = False) -> None:
-        """These nodes join without a handover."""
+        """Add these nodes as learners, or as voters with ``votes``, without a handover."""
         for address in addresses:
             self._call("raft", "admit", (address, BLUE, 0))
             self.sleep(7)  # etcd's five seconds
@@ -354,34 +362,38 @@ class Stepped(Scripted):
 
     def run_handover(self, until: str = "") -> Execution:
         """Run the newest handover to its end, or until it is about to enter a state."""
-        *_, one = self.handovers.values()
+        *_, execution = self.handovers.values()
 
         def entered(name: str, data: Any) -> None:
-            one.state, one.data = name, data
+            execution.state, execution.data = name, data
             if name == until:
-                raise _Reached
+                raise _StateReached
 
-        with suppress(_Reached):
-            asl, given = definition(HANDOVER), json.loads(one.given)
-            one.ended = run(asl, given, self.call, {}, self.sleep, told=entered)
-            one.status, one.stopped = "FAILED" if one.ended.error else "SUCCEEDED", self.hub.now
-        return one
+        with suppress(_StateReached):
+            asl, handover_input = definition(HANDOVER), json.loads(execution.given)
+            execution.ended = run(asl, handover_input, self.call, {}, self.sleep, told=entered)
+            execution.status, execution.stopped = (
+                "FAILED" if execution.ended.error else "SUCCEEDED",
+                self.hub.now,
+            )
+        return execution
 
     def list_calls(self, operation: str) -> list[Any]:
         """The arguments of each call of one operation."""
-        return [given for name, given in self.aws_calls if name == operation]
+        return [arguments for name, arguments in self.aws_calls if name == operation]
 
-    def _make(self, api: str, operation: str, given: Any) -> Any:
-        self.aws_calls.append((operation, given))
+    def _make(self, api: str, operation: str, arguments: Any) -> Any:
+        self.aws_calls.append((operation, arguments))
         self.sleep(0)
-        return self._call(api, operation, given)
+        return self._call(api, operation, arguments)
 
     def _invoked(self, function: str, event: Any, until: float) -> Any:
+        """Replace the handlers: block in the hook that the test waits for, and pass the others."""
         if function not in HOOKS:
             return {}
         if function == self._wanted and event.get("lifecycleStage", "PRE_")[:4] in ("PRE_", "POST"):
             self._waits, self.event = function, event
             self.hub.sleep(FOREVER)
-        if question := event.get("LifecycleEventHookExecutionId"):
-            self.engine.answer(self.engine.all[event["DeploymentId"]], question, "Succeeded")
+        if hook_id := event.get("LifecycleEventHookExecutionId"):
+            self.engine.answer(self.engine.all[event["DeploymentId"]], hook_id, "Succeeded")
         return {"hookStatus": "SUCCEEDED"}

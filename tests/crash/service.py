@@ -1,7 +1,6 @@
-"""ECS and the load balancer: one service's task sets and tasks, their protection, who is led where.
+"""Simulates one ECS service: its task sets, tasks, task protection and listener weights.
 
-A task that is wanted no more ends at once unless it is protected; what should run and does not is
-started anew, elsewhere.
+A surplus task stops immediately unless it's protected. A missing task is replaced at a new address.
 """
 
 from __future__ import annotations
@@ -13,26 +12,30 @@ from tests.crash.cluster import JumpingCluster
 from tests.crash.virtual_time import Hub, Signal
 
 STARTS_SECONDS = 8.0
-"""Until a task runs."""
+"""How long a new task takes to reach RUNNING."""
 HEALTHY_SECONDS = 6.0
-"""From then until its health check passes."""
+"""How long a running task takes to pass its health check."""
 BOOTS_SECONDS = 1.0
-"""Until a node that was admitted has found itself in the list."""
+"""How long an admitted node takes to find itself in the member list."""
 AGAIN_SECONDS = 5.0
-"""Until ECS starts a task in the place of one that ended."""
+"""How long ECS waits before it replaces a stopped task."""
 MEASURED_SECONDS = 5.0
-"""Between a look and what is said of it, at most."""
+"""The maximum age of the observation behind a notification or a hook's status."""
 BLUE, GREEN = "blue", "green"
 LOST = "SpotInterruption"
-"""Why a task ended that nobody ended."""
+"""The stop reason of a task that was lost, rather than stopped on purpose."""
 
 
 @dataclass(eq=False)
 class Task:
-    """``locked_until``: epoch seconds; ``healthy``: its check passes. ``protected_until``: what a
-    person asked for, who is not to be overruled, if somebody ``saw`` it before the lock was set
-    anew: AWS sets it without a condition, so what is done between a look and the setting is lost
-    without a trace."""
+    """An ECS task. Times are in epoch seconds.
+
+    ``locked_until``: when its protection expires, whoever set it.
+    ``protected_until``: the expiry that an operator asked for, which quorumshift must preserve.
+    ``saw``: whether quorumshift has read the operator's protection. If not, overwriting it is
+    allowed: AWS has no conditional update, so a change between a read and a write is lost without a
+    trace.
+    """
 
     arn: str
     address: str
@@ -45,13 +48,14 @@ class Task:
     tags: dict[str, str] = field(default_factory=dict)
 
     def locked(self, now: float) -> bool:
-        """Whether it is protected."""
+        """Return whether the task is protected at this time."""
         return self.locked_until is not None and self.locked_until > now
 
 
 @dataclass(eq=False)
 class TaskSet:
-    """``external``: id of the deployment that made it. ``group``: its target group."""
+    """An ECS task set, with its deployment's ID (``external``), creation time (``made``), target
+    ``group`` and desired count (``wanted``)."""
 
     id: str
     external: str
@@ -64,11 +68,15 @@ class TaskSet:
 
 
 class Service:
-    """``primary``: the task set that serves. ``production`` and ``test``: target group → weight,
-    the former since ``led_at``.
-    ``changed`` is told of each task that runs or has stopped. ``ended``: what ended, and why;
-    ``stopped``: the same, with the tasks themselves.
-    ``version`` grows with every change, and ``moved`` rings."""
+    """An ECS service behind a load balancer.
+
+    ``production``, ``test``: each listener's weights, by target group.
+    ``led_at``: when the weights were last set.
+    ``changed``: called when a task reaches RUNNING or STOPPED.
+    ``ended``: the time, address and reason of each task stop.
+    ``stopped``: the same, with the task instead of its address.
+    ``version``, ``moved``: a counter and a signal for every change.
+    """
 
     def __init__(self, hub: Hub, cluster: JumpingCluster, size: int, revision: str) -> None:
         self.hub = hub
@@ -94,19 +102,19 @@ class Service:
 
     @property
     def tasks(self) -> list[Task]:
-        """All that have not ended."""
-        return [task for one in self.sets for task in one.tasks]
+        """All tasks that haven't stopped, starting with the oldest task set."""
+        return [task for task_set in self.sets for task in task_set.tasks]
 
     def touch(self) -> None:
-        """Something has changed."""
+        """Record a change, and wake the processes that wait for one."""
         self.version += 1
         self.moved.ring()
 
     def make_set(self, deployment: str, revision: str) -> TaskSet:
-        """A new task set beside the primary one; its tasks start."""
+        """Create a task set in the other target group, and start its tasks."""
         group = GREEN if self.primary.group == BLUE else BLUE
         number = len(self.sets) + 1
-        made = TaskSet(
+        task_set = TaskSet(
             f"ecs-svc/{deployment}-{number}",
             deployment,
             revision,
@@ -114,49 +122,53 @@ class Service:
             group,
             self.desired,
         )
-        self.sets.append(made)
+        self.sets.append(task_set)
         self.sweep()
-        return made
+        return task_set
 
     def lead(self, production: dict[str, int], test: dict[str, int] | None = None) -> None:
-        """Have the listeners lead there."""
+        """Set the production listener's weights, and optionally the test listener's."""
         self.production = production
         self.led_at = self.hub.now
         self.test = test or self.test
         self.touch()
 
-    def steady(self, one: TaskSet) -> bool:
-        """Whether it has all the tasks that it should have, and all are healthy."""
-        return len(one.tasks) == one.wanted and all(task.healthy for task in one.tasks)
+    def steady(self, task_set: TaskSet) -> bool:
+        """Return whether the task set is at its desired count, and all its tasks are healthy."""
+        return len(task_set.tasks) == task_set.wanted and all(
+            task.healthy for task in task_set.tasks
+        )
 
     def serving(self) -> list[Task]:
-        """Healthy tasks that the production listener leads users to."""
+        """Return the healthy tasks that receive production traffic."""
         return [
             task
             for task in self.tasks
             if task.healthy and self.production.get(task.set.group, 0) > 0
         ]
 
-    def drain(self, one: TaskSet) -> None:
-        """It is wanted no more."""
-        one.draining = True
+    def drain(self, task_set: TaskSet) -> None:
+        """Stop the task set's unprotected tasks, and delete it once it's empty."""
+        task_set.draining = True
         self.sweep()
 
     def scale(self, desired: int) -> None:
-        """So many tasks are wanted, of whichever task set is not on its way out."""
+        """Set the desired count of the service, and of every task set that isn't draining."""
         self.desired = desired
-        for one in self.sets:
-            if not one.draining:
-                one.wanted = desired
+        for task_set in self.sets:
+            if not task_set.draining:
+                task_set.wanted = desired
         self.sweep()
 
     def refuses_lock(self, task: Task) -> str:
-        """Why ECS would not protect it; empty: it would."""
-        held = sum(one.locked(self.hub.now) for one in self.tasks if one is not task)
-        return "DEPLOYMENT_BLOCKED" if held >= self.desired else ""
+        """Return the reason why ECS would refuse to protect the task, or an empty string."""
+        protected_count = sum(
+            other.locked(self.hub.now) for other in self.tasks if other is not task
+        )
+        return "DEPLOYMENT_BLOCKED" if protected_count >= self.desired else ""
 
     def lock(self, task: Task, until: float | None) -> None:
-        """Protect it, or no more."""
+        """Protect the task until this time, or remove its protection if ``until`` is ``None``."""
         task.locked_until = until
         if until is not None:
             self.guarded = True
@@ -164,20 +176,20 @@ class Service:
         self.sweep()
 
     def sweep(self) -> None:
-        """End what is wanted no more and not protected; start what is missing."""
+        """Run the scheduler: stop unprotected surplus tasks, and start missing ones."""
         self.touch()
-        for one in list(self.sets):
-            wanted = 0 if one.draining else one.wanted
-            free = [task for task in one.tasks if not task.locked(self.hub.now)]
-            for task in free[: max(0, len(one.tasks) - wanted)]:
+        for task_set in list(self.sets):
+            wanted = 0 if task_set.draining else task_set.wanted
+            unprotected = [task for task in task_set.tasks if not task.locked(self.hub.now)]
+            for task in unprotected[: max(0, len(task_set.tasks) - wanted)]:
                 self.end(task, "Scaling activity initiated by deployment")
-            if one.draining and not one.tasks:
-                self.sets.remove(one)
-            for _ in range(wanted - len(one.tasks)):
-                self._start(one)
+            if task_set.draining and not task_set.tasks:
+                self.sets.remove(task_set)
+            for _ in range(wanted - len(task_set.tasks)):
+                self._start(task_set)
 
     def end(self, task: Task, reason: str, *, again: bool = False) -> None:
-        """It is gone, and its node with it; ``again``: the next task gets its address."""
+        """Stop a task and its node. With ``again``, the next task reuses its address."""
         if task not in task.set.tasks:
             return
         self.touch()
@@ -212,11 +224,11 @@ class Service:
         self.touch()
 
     def admitted(self, address: str) -> None:
-        """The node at this address will find itself in the list."""
+        """Schedule the start of a node that was just added to the member list."""
         self.hub.after(BOOTS_SECONDS, lambda: self.boot(address))
 
     def boot(self, address: str) -> None:
-        """If its task runs, and it is a member that was never up."""
+        """Start the member at this address, if its task is running and it has never been up."""
         node = self.cluster.at(address)
         runs = any(task.address == address and task.running for task in self.tasks)
         if node is not None and runs and not node.up and node.applied == 0:

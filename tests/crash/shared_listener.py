@@ -11,7 +11,10 @@ TEST_PRIORITY = 50
 
 
 def forward(shares):
-    groups = [{"TargetGroupArn": GROUP.format(name), "Weight": n} for name, n in shares.items()]
+    """Build a rule's forward action from weights by target group name."""
+    groups = [
+        {"TargetGroupArn": GROUP.format(name), "Weight": weight} for name, weight in shares.items()
+    ]
     return [{"Type": "forward", "ForwardConfig": {"TargetGroups": groups}}]
 
 
@@ -33,14 +36,18 @@ class SharedListener:
 
     def _describe_services(self, **request):
         response = self._services(**request)
-        groups = {one.id: GROUP.format(one.group) for one in self._service.sets}
+        groups = {task_set.id: GROUP.format(task_set.group) for task_set in self._service.sets}
         for task_set in response["services"][0]["taskSets"]:
             task_set["loadBalancers"] = [{"targetGroupArn": groups[task_set["id"]]}]
         return response
 
     def _describe_listeners(self, **request):
         default = {"DefaultActions": forward({"neighbour": 1})}
-        return {"Listeners": [one | default for one in self._listeners(**request)["Listeners"]]}
+        return {
+            "Listeners": [
+                listener | default for listener in self._listeners(**request)["Listeners"]
+            ]
+        }
 
     def _describe_rules(self, ListenerArn):
         if ListenerArn != SETTINGS.listener:
@@ -48,10 +55,17 @@ class SharedListener:
         elif self.error:
             raise self.error
         else:
-            ours = {one: self.stuck.get(one, self._service.production) for one in self.priorities}
+            ours = {
+                priority: self.stuck.get(priority, self._service.production)
+                for priority in self.priorities
+            }
         rules = [
-            {"RuleArn": RULE.format(one), "Priority": str(one), "Actions": forward(shares)}
-            for one, shares in (ours | {99: {"neighbour": 1}}).items()
+            {
+                "RuleArn": RULE.format(priority),
+                "Priority": str(priority),
+                "Actions": forward(shares),
+            }
+            for priority, shares in (ours | {99: {"neighbour": 1}}).items()
         ]
         return {"Rules": [*rules, {"IsDefault": True, "Actions": forward({"neighbour": 1})}]}
 

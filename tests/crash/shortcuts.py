@@ -1,5 +1,7 @@
-"""What a schedule of several faults does not compute again. Single faults take no shortcut, and
-``test_matrix.py`` holds that a run with them equals the run without."""
+"""Faster replacements for product functions, which the matrix uses for random schedules.
+
+Single faults run without them. ``test_matrix.py`` checks that they don't change a run.
+"""
 
 from __future__ import annotations
 
@@ -12,12 +14,12 @@ from quorumshift.domain.handover.locks import has_external_protection
 from quorumshift.domain.handover.path import PlannerInput, Rows, find_path
 from quorumshift.domain.handover.steps import LockCover
 
-_MOST_PATHS = 20_000
+_MAX_CACHED_PATHS = 20_000
 _paths: dict[Hashable, Rows | None] = {}
 
 
-def _known_path(situation: PlannerInput, cover: LockCover) -> Rows | None:
-    """``find_path``, once for all situations that differ in times and log indexes alone."""
+def _find_path_cached(situation: PlannerInput, cover: LockCover) -> Rows | None:
+    """Call ``find_path`` once for all inputs that differ only in times and log indexes."""
     at = situation.observation.at
     key = (
         cover,
@@ -36,29 +38,29 @@ def _known_path(situation: PlannerInput, cover: LockCover) -> Rows | None:
         *situation.analysis.health.complaints.items(),
         *(
             (
-                n.address,
-                n.task,
-                n.raft_id,
-                n.colour,
-                n.role,
-                n.ready,
-                n.zone,
-                has_external_protection(n, at),
+                node.address,
+                node.task,
+                node.raft_id,
+                node.colour,
+                node.role,
+                node.ready,
+                node.zone,
+                has_external_protection(node, at),
             )
-            for n in situation.analysis.nodes.values()
+            for node in situation.analysis.nodes.values()
         ),
     )
     try:
         return _paths[key]
     except KeyError:
-        if len(_paths) >= _MOST_PATHS:
+        if len(_paths) >= _MAX_CACHED_PATHS:
             _paths.clear()
         return _paths.setdefault(key, find_path(situation, cover))
 
 
-def _top_level(value: Any) -> dict[str, Any]:
-    """``to_json`` for the state machine, which reads the top level alone. What lies below reaches
-    the next function as the frozen value that it is, and ``from_json`` lets that pass."""
+def _serialize_top_level(value: Any) -> dict[str, Any]:
+    """Convert only the top level to JSON, because the state machine reads nothing deeper. Nested
+    frozen dataclasses reach the next function unchanged, and ``from_json`` accepts them."""
     return {
         key: item if is_dataclass(item := getattr(value, name)) else serialization.to_json(item)
         for key, name in serialization._list_keys_and_names(type(value))
@@ -66,8 +68,8 @@ def _top_level(value: Any) -> dict[str, Any]:
 
 
 SHORTCUTS: dict[str, object] = {
-    "tasks.observe.to_json": _top_level,
-    "tasks.plan.to_json": _top_level,
-    "quorumshift.domain.handover.planner.find_path": _known_path,
+    "tasks.observe.to_json": _serialize_top_level,
+    "tasks.plan.to_json": _serialize_top_level,
+    "quorumshift.domain.handover.planner.find_path": _find_path_cached,
 }
-"""A name in the product → what stands in its place."""
+"""The replacement for each patched name in the product."""

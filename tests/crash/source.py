@@ -1,4 +1,5 @@
-"""Where a revision comes from: CodeBuild, the images in ECR, the task definitions of the family."""
+"""Simulates CodeBuild, ECR and the service's task definition family, which starts at revision
+11."""
 
 from __future__ import annotations
 
@@ -18,12 +19,12 @@ PROJECT = "sample-build"
 COMMIT = "0a1b2c3d" * 5
 SOURCE = {"repository": "team/sample", "commit": COMMIT}
 BUILD_SECONDS = 240.0
-"""Longer than it takes until Lambda has tried three times to tell the watchdog."""
+"""A build's duration, which outlasts Lambda's three attempts to invoke the watchdog."""
 
 
 @dataclass
 class Build:
-    """``status``: in CodeBuild's words. ``mark``: of the execution that waits for it. ``ended``:
+    """A CodeBuild build. ``mark`` identifies the execution that waits for it, and ``ended`` is in
     epoch seconds."""
 
     id: str
@@ -35,9 +36,13 @@ class Build:
 
 
 class Source:
-    """``builds``: id → build. ``revisions``: ARN → image, oldest first. ``labels``: ARN → its
-    container's. ``tags``: tag → the digest that it names now. ``deleted``: digests that ECR has
-    lost."""
+    """The account's builds, images and revisions.
+
+    ``revisions``: each revision's image, by ARN, oldest first.
+    ``variables``, ``labels``: each revision's environment variables and Docker labels, by ARN.
+    ``tags``: the digest that each image tag points to now.
+    ``deleted``: the digests that are no longer in ECR.
+    """
 
     def __init__(self, hub: Hub) -> None:
         self._hub = hub
@@ -52,7 +57,7 @@ class Source:
                 "projects": [{"source": {"location": "https://github.com/team/sample.git"}}]
             },
             "start_build": self._start,
-            "batch_get_builds": lambda ids: {"builds": [self._told(each) for each in ids]},
+            "batch_get_builds": lambda ids: {"builds": [self._told(build_id) for build_id in ids]},
             "list_builds_for_project": lambda **_: {"ids": [*reversed(self.builds)]},
             "stop_build": self._stop,
         }
@@ -70,7 +75,7 @@ class Source:
         }
 
     def digest(self, revision: str) -> str:
-        """The one that this revision names; empty: it names a tag."""
+        """Return the digest that the revision pins, or an empty string if it uses a tag."""
         return self.revisions[revision].partition("@")[2]
 
     def resolve(self, revision: str) -> str:
@@ -79,13 +84,13 @@ class Source:
         return self.digest(revision) or self.tags.get(tag, DIGEST)
 
     def version(self, revision: str) -> str:
-        """That digest, followed by ``+VALUE`` for each of the revision's environment variables."""
+        """Return the resolved digest, followed by ``+VALUE`` for each environment variable."""
         values = (variable["value"] for variable in self.variables.get(revision, ()))
         return "+".join((self.resolve(revision), *values))
 
     def _images(self, imageIds: list[dict[str, str]], **_: Any) -> dict[str, Any]:
-        (asked,) = imageIds
-        digest = asked.get("imageDigest") or self.tags.get(asked["imageTag"], DIGEST)
+        (image_id,) = imageIds
+        digest = image_id.get("imageDigest") or self.tags.get(image_id["imageTag"], DIGEST)
         if digest in self.deleted:
             raise refusal("ImageNotFoundException")
         return {"imageDetails": [{"imageDigest": digest}]}
@@ -101,16 +106,17 @@ class Source:
             if build.token == idempotencyToken:
                 return {"build": {"id": build.id}}
         mark = environmentVariablesOverride[0]["value"]
-        made = Build(f"{PROJECT}:{len(self.builds)}", sourceVersion, mark, idempotencyToken)
-        self.builds[made.id] = made
-        self._hub.after(BUILD_SECONDS, lambda: self._end(made, "SUCCEEDED"))
-        return {"build": {"id": made.id}}
+        new_build = Build(f"{PROJECT}:{len(self.builds)}", sourceVersion, mark, idempotencyToken)
+        self.builds[new_build.id] = new_build
+        self._hub.after(BUILD_SECONDS, lambda: self._end(new_build, "SUCCEEDED"))
+        return {"build": {"id": new_build.id}}
 
     def _stop(self, id: str) -> dict[str, Any]:
         self._end(self.builds[id], "STOPPED")
         return {"build": {"id": id}}
 
     def _told(self, id: str) -> dict[str, Any]:
+        """Render a build as BatchGetBuilds returns it."""
         build = self.builds[id]
         done = build.status == "SUCCEEDED"
         digest = f"sha256:{hashlib.sha256(build.commit.encode()).hexdigest()}"
@@ -157,6 +163,6 @@ class Source:
         self.variables[arn] = containerDefinitions[0].get("environment", [])
         return copy.deepcopy(self._describe(arn))
 
-    def _end(self, build: Build, how: str) -> None:
+    def _end(self, build: Build, status: str) -> None:
         if build.status == "IN_PROGRESS":
-            build.status, build.ended = how, self._hub.now
+            build.status, build.ended = status, self._hub.now

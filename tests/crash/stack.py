@@ -1,4 +1,4 @@
-"""The revisions and stack records that our stack registers, in the crash matrix's simulation."""
+"""Simulates the revisions and stack records that quorumshift's CloudFormation stack registers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""ECS's one-off tasks and their task definition family, added to a simulated world."""
+"""Adds ECS's one-off tasks for pre-deploy steps, and their task definitions, to a simulation."""
 
 import copy
 import math
@@ -25,6 +25,7 @@ class OneOffTask:
 
 
 def exit_with(code, stop_code="EssentialContainerExited", reason="Essential container exited"):
+    """Build DescribeTasks' fields for a task that stopped with this exit code, or without one."""
     container = {"name": "app"} if code is None else {"name": "app", "exitCode": code}
     return {"stopCode": stop_code, "stoppedReason": reason, "containers": [container]}
 
@@ -51,16 +52,19 @@ class StepTasks:
         )
 
     def stop(self, task, reason="Task stopped by user", **_):
-        """The command handles SIGTERM slowly, and then exits with 0."""
-        (found,) = (one for one in self.all if one.arn == task)
-        if self._hub.now < found.stopping:
-            found.stopping, found.stopped = self._hub.now, self._hub.now + SHUTDOWN_SECONDS
-            found.ending = exit_with(0, "UserInitiated", reason)
-        return {"task": self._render(found)}
+        """Implement StopTask for a command that handles SIGTERM slowly, and then exits with 0."""
+        (target,) = (candidate for candidate in self.all if candidate.arn == task)
+        if self._hub.now < target.stopping:
+            target.stopping, target.stopped = self._hub.now, self._hub.now + SHUTDOWN_SECONDS
+            target.ending = exit_with(0, "UserInitiated", reason)
+        return {"task": self._render(target)}
 
     def _run(self, **request):
         token = request.get("clientToken", math.nan)
-        task = next((one for one in self.all if one.request.get("clientToken") == token), None)
+        task = next(
+            (candidate for candidate in self.all if candidate.request.get("clientToken") == token),
+            None,
+        )
         if task is None:
             seconds, ending = (60, exit_with(0)) if self.all else self._first
             end = self._hub.now + seconds

@@ -1,4 +1,4 @@
-"""DynamoDB: items under their ids, with the conditions that the guard uses."""
+"""Simulates the DynamoDB table, with the conditional writes that the guard uses."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ class Tables:
     def _put(self, Item, ConditionExpression="", ExpressionAttributeValues=None, **_):
         self._must_exist()
         serial = self.items.get(Item["id"]["S"], {}).get("serial")
-        holds = {
+        conditions = {
             "": True,
             "attribute_not_exists(serial)": serial is None,
             "serial = :over": {":over": serial} == ExpressionAttributeValues,
         }
-        if not holds[ConditionExpression]:
+        if not conditions[ConditionExpression]:
             raise refusal("ConditionalCheckFailedException")
         self.items[Item["id"]["S"]] = Item
         return {}

@@ -1,4 +1,8 @@
-"""The votes wait for a person, in whole deployments of both engines."""
+"""Tests that a blue/green handover waits for manual approval, in whole simulated deployments.
+
+``approve@930`` approves at second 930 (see ``faults.py``). A result's ``ends`` has each execution's
+final state, and ``wrong`` lists the invariant violations.
+"""
 
 from __future__ import annotations
 
@@ -19,15 +23,16 @@ def waiting(engine: str, faults: str) -> World:
 
 
 @ENGINES
-def test_the_keeper_and_the_watchdog_leave_the_answer_to_the_person(engine: str) -> None:
-    """It comes after the keeper has looked, and later than a try of the hook may last."""
+def test_reconciler_and_watchdog_let_a_deployment_wait_for_a_late_approval(engine: str) -> None:
+    """The approval arrives after the periodic reconciler has run, and later than one invocation of
+    the hook can last."""
     ran = waiting(engine, "approve@930").run()
     assert (ran.ends[f"deploy/{FIRST}"], ran.wrong) == ("Deployed", ())
     assert ran.lasted > 930
 
 
 @ENGINES
-def test_without_an_answer_it_is_rolled_back_and_no_handover_begins(engine: str) -> None:
+def test_unapproved_deployment_rolls_back_without_starting_a_handover(engine: str) -> None:
     ran = waiting(engine, "").run()
     assert ran.ends[f"deploy/{FIRST}"] == "RolledBack"
     assert not [name for name in ran.ends if name.endswith("-green")]

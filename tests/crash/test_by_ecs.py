@@ -1,5 +1,10 @@
-"""The crash matrix for a service that ECS itself deploys, under all that AWS does not document.
-``make soak ARGS='--engine ecs'`` runs more."""
+"""Runs the crash matrix on ECS's native blue/green engine, with each undocumented ECS behaviour.
+
+``by_ecs.py`` defines the variants, such as ``ecs:again``, and ``faults.py`` the schedules:
+``freeze@368+120#1`` makes voter 1 unresponsive at second 368, for 120 seconds. ``plain`` records a
+fault-free run. A result's ``ends`` has each execution's final state (``deploy/one`` is the first),
+and ``wrong`` lists the invariant violations. ``make soak ARGS='--engine ecs'`` runs more schedules.
+"""
 
 from __future__ import annotations
 
@@ -21,35 +26,43 @@ PARTS = 6
 
 
 @pytest.mark.parametrize("size", [3, 5])
-def test_without_a_fault_it_deploys_and_leaves_nothing(size: int) -> None:
+def test_fault_free_deployment_succeeds_and_cleans_up(size: int) -> None:
+    """``plain`` itself asserts that the deployment succeeds and violates no invariant."""
     assert len(plain(size, "ecs").calls) > 300
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("part", range(PARTS))
-def test_schedules_of_several_end_safely(
+def test_random_fault_schedules_break_no_invariant(
     part: int, record_property: Callable[[str, object], None]
 ) -> None:
-    found = tally_of_seeds(
+    results = tally_of_seeds(
         range(part * SCHEDULES // PARTS, (part + 1) * SCHEDULES // PARTS), BY_ECS
     )
-    record_property("crash", ("by ECS", dict(found.ends)))
-    assert not found.wrong, "\n".join(found.wrong)
+    record_property("crash", ("by ECS", dict(results.ends)))
+    assert not results.wrong, "\n".join(results.wrong)
 
 
-def test_a_yes_before_the_votes_have_moved_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_invariant_checks_catch_a_hook_that_succeeds_before_the_handover_ends(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(HandoverGate, "_read_handover_result", lambda self, deployment: True)
     assert run((), engine="ecs").wrong
 
 
-def _moment(operation: str) -> float:
-    return next(one.at for one in plain(engine="ecs").calls if one.operation == operation) - BEGAN
+def _find_first_call_time(operation: str) -> float:
+    """Return the second at which a fault-free run first calls this operation."""
+    return (
+        next(call.at for call in plain(engine="ecs").calls if call.operation == operation) - BEGAN
+    )
 
 
-def test_what_begins_later_than_in_the_recording_is_computed_again() -> None:
-    """The last hook still runs at the fault, so it is called, and with a cold cache it starts the
-    handover one call later. That was repeated all the same: the cluster refused what it had
-    granted in the recording, and nobody noticed."""
+def test_invocation_that_starts_later_than_recorded_is_run_instead_of_replayed() -> None:
+    """``again`` replays a recording up to the fault, and must end like a full run.
+
+    The last hook is still running at the fault, so it isn't replayed, and its cold cache delays the
+    handover by one call. Replaying that handover would hide that the cluster now rejects a step.
+    """
     last = max(one.at for one in plain(engine="ecs").calls if one.operation == "remove") - BEGAN
     faults = read(f"protect@{last + 2:.1f}+40#1")
     ran, whole = again(faults, 3, "ecs"), run(faults, engine="ecs")
@@ -60,19 +73,22 @@ def test_what_begins_later_than_in_the_recording_is_computed_again() -> None:
     ("before", "seconds", "end"),
     [("admit", 300, "RolledBack"), ("transfer", 300, "RolledBack"), ("transfer", 20, "Deployed")],
 )
-def test_the_handover_does_not_outrun_an_alarm_that_ecs_does_not_hear(
+def test_lasting_alarm_during_the_handover_rolls_back_even_if_ecs_ignores_it(
     before: str, seconds: int, end: str
 ) -> None:
-    """The poll gives ECS a minute to act on an alarm. A handover is quicker."""
-    ran = run(read(f"alarm@{_moment(before) - 5:.1f}+{seconds}"), engine="ecs:deaf")
+    """With ``ecs:deaf``, ECS ignores alarms during the last hook. The poll gives ECS a minute to
+    act on an alarm, but a handover takes less than that. An alarm that clears in 20 seconds is
+    harmless."""
+    ran = run(read(f"alarm@{_find_first_call_time(before) - 5:.1f}+{seconds}"), engine="ecs:deaf")
     assert (ran.ends["deploy/one"], ran.wrong) == (end, ())
 
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
-def test_an_alarm_stops_a_deployment_that_cannot_be_undone_before_it_is_too_late(
+def test_early_alarm_rolls_back_an_irreversible_deployment(
     engine: str,
 ) -> None:
-    """The engine's own watch is switched off for it. With ECS nobody else watched."""
+    """The engine's own alarms are disabled for such a deployment, so quorumshift must watch
+    them."""
     world = World(read("events@0 alarm@0+900"), engine=engine)
     world.request = {"source": SOURCE, "irreversible": True}
     ran = world.run()
@@ -81,9 +97,9 @@ def test_an_alarm_stops_a_deployment_that_cannot_be_undone_before_it_is_too_late
 
 
 @pytest.mark.parametrize("later", [0.0, 0.02, 0.05, 0.1])
-def test_of_two_that_start_in_the_same_moment_one_has_deployed(later: float) -> None:
-    """Neither saw the other, and ECS stopped the first for the second. Both followed the second
-    deployment, and both told people that they had deployed (seed 18295)."""
+def test_only_one_of_two_simultaneous_executions_reports_success(later: float) -> None:
+    """The executions ``second`` and ``skip`` don't see each other, so ECS replaces the earlier
+    deployment with the later one. They must not both claim that deployment (seed 18295)."""
     at = plain(engine="ecs").lasted + 10
     ran = run(read(f"second@{at:.2f} skip@{at + later:.2f}"), engine="ecs")
     assert ran.wrong == ()
@@ -98,7 +114,10 @@ def test_of_two_that_start_in_the_same_moment_one_has_deployed(later: float) -> 
         ("ecs", 4, "stop:deploy@375.4#1 protect@375.6+10#2"),
     ],
 )
-def test_a_reverse_handover_that_lacks_a_slot_releases_no_green_voter(engine, size, faults) -> None:
-    """Somebody's protection takes a slot (seeds 2011097, 2012397 and 2017644)."""
+def test_reverse_handover_without_a_free_protection_slot_releases_no_green_voter(
+    engine, size, faults
+) -> None:
+    """ECS protects at most ``desiredCount`` tasks, and an operator's protection takes one of those
+    slots (seeds 2011097, 2012397 and 2017644)."""
     ran = run(read(faults), size, engine=engine)
     assert (ran.ends["handover/d-000000001-green"], ran.wrong) == ("NotHandedOver", ())

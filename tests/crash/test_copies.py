@@ -1,4 +1,8 @@
-"""Blue/green, with both state machines and the real handlers, gives up no copy that is needed."""
+"""Tests that a blue/green deployment never removes a member whose copy of the data is needed.
+
+``world.held`` maps addresses to copies, ``given_up`` lists the removed blue members, and ``told``
+is the text of the notifications (see ``copies.py``).
+"""
 
 import pytest
 
@@ -10,7 +14,7 @@ pytestmark = pytest.mark.extended
 
 class BlueGreen(WithCopies, World):
     after_the_checks = staticmethod(lambda: None)
-    """Is called before each lock."""
+    """Called before each lock, so that a test can cause damage after the initial checks."""
 
     def _step(self, operation, whom, do, sent=0):
         if operation == "lock":
@@ -18,27 +22,31 @@ class BlueGreen(WithCopies, World):
         return super()._step(operation, whom, do, sent)
 
     def ends(self):
-        ran = self.run()
-        # The judges know of no fault here, so they expect a success.
-        assert [one for one in ran.wrong if not one.startswith("it ended")] == []
-        return next(end for name, end in ran.ends.items() if name.endswith(f"deploy/{FIRST}"))
+        """Run the deployment, check the invariants, and return the execution's final state."""
+        result = self.run()
+        # The schedule is empty, so the final checks expect a success. Ignore that one check.
+        assert [
+            violation for violation in result.wrong if not violation.startswith("it ended")
+        ] == []
+        return next(end for name, end in result.ends.items() if name.endswith(f"deploy/{FIRST}"))
 
 
-def test_sound_copies_are_deployed_and_the_message_says_what_was_compared():
+def test_deployment_with_matching_data_succeeds_and_reports_the_comparison():
     world = BlueGreen()
     assert world.ends() == "Deployed"
     assert "Copies of the data pass Data matches on 3 members (compared their keys)." in world.told
     assert world.compared == 2 + 3 + 3  # two checks, and before each admission and removal
 
 
-def test_copies_that_differ_refuse_the_deployment():
+def test_deployment_is_refused_if_a_followers_data_differs():
     world = BlueGreen()
     world.held[world.follower] = DAMAGED
     assert (world.ends(), world.given_up) == ("Failed", [])
     assert f"The data on {world.follower} differs from the majority" in world.told
 
 
-def test_a_green_copy_that_is_not_whole_rolls_back_before_blue_is_given_up():
+def test_damaged_data_on_green_rolls_back_before_any_blue_member_is_removed():
+    """``spoils`` damages the copy of every new member."""
     world = BlueGreen()
     world.spoils = True
     assert (world.ends(), world.given_up, world.copies()) == ("RolledBack", [], [WHOLE] * 3)
@@ -46,17 +54,19 @@ def test_a_green_copy_that_is_not_whole_rolls_back_before_blue_is_given_up():
 
 
 @pytest.mark.parametrize("trouble", ["blind", "alarm"])
-def test_no_blue_copy_goes_while_it_is_not_known_that_the_others_are_whole(trouble):
+def test_no_blue_member_is_removed_while_the_data_cannot_be_confirmed_intact(trouble):
+    """``blind`` makes every comparison inconclusive. With ``alarm``, the server reports the leader
+    as damaged."""
     world = BlueGreen()
-    named = world.leader
-    world.after_the_checks = lambda: setattr(world, trouble, named)
+    leader = world.leader
+    world.after_the_checks = lambda: setattr(world, trouble, leader)
     assert (world.ends(), world.given_up) == ("RolledBack", [])
 
 
 def test_no_new_node_copies_a_leader_that_was_damaged_after_the_checks():
     world = BlueGreen()
-    odd = world.leader
-    world.after_the_checks = lambda: world.held.update({odd: DAMAGED})
+    damaged_leader = world.leader
+    world.after_the_checks = lambda: world.held.update({damaged_leader: DAMAGED})
     world.ends()
-    assert [at for at, one in world.held.items() if one == DAMAGED] == [odd]
+    assert [address for address, copy in world.held.items() if copy == DAMAGED] == [damaged_leader]
     assert len(world.held) > 1

@@ -1,4 +1,4 @@
-"""The crash matrix for ``allowDegraded``, and the override's engine-specific limits."""
+"""Tests the ``allowDegraded`` override under random faults, and its engine-specific limits."""
 
 import pytest
 
@@ -23,9 +23,11 @@ def test_random_faults_on_a_degraded_cluster_break_no_invariant(first):
 @pytest.mark.parametrize(
     ("age", "status"), [(0, "SUCCEEDED"), (MAX_METADATA_AGE_SECONDS + 1, "FAILED")]
 )
-def test_the_first_ecs_hook_uses_the_override_in_its_event_unless_it_is_left_over(
+def test_first_ecs_hook_honours_allow_degraded_in_its_event_unless_it_is_stale(
     monkeypatch, age, status
 ):
+    """One voter is down, and the deployment's metadata can't be read from ECS, so the hook can only
+    pass by using the metadata in its event."""
     world = Stepped("ecs")
     with world.patched():
         world.deploy("BeforeInstall", **ALLOW_DEGRADED_REQUEST)
@@ -36,7 +38,7 @@ def test_the_first_ecs_hook_uses_the_override_in_its_event_unless_it_is_left_ove
 
 
 @pytest.mark.extended
-def test_the_guard_refuses_a_request_with_the_override():
+def test_the_guard_refuses_a_request_with_allow_degraded():
     world = RollingWorld(engine="rolling:static")
     with world.patched(), pytest.raises(InvalidRequest, match="only to blue/green"):
         validate({"input": ALLOW_DEGRADED_REQUEST, "execution": EXECUTION}, None)

@@ -1,4 +1,7 @@
-"""The simulated engines keep what the rehearsal's promise (``tests/rehearsal`` asks those)."""
+"""Runs the contract tests in ``engine_contract.py`` against the crash matrix's CodeDeploy and ECS.
+
+``tests/rehearsal`` runs the same contract against the rehearsal's simulators.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ DAY = 86_400.0
 
 
 class Simulated:
-    """See :class:`Bench`."""
+    """Implements the contract's :class:`Bench` client on the crash matrix's simulation."""
 
     def __init__(self) -> None:
         self.held: set[str] = set()
@@ -24,8 +27,8 @@ class Simulated:
         self.world.service.changed = lambda task, status: None
         self._questions: dict[str, Ids] = {}
 
-    def _api(self, service: str, operation: str, **given: Any) -> Any:
-        return self.world.aws.operations[service][operation](**given)
+    def _api(self, service: str, operation: str, **request: Any) -> Any:
+        return self.world.aws.operations[service][operation](**request)
 
     def _ask(self, stage: str, ids: Ids) -> None:
         if stage in self.held:
@@ -37,15 +40,15 @@ class Simulated:
         properties = {"TaskDefinition": "arn:aws:ecs:us-east-1:1:task-definition/sample:12"}
         content = json.dumps({"Resources": [{"TargetService": {"Properties": properties}}]})
         revision = {"appSpecContent": {"content": content}}
-        made = self._api("codedeploy", "create_deployment", description="", revision=revision)
-        return str(made["deploymentId"])
+        response = self._api("codedeploy", "create_deployment", description="", revision=revision)
+        return str(response["deploymentId"])
 
     def stop(self, deployment: str) -> None:
         self._api("codedeploy", "stop_deployment", deploymentId=deployment)
 
     def info(self, deployment: str) -> dict[str, Any]:
-        found = self._api("codedeploy", "get_deployment", deploymentId=deployment)
-        return dict(found["deploymentInfo"])
+        response = self._api("codedeploy", "get_deployment", deploymentId=deployment)
+        return dict(response["deploymentInfo"])
 
     def question(self, stage: str) -> Ids:
         self.until(lambda: stage in self._questions)
@@ -62,12 +65,12 @@ class Simulated:
 
     def tasks(self, status: str) -> list[str]:
         sets = self._api("ecs", "describe_services")["services"][0]["taskSets"]
-        named = {one["id"] for one in sets if one["status"] == status}
-        return [task.arn for task in self.world.service.tasks if task.set.id in named]
+        set_ids = {task_set["id"] for task_set in sets if task_set["status"] == status}
+        return [task.arn for task in self.world.service.tasks if task.set.id in set_ids]
 
     def protect(self, tasks: list[str], on: bool) -> list[dict[str, Any]]:
-        given = {"tasks": tasks, "protectionEnabled": on}
-        return list(self._api("ecs", "update_task_protection", **given)["failures"])
+        request = {"tasks": tasks, "protectionEnabled": on}
+        return list(self._api("ecs", "update_task_protection", **request)["failures"])
 
     def until(self, holds: Callable[[], Any]) -> None:
         self.world.hub.run(lambda: bool(holds()), DAY)
@@ -75,5 +78,5 @@ class Simulated:
 
 
 @pytest.mark.parametrize("promise", PROMISES, ids=lambda promise: promise.__name__)
-def test_the_simulated_engines_keep_it(promise: Callable[[Bench], None]) -> None:
+def test_simulated_codedeploy_meets_the_engine_contract(promise: Callable[[Bench], None]) -> None:
     promise(Simulated())

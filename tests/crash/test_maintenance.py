@@ -1,4 +1,4 @@
-"""Blue/green deploys its revision again before AWS retires the tasks."""
+"""Tests that a blue/green service redeploys its revision before AWS retires its tasks."""
 
 import json
 from dataclasses import replace
@@ -20,47 +20,49 @@ DAY = 86_400
 
 
 def after_a_notice(engine, days, prepare=lambda world: None, **settings):
-    """Returns the world an hour later, and the tasks that the notice has named."""
+    """Announce that AWS retires the tasks in ``days`` days, and simulate the next hour. The
+    periodic reconciler first runs at second 600. Return the simulation and the original tasks."""
     world = Scripted(engine=engine)
     world.settings = replace(world.settings, **settings)
     prepare(world)
-    first = list(world.service.tasks)
+    original_tasks = list(world.service.tasks)
     with world._wired():
         notice = retirement([f"{SETTINGS.cluster}|{SETTINGS.service}"], BEGAN + days * DAY)
         describe = world.aws._task
-        world.aws._task = lambda task: {**describe(task), "createdAt": _created(task)}
+        world.aws._task = lambda task: {**describe(task), "createdAt": _get_creation_time(task)}
         world.hub.after(1, lambda: world.functions.send("Reconcile", notice))
         world.hub.after(600, world._keep)
         world.hub.run(lambda: False, 3600)
         world.hub.close()
-    return world, first
+    return world, original_tasks
 
 
-def _created(task):
+def _get_creation_time(task):
+    """Return a task's ``createdAt``, making the original tasks a day older than the notice."""
     return when(task.set.made if task.set.made > BEGAN else BEGAN - DAY)
 
 
 def deployments(world):
-    return [one for one in world.machines.all.values() if one.machine == DEPLOY]
+    return [execution for execution in world.machines.all.values() if execution.machine == DEPLOY]
 
 
 @pytest.mark.parametrize("engine", [CODEDEPLOY, ECS])
 def test_a_retirement_starts_one_deployment(engine):
-    world, first = after_a_notice(engine, 7)
-    (one,) = deployments(world)
-    assert (one.name[:4], one.ended.at, json.loads(one.given)["initiator"]) == (
+    world, original_tasks = after_a_notice(engine, 7)
+    (execution,) = deployments(world)
+    assert (execution.name[:4], execution.ended.at, json.loads(execution.given)["initiator"]) == (
         "due-",
         "Deployed",
         "AWS",
     )
-    assert not {*first} & {*world.service.tasks}
+    assert not {*original_tasks} & {*world.service.tasks}
     assert world.watcher.wrong == {}
 
 
 @pytest.mark.parametrize(("days", "count"), [(7, 0), (1, 1)])
-def test_an_approval_is_awaited_only_while_the_deadline_allows(days, count):
+def test_service_that_needs_approval_is_redeployed_only_when_retirement_is_near(days, count):
     world, _ = after_a_notice(CODEDEPLOY, days, approve=("before-traffic",))
-    assert [one.ended.at for one in deployments(world)] == ["Deployed"] * count
+    assert [execution.ended.at for execution in deployments(world)] == ["Deployed"] * count
     assert any("AWS is retiring" in text for _, _, text in world.aws.messages)
 
 
@@ -70,14 +72,16 @@ def test_a_failing_migration_does_not_block_a_retirement(engine):
     world, _ = after_a_notice(
         engine, 1, lambda world: world.answer("lambda.invoke", ACCESS_DENIED), checks=(migration,)
     )
-    assert [one.ended.at for one in deployments(world)] == ["Deployed"]
+    assert [execution.ended.at for execution in deployments(world)] == ["Deployed"]
 
 
 @pytest.mark.parametrize("engine", [CODEDEPLOY, ECS])
 @pytest.mark.parametrize(("fires_at", "result"), [(0, "Deployed"), (620, "RolledBack")])
 def test_only_a_new_alarm_rolls_back_a_retirement(engine, fires_at, result):
+    """The alarm starts firing either before the redeployment (second 0) or during it (620)."""
+
     def fire(world):
         world.hub.after(fires_at, lambda: world.aws.alarms.add(ALARM))
 
     world, _ = after_a_notice(engine, 7, fire)
-    assert [one.ended.at for one in deployments(world)] == [result]
+    assert [execution.ended.at for execution in deployments(world)] == [result]

@@ -1,4 +1,9 @@
-"""Once blue is ending, no rollback is tried or announced."""
+"""Tests that no rollback is attempted or announced once the engine is terminating blue.
+
+A protection of 13,000 seconds outlasts the deployment's three-hour deadline. A result's ``kinds``
+lists the violated invariants. ``exposed`` (an unlocked voter) is expected, because the policy
+allows it here.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +19,8 @@ pytestmark = pytest.mark.slow
 
 
 def protected(seconds: int, engine: str) -> World:
-    """A blue task is protected. That takes a green voter's slot, so the policy must allow it."""
+    """Have an operator protect the blue task 10.0.0.2 for ``seconds``. That takes a green voter's
+    protection slot, so the policy must allow an unlocked voter."""
     world = World(read(f"protect@1+{seconds}#1"), engine=engine)
     policy = replace(world.settings.policy, allow_unlocked=True)
     world.settings = replace(world.settings, policy=policy)
@@ -26,13 +32,13 @@ def subjects(world: World) -> list[str]:
 
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
-def test_a_protected_blue_task_that_outlasts_the_deadline_is_named(engine: str) -> None:
+def test_blue_task_protected_past_the_deadline_is_reported_without_a_rollback(engine: str) -> None:
     world = protected(13000, engine)
     ran = world.run()
     (deployment,) = world.engine.all.values()
     assert (deployment.status, deployment.stopped) == ("Succeeded", False)
     assert ran.kinds == ("exposed",)
-    assert [one for one in subjects(world) if one != "cleaned up"] == [
+    assert [subject for subject in subjects(world) if subject != "cleaned up"] == [
         "started",
         "failed (CannotRollBack)",
     ]
@@ -45,14 +51,15 @@ def test_a_protected_blue_task_that_outlasts_the_deadline_is_named(engine: str) 
     ("seconds", "last"), [(600, "deployed"), (13000, "failed (CannotRollBack)")]
 )
 def test_a_stop_that_ecs_refuses_announces_no_rollback(seconds: int, last: str) -> None:
-    """The poll breaks while blue ends, which asks for a stop."""
+    """The poll raises an error while blue is terminating, so the execution tries to stop the
+    deployment."""
     world = protected(seconds, "ecs")
     alarms = world.aws.operations["cloudwatch"]["describe_alarms"]
 
-    def broken(**given: Any) -> Any:
+    def broken(**request: Any) -> Any:
         if world.hub.now > world.began + 400:
             raise ValueError("no such alarm")
-        return alarms(**given)
+        return alarms(**request)
 
     world.aws.operations["cloudwatch"]["describe_alarms"] = broken
     assert world.run().kinds == ("exposed",)

@@ -1,6 +1,8 @@
-"""Defects that were found before, put back one at a time: the matrix finds each of them.
+"""Tests that the crash matrix catches known bugs, by patching them back in one at a time.
 
-Each stands for a kind; the number is the item of the review that found it.
+Each planted bug represents a class of bugs, and its function's docstring describes the faulty
+behaviour. ``faults.py`` explains the schedules: ``outage:ecs@20+240`` takes ECS down at second 20,
+for 240 seconds. A result's ``kinds`` names the violated invariants, and ``wrong`` describes them.
 """
 
 from __future__ import annotations
@@ -53,19 +55,20 @@ Patch = pytest.MonkeyPatch
 
 @pytest.fixture(autouse=True)
 def paths_are_found_anew() -> Iterator[None]:
-    """Those that were found are kept, and a defect finds others."""
+    """Clear the planner's cache around each test, because a planted bug changes the paths it
+    finds."""
     forget()
     yield
     forget()
 
 
 def forget() -> None:
-    """The paths that are known."""
     quorumshift.domain.handover.search.space._get_cached_space.cache_clear()
 
 
-def _calls(kind: str, by: str = "", operation: str = "") -> Iterable[Schedule]:
-    """This fault at each call of a function, or of an operation."""
+def _build_call_faults(kind: str, by: str = "", operation: str = "") -> Iterable[Schedule]:
+    """Return a schedule with this fault for each call by the function ``by``, or of
+    ``operation``."""
     return [
         (Fault(kind, call.number),)
         for call in plain().calls
@@ -73,13 +76,15 @@ def _calls(kind: str, by: str = "", operation: str = "") -> Iterable[Schedule]:
     ]
 
 
-def _at(kind: str, begin: float, end: float, apart: float = 2.0) -> Iterable[Schedule]:
-    """This fault, and what belongs to it, at each of these seconds."""
-    moments = [begin + apart * number for number in range(int((end - begin) / apart) + 1)]
-    return [read(kind.replace("AT", f"{moment:g}")) for moment in moments]
+def _sweep_times(
+    template: str, begin: float, end: float, interval: float = 2.0
+) -> Iterable[Schedule]:
+    """Return a schedule for each time from ``begin`` to ``end``, which replaces ``AT``."""
+    moments = [begin + interval * number for number in range(int((end - begin) / interval) + 1)]
+    return [read(template.replace("AT", f"{moment:g}")) for moment in moments]
 
 
-def _slow_and_stopped() -> Iterable[Schedule]:
+def _abort_during_slow_create() -> Iterable[Schedule]:
     """The execution is stopped while a slow CreateDeployment is under way."""
     (slow,) = (call for call in plain().calls if call.operation == "create_deployment")
     return [
@@ -88,7 +93,7 @@ def _slow_and_stopped() -> Iterable[Schedule]:
     ]
 
 
-def _unseen_and_next() -> Iterable[Schedule]:
+def _fail_last_poll_and_redeploy() -> Iterable[Schedule]:
     """The poll that would have seen the success fails, and another deployment is started."""
     last = max(call.at for call in plain().calls if call.by == "PollDeployment")
     polls = [call for call in plain().calls if call.by == "PollDeployment" and call.at > last - 5]
@@ -103,77 +108,79 @@ def _unseen_and_next() -> Iterable[Schedule]:
 
 
 def nothing_asks_how_it_ended(patch: Patch) -> None:
-    """2.1: what has succeeded is undone, whoever is next."""
+    """Roll back a deployment that has succeeded, even if another one has started."""
     patch.setattr("quorumshift.usecases.retries.find_other_deployment", lambda *_: "")
     patch.setattr("quorumshift.usecases.retries.explain_lost_control", lambda *_: "")
-    rule = quorumshift.domain.recovery.rollback.assess_rollback
+    original = quorumshift.domain.recovery.rollback.assess_rollback
 
-    def judge(seen: Any) -> RollbackAssessment:
-        if seen.deployment.progress is DeploymentStatus.SUCCEEDED:
+    def judge(observation: Any) -> RollbackAssessment:
+        if observation.deployment.progress is DeploymentStatus.SUCCEEDED:
             return RollbackAssessment(RollbackDecision.REVERSE_HANDOVER, "its votes are astray")
-        return rule(seen)
+        return original(observation)
 
     patch.setattr("quorumshift.usecases.watching.assess_rollback", judge)
     stop = quorumshift.usecases.watching.DeploymentMonitor.stop
 
-    def always_stopped(*given: Any) -> Any:
-        was_running, rollout = stop(*given)
+    def always_stopped(*args: Any) -> Any:
+        was_running, rollout = stop(*args)
         return was_running, replace(rollout, progress=DeploymentStatus.STOPPED)
 
     patch.setattr("quorumshift.usecases.watching.DeploymentMonitor.stop", always_stopped)
 
 
 def what_passes_is_not_waited_for(patch: Patch) -> None:
-    """2.2: an outage of minutes ends the deployment."""
-    hasty = copy.deepcopy(machines.definition("deploy"))
-    del hasty["States"]["PollDeployment"]["Catch"][0]
+    """Fail the deployment on a transient outage of a few minutes."""
+    definition = copy.deepcopy(machines.definition("deploy"))
+    del definition["States"]["PollDeployment"]["Catch"][0]
     patch.setattr(
-        machines, "definition", lambda name: hasty if name == "deploy" else _definition(name)
+        machines, "definition", lambda name: definition if name == "deploy" else _definition(name)
     )
-    gather = quorumshift.usecases.watching.DeploymentMonitor._observe_deployment
+    original = quorumshift.usecases.watching.DeploymentMonitor._observe_deployment
 
-    def gathers(self: Any, *given: Any) -> Any:
+    def observe_without_retry(self: Any, *args: Any) -> Any:
         try:
-            return gather(self, *given)
+            return original(self, *args)
         except Transient as error:
             raise OSError(str(error)) from error
 
-    patch.setattr("quorumshift.usecases.watching.DeploymentMonitor._observe_deployment", gathers)
+    patch.setattr(
+        "quorumshift.usecases.watching.DeploymentMonitor._observe_deployment", observe_without_retry
+    )
 
 
 _definition = machines.definition.__wrapped__
 
 
 def nobody_keeps(patch: Patch) -> None:
-    """2.2: what is left when everybody has died is nobody's."""
+    """Disable the periodic reconciler, so that nothing cleans up after the executions have died."""
     init = World.__init__
 
-    def without(self: World, *given: Any, **more: Any) -> None:
-        init(self, *given, **more)
+    def init_without_reconciler(self: World, *args: Any, **kwargs: Any) -> None:
+        init(self, *args, **kwargs)
         self.keeps = False
 
-    patch.setattr(World, "__init__", without)
+    patch.setattr(World, "__init__", init_without_reconciler)
 
 
 def the_keeper_needs_codedeploy(patch: Patch) -> None:
-    """2.2: locks are not renewed while deployments cannot be asked about."""
+    """Don't renew locks while CodeDeploy is unreachable."""
     patch.setattr(PeriodicReconciler, "_renew_expiring_locks", lambda self: None)
 
 
 def locks_last_two_hours(patch: Patch) -> None:
-    """2.2: nobody can renew them while AWS is out of order."""
+    """Shorten the locks, so that they expire during a long AWS outage."""
     short = replace(tests.crash.world.SERVICE.policy, lock_minutes=120)
     patch.setattr(tests.crash.world, "SERVICE", replace(tests.crash.world.SERVICE, policy=short))
 
 
 def the_way_back_unlocks_voters(patch: Patch) -> None:
-    """2.3: a voter of green ends because its lock is given back."""
+    """Release green voters in a reverse handover, so that the rollback stops them."""
     patch.setattr("quorumshift.domain.handover.search.space.Space._may_release", lambda *_: True)
-    patch.setattr(VoteLocks, "lock_all", lambda self, seen: None)
+    patch.setattr(VoteLocks, "lock_all", lambda self, observation: None)
 
 
 def green_votes_unlocked(patch: Patch) -> None:
-    """A rollback ends that voter, and one lost task then costs the quorum."""
+    """Let a green node vote without a lock. A rollback and one lost task then cost the quorum."""
     patch.setattr(
         "quorumshift.domain.handover.obstacles._list_lock_variants",
         lambda situation: [(replace(situation, unlocked_green=True), LockCover.QUORUM)],
@@ -181,16 +188,16 @@ def green_votes_unlocked(patch: Patch) -> None:
 
 
 def the_way_back_shrinks(patch: Patch) -> None:
-    """2.3: with less than the minimum of voters it is content."""
-    rule: Any = quorumshift.domain.handover.iteration.next_iteration
+    """Let a reverse handover finish with fewer than the minimum number of voters."""
+    original: Any = quorumshift.domain.handover.iteration.next_iteration
 
-    def turns(look: Any, *given: Any, **more: Any) -> Any:
-        *known, policy = given
-        if look.stopped:
+    def next_iteration(poll: Any, *args: Any, **kwargs: Any) -> Any:
+        *other_args, policy = args
+        if poll.stopped:
             policy = replace(policy, minimum_voters=1, tolerance=0)
-        return rule(look, *known, policy, **more)
+        return original(poll, *other_args, policy, **kwargs)
 
-    patch.setattr("quorumshift.domain.handover.iteration.next_iteration", turns)
+    patch.setattr("quorumshift.domain.handover.iteration.next_iteration", next_iteration)
     patch.setattr(
         "quorumshift.domain.handover.planner.count_missing_voters", lambda scene: 0, raising=False
     )
@@ -198,7 +205,7 @@ def the_way_back_shrinks(patch: Patch) -> None:
 
 
 def the_watchdog_looks_once(patch: Patch) -> None:
-    """7: before the deployment has come to light."""
+    """Make the watchdog search only once, so that it misses a deployment that appears late."""
     patch.setattr(
         quorumshift.usecases.watchdog,
         "find_deployment",
@@ -210,7 +217,7 @@ def the_watchdog_looks_once(patch: Patch) -> None:
 
 
 def the_sdk_repeats_what_is_done_once(patch: Patch) -> None:
-    """8: and what the first try created is taken for another's."""
+    """Retry CreateDeployment, and mistake the first attempt's deployment for someone else's."""
     patch.setattr(tests.crash.calls, "_ONCE", frozenset())
 
     def limited(self: Any, error: Exception, execution: str, since: str) -> Any:
@@ -220,14 +227,14 @@ def the_sdk_repeats_what_is_done_once(patch: Patch) -> None:
 
 
 def scaling_goes_on_whatever_it_was(patch: Patch) -> None:
-    """9: restored to a constant."""
+    """Resume all auto scaling activities, even those that were suspended before the deployment."""
     patch.setattr(
         ServiceScaling, "resume", lambda self, deployment: bool(self._set_suspended(frozenset()))
     )
 
 
 def locks_of_others_are_given_back(patch: Patch) -> None:
-    """9: a person's protection is taken for ours."""
+    """Mistake an operator's task protection for a lock, and release it."""
     patch.setattr("quorumshift.adapters.aws.ecs.service.find_external_expiry", lambda *_: None)
     patch.setattr("quorumshift.domain.handover.lock_record.find_external_expiry", lambda *_: None)
     patch.setattr(
@@ -237,11 +244,11 @@ def locks_of_others_are_given_back(patch: Patch) -> None:
 
 
 def hooks_take_an_error_of_aws_for_a_no(patch: Patch) -> None:
-    """10: one transient error rolls the deployment back."""
-    asked = quorumshift.usecases.hooks.run_hook
+    """Fail a hook on one transient AWS error, which rolls the deployment back."""
+    original = quorumshift.usecases.hooks.run_hook
 
-    def hasty(name: str, *given: Any) -> Any:
-        question, answers, evidence, check, patience = given
+    def run_hook_without_retry(name: str, *args: Any) -> Any:
+        question, answers, evidence, check, timeout = args
 
         def once(deployment: str) -> Any:
             try:
@@ -249,41 +256,41 @@ def hooks_take_an_error_of_aws_for_a_no(patch: Patch) -> None:
             except Transient as error:
                 return HookResult(name, False, str(error))
 
-        return asked(name, question, answers, evidence, once, patience)
+        return original(name, question, answers, evidence, once, timeout)
 
-    patch.setattr(tasks.hooks, "run_hook", hasty)
+    patch.setattr(tasks.hooks, "run_hook", run_hook_without_retry)
 
 
 def skipping_is_asked_for_once(patch: Patch) -> None:
-    """11: two that start in the same seconds."""
-    known = copy.deepcopy(_definition("deploy"))
-    known["States"]["SkipOrFail"]["Choices"] = []
+    """Apply ``whenBusy: skip`` only at the start, so that an execution that loses a race fails."""
+    definition = copy.deepcopy(_definition("deploy"))
+    definition["States"]["SkipOrFail"]["Choices"] = []
     patch.setattr(
-        machines, "definition", lambda name: known if name == "deploy" else _definition(name)
+        machines, "definition", lambda name: definition if name == "deploy" else _definition(name)
     )
 
 
 def the_pace_forgets_the_history(patch: Patch) -> None:
-    """12: looks every second, for as long as it takes."""
+    """Poll every second, so that a long deployment exceeds the execution history quota."""
     patch.setattr(quorumshift.usecases.validating, "choose_poll_seconds", lambda asked, loops: 1)
 
 
 def alarms_that_are_off_ring(patch: Patch) -> None:
-    """14: two readers of one setting."""
-    rule = quorumshift.engines.codedeploy.groups.parse_alarm_configuration
+    """Act on alarms that are disabled in the deployment group."""
+    original = quorumshift.engines.codedeploy.groups.parse_alarm_configuration
     patch.setattr(
         "quorumshift.engines.codedeploy.groups.parse_alarm_configuration",
-        lambda *arguments: AlarmConfiguration(rule(*arguments).names, off=False),
+        lambda *arguments: AlarmConfiguration(original(*arguments).names, off=False),
     )
 
 
 def who_serves_is_said_unmeasured(patch: Patch) -> None:
-    """15: by the plan, and not by the listener."""
+    """Report which revision serves traffic without reading the listener."""
     patch.setattr(TrafficMeter, "require", lambda self, revision: f"{revision} serves")
 
 
 def an_empty_page_is_the_last(patch: Patch) -> None:
-    """16: and what the hook found is not told."""
+    """Stop reading the evidence log at an empty page, so that a hook's failure isn't explained."""
 
     def lines(self: Any, deployment: str) -> list[str]:
         page = self._logs.get_log_events(
@@ -295,135 +302,159 @@ def an_empty_page_is_the_last(patch: Patch) -> None:
 
 
 def an_empty_answer_is_an_answer(patch: Patch) -> None:
-    """17: what a proxy said is read as AWS's."""
+    """Accept a proxy's empty response as if it came from AWS."""
     patch.setattr(quorumshift.adapters.aws.client, "AwsResponse", lambda operation, answer: answer)
 
 
 def nobody_is_told_that_it_goes_back(patch: Patch) -> None:
-    """18: a message that no test misses."""
+    """Don't send the notification that announces a rollback."""
     patch.setattr(
         tasks.notify_rolling_back, "handler", lambda event, context: {"subject": "rolling back"}
     )
 
 
 def an_end_unlocks_what_runs(patch: Patch) -> None:
-    """2.1: without a look at who is under way, and whose the votes are."""
+    """Release every lock during cleanup, regardless of active deployments and of which nodes
+    vote."""
 
     def clean_up(self: Finalizer, deployment: str) -> str:
-        seen = self.observer.observe(None)
-        self.locks.release(quorumshift.domain.handover.locks.list_nodes_with_our_lock(seen))
+        observation = self.observer.observe(None)
+        self.locks.release(quorumshift.domain.handover.locks.list_nodes_with_our_lock(observation))
         return ""
 
     patch.setattr(Finalizer, "clean_up", clean_up)
 
 
 def alarms_of_the_raft_are_not_read(patch: Patch) -> None:
-    """Blue ends though the cluster takes no writes."""
+    """Ignore the server's own alarms, so that blue is terminated while the cluster rejects
+    writes."""
     for where in ("handover.obstacles", "cluster.health"):
         patch.setattr(f"quorumshift.domain.{where}.alarms", lambda observation: ())
 
 
 def a_task_is_the_voter_whose_address_it_has(patch: Patch) -> None:
-    """It runs, so the dead voter at its address is taken for healthy."""
-    rule = quorumshift.domain.cluster.matching.build_cluster_observation
+    """Treat a dead voter as healthy if a new task is running at its address."""
+    original = quorumshift.domain.cluster.matching.build_cluster_observation
 
-    def combines(**given: Any) -> Any:
-        tasks = [replace(task, successor=False) for task in given.pop("tasks")]
-        seen = rule(tasks=tasks, **given)
-        told = next((one.report for one in seen.nodes if one.report), None)
-        as_if = [
-            replace(one, report=told and replace(told, raft_id=one.raft_id or ""))
-            for one in seen.nodes
+    def build_observation(**kwargs: Any) -> Any:
+        tasks = [replace(task, successor=False) for task in kwargs.pop("tasks")]
+        observation = original(tasks=tasks, **kwargs)
+        report = next((node.report for node in observation.nodes if node.report), None)
+        responding = [
+            replace(node, report=report and replace(report, raft_id=node.raft_id or ""))
+            for node in observation.nodes
         ]
-        pairs = zip(seen.nodes, as_if, strict=True)
-        has = [b if a.ready and a in seen.voters and not a.report else a for a, b in pairs]
-        return replace(seen, nodes=tuple(has))
+        pairs = zip(observation.nodes, responding, strict=True)
+        nodes = [
+            faked if real.ready and real in observation.voters and not real.report else real
+            for real, faked in pairs
+        ]
+        return replace(observation, nodes=tuple(nodes))
 
-    patch.setattr("quorumshift.usecases.observer.build_cluster_observation", combines)
+    patch.setattr("quorumshift.usecases.observer.build_cluster_observation", build_observation)
 
 
 def votes_are_locked_for_deployments_alone(patch: Patch) -> None:
-    """Then somebody wants fewer tasks, and ECS ends the quorum."""
+    """Release the voters between deployments, so that a scale-in could cost the quorum."""
 
-    def release(self: VoteLocks, seen: ClusterObservation) -> None:
-        if ours := quorumshift.domain.handover.locks.list_nodes_with_our_lock(seen):
+    def release(self: VoteLocks, observation: ClusterObservation) -> None:
+        if ours := quorumshift.domain.handover.locks.list_nodes_with_our_lock(observation):
             self.release(ours)
 
     patch.setattr(VoteLocks, "keep_only_needed_locks", release)
-    turns = quorumshift.domain.handover.iteration
-    patch.setattr(turns, "with_votes_locked", lambda facts, found: found)
+    iteration = quorumshift.domain.handover.iteration
+    patch.setattr(iteration, "with_votes_locked", lambda facts, planned: planned)
 
 
 def locks_go_where_nobody_tells_who_votes(patch: Patch) -> None:
-    """Found by the soak: the locks of all that vote were in the way of the first of nobody's."""
+    """Release every lock to free up protection slots when no node reports who the voters are."""
 
-    def all_of_them(observation: Any, fit: Any, places: int) -> list[Any]:
+    def choose_all_locks(observation: Any, fit: Any, places: int) -> list[Any]:
         return (
             list(quorumshift.domain.handover.locks.list_nodes_with_our_lock(observation))
             if not fit
             else []
         )
 
-    patch.setattr(quorumshift.domain.handover.locks, "_choose_locks_to_release", all_of_them)
+    patch.setattr(quorumshift.domain.handover.locks, "_choose_locks_to_release", choose_all_locks)
 
 
-def _unseen_before_the_end() -> Iterator[Schedule]:
-    """The nodes answer nobody while blue's time runs out, and then somebody stops it. When the
-    looks are made hangs on how long AWS was silent before."""
+def _stop_after_raft_outage() -> Iterator[Schedule]:
+    """The nodes are unreachable just before blue is terminated, and then an operator stops the
+    deployment. An earlier ECS outage of varying length shifts the times of the polls."""
     for late, begin in itertools.product((6, 12, 18), range(93, 103)):
         text = f"outage:ecs@20+{late} outage:raft@{begin}+28 stop:deployment@{begin + 28}"
         yield read(text)
 
 
 PLANTED: dict[Callable[[Patch], None], tuple[str, Callable[[], Iterable[Schedule]]]] = {
-    nothing_asks_how_it_ended: ("", lambda: _unseen_and_next()),
-    what_passes_is_not_waited_for: ("deployed", lambda: _at("outage:ecs@AT+240", 20, 90, 10)),
-    nobody_keeps: ("astray", lambda: _at("outage:all@AT+5000 stop:deploy@AT", 60, 100, 10)),
-    the_keeper_needs_codedeploy: ("quorum", lambda: _at("outage:codedeploy@AT+40000", 60, 68, 4)),
-    locks_last_two_hours: ("quorum", lambda: _at("outage:all@AT+10800", 60, 68, 4)),
-    the_way_back_unlocks_voters: ("minimum", lambda: _at("stop:deployment@AT", 80, 115)),
+    nothing_asks_how_it_ended: ("", lambda: _fail_last_poll_and_redeploy()),
+    what_passes_is_not_waited_for: (
+        "deployed",
+        lambda: _sweep_times("outage:ecs@AT+240", 20, 90, 10),
+    ),
+    nobody_keeps: (
+        "astray",
+        lambda: _sweep_times("outage:all@AT+5000 stop:deploy@AT", 60, 100, 10),
+    ),
+    the_keeper_needs_codedeploy: (
+        "quorum",
+        lambda: _sweep_times("outage:codedeploy@AT+40000", 60, 68, 4),
+    ),
+    locks_last_two_hours: ("quorum", lambda: _sweep_times("outage:all@AT+10800", 60, 68, 4)),
+    the_way_back_unlocks_voters: ("minimum", lambda: _sweep_times("stop:deployment@AT", 80, 115)),
     green_votes_unlocked: ("exposed", lambda: [()]),
-    the_way_back_shrinks: ("minimum", lambda: _at("stop:deployment@AT task@AT", 56, 76)),
-    an_end_unlocks_what_runs: ("", lambda: _at("stop:deploy@AT", 60, 110, 5)),
-    the_watchdog_looks_once: ("", lambda: _slow_and_stopped()),
+    the_way_back_shrinks: ("minimum", lambda: _sweep_times("stop:deployment@AT task@AT", 56, 76)),
+    an_end_unlocks_what_runs: ("", lambda: _sweep_times("stop:deploy@AT", 60, 110, 5)),
+    the_watchdog_looks_once: ("", lambda: _abort_during_slow_create()),
     the_sdk_repeats_what_is_done_once: (
         "deployed",
-        lambda: _calls("lost", operation="create_deployment"),
+        lambda: _build_call_faults("lost", operation="create_deployment"),
     ),
     scaling_goes_on_whatever_it_was: ("astray", lambda: [()]),
-    locks_of_others_are_given_back: ("overruled", lambda: _at("protect@AT+9000", 0.5, 4.5)),
+    locks_of_others_are_given_back: (
+        "overruled",
+        lambda: _sweep_times("protect@AT+9000", 0.5, 4.5),
+    ),
     hooks_take_an_error_of_aws_for_a_no: (
         "deployed",
-        lambda: _calls("refused", operation="describe_services"),
+        lambda: _build_call_faults("refused", operation="describe_services"),
     ),
-    skipping_is_asked_for_once: ("skips", lambda: _at("skip@AT", 0, 3, 0.2)),
+    skipping_is_asked_for_once: ("skips", lambda: _sweep_times("skip@AT", 0, 3, 0.2)),
     the_pace_forgets_the_history: ("history", lambda: [read("protect@75+9000#2")]),
-    alarms_that_are_off_ring: ("deployed", lambda: _at("silenced@AT+600", 10, 60, 10)),
-    who_serves_is_said_unmeasured: ("serves", lambda: _at("misled@AT+90", 95, 125, 5)),
-    an_empty_page_is_the_last: ("reason", lambda: _calls("denied", "AfterInstall")),
-    an_empty_answer_is_an_answer: ("", lambda: _calls("strange", "PollDeployment")),
-    nobody_is_told_that_it_goes_back: ("announced", lambda: _at("stop:deployment@AT", 20, 60, 20)),
-    alarms_of_the_raft_are_not_read: ("writes", lambda: _at("nospace@AT+600#2", 60, 66, 2)),
-    a_task_is_the_voter_whose_address_it_has: ("", lambda: _at("reused@AT#3", 72, 96, 4)),
+    alarms_that_are_off_ring: ("deployed", lambda: _sweep_times("silenced@AT+600", 10, 60, 10)),
+    who_serves_is_said_unmeasured: ("serves", lambda: _sweep_times("misled@AT+90", 95, 125, 5)),
+    an_empty_page_is_the_last: ("reason", lambda: _build_call_faults("denied", "AfterInstall")),
+    an_empty_answer_is_an_answer: ("", lambda: _build_call_faults("strange", "PollDeployment")),
+    nobody_is_told_that_it_goes_back: (
+        "announced",
+        lambda: _sweep_times("stop:deployment@AT", 20, 60, 20),
+    ),
+    alarms_of_the_raft_are_not_read: (
+        "writes",
+        lambda: _sweep_times("nospace@AT+600#2", 60, 66, 2),
+    ),
+    a_task_is_the_voter_whose_address_it_has: ("", lambda: _sweep_times("reused@AT#3", 72, 96, 4)),
     votes_are_locked_for_deployments_alone: ("astray", lambda: [()]),
-    locks_go_where_nobody_tells_who_votes: ("quorum", lambda: _unseen_before_the_end()),
+    locks_go_where_nobody_tells_who_votes: ("quorum", lambda: _stop_after_raft_outage()),
 }
-"""The defect → the kind of what it makes go wrong (empty: any), and the schedules that show it."""
+"""For each bug: the invariant that it violates (empty for any), and the schedules that expose
+it."""
 
 
 @pytest.mark.parametrize("defect", PLANTED, ids=lambda defect: defect.__name__)
-def test_the_matrix_finds_what_was_found_before(
+def test_planted_bug_violates_the_expected_invariant(
     defect: Callable[[Patch], None], monkeypatch: Patch
 ) -> None:
-    kind, make = PLANTED[defect]
-    schedules = list(make())
+    kind, build_schedules = PLANTED[defect]
+    schedules = list(build_schedules())
     defect(monkeypatch)
-    found = (wrong for schedule in schedules for wrong in run(schedule).kinds)
-    assert any(kind in ("", each) for each in found), f"not by any of {len(schedules)} schedules"
+    violated = (wrong for schedule in schedules for wrong in run(schedule).kinds)
+    assert any(kind in ("", name) for name in violated), f"not by any of {len(schedules)} schedules"
 
 
 @pytest.mark.parametrize("defect", PLANTED, ids=lambda defect: defect.__name__)
-def test_none_of_those_schedules_goes_wrong_without_its_defect(
+def test_schedules_break_no_invariant_without_their_planted_bug(
     defect: Callable[[Patch], None],
 ) -> None:
     _, schedules = PLANTED[defect]

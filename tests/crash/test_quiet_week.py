@@ -1,4 +1,4 @@
-"""A quiet week stays cheap, and every vote is locked at its end."""
+"""Tests that an idle blue/green service stays cheap for a week, and keeps its voters locked."""
 
 from __future__ import annotations
 
@@ -9,7 +9,9 @@ from tests.crash.quiet_week import MOST, quiet_week
 pytestmark = pytest.mark.slow
 
 
-def test_a_quiet_week_costs_what_the_keeper_and_a_look_an_hour_cost() -> None:
+def test_idle_week_stays_within_the_invocation_budget_and_runs_no_state_machine() -> None:
+    """``Keep`` is the periodic reconciler, ``MOST`` is the budget for all Lambda invocations, and
+    ``wrong`` lists invariant violations."""
     week = quiet_week()
     assert week.wrong == ()
     assert week.calls["Keep"] == 7 * 24 * 6

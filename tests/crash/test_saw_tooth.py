@@ -1,4 +1,4 @@
-"""A service that is scaled in and out again and again moves its votes once, and not each time."""
+"""Tests that scaling a service out and in repeatedly doesn't change its voters every time."""
 
 from __future__ import annotations
 
@@ -17,17 +17,20 @@ HOUR = 3600.0
 
 class _SawTooth(World):
     def votes_moved(self, every: float) -> Counter[str]:
-        """After a deployment, want more tasks and fewer in turns for an hour; ``every``: seconds
-        between two wishes. Returns what was asked of the Raft until everything was at rest."""
+        """Deploy, then switch the desired count between ``HIGH`` and ``LOW`` for an hour, at
+        intervals of ``every`` seconds. Count the Raft operations from then until the simulation is
+        idle."""
         with self._wired():
             self.begin(FIRST, {})
             self.hub.after(RECONCILER_INTERVAL_SECONDS, self._keep)
             self.hub.run(self.watcher.at_rest, LONGEST_SECONDS)
-            known, end = len(self.calls.made), self.hub.now + HOUR
+            calls_before, end = len(self.calls.made), self.hub.now + HOUR
             self.hub.after(0, lambda: self._want(HIGH, every, end))
             self.hub.run(lambda: self.hub.now > end and self.watcher.at_rest(), LONGEST_SECONDS)
             self.hub.close()
-        return Counter(call.operation for call in self.calls.made[known:] if call.api == "raft")
+        return Counter(
+            call.operation for call in self.calls.made[calls_before:] if call.api == "raft"
+        )
 
     def _want(self, tasks: int, every: float, end: float) -> None:
         self.service.scale(tasks)
@@ -36,8 +39,9 @@ class _SawTooth(World):
 
 
 @pytest.mark.parametrize("every", [60.0, 180.0, 420.0])
-def test_a_saw_tooth_moves_the_votes_once(every: float) -> None:
-    """Up for the first wish, down for the second, and up for the last one, if that is for more."""
+def test_repeated_scaling_grows_the_cluster_at_most_twice_and_shrinks_it_once(every: float) -> None:
+    """The voters follow the first scale-out, the first scale-in, and the final count if it's high.
+    ``wrong`` lists invariant violations, and ``astray`` describes incomplete cleanup."""
     world = _SawTooth(size=LOW)
     moved = world.votes_moved(every)
     assert world.watcher.wrong == {}

@@ -1,4 +1,10 @@
-"""A few simulated deployments and rollbacks for each engine, as part of the quick suite."""
+"""Runs a few simulated deployments and rollbacks for each engine, as part of the quick suite.
+
+``alarm@30+300`` fires an alarm at second 30, for 300 seconds (see ``faults.py``), and ``bad:``
+makes the new version faulty. A shape selects the service layout and options (see
+``rolling/world.py``). ``ends`` gives the executions' final states, and ``wrong`` lists invariant
+violations.
+"""
 
 import pytest
 
@@ -13,7 +19,9 @@ from tests.crash.rolling.runs import ends
     [("", "Deployed"), ("alarm@30+300", "RolledBack"), ("stop:deployment@30", "RolledBack")],
     ids=["good version", "alarm", "manual stop"],
 )
-def test_blue_green_deployment(engine, faults, outcome):
+def test_blue_green_deployment_succeeds_unless_an_alarm_or_a_stop_rolls_it_back(
+    engine, faults, outcome
+):
     result = run(read(faults), engine=engine)
     assert (result.ends["deploy/one"], result.wrong) == (outcome, ())
 
@@ -27,5 +35,5 @@ def test_blue_green_deployment(engine, faults, outcome):
         pytest.param("double,unbaked", "bad:alarm@0", "RolledBack", id="alarm"),
     ],
 )
-def test_rolling_deployment(shape, faults, outcome):
+def test_rolling_deployment_keeps_a_good_version_and_rolls_back_a_bad_one(shape, faults, outcome):
     assert ends(shape, faults) == [outcome]

@@ -1,4 +1,9 @@
-"""Events end the waits of ``deploy``; nothing depends on them."""
+"""Tests that events wake a waiting ``deploy`` execution early, and that it works without them.
+
+Events are delivered only if the schedule has ``events@0``. ``outage:all@20+120`` takes AWS down at
+second 20, for 120 seconds (see ``faults.py``). ``world.first`` is the ``deploy`` execution, which
+polls every 30 seconds.
+"""
 
 from __future__ import annotations
 
@@ -11,28 +16,46 @@ pytestmark = pytest.mark.extended
 
 
 def ran(faults: str, engine: str = "codedeploy") -> World:
+    """Run a deployment, assert that it violates no invariant, and return the simulation."""
     world = World(read(faults), engine=engine, strict=True)
     assert world.run().wrong == ()
     return world
 
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
-def test_each_answer_and_the_end_are_looked_at_within_a_second(engine: str) -> None:
+def test_execution_polls_within_a_second_of_each_hook_result_and_the_deployments_end(
+    engine: str,
+) -> None:
+    """The simulated engine calls ``tell`` at each of those events."""
     world, events = World(read("events@0"), engine=engine, strict=True), []
     wake = world.engine.tell
     world.engine.tell = lambda: (events.append(world.hub.now), wake())[1]
     assert world.run().ends["deploy/one"] == "Deployed"
-    polls = [one for one in world.functions.invocations if one.state == "PollDeployment"]
-    began = [deed[0].at for one in polls if isinstance(deed := one.deeds[0], tuple)]
+    polls = [
+        invocation
+        for invocation in world.functions.invocations
+        if invocation.state == "PollDeployment"
+    ]
+    poll_times = [
+        first_action[0].at
+        for invocation in polls
+        if isinstance(first_action := invocation.deeds[0], tuple)
+    ]
     assert len(events) >= 6
-    assert [at for at in events if not any(0 <= poll - at < 1 for poll in began)] == []
+    assert [at for at in events if not any(0 <= poll - at < 1 for poll in poll_times)] == []
 
 
-def test_a_wait_that_was_ended_counts_as_long_as_it_lasted() -> None:
-    one = ran("events@0").first
-    seen = one.data["observation"]
-    assert seen["early"] >= 6
-    assert 0.8 * (seen["at"] - one.started) < seen["waited"] < seen["at"] - one.started
+def test_wait_that_an_event_cuts_short_counts_only_its_actual_duration() -> None:
+    """``early`` counts the polls that an event brought forward, and ``waited`` is the total
+    wait."""
+    execution = ran("events@0").first
+    last_poll = execution.data["observation"]
+    assert last_poll["early"] >= 6
+    assert (
+        0.8 * (last_poll["at"] - execution.started)
+        < last_poll["waited"]
+        < last_poll["at"] - execution.started
+    )
 
 
 def test_a_rollback_ends_sooner_with_events() -> None:
@@ -41,18 +64,24 @@ def test_a_rollback_ends_sooner_with_events() -> None:
     assert (woken.stopped or 0) + 15 < (polled.stopped or 0)
 
 
-def test_without_the_queue_the_execution_pauses_as_long() -> None:
-    one = ran("events@0 outage:all@20+120").first
-    assert one.state == "Deployed"
-    assert 1 <= one.states.count("PauseForDeployment") <= 120 / 30
+def test_execution_falls_back_to_full_length_pauses_while_sqs_is_down() -> None:
+    execution = ran("events@0 outage:all@20+120").first
+    assert execution.state == "Deployed"
+    assert 1 <= execution.states.count("PauseForDeployment") <= 120 / 30
 
 
-def test_after_a_stop_the_votes_are_called_home_without_a_wait() -> None:
+def test_reverse_handover_starts_within_seconds_of_a_stop() -> None:
     handed_over = next(
-        one for one in ran("events@0").machines.all.values() if one.state == "HandedOver"
+        execution
+        for execution in ran("events@0").machines.all.values()
+        if execution.state == "HandedOver"
     )
     stopped = (handed_over.stopped or 0) + 2
     world = ran(f"events@0 stop:deployment@{stopped - World.began:.1f}")
-    back = min(one.started for one in world.machines.all.values() if one.started > stopped)
-    assert back - stopped < 3
+    reverse_started = min(
+        execution.started
+        for execution in world.machines.all.values()
+        if execution.started > stopped
+    )
+    assert reverse_started - stopped < 3
     assert world.first.data["rollback"]["waited"] < (world.first.stopped or 0) - stopped

@@ -1,7 +1,7 @@
-"""Virtual time, and all that waits in it.
+"""Provides a deterministic scheduler that runs the simulation in virtual time.
 
-Whatever runs (a function, an execution, CodeDeploy itself) is a process that gives way whenever it
-waits, so that real handlers interleave as they do in an account; and every run is the same.
+Each Lambda invocation, execution and deployment is a *process*: a greenlet that yields whenever it
+waits. The real handlers therefore interleave as they do on AWS, but identically in every run.
 """
 
 from __future__ import annotations
@@ -19,13 +19,14 @@ FOREVER = float("inf")
 
 
 class Killed(GreenletExit):
-    """Raised where a process waits that is ended from outside. No ``except Exception`` sees it."""
+    """Raised in a process that is killed while it waits. ``except Exception`` doesn't catch it."""
 
 
 class Process:
-    """Something that runs. ``value`` or ``error``: how it ended."""
+    """A simulated thread. Once it's ``over``, its result is in ``value``, ``error`` or
+    ``killed``."""
 
-    def __init__(self, hub: Hub, deed: Deed, ended: Callable[[Process], None] | None) -> None:
+    def __init__(self, hub: Hub, action: Deed, ended: Callable[[Process], None] | None) -> None:
         self.over = False
         self.value: Any = None
         self.error: Exception | None = None
@@ -33,14 +34,15 @@ class Process:
         self._hub = hub
         self._ended = ended
         self._waiting: list[greenlet] = []
-        self._deed = deed
+        self._deed = action
         self._body: greenlet | None = None
 
     def run(self) -> None:
-        """Do it. Only where :meth:`go` has it done."""
+        """Run the action and store its result. Only the greenlet that :meth:`go` picks calls
+        this."""
         try:
             self.value = self._deed()
-        except Exception as error:  # noqa: BLE001 # whoever waits is told
+        except Exception as error:  # noqa: BLE001 # kept for the waiting process
             self.error = error
         except GreenletExit:
             self.killed = True
@@ -50,19 +52,19 @@ class Process:
         if self.over:
             return
         self.over = True
-        for one in self._waiting:
-            self._hub.after(0, functools.partial(_go_on, one))
+        for waiter in self._waiting:
+            self._hub.after(0, functools.partial(_resume_greenlet, waiter))
         if self._ended is not None:
             self._hub.after(0, functools.partial(self._ended, self))
 
     def go(self) -> None:
-        """Let it begin. The hub's own."""
+        """Start the process on a free greenlet. Only the scheduler calls this."""
         if not self.over:
             self._body = self._hub.free_body()
             self._body.switch(self)
 
     def kill(self) -> None:
-        """End it where it waits, as soon as the hub has its turn."""
+        """Kill the process at its current wait, as soon as the scheduler has control."""
         if not self.over:
             self._hub.after(0, self._kill)
 
@@ -76,40 +78,40 @@ class Process:
             self._end()
 
     def join(self) -> None:
-        """Wait for its end. Only from within another process."""
+        """Wait for the process to end. Call this only from another process."""
         if not self.over:
-            me = getcurrent()
-            self._waiting.append(me)
+            current = getcurrent()
+            self._waiting.append(current)
             self._hub.main.switch()
 
 
-def _go_on(one: greenlet) -> None:
-    if not one.dead:
-        one.switch()
+def _resume_greenlet(waiter: greenlet) -> None:
+    if not waiter.dead:
+        waiter.switch()
 
 
 class Signal:
-    """What some wait for."""
+    """An event that processes can wait for."""
 
     def __init__(self, hub: Hub) -> None:
         self._hub = hub
         self._waiting: list[Deed] = []
 
     def ring(self) -> None:
-        """Wake whoever waits."""
+        """Wake all waiting processes."""
         waiting, self._waiting = self._waiting, []
         for wake in waiting:
             self._hub.after(0, wake)
 
     def wait(self, seconds: float) -> None:
-        """Until it rings, or so long. Only from within a process."""
-        me, woken = getcurrent(), False
+        """Wait for :meth:`ring`, for at most ``seconds``. Call this only from a process."""
+        current, woken = getcurrent(), False
 
         def wake() -> None:
             nonlocal woken
-            if not woken and not me.dead:
+            if not woken and not current.dead:
                 woken = True
-                me.switch()
+                current.switch()
 
         self._waiting.append(wake)
         if seconds < FOREVER:
@@ -118,8 +120,12 @@ class Signal:
 
 
 class Hub:
-    """``now``: epoch seconds. ``passed``: told of each moment before what is due then happens;
-    ``looks``: called after each thing that happened."""
+    """The scheduler and its clock.
+
+    ``now``: the virtual time, in epoch seconds.
+    ``passed``: called with each new time, before the actions that are due then.
+    ``looks``: called after each action, to check the invariants.
+    """
 
     def __init__(self, now: float, passed: Callable[[float], None]) -> None:
         self.now = now
@@ -133,15 +139,16 @@ class Hub:
         self._free: list[greenlet] = []
 
     def free_body(self) -> greenlet:
-        """Where a process can run. Most end soon, and a new greenlet costs more than they do."""
+        """Return an idle greenlet. They are reused, because creating one costs more than running
+        most processes."""
         if self._free:
             return self._free.pop()
         self._bodies.append(greenlet(self._work, parent=self.main))
         return self._bodies[-1]
 
     def _work(self, process: Process) -> None:
-        """Run one process after the other. Who was killed may still be woken, so nobody else runs
-        there."""
+        """Run processes one after another on this greenlet. Retire it after a kill, because the
+        killed process may still have a wake-up scheduled."""
         while True:
             process.run()
             if process.killed:
@@ -149,35 +156,36 @@ class Hub:
             self._free.append(getcurrent())
             process = self.main.switch()
 
-    def after(self, seconds: float, deed: Deed) -> None:
-        """Have something happen."""
+    def after(self, seconds: float, action: Deed) -> None:
+        """Schedule an action for this many seconds from now."""
         when = self.now + seconds if seconds > 0 else self.now
-        heapq.heappush(self._due, (when, next(self._count), deed))
+        heapq.heappush(self._due, (when, next(self._count), action))
 
-    def spawn(self, deed: Deed, ended: Callable[[Process], None] | None = None) -> Process:
-        """A new process, which begins at this time; ``ended`` is told of its end."""
-        process = Process(self, deed, ended)
+    def spawn(self, action: Deed, ended: Callable[[Process], None] | None = None) -> Process:
+        """Start a process at the current time. ``ended`` is called when it ends."""
+        process = Process(self, action, ended)
         self.after(0, process.go)
         return process
 
     def sleep(self, seconds: float) -> None:
-        """Wait. Only from within a process."""
+        """Suspend the current process for this long."""
         when, due = self.now + seconds, self._due
         if self.now <= when <= self._end and not (due and due[0][0] <= when):
-            self.looks()  # nothing else happens before: it need not give way
+            self.looks()  # nothing else is due first, so there's no need to yield
             self._passed(when)
             self.now = when
             return
-        me = getcurrent()
-        assert me is not self.main, "the hub itself never waits"
-        self.after(seconds, functools.partial(_go_on, me))
+        current = getcurrent()
+        assert current is not self.main, "the hub itself never waits"
+        self.after(seconds, functools.partial(_resume_greenlet, current))
         self.main.switch()
 
     def run(self, until: Callable[[], bool], longest: float) -> None:
-        """Until ``until()`` holds, nothing is due any more, or so many seconds have passed."""
+        """Run until ``until()`` is true, nothing is scheduled, or ``longest`` seconds have
+        passed."""
         self._end = self.now + longest
         while self._due and not until():
-            when, _, deed = self._due[0]
+            when, _, action = self._due[0]
             if when > self._end:
                 self.now = self._end
                 return
@@ -185,12 +193,12 @@ class Hub:
             if when > self.now:
                 self._passed(when)
                 self.now = when
-            deed()
+            action()
             self.looks()
 
     def close(self) -> None:
-        """Forget all that is still due, and end what waits: a greenlet that does keeps all that it
-        knows, and no garbage collection looks into it."""
+        """Drop the scheduled actions, and end all greenlets. A suspended greenlet keeps its
+        references alive, and the garbage collector can't free them."""
         for body in self._bodies:
             if not body.dead:
                 body.throw(GreenletExit())

@@ -1,4 +1,4 @@
-"""The waits of ``deploy`` that an event can end: their task tokens, and the queue that has them."""
+"""Simulates the task tokens and the SQS queue through which events wake a ``deploy`` execution."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ KEPT_SECONDS = 60
 
 
 class Waits:
-    """``out``: whether SQS is out of order."""
+    """The pending task tokens. ``out`` returns whether SQS is down."""
 
     def __init__(self, hub: Hub, out: Callable[[], bool]) -> None:
         self._hub = hub
@@ -26,7 +26,8 @@ class Waits:
         self._outputs: dict[str, Any] = {}
 
     def listen(self, seconds: int) -> Any:
-        """What a state does. ``None``: nobody has returned its token in time."""
+        """Queue a task token and wait, as a state does. Return its output, or ``None`` on
+        timeout."""
         if self._out():
             raise FunctionError("SQS.SdkClientException", "SQS is out of order")
         token = f"token-{len(self._outputs)}"
@@ -40,22 +41,24 @@ class Waits:
             self._open.pop(token, None)
         return self._outputs[token]
 
-    def receive(self, **asked: Any) -> dict[str, Any]:
+    def receive(self, **request: Any) -> dict[str, Any]:
         """ReceiveMessage. A queue with few messages often returns only one of them."""
-        self._queue = [one for one in self._queue if self._hub.now - one[0] < KEPT_SECONDS]
+        self._queue = [
+            message for message in self._queue if self._hub.now - message[0] < KEPT_SECONDS
+        ]
         if not self._queue:
-            self._sent.wait(asked["WaitTimeSeconds"])
+            self._sent.wait(request["WaitTimeSeconds"])
         if not self._queue:
             return {}
         at, token = self._queue.pop(0)
         since = datetime.fromtimestamp(at, UTC).isoformat()
         return {"Messages": [{"Body": json.dumps({"token": token, "since": since})}]}
 
-    def succeed(self, **asked: Any) -> dict[str, Any]:
+    def succeed(self, **request: Any) -> dict[str, Any]:
         """SendTaskSuccess."""
-        token = asked["taskToken"]
+        token = request["taskToken"]
         if token not in self._open:
             raise refusal("TaskTimedOut")
-        self._outputs[token] = json.loads(asked["output"])
+        self._outputs[token] = json.loads(request["output"])
         self._open.pop(token).ring()
         return {}

@@ -1,4 +1,4 @@
-"""One service, all that deploys it, and what goes wrong: a whole run, and how it ended."""
+"""Assembles the simulated cluster and AWS account, and runs a deployment under a fault schedule."""
 
 from __future__ import annotations
 
@@ -42,16 +42,22 @@ from tests.workflows.interpreter import through_json
 BEGAN = 1_800_000_000.0
 SERVICE = replace(SETTINGS, poll_seconds=30, deadline_minutes=180, project=PROJECT)
 FIRST = "one"
+"""The name of the first ``deploy`` execution, whose key in ``Ran.ends`` is ``deploy/one``."""
 LONGEST_SECONDS = 14 * 3600.0
-"""Of a run, after which whatever still runs is found to have no end."""
+"""A run's time limit. An execution that is still running then is reported as stuck."""
 
 
 @dataclass(frozen=True, slots=True)
 class Ran:
-    """``ends``: execution → the state or status it ended with. ``wrong``: what must never be, a
-    sentence each, and ``kinds`` of it. ``lasted``: seconds until the last execution had ended;
-    ``calls``: how many. ``alike``: whether it stopped where an earlier run had gone on, whose end
-    this is."""
+    """The result of a run.
+
+    ``ends``: each execution's final state, or its status if it reached none, by ``MACHINE/NAME``.
+    ``wrong``: a description of each invariant violation.
+    ``kinds``: the names of the violated invariants.
+    ``lasted``: the seconds until the last execution ended.
+    ``calls``: the number of calls that the Lambda functions made.
+    ``alike``: whether the run ended early, and took its result from an equivalent one.
+    """
 
     schedule: Schedule
     ends: dict[str, str]
@@ -63,28 +69,34 @@ class Ran:
     forced: str = ""
     """Why the quorum was lost, if no guard could have kept it."""
     twin_died: bool = False
-    """The same day without a guard ends without a quorum, so the comparison says little."""
+    """Whether the same scenario ends without a quorum when it has no guard, so that comparing the
+    two runs says little."""
 
 
-def status_changed(one: Execution) -> dict[str, Any]:
-    """EventBridge's event about an execution."""
+def status_changed(execution: Execution) -> dict[str, Any]:
+    """Build the EventBridge event for an execution's status change."""
     return {
         "source": "aws.states",
         "detail": {
-            "executionArn": one.arn,
-            "stateMachineArn": SETTINGS.deploy if one.machine == DEPLOY else SETTINGS.handover,
-            "name": one.name,
-            "status": one.status,
-            "startDate": round(one.started * 1000),
-            "stopDate": round((one.stopped or 0) * 1000),
-            "input": one.given,
-            "redriveCount": one.redrives,
+            "executionArn": execution.arn,
+            "stateMachineArn": SETTINGS.deploy
+            if execution.machine == DEPLOY
+            else SETTINGS.handover,
+            "name": execution.name,
+            "status": execution.status,
+            "startDate": round(execution.started * 1000),
+            "stopDate": round((execution.stopped or 0) * 1000),
+            "input": execution.given,
+            "redriveCount": execution.redrives,
         },
     }
 
 
 class World:
-    """See the modules for its parts."""
+    """A simulation of one service with ``size`` tasks, its Raft cluster and its AWS account.
+
+    ``request`` is the first execution's input, and ``keeps`` enables the periodic reconciler.
+    """
 
     aws_kind, watcher_kind, deeds_kind = Aws, Watcher, Deeds
 
@@ -99,22 +111,27 @@ class World:
         engine: str = CODEDEPLOY,
         shortcuts: bool = False,
     ) -> None:
-        """``engine``: who deploys the service (``by_ecs.py`` has the others). ``strict``: payloads
-        pass through JSON, which takes time, and which a handler that does not write into
-        its event never notices. ``known``: a run of the same size that begins as this one
-        does. ``alike``: runs that went well, by their :func:`outcome`; only for a schedule
-        that ends with a fault of one call. ``shortcuts``: see ``shortcuts.py``."""
+        """Build the simulation, without starting it.
+
+        ``strict``: pass payloads through JSON. This is slower, and only matters to a handler that
+        modifies its event.
+        ``known``: a recording to replay, from a run of the same size that starts like this one.
+        ``alike``: earlier runs without violations, by their :func:`outcome`. Only for a schedule
+        that ends with a call fault.
+        ``engine``: ``codedeploy``, or a variant from ``by_ecs.py``.
+        ``shortcuts``: use the faster functions in ``shortcuts.py``.
+        """
         self._shortcuts = SHORTCUTS if shortcuts else {}
         self.schedule = schedule
         self.size = size
-        self._timed = [one for one in schedule if not one.of_a_call]
+        self._timed = [fault for fault in schedule if not fault.of_a_call]
         blue = [f"10.0.0.{number}" for number in range(1, size + 1)]
         self.cluster = JumpingCluster(blue, BEGAN)
         self.hub = Hub(BEGAN, self.cluster.pass_to)
         self.functions = Functions(
             self.hub,
             lambda: self.calls.out("lambda"),
-            lambda call, given: self.calls.repeat(call, given),
+            lambda call, arguments: self.calls.repeat(call, arguments),
             known.shown(schedule) if known else (),
             self._function_ended,
         )
@@ -125,15 +142,15 @@ class World:
         self.service = self._make_service()
         self.service.changed = self._task_changed
         self.settings = self._make_settings(engine.partition(":")[0])
-        self._users = max((one.seconds for one in schedule if one.kind == USERS), default=0)
+        self._users = max((fault.seconds for fault in schedule if fault.kind == USERS), default=0)
         if self._users:
             draining = replace(SERVICE.policy, drain_minutes=5)
             self.settings = replace(self.settings, policy=draining)
         self._blue = self.service.primary
-        own = None
+        ecs_engine = None
         if self.settings.engine == ECS:
-            own = OwnDeployments(self.hub, self.service, self.functions.start, engine)
-        self.engine = own or Engine(self.hub, self.service, self._ask)
+            ecs_engine = OwnDeployments(self.hub, self.service, self.functions.start, engine)
+        self.engine = ecs_engine or Engine(self.hub, self.service, self._ask)
         self.engine.tell = self._wake
         waits = Waits(self.hub, lambda: self.calls.out("sqs"))
         self.machines = Machines(
@@ -146,16 +163,18 @@ class World:
         self.aws = self.aws_kind(self.hub, self.service, self.engine, self.machines)
         self.aws.operations["sqs"] = {"receive_message": waits.receive}
         self.aws.operations["stepfunctions"]["send_task_success"] = waits.succeed
-        if own is not None:
-            self.aws.operations["ecs"] |= own.operations()
-            self.aws.operations["elbv2"]["describe_rules"] = own.rules
+        if ecs_engine is not None:
+            self.aws.operations["ecs"] |= ecs_engine.operations()
+            self.aws.operations["elbv2"]["describe_rules"] = ecs_engine.rules
         protect = self.aws.operations["ecs"]["update_task_protection"]
-        self.aws.operations["ecs"]["update_task_protection"] = lambda **given: self._step(
-            "lock" if given["protectionEnabled"] else "release",
-            ", ".join(given["tasks"]),
-            lambda: protect(**given),
+        self.aws.operations["ecs"]["update_task_protection"] = lambda **arguments: self._step(
+            "lock" if arguments["protectionEnabled"] else "release",
+            ", ".join(arguments["tasks"]),
+            lambda: protect(**arguments),
         )
-        self.engine.rings = lambda one: self.aws.listens and bool(self.aws.alarms - one.unwatched)
+        self.engine.rings = lambda deployment: (
+            self.aws.listens and bool(self.aws.alarms - deployment.unwatched)
+        )
         self.watcher = self.watcher_kind(self)
         self.hub.looks = self.watcher.look
         self.raft = RememberingRaft(self.cluster)
@@ -179,31 +198,36 @@ class World:
 
     @functools.cached_property
     def first(self) -> Execution:
-        """The execution that the run is about."""
+        """The ``deploy`` execution that the run starts with."""
         return self.machines.all[f"{DEPLOY}/{FIRST}"]
 
     def faults_left(self) -> bool:
-        """Whether something is still to happen, or is out of order."""
-        return self.hub.now < BEGAN + max((one.at + one.seconds for one in self._timed), default=0)
+        """Return whether a timed fault is still in effect, or hasn't started yet."""
+        return self.hub.now < BEGAN + max(
+            (fault.at + fault.seconds for fault in self._timed), default=0
+        )
 
     def recording(self) -> Recording:
-        """What this run has shown, once it is over."""
+        """Return the calls and invocations of this finished run."""
         calls, invocations = tuple(self.calls.made), tuple(self.functions.invocations)
         return Recording(self.schedule, BEGAN, calls, invocations)
 
     def _call(self, api: str, operation: str, given: Any) -> Any:
-        """What a call of a function does."""
+        """Apply a Lambda function's call to the simulation, and return the response."""
         if api == "probe":
             return None
         if api != "raft":
             return self.aws.operations[api][operation](**given)
         if operation == "observe":
             return self._observe(given)
-        whom, via, sent = given
-        return self._step(operation, whom, lambda: getattr(self.raft, operation)(whom, via), sent)
+        member, via, sent = given
+        return self._step(
+            operation, member, lambda: getattr(self.raft, operation)(member, via), sent
+        )
 
     def _observe(self, addresses: Sequence[str]) -> RaftView:
-        """A blue task reports its users even when it is no member any more."""
+        """Return the cluster's state. A blue task reports its connections even after its
+        removal."""
         view = self.raft.observe(addresses)
         if self.hub.now >= BEGAN + self._users:
             return view
@@ -214,17 +238,18 @@ class World:
                 reports[task.address] = replace(report, connections=5)
         return replace(view, reports=reports)
 
-    def _function_ended(self, number: int, one: Invocation) -> None:
+    def _function_ended(self, number: int, invocation: Invocation) -> None:
         if self._alike is not None and not self._outcome:
-            self._outcome = outcome(self.schedule, number, one)
+            self._outcome = outcome(self.schedule, number, invocation)
             self._like = self._alike.get(self._outcome)
 
     def _is_over(self) -> bool:
         return self._like is not None or self.watcher.at_rest()
 
-    # What AWS does by itself.
+    # Hooks, events and schedules that AWS triggers.
 
     def _ask(self, stage: str, event: dict[str, str]) -> None:
+        """Invoke a CodeDeploy hook, with the watchdog as its on-failure destination."""
         self.functions.send(stage, event, lambda record: self.functions.send("Watchdog", record))
 
     def _wake(self) -> None:
@@ -244,16 +269,22 @@ class World:
             self._wake()
 
     def _step(self, operation: str, whom: str, do: Callable[[], Any], sent: int = 0) -> Any:
-        """A change that a function of ours makes. ``sent``: how many voters were up when it left:
-        who dies or comes back while it is under way is not its doing."""
-        before, stood = self.watcher.healthy_voters(), self.cluster.has_quorum()
-        done = do()
-        self.watcher.stepped(f"{operation} {whom}", before, stood, sent - before if sent else 0)
+        """Apply a lock or membership change by calling ``do``, and check the invariants.
+
+        ``sent`` is the number of healthy voters when the request was sent. The change isn't blamed
+        for voters that fail or recover while it's in flight.
+        """
+        before, had_quorum = self.watcher.healthy_voters(), self.cluster.has_quorum()
+        response = do()
+        self.watcher.stepped(
+            f"{operation} {whom}", before, had_quorum, sent - before if sent else 0
+        )
         if operation == "admit":
             self.service.admitted(whom)
-        return done
+        return response
 
     def _keep(self) -> None:
+        """Invoke the periodic reconciler, and schedule its next run."""
         if self.keeps:
             self.functions.send("Keep", {})
         self.hub.after(RECONCILER_INTERVAL_SECONDS, self._keep)
@@ -261,48 +292,52 @@ class World:
     # A run.
 
     def begin(self, name: str, given: dict[str, Any]) -> None:
-        """Start an execution that deploys."""
+        """Start a ``deploy`` execution."""
         self.machines.start(DEPLOY, name, json.dumps(given))
 
     def run(self) -> Ran:
-        """Everything, until nothing is left to be done."""
+        """Start a deployment, inject the faults, and run until the simulation is idle."""
         with self._wired():
             kinds = {fault.kind for fault in self.schedule}
-            given = {"source": SOURCE} if BUILD in kinds else self.request
-            self.begin(FIRST, {"approval": list(PAUSES), **given} if APPROVE in kinds else given)
+            request = {"source": SOURCE} if BUILD in kinds else self.request
+            self.begin(
+                FIRST, {"approval": list(PAUSES), **request} if APPROVE in kinds else request
+            )
             self.hub.after(RECONCILER_INTERVAL_SECONDS, self._keep)
             for fault in self.schedule:
                 if not (fault.of_a_call or fault.api):
                     self.hub.after(fault.at, functools.partial(self.deeds.do, fault))
             self.hub.run(self._is_over, LONGEST_SECONDS)
-            ran = self._ran()
+            result = self._ran()
             self.hub.close()
-        return ran
+        return result
 
     def _ran(self) -> Ran:
+        """Run the final checks, and build the result."""
         if self._like is not None:
             return replace(self._like, schedule=self.schedule, alike=True)
-        for kind, said in self._judge():
-            self.watcher.say(kind, said)
+        for kind, violation in self._judge():
+            self.watcher.say(kind, violation)
         ends = {
-            name: one.ended.at if one.ended else one.status
-            for name, one in self.machines.all.items()
+            name: execution.ended.at if execution.ended else execution.status
+            for name, execution in self.machines.all.items()
         }
         wrong = tuple(self.watcher.wrong.values())
         lasted, kinds = self.watcher.rested - BEGAN, tuple(self.watcher.wrong)
-        ran = Ran(self.schedule, ends, wrong, lasted, len(self.calls.made), kinds)
+        result = Ran(self.schedule, ends, wrong, lasted, len(self.calls.made), kinds)
         if self._alike is not None and self._outcome and not wrong:
-            self._alike[self._outcome] = ran
-        return ran
+            self._alike[self._outcome] = result
+        return result
 
     @contextmanager
     def _wired(self) -> Iterator[None]:
+        """Connect the handlers to this simulation, and discard their output."""
         with self.patched(), redirect_stdout(io.StringIO()), redirect_stderr(io.StringIO()):
             yield
 
     @contextmanager
     def patched(self) -> Iterator[None]:
-        """Handlers called from here on see this world."""
+        """Connect the handlers to this simulation instead of AWS and real nodes."""
         clients: dict[str, Any] = {}
 
         def client(name: str, read_seconds: int = 0) -> Any:
@@ -311,7 +346,7 @@ class World:
             return clients[name]
 
         raft = FaultyRaft(self.calls, self.raft.dialect, self.watcher.healthy_voters)
-        places = {
+        patches = {
             "tasks.wiring.client": client,
             "quorumshift.wiring.Wiring.raft": self._wrapped(raft),
             "quorumshift.adapters.clock.SystemClock": lambda: Clock(self.functions),
@@ -320,8 +355,8 @@ class World:
         }
         with ExitStack() as stack:
             stack.enter_context(mock.patch.dict(os.environ, self.settings.environment()))
-            for place, value in places.items():
-                stack.enter_context(mock.patch(place, value))
+            for target, value in patches.items():
+                stack.enter_context(mock.patch(target, value))
             tasks.wiring.wiring.cache_clear()
             stack.callback(tasks.wiring.wiring.cache_clear)
             yield
