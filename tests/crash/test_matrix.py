@@ -40,6 +40,8 @@ from tests.crash.campaign import (
 )
 from tests.crash.faults import Schedule, read, tell
 from tests.crash.recording import LATENCY, Call
+from tests.crash.scripted import BLUE
+from tests.crash.service import BOOTS_SECONDS
 from tests.crash.verdict import Wrong, judge
 from tests.crash.world import BEGAN, Ran, World
 
@@ -111,25 +113,69 @@ def test_rollback_keeps_the_quorum_if_an_unresponsive_voter_misses_a_log_entry()
     assert result.wrong == ()
 
 
+def list_handover_steps(world: World, after: float = 0) -> list[tuple[float, str, str]]:
+    """Return the second, kind and node address of each lock or membership change that a finished
+    run's handovers requested after the given second."""
+    steps = []
+    for invocation in world.functions.invocations:
+        for call, arguments in (action for action in invocation.deeds if isinstance(action, tuple)):
+            at = call.at - BEGAN
+            if call.by != "Act" or at <= after:
+                continue
+            if call.operation == "update_task_protection":
+                kind = "lock" if arguments["protectionEnabled"] else "release"
+                steps += [(at, kind, arn.removeprefix("arn:")) for arn in arguments["tasks"]]
+            elif call.operation == "admit":
+                steps.append((at, "admit", arguments[0]))
+            elif call.operation in ("promote", "remove"):
+                steps.append((at, call.operation, world.cluster.nodes[arguments[0]].address))
+    return steps
+
+
+def record_handover_steps(faults: str = "") -> list[tuple[float, str, str]]:
+    world = World(read(faults))
+    world.run()
+    return list_handover_steps(world)
+
+
 def test_lost_learner_is_replaced_even_if_a_new_task_reuses_its_address() -> None:
-    """A Lambda outage hides the change of task. The reverse handover must not wait forever for the
-    lost learner (seed 14477)."""
-    assert run(read("stop:deploy@64.4 outage:lambda@72.4+400 reused@73.4#5")).wrong == ()
+    """A reverse handover admits a blue learner, whose task is replaced during a Lambda outage. The
+    new task has an empty disk, so it must be admitted as a new member, and not be mistaken for a
+    slow learner (seed 14477)."""
+    abort = f"stop:deploy@{last_call('transfer', 3):.2f}"
+    admitted_at, learner = next(
+        (at, address)
+        for at, kind, address in record_handover_steps(abort)
+        if kind == "admit" and address in BLUE
+    )
+    lost_at = admitted_at + BOOTS_SECONDS + 1  # the learner has data by then
+    outage = f"outage:lambda@{admitted_at:.2f}+400"
+    world = World(read(f"{abort} {outage} reused@{lost_at:.2f}#{BLUE.index(learner)}"))
+    assert world.run().wrong == ()
+    steps = list_handover_steps(world, after=admitted_at)
+    changes = [(kind, address) for _, kind, address in steps if kind not in ("lock", "release")]
+    assert changes[:2] == [("remove", learner), ("admit", learner)]
 
 
-@pytest.mark.parametrize(
-    ("schedule", "size"),
-    [
-        ("task@58.2", 3),
-        ("task@71.4#3", 3),
-        ("slow@251 task@90.5#2", 4),
-    ],
-)
-def test_deployment_succeeds_if_a_voter_is_lost_around_the_handover(
+@pytest.mark.parametrize("release", [0, -1], ids=["first release", "last release"])
+def test_blue_voter_is_locked_if_a_green_voter_is_lost_while_a_lock_moves(release: int) -> None:
+    """The handover has released a blue task so that it can lock the next green one. Just then, the
+    first green voter (task 3) is lost, so the locked voters no longer form a quorum."""
+    releases = [at for at, kind, _ in record_handover_steps() if kind == "release"]
+    lost_at = releases[release] + 2 * LATENCY
+    world = World(read(f"task@{lost_at:.2f}#3"))
+    result = world.run()
+    assert (result.ends["deploy/one"], result.wrong) == ("Deployed", ())
+    locked_at, next_step, address = list_handover_steps(world, after=lost_at)[0]
+    assert next_step == "lock"
+    assert address in BLUE
+    assert locked_at - lost_at < 3, "the lock may wait for an election, but not for the lost voter"
+
+
+@pytest.mark.parametrize(("schedule", "size"), [("task@58.2", 3), ("slow@251 task@90.5#2", 4)])
+def test_deployment_succeeds_if_a_task_is_lost_around_the_handover(
     schedule: str, size: int
 ) -> None:
-    """The schedules aim at a removal that comes too early, and at the iteration that moves a
-    lock."""
     result = run(read(schedule), size)
     assert (result.ends["deploy/one"], result.wrong) == ("Deployed", ())
 
