@@ -1,5 +1,5 @@
-"""Rehearses deployments against the embedded AWS."""
+"""Rehearses deployments against a simulated AWS account."""
 
 CODEDEPLOY, ECS = ENGINES = ("codedeploy", "ecs")
-"""The blue/green engines that the embedded AWS can play."""
+"""The blue/green engines that the simulator supports."""
 ROLLING = "rolling"

@@ -1,4 +1,4 @@
-"""``quorumshift rehearse``: a whole deployment on this machine, or what happens between two."""
+"""``quorumshift rehearse``: runs a deployment, or an event between deployments, locally."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from quorumshift_rehearsal.result import Result
 
 
-_CODES = """\
+_EXIT_CODES_HELP = """\
 exit codes: 0 deployed, or the --between scenario ended as expected; 1 the
 deployment or the rehearsal itself failed, or the scenario had an
 unexpected result; 2 bad usage, or the server program couldn't start; 3
@@ -31,31 +31,31 @@ rolled back; 4 refused before any changes were made; 5 data or the quorum
 was lost, or a read was stale; 130 interrupted."""
 
 
-def add_to(verb: Any) -> None:
-    """Add what the command does, and its options."""
-    verb.formatter_class = argparse.RawDescriptionHelpFormatter  # the faults are a table
-    verb.description = (
+def add_to(parser: Any) -> None:
+    """Add the command's description, options and handler to its parser."""
+    parser.formatter_class = argparse.RawDescriptionHelpFormatter  # the faults are a table
+    parser.description = (
         "Run a complete deployment on this machine, with a real Raft cluster under load\n"
         "and a simulated AWS account. Progress is printed to standard error, and the\n"
         "result to standard output."
     )
-    verb.epilog = f"{table()}\n\n{scenarios.table()}\n\n{_CODES}"
-    add_scale_to(verb)
-    verb.add_argument(
+    parser.epilog = f"{table()}\n\n{scenarios.table()}\n\n{_EXIT_CODES_HELP}"
+    add_scale_to(parser)
+    parser.add_argument(
         "--fault",
         type=arguments.fault,
         metavar="NAME[@MOMENT]",
         help="inject this fault, optionally at a specific point in the deployment; the faults are "
         "listed below",
     )
-    verb.add_argument(
+    parser.add_argument(
         "--between",
         type=arguments.scenario,
         metavar="SCENARIO",
         help="instead of deploying, simulate an event that happens between deployments, such as a "
         "Spot interruption; the scenarios are listed below",
     )
-    verb.add_argument(
+    parser.add_argument(
         "--start",
         choices=[start.value for start in Start],
         default=Start.COMMAND.value,
@@ -63,26 +63,26 @@ def add_to(verb: Any) -> None:
         "version, and `schedule` simulates a scheduled redeployment of the current revision "
         "(default: command)",
     )
-    verb.add_argument(
+    parser.add_argument(
         "--output",
         choices=("text", "json"),
         default="text",
         help="the output format (default: text)",
     )
-    verb.add_argument(
+    parser.add_argument(
         "--keep",
         action="store_true",
         help="when the rehearsal finishes, print connection details and leave the cluster and the "
         "simulated AWS account running until you press Ctrl-C",
     )
-    verb.add_argument(
+    parser.add_argument(
         "--playground",
         action="store_true",
         help="start a simulated AWS account with an unguarded etcd cluster instead of deploying, "
         "and print the shell command that connects your terminal to it; runs until Ctrl-C",
     )
-    add_web(verb)
-    verb.add_argument(
+    add_web(parser)
+    parser.add_argument(
         "--baseline",
         action="store_true",
         help="deploy without quorumshift, then with it, and compare the results side by side. "
@@ -92,63 +92,65 @@ def add_to(verb: Any) -> None:
         "--between draining and --fault hung-majority, but not with other faults, --start, --keep "
         "or --web",
     )
-    add_debug(verb)
-    verb.set_defaults(run=run, document=_document)
+    add_debug(parser)
+    parser.set_defaults(run=run, document=_get_output_type)
 
 
-def _document() -> Any:
-    """The type of the result, or with ``--baseline`` of both, for ``quorumshift schema``."""
+def _get_output_type() -> Any:
+    """Return the type of the JSON output, for ``quorumshift schema``. With ``--baseline``, the
+    output has one result per run."""
     from quorumshift_rehearsal.result import Result
 
     return Result | dict[str, Result]
 
 
 def run(options: argparse.Namespace) -> int:
-    """Rehearse; return the exit code."""
+    """Reject conflicting options, run the requested rehearsal, and return the exit code."""
     if options.playground:
-        return _playground(options)
-    if options.between and (without := _without_deployment(options)):
-        what = (
-            f"--between can't be combined with {without}, because a scenario deploys nothing and "
+        return _run_playground(options)
+    if options.between and (conflict := _find_conflict_with_between(options)):
+        message = (
+            f"--between can't be combined with {conflict}, because a scenario deploys nothing and "
             "sets its own task count"
         )
-        return report_exit("rehearse", what, ExitCode.USAGE)
-    moves = options.engine == arguments.CODEDEPLOY_TO_ECS
-    if moves and (options.between or options.baseline or options.start != Start.COMMAND):
-        what = (
+        return report_exit("rehearse", message, ExitCode.USAGE)
+    migrates = options.engine == arguments.CODEDEPLOY_TO_ECS
+    if migrates and (options.between or options.baseline or options.start != Start.COMMAND):
+        message = (
             f"--engine {options.engine} deploys twice, so it can't be combined with --between, "
             "--baseline or --start"
         )
-        return report_exit("rehearse", what, ExitCode.USAGE)
+        return report_exit("rehearse", message, ExitCode.USAGE)
     if options.deployed_by == OUTSIDE and (
         options.between or options.build or options.start != Start.COMMAND
     ):
-        what = "--deployed-by outside can't be combined with --between, --build or --start"
-        return report_exit("rehearse", what, ExitCode.USAGE)
+        message = "--deployed-by outside can't be combined with --between, --build or --start"
+        return report_exit("rehearse", message, ExitCode.USAGE)
     if not options.baseline:
         return explained(lambda: _run_one(options), options.debug)
     if options.build:
-        what = "--baseline deploys an existing image, so it can't be combined with --build"
-        return report_exit("rehearse", what, ExitCode.USAGE)
+        message = "--baseline deploys an existing image, so it can't be combined with --build"
+        return report_exit("rehearse", message, ExitCode.USAGE)
     other_fault = options.fault and options.fault.action is not Action.HANG_MAJORITY
     if other_fault or options.keep or options.web or options.start != Start.COMMAND:
-        what = (
+        message = (
             "--baseline compares two fault-free deployments and then exits, so it can't be "
             "combined with --fault, --start, --keep or --web"
         )
-        return report_exit("rehearse", what, ExitCode.USAGE)
+        return report_exit("rehearse", message, ExitCode.USAGE)
     from quorumshift_rehearsal.command.arms import compare
 
     return explained(lambda: compare(options), options.debug)
 
 
-def _playground(options: argparse.Namespace) -> int:
+def _run_playground(options: argparse.Namespace) -> int:
+    """Run ``--playground``, unless an option other than ``--debug`` differs from its default."""
     from quorumshift.cli.main import REHEARSE, build_parser
 
-    alone = vars(build_parser(REHEARSE).parse_args([REHEARSE, "--playground"])) | {
+    allowed_options = vars(build_parser(REHEARSE).parse_args([REHEARSE, "--playground"])) | {
         "debug": options.debug
     }
-    if vars(options) != alone:
+    if vars(options) != allowed_options:
         return report_exit(
             "rehearse",
             "--playground can't be combined with any option except --debug",
@@ -164,19 +166,21 @@ def _playground(options: argparse.Namespace) -> int:
     return explained(play, options.debug)
 
 
-def _without_deployment(options: argparse.Namespace) -> str:
-    """The first option that says something of a deployment; empty: none does."""
-    given = {
+def _find_conflict_with_between(options: argparse.Namespace) -> str:
+    """Return the first option that can't be combined with ``--between``, or an empty string."""
+    conflicts = {
         "--fault": options.fault,
         "--start": options.start != Start.COMMAND,
         "--baseline": options.baseline and not options.between.is_maintenance,
         "--build": options.build,
         "--nodes": options.nodes,
     }
-    return next((name for name, value in given.items() if value), "")
+    return next((name for name, value in conflicts.items() if value), "")
 
 
 def _run_one(options: argparse.Namespace) -> int:
+    """Run a single rehearsal with a live view, print its result, and return the exit code. With
+    ``--keep``, return only after Ctrl-C."""
     from quorumshift_rehearsal.between_deployments.course import without_deployment
     from quorumshift_rehearsal.deploying.modes import MOVE, STARTED_BY
     from quorumshift_rehearsal.options import Options
@@ -186,23 +190,26 @@ def _run_one(options: argparse.Namespace) -> int:
 
     fault = options.fault
     if scenario := options.between:
-        what = Options(
+        rehearsal_options = Options(
             **scale_of(options, scenario.tasks, scenario.speed) | {"nodes": scenario.tasks},
             fault=None,
             way=without_deployment(scenario),
         )
     else:
-        way = MOVE if options.engine == MOVE.name else STARTED_BY[options.start]
-        what = Options(
+        mode = MOVE if options.engine == MOVE.name else STARTED_BY[options.start]
+        rehearsal_options = Options(
             **(scale_of(options, fault.nodes, fault.speed) if fault else scale_of(options)),
             fault=fault,
-            way=deploying.OUTSIDE if options.deployed_by == OUTSIDE else way,
+            way=deploying.OUTSIDE if options.deployed_by == OUTSIDE else mode,
             build=options.build,
         )
-    with Rehearsal(what) as rehearsal, live_view(rehearsal, sys.stderr, options.web) as view:
+    with (
+        Rehearsal(rehearsal_options) as rehearsal,
+        live_view(rehearsal, sys.stderr, options.web) as view,
+    ):
         result = rehearsal.run()
         view.close()
-        _print(result, options)
+        _print_outcome(result, options)
         if options.keep:
             print(escape_control_characters(rehearsal.how_to_reach()), file=sys.stderr, flush=True)
             with contextlib.closing(Kept(rehearsal, sys.stderr)):
@@ -210,7 +217,7 @@ def _run_one(options: argparse.Namespace) -> int:
         return exit_code(result)
 
 
-def _print(result: Result, options: argparse.Namespace) -> None:
+def _print_outcome(result: Result, options: argparse.Namespace) -> None:
     from quorumshift_rehearsal.views.outcome import as_json, as_text
 
     print_result(

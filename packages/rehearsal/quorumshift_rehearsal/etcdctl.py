@@ -1,7 +1,8 @@
-"""An unmodified etcdctl as a user of the launcher: it writes, holds a watch and keeps a lease.
+"""Tests an etcd cluster with an unmodified etcdctl, which writes keys, watches them and keeps a
+lease alive.
 
-It speaks gRPC to the service's name in Cloud Map. This machine cannot resolve that name for it, so
-a relay stands for the lookup: it connects to one of the name's addresses, as etcdctl itself would.
+On AWS, etcdctl would connect to the service's Cloud Map name over gRPC. It can't resolve that name
+on this machine, so it connects to a TCP relay, which forwards to one of the name's addresses.
 """
 
 from __future__ import annotations
@@ -22,42 +23,48 @@ from quorumshift_rehearsal.result import GrpcClient
 from quorumshift_rehearsal.waiting import NotSeen, wait_for
 
 _PREFIX, _LEASED = "grpc/", "grpc-lease"
-_MARK = "REHEARSAL_CLIENT_OF"
+_REAPER_VARIABLE = "REHEARSAL_CLIENT_OF"
 _LEASE_SECONDS = 15
 _PAUSE_SECONDS = 0.2
 _CATCH_UP_SECONDS = 20.0
 
 
 class Etcdctl:
-    """``addresses``: resolves the name. ``endpoint``: where any etcdctl can connect."""
+    """Runs the etcdctl workload. ``addresses`` resolves the service's Cloud Map name, and
+    ``endpoint`` is the relay's address, which any etcdctl can use."""
 
     def __init__(self, world: World, addresses: Callable[[], Sequence[str]], port: int) -> None:
         self._world = world
         self._relay = _Relay(world.block.aws, addresses, port)
         self.endpoint = f"{world.block.aws}:{self._relay.server_address[1]}"
         self._command = [str(find_etcd().files["etcdctl"]), f"--endpoints={self.endpoint}"]
-        self._events = world.directory / "etcdctl-watch.log"
+        self._watch_log = world.directory / "etcdctl-watch.log"
         self._log = world.directory / "etcdctl.log"
         self._acknowledged: set[str] = set()
         self._failed = 0
         self._reaper = Reaper()
         self._finishing = threading.Event()
-        self._writer = threading.Thread(target=self._write, name="etcdctl", daemon=True)
+        self._writer = threading.Thread(
+            target=self._write_until_finished, name="etcdctl", daemon=True
+        )
 
     def start(self) -> None:
-        """Begin. Raises ``RuntimeError`` if etcdctl is not served."""
+        """Store a key under a lease, then start the watch, the lease renewal and the writes. Raises
+        ``RuntimeError`` if the first requests fail."""
+        # etcdctl prints "lease ID granted with TTL(…)".
         lease = (self._run("lease", "grant", str(_LEASE_SECONDS)) or "").split()[1:2]
         if not lease or self._run("put", _LEASED, "held", f"--lease={lease[0]}") is None:
             raise RuntimeError(
                 f"etcdctl got no successful response from {self.endpoint}; see {self._log}"
             )
         # From the first revision, so that it does not matter when the watch begins.
-        self._keep(self._events, "watch", "--rev=1", "--prefix", _PREFIX)
+        self._keep(self._watch_log, "watch", "--rev=1", "--prefix", _PREFIX)
         self._keep(self._world.directory / "etcdctl-lease.log", "lease", "keep-alive", lease[0])
         self._writer.start()
 
     def finish(self, *, quorum: bool) -> GrpcClient | None:
-        """Stop writing, and compare. ``None``: nothing can be read back."""
+        """Stop writing, and compare the acknowledged writes with the stored keys and the watch's
+        events. Return ``None`` if the keys can't be read, for example without a quorum."""
         self._finishing.set()
         self._writer.join()
         stored = self._run("get", "--prefix", "grpc", "--keys-only") if quorum else None
@@ -65,32 +72,39 @@ class Etcdctl:
             return None
         keys = set(stored.split())
         with contextlib.suppress(NotSeen):
-            wait_for(self._world, lambda: not self._unseen(), "etcdctl's watch", _CATCH_UP_SECONDS)
+            wait_for(
+                self._world,
+                lambda: not self._find_missed_keys(),
+                "etcdctl's watch",
+                _CATCH_UP_SECONDS,
+            )
         return GrpcClient(
             acknowledged=len(self._acknowledged),
             failed=self._failed,
             lost=len(self._acknowledged - keys),
-            events_lost=len(self._unseen()),
+            events_lost=len(self._find_missed_keys()),
             lease_kept=_LEASED in keys,
         )
 
     def close(self) -> None:
-        """End everything."""
+        """Stop the writes, the relay and the background etcdctl processes."""
         self._finishing.set()
         self._relay.shutdown()
         self._relay.server_close()
         self._reaper.close()
 
     def _keep(self, log: Path, *arguments: str) -> None:
-        """Run it until the rehearsal ends, also by SIGKILL."""
-        self._reaper.watch(f"{_MARK}={self.endpoint}")
-        variables = {_MARK: self.endpoint}
+        """Run an etcdctl command until the rehearsal ends. The reaper finds the process by an
+        environment variable, and stops it even if the rehearsal gets SIGKILL."""
+        self._reaper.watch(f"{_REAPER_VARIABLE}={self.endpoint}")
+        variables = {_REAPER_VARIABLE: self.endpoint}
         self._world.processes.program([*self._command, *arguments], variables, log, log.parent)
 
-    def _unseen(self) -> set[str]:
-        return self._acknowledged - set(self._events.read_text().split())
+    def _find_missed_keys(self) -> set[str]:
+        """Return the acknowledged keys that the watch hasn't reported."""
+        return self._acknowledged - set(self._watch_log.read_text().split())
 
-    def _write(self) -> None:
+    def _write_until_finished(self) -> None:
         while not self._finishing.wait(_PAUSE_SECONDS):
             key = f"{_PREFIX}{len(self._acknowledged) + self._failed:06d}"
             if self._run("put", key, "written") is None:
@@ -99,15 +113,18 @@ class Etcdctl:
                 self._acknowledged.add(key)
 
     def _run(self, *arguments: str) -> str | None:
-        """What it prints; ``None`` if it fails, which it does within five seconds."""
+        """Run an etcdctl command, and return its output, or ``None`` if it fails. etcdctl times out
+        after five seconds."""
         with self._log.open("ab") as log:
-            ran = subprocess.run(
+            process = subprocess.run(
                 [*self._command, *arguments], stdout=subprocess.PIPE, stderr=log, env={}, text=True
             )
-        return None if ran.returncode else ran.stdout
+        return None if process.returncode else process.stdout
 
 
 class _Relay(socketserver.ThreadingTCPServer):
+    """A TCP proxy that forwards each connection to the first task that accepts it."""
+
     daemon_threads = True
 
     def __init__(self, address: str, addresses: Callable[[], Sequence[str]], port: int) -> None:
@@ -123,15 +140,16 @@ class _Relay(socketserver.ThreadingTCPServer):
             except OSError:
                 continue
             with task:
-                threading.Thread(target=_copy, args=(request, task), daemon=True).start()
-                _copy(task, request)
+                threading.Thread(target=_forward, args=(request, task), daemon=True).start()
+                _forward(task, request)
             return
 
 
-def _copy(source: socket.socket, target: socket.socket) -> None:
+def _forward(source: socket.socket, target: socket.socket) -> None:
+    """Copy bytes until ``source`` closes or either socket fails, then shut down ``target``."""
     with contextlib.suppress(OSError):
         target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        while piece := source.recv(65536):
-            target.sendall(piece)
+        while chunk := source.recv(65536):
+            target.sendall(chunk)
     with contextlib.suppress(OSError):
         target.shutdown(socket.SHUT_RDWR)

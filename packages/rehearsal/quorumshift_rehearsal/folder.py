@@ -1,8 +1,8 @@
-"""The folder of one rehearsal: logs, sockets, the tasks' disks.
+"""Manages the temporary folder that holds a rehearsal's logs, sockets and task disks.
 
-It is kept after a result, for its logs. What a rehearsal that was killed leaves behind is found by
-its lock, which the kernel has given back: the next one removes what is large in it, the tasks'
-disks and the functions' code, and keeps the logs.
+A rehearsal that produces a result keeps its folder for the logs, and one that is killed leaves
+everything behind. The kernel releases the folder's file lock in both cases. The next rehearsal then
+deletes the large contents, and keeps the logs.
 """
 
 from __future__ import annotations
@@ -22,9 +22,10 @@ RELOCATED = "relocated"
 
 
 def new_folder() -> tuple[Path, IO[str]]:
-    """A new folder and its lock, which holds as long as the file is open.
+    """Clean up after earlier rehearsals, and return a new folder with its lock file. The lock lasts
+    as long as the file is open.
 
-    Raises ``CannotStart`` where there is too little room.
+    Raises ``CannotStart`` if there isn't enough disk space.
     """
     sweep(Path(tempfile.gettempdir()))
     check_disk_space(Path(tempfile.gettempdir()))
@@ -35,17 +36,17 @@ def new_folder() -> tuple[Path, IO[str]]:
 
 
 def sweep(base: Path) -> None:
-    """Remove the tasks' disks and the functions' code of rehearsals of ours that have ended."""
+    """Delete the task disks, Lambda code and etcd copies of this user's finished rehearsals."""
     for folder in base.glob(f"{PREFIX}*"):
-        large = [path for path in folder.glob("tasks/*") if path.is_dir()]
-        large += folder.glob("lambda/code-*")
-        large += folder.glob(RELOCATED)
-        if not large or folder.stat().st_uid != os.getuid():
+        large_folders = [path for path in folder.glob("tasks/*") if path.is_dir()]
+        large_folders += folder.glob("lambda/code-*")
+        large_folders += folder.glob(RELOCATED)
+        if not large_folders or folder.stat().st_uid != os.getuid():
             continue
         try:
             with (folder / "lock").open() as lock:
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError:
-            continue  # it runs, or is none of ours
-        for one in large:
-            shutil.rmtree(one, ignore_errors=True)
+            continue  # still running, or not a rehearsal's folder
+        for subfolder in large_folders:
+            shutil.rmtree(subfolder, ignore_errors=True)

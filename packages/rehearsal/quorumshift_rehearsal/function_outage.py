@@ -1,4 +1,4 @@
-"""No function runs for more than half of the time of a vote's lock."""
+"""Simulates a Lambda outage that lasts for more than half of a vote lock's lifetime."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from awsstage.core.world import World
 from awsstage.lambdas.engine import LambdaEngine
 
 DOWN = 0.55
-"""For which part of a lock's time."""
+"""The outage's length, as a fraction of a lock's lifetime."""
 
 
 @contextlib.contextmanager
 def without_functions(
     world: World, lambdas: LambdaEngine, lock_minutes: int, say: Callable[[str], None]
 ) -> Iterator[None]:
-    """What is done in this context happens when they have just gone down. It ends when they are
-    back."""
+    """Take all Lambda functions down on entry. After the body has run, wait for the length of the
+    outage, and bring them back."""
     minutes = lock_minutes * DOWN
     say(f"all Lambda functions are down for {minutes:.0f} simulated minutes")
     lambdas.take_down()

@@ -1,4 +1,4 @@
-"""The stage's list of running tasks. Those who measure read it; no task does."""
+"""Reads the simulator's list of running tasks. Only measurements use the list, never the tasks."""
 
 from __future__ import annotations
 
@@ -7,13 +7,15 @@ from pathlib import Path
 
 
 def read_instances(path: Path) -> dict[str, str]:
-    """Address → image digest of each running task; none before the file exists. ``path``: the
-    file of one service, or the stage's folder for all services."""
+    """Return each running task's image digest by address, or nothing if the file doesn't exist yet.
+    ``path`` is one service's file, or the simulator's folder for all services."""
     if path.is_dir():
         files = path.glob("instances*.json")
-        return {at: digest for file in files for at, digest in read_instances(file).items()}
+        return {
+            address: digest for file in files for address, digest in read_instances(file).items()
+        }
     try:
-        listed = json.loads(path.read_bytes())["instances"]
+        instances = json.loads(path.read_bytes())["instances"]
     except FileNotFoundError:
         return {}
-    return {each["address"]: each.get("digest", "") for each in listed}
+    return {instance["address"]: instance.get("digest", "") for instance in instances}

@@ -1,8 +1,8 @@
-"""Gives a voter that answers late as much time as it would have on AWS.
+"""Gives a slow voter as much time to respond as it would have on AWS.
 
-A blue/green deployment is rolled back when two polls in a row miss a voter. On AWS they are half a
-minute apart, and at a rehearsal's speed half a second. A process gets no faster, so the wait after
-such a poll takes real time. A dead voter needs no time, and the clock stays fast for it.
+A blue/green deployment is rolled back if a voter misses two polls in a row. Polls are half a minute
+apart on AWS, but only half a second in a rehearsal. Servers don't speed up with the clock, so the
+wait after a missed poll uses real time. A dead voter won't recover, so it gets no extra time.
 """
 
 from __future__ import annotations
@@ -21,8 +21,9 @@ from quorumshift.states import WAIT_FOR_DEPLOYMENT
 def delay_for_late_voters(
     world: World, configuration: Configuration, state: str, data: Mapping[str, Any]
 ) -> float:
-    """Return the real seconds that pass before a state of an execution: a poll's interval if the
-    last one has missed voters, and all of them still listen on their Raft port."""
+    """Return the real seconds to wait before an execution enters ``state``. This is one poll
+    interval if voters missed the last poll and all of them still listen on their Raft port, and
+    otherwise 0."""
     if state != WAIT_FOR_DEPLOYMENT:
         return 0
     if not (cluster := get_mapping(get_mapping(data, "observation"), "cluster")):

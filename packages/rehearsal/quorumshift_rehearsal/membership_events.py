@@ -1,4 +1,4 @@
-"""Says what changes in the Raft cluster, as an outsider sees it, for whoever watches."""
+"""Publishes the cluster's membership, quorum and leader changes as events for the live views."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ EVERY_SECONDS = 0.2
 
 
 def report_membership(world: World, observer: Observer) -> None:
-    """Compare one observation with the next in a thread, until the rehearsal stops."""
+    """Start a thread that publishes the changes between the observer's snapshots, until the
+    rehearsal stops."""
 
     def run() -> None:
         before: ObserverSnapshot | None = None
@@ -21,7 +22,7 @@ def report_membership(world: World, observer: Observer) -> None:
             try:
                 now = observer.snapshot()
             except ReporterFailed:
-                return  # it was finished, or whoever asks it for the result will say why not
+                return  # the failure is reported when the rehearsal asks for the result
             for text in changes(before, now):
                 world.events.say("raft", text)
             before = now
@@ -30,29 +31,29 @@ def report_membership(world: World, observer: Observer) -> None:
 
 
 def changes(before: ObserverSnapshot | None, now: ObserverSnapshot) -> list[str]:
-    """One sentence for each node whose role changed, for a quorum lost or found again, and
-    for a new leader."""
-    old = {member.address: member.standing for member in before.members} if before else {}
-    new = {member.address: member.standing for member in now.members}
-    texts = []
-    for address in sorted(old.keys() | new.keys()):
-        was = old.get(address, RaftRole.NON_MEMBER)
-        is_now = new.get(address, RaftRole.NON_MEMBER)
-        if was is not is_now:
-            texts.append(f"{address}: {was.value} → {is_now.value}")
-    if texts:
-        count = sum(standing is RaftRole.VOTER for standing in new.values())
-        texts[-1] += f" ({count} voters)"
+    """Return a message for each role change, for a lost or restored quorum, and for a new
+    leader."""
+    old_roles = {member.address: member.standing for member in before.members} if before else {}
+    new_roles = {member.address: member.standing for member in now.members}
+    messages = []
+    for address in sorted(old_roles.keys() | new_roles.keys()):
+        old_role = old_roles.get(address, RaftRole.NON_MEMBER)
+        new_role = new_roles.get(address, RaftRole.NON_MEMBER)
+        if old_role is not new_role:
+            messages.append(f"{address}: {old_role.value} → {new_role.value}")
+    if messages:
+        count = sum(role is RaftRole.VOTER for role in new_roles.values())
+        messages[-1] += f" ({count} voters)"
     if before and before.has_quorum and not now.has_quorum:
-        texts.append(f"quorum lost: {_voters_answering(now)}")
+        messages.append(f"quorum lost: {_describe_responding_voters(now)}")
     elif before and now.has_quorum and not before.has_quorum and now.quorum_lost_seconds:
-        texts.append(f"quorum restored: {_voters_answering(now)}")
+        messages.append(f"quorum restored: {_describe_responding_voters(now)}")
     if now.leader and (before is None or now.leader != before.leader):
-        texts.append(f"{now.leader} is the leader (term {now.term})")
-    return texts
+        messages.append(f"{now.leader} is the leader (term {now.term})")
+    return messages
 
 
-def _voters_answering(now: ObserverSnapshot) -> str:
-    voters = [member for member in now.members if member.standing is RaftRole.VOTER]
-    stand = sum(member.answering for member in voters)
-    return f"{stand} of {len(voters)} voters responding ({quorum(len(voters))} required)"
+def _describe_responding_voters(snapshot: ObserverSnapshot) -> str:
+    voters = [member for member in snapshot.members if member.standing is RaftRole.VOTER]
+    responding = sum(member.answering for member in voters)
+    return f"{responding} of {len(voters)} voters responding ({quorum(len(voters))} required)"

@@ -1,4 +1,8 @@
-"""What was asked of a rehearsal, and what it changes in the service's configuration."""
+"""Validates a rehearsal's options, and derives the configuration overrides that they need.
+
+A *sample* is a built-in service that runs in place of the user's. ``original`` is always the
+configuration as it's written in the file, without overrides.
+"""
 
 from __future__ import annotations
 
@@ -50,24 +54,33 @@ from quorumshift_rehearsal.samples import (
 )
 from quorumshift_rehearsal.service.node import EXTENDED, LEGACY
 
-_NEED_ETCD = (Action.MOVE_LEADER, Action.DAMAGE_COPY, Action.LOSE_QUORUM)
+_ETCD_ONLY_ACTIONS = (Action.MOVE_LEADER, Action.DAMAGE_COPY, Action.LOSE_QUORUM)
 _BAKE_MINUTES = 5
-"""For a fault after the handover: without a bake time, ECS leaves no such moment."""
-_STOCK_STABILISATION = 2
-"""Seconds. A sample is for trying things out, so it need not wait as long as in production."""
+"""The default bake time for a fault after the handover. Without one, ECS leaves no time to inject
+it."""
+_STOCK_STABILISATION_SECONDS = 2
+"""A sample is for trying things out, so it needn't wait as long as a production cluster."""
 _FULL_RATE = 200
-"""Requests a second from which on a sample has all its players."""
-_DATA = "/kv"
-"""The path of every sample's data."""
-_AUTHORITY = "SNAKETRON_DB_CA"
-"""Whom a task believes that the database is the database: on AWS its image brings that along."""
+"""The requests per second at which a sample reaches its full number of players."""
+_DATA_PATH = "/kv"
+"""The URL path of the samples' key-value API."""
+_DATABASE_CA_VARIABLE = "SNAKETRON_DB_CA"
+"""The environment variable with the path of the database's CA certificate. On AWS, the image
+includes that certificate."""
 
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """What the command line asked for, checked. ``writes``: percent of the requests.
-    ``functions``: name and code of the team's own. ``command``: their own program. ``shape``,
-    ``network``, ``bakes``, ``ec2`` (the network mode on instances): of a rolling deployment."""
+    """A rehearsal's options. Most fields match the command-line option of the same name.
+
+    ``writes``: the percentage of requests that are writes.
+    ``way``: the mode, which is the kind of deployment or the scenario to run.
+    ``functions``: the name and source file of each of the user's Lambda functions.
+    ``command``: the user's own program, to run instead of a sample.
+    ``ec2``: the network mode on EC2 instances, or ``None`` for Fargate.
+
+    ``shape``, ``network``, ``bakes`` and ``ec2`` apply only to rolling deployments.
+    """
 
     nodes: int
     rate: int
@@ -100,29 +113,33 @@ class Options:
         """Whether each node has a service of its own."""
         if self.shape:
             return self.shape == SERVICE_PER_NODE
-        plain = load(self.configuration)
-        return self.rolls and bool(plain.cluster.services) and not plain.pooled
+        original = load(self.configuration)
+        return self.rolls and bool(original.cluster.services) and not original.pooled
 
     @property
     def teams_own(self) -> bool:
-        """Whether the team has created the services, as it must for a declared server."""
+        """Whether the guard is installed on ECS services that the user created, instead of one that
+        quorumshift creates. That's the case with one service per node, and for a declared server.
+        """
         return self.per_node or (self.rolls and not load(self.configuration).counts_votes)
 
     @property
     def program(self) -> Program:
-        """What plays the service. Raises ``InvalidConfiguration`` and ``CannotStart``."""
+        """The program that the tasks run. It must support the image behaviours that the fault or
+        the baseline needs. Raises ``InvalidConfiguration`` and ``CannotStart``."""
         if self.teams_own:
             return Program(sample_of(load(self.configuration)), stock=True)
         fault = self.fault or Fault("", "nothing")
-        behaviours, wants = {fault.behaviour, fault.blue_behaviour}, f"--fault {fault.name}"
+        behaviours, option_name = {fault.behaviour, fault.blue_behaviour}, f"--fault {fault.name}"
         if self.way.self_joining:
-            behaviours, wants = {"self-join"}, "--baseline"
+            behaviours, option_name = {"self-join"}, "--baseline"
         file = self.configuration
-        return choose(file, load(file), self.command, behaviours, wants)
+        return choose(file, load(file), self.command, behaviours, option_name)
 
     @property
     def spoken(self) -> Contract:
-        """The contract of the nodes; a way in which green votes by itself has only the first."""
+        """The membership API that the nodes implement. Nodes that join as voters on their own
+        always use the legacy one."""
         return CONTRACTS[LEGACY] if self.way.self_joining else self.contract
 
     @property
@@ -139,173 +156,189 @@ class Options:
 
     @property
     def scheduled(self) -> bool:
-        """Whether the service's own schedule has a part in it."""
+        """Whether the deployment schedule fires, either to start the deployment or as a fault."""
         return self.way is SCHEDULED or bool(
             self.fault and self.fault.action is Action.FIRE_SCHEDULE
         )
 
     @property
     def overrides(self) -> dict[str, Any]:
-        """What to change in the file; nothing where it says so anyway, so that the template which
-        was kept for the file as it is serves again. Raises ``InvalidConfiguration``."""
-        plain = load(self.configuration)
-        changed: dict[str, Any] = {
-            **greenfield(plain),
-            **({} if self.rolls else in_the_clear(plain)),
-            **self.contract.overrides,
-            **({} if self.teams_own else self.program.overrides(plain)),
-        }
-        if self.way.self_joining and plain.raft.reconcile and not self.rolls:
-            changed["raft.reconcile"] = False  # nobody has that today
-        if self.scheduled and not plain.schedule.enabled:
-            changed["schedule.enabled"] = True
-        if plain.deployment.approve:
-            changed["deployment.approve"] = []  # nobody is there to approve
-        if plain.alarms.own:
-            changed["alarms.own"] = []  # they are not on this machine
-        if plain.checks:
-            changed["checks"] = to_json(tuple(self._checks(plain)))
-        # The hook waits for the listener in real time.
-        if (plain.checks or plain.trial.requests) and not self.rolls:
-            changed["trial.listener_seconds"] = math.ceil(plain.trial.listener_seconds / self.speed)
-        if plain.notifications.slack_secret:
-            # Nothing leaves the machine.
-            changed["notifications.slack_secret"] = ""
-        if plain.raft.tls != TLS_OFF or plain.raft.secret:  # the sample's etcds are plain
-            changed |= {"raft.tls": TLS_OFF, "raft.tls_name": "", "raft.secret": ""}
-        if self.fault and self.fault.action in INTERRUPTS:
-            changed |= ON_SPOT
-        if self.fault and self.fault.action is Action.WITHOUT_FUNCTIONS:
-            changed |= SHORT_LOCKS
-        moves_tag = self.fault and self.fault.action is Action.MOVE_TAG
-        if moves_tag and self.configuration == sample_of(plain).file():
-            changed["deployment.roll_back_others"] = True  # as in a file that `init` writes
-        if self.way.scenario is not None:
-            changed |= self.way.scenario.overrides(plain)
-        if self.rolls:
-            changed |= for_rolling(plain, self.speed, bakes=self.bakes)
-        else:
-            changed |= for_blue_green(plain)
-        if self.teams_own:
-            changed |= for_node_services(plain, self.nodes if self.per_node else 1, self.network)
-        changed |= {f"deployment.{key}": value for key, value in self._deployment(plain).items()}
-        if plain.service.desired_count != self.nodes:
-            changed["service.desired_count"] = self.nodes
-        if server := self.program.server:
-            if self.configuration == sample_of(plain).file():
-                changed["raft.stabilisation_seconds"] = _STOCK_STABILISATION
-            changed |= server.overrides(plain, per_node=self.per_node)
-        if sample_of(plain).database:
-            changed["database.ca_file"] = str(ca_file())
-            changed[f"service.environment.{_AUTHORITY}"] = str(ca_file())
-        return changed
+        """The configuration overrides, by dotted key, that apply these options and let the service
+        run locally.
 
-    def _checks(self, plain: Configuration) -> Iterator[OwnCheck]:
-        """The team's checks that can be asked on this machine."""
-        given = dict(self.functions)
-        for check in plain.checks:
+        Overrides that would change nothing are avoided, so that the file's cached templates can be
+        reused. Raises ``InvalidConfiguration``.
+        """
+        original = load(self.configuration)
+        overrides: dict[str, Any] = {
+            **greenfield(original),
+            **({} if self.rolls else in_the_clear(original)),
+            **self.contract.overrides,
+            **({} if self.teams_own else self.program.overrides(original)),
+        }
+        if self.way.self_joining and original.raft.reconcile and not self.rolls:
+            overrides["raft.reconcile"] = False  # the baseline runs without quorumshift
+        if self.scheduled and not original.schedule.enabled:
+            overrides["schedule.enabled"] = True
+        if original.deployment.approve:
+            overrides["deployment.approve"] = []  # nobody is there to approve
+        if original.alarms.own:
+            overrides["alarms.own"] = []  # the user's alarms aren't simulated
+        if original.checks:
+            overrides["checks"] = to_json(tuple(self._checks(original)))
+        # The hook waits for the listener in real time.
+        if (original.checks or original.trial.requests) and not self.rolls:
+            overrides["trial.listener_seconds"] = math.ceil(
+                original.trial.listener_seconds / self.speed
+            )
+        if original.notifications.slack_secret:
+            # Nothing leaves the machine.
+            overrides["notifications.slack_secret"] = ""
+        if original.raft.tls != TLS_OFF or original.raft.secret:  # samples have no TLS or login
+            overrides |= {"raft.tls": TLS_OFF, "raft.tls_name": "", "raft.secret": ""}
+        if self.fault and self.fault.action in INTERRUPTS:
+            overrides |= ON_SPOT
+        if self.fault and self.fault.action is Action.WITHOUT_FUNCTIONS:
+            overrides |= SHORT_LOCKS
+        moves_tag = self.fault and self.fault.action is Action.MOVE_TAG
+        if moves_tag and self.configuration == sample_of(original).file():
+            overrides["deployment.roll_back_others"] = True  # as in a file that `init` writes
+        if self.way.scenario is not None:
+            overrides |= self.way.scenario.overrides(original)
+        if self.rolls:
+            overrides |= for_rolling(original, self.speed, bakes=self.bakes)
+        else:
+            overrides |= for_blue_green(original)
+        if self.teams_own:
+            overrides |= for_node_services(
+                original, self.nodes if self.per_node else 1, self.network
+            )
+        overrides |= {
+            f"deployment.{key}": value for key, value in self._deployment(original).items()
+        }
+        if original.service.desired_count != self.nodes:
+            overrides["service.desired_count"] = self.nodes
+        if server := self.program.server:
+            if self.configuration == sample_of(original).file():
+                overrides["raft.stabilisation_seconds"] = _STOCK_STABILISATION_SECONDS
+            overrides |= server.overrides(original, per_node=self.per_node)
+        if sample_of(original).database:
+            overrides["database.ca_file"] = str(ca_file())
+            overrides[f"service.environment.{_DATABASE_CA_VARIABLE}"] = str(ca_file())
+        return overrides
+
+    def _checks(self, original: Configuration) -> Iterator[OwnCheck]:
+        """Yield the user's ``[[checks]]`` that can run on this machine."""
+        local_functions = dict(self.functions)
+        for check in original.checks:
             name = parse_function_name(check.function)
-            if name in given:
+            if name in local_functions:
                 yield replace(check, function=name)
             elif check.command:
                 # It's written for a container, and its variables could point at a real database.
                 if self.run_pre_deploy:
                     yield check
-            elif _is_measured(check) or (check.path and self._answers(check.path, plain)):
+            elif _uses_simulated_metrics(check) or (
+                check.path and self._answers(check.path, original)
+            ):
                 yield check
 
-    def _answers(self, path: str, plain: Configuration) -> bool:
+    def _answers(self, path: str, original: Configuration) -> bool:
+        """Return whether a check can request ``path`` from the tasks. Path checks are skipped for
+        servers from the ``stock`` package, and the key-value samples serve only two paths."""
         if self.program.server:
             return False
-        return self.program.protocol != KV or path in (plain.service.trial, _DATA)
+        return self.program.protocol != KV or path in (original.service.trial, _DATA_PATH)
 
     @property
     def left_out(self) -> str:
-        """What to say of the checks that cannot be asked; empty: all can."""
-        plain = load(self.configuration)
-        asked = {check.name for check in self._checks(plain)}
-        missing = [check.name for check in plain.checks if check.name not in asked]
+        """A message that lists the checks that can't run locally, or an empty string if all can."""
+        original = load(self.configuration)
+        runnable = {check.name for check in self._checks(original)}
+        skipped = [check.name for check in original.checks if check.name not in runnable]
         return (
-            f"skipping [[checks]] that can't run locally: {', '.join(missing)}. Function checks "
+            f"skipping [[checks]] that can't run locally: {', '.join(skipped)}. Function checks "
             "need --function NAME=FILE, and commands need --run-pre-deploy. Path checks can use "
-            f"only {_DATA} and service.trial_path, "
+            f"only {_DATA_PATH} and service.trial_path, "
             f"and metric checks can use only {LOAD_BALANCER_NAMESPACE} "
             "metrics, without percentiles"
-            if missing
+            if skipped
             else ""
         )
 
-    def _deployment(self, plain: Configuration) -> dict[str, str | int]:
-        """What the command line says of ``[deployment]`` otherwise than the file."""
-        said: dict[str, str | int | None] = {"engine": self.engine, "config": self.strategy}
+    def _deployment(self, original: Configuration) -> dict[str, str | int]:
+        """Return the ``[deployment]`` settings for which the options differ from the file."""
+        requested: dict[str, str | int | None] = {"engine": self.engine, "config": self.strategy}
         if self.fault and self.fault.moment == Moment(Phase.HANDED_OVER) and self._engine == ECS:
-            said["bake_minutes"] = plain.deployment.bake_minutes or _BAKE_MINUTES
+            requested["bake_minutes"] = original.deployment.bake_minutes or _BAKE_MINUTES
         return {
             key: value
-            for key, value in said.items()
-            if value and getattr(plain.deployment, key) != value
+            for key, value in requested.items()
+            if value and getattr(original.deployment, key) != value
         }
 
     @property
     def adopts(self) -> bool:
-        """Whether the file names what is there already. Raises ``InvalidConfiguration``."""
+        """Whether the file has ``[adopt]`` settings that the rehearsal replaces with its own
+        resources. Raises ``InvalidConfiguration``."""
         return not self.teams_own and bool(greenfield(load(self.configuration)))
 
     def described(self, folder: Path) -> Path:
-        """The service's configuration for the other commands: the file itself, or, where the
-        rehearsal differs from it, a copy in ``folder`` that says what runs."""
+        """Write a copy of the configuration with the overrides to ``folder``, for other commands to
+        use, and return its path. Without overrides, return the original file."""
         file = self.configuration
-        if not (changed := {**self.overrides, **self.way.leaves}):
+        if not (overrides := {**self.overrides, **self.way.leaves}):
             return file
         _, tables = read_toml(file)
-        if authority := load(file).database.ca_file:  # relative to the file
-            override(tables, {"database.ca_file": authority})
-        override(tables, changed)
+        if ca_path := load(file).database.ca_file:  # relative to the file
+            override(tables, {"database.ca_file": ca_path})
+        override(tables, overrides)
         copy = folder / file.name
         copy.write_bytes(tomli_w.dumps(tables).encode())
         return copy
 
     def crowd(self, sample: Sample) -> tuple[int, float]:
-        """How many players, and their commands a second. They are load too, so they follow the
-        rate, unless their number is given."""
+        """Return the number of players, and their commands per second. Players add load, so both
+        scale with ``--rate`` unless ``--players`` is set."""
         if self.players is not None:
             return self.players, PACE
         share = min(1.0, self.rate / _FULL_RATE)
         return round(sample.players * share), PACE * share
 
     def check(self, sample: Sample) -> None:
-        """Raise :class:`CannotStart` for what this sample does not have."""
+        """Raise :class:`CannotStart` if the options conflict, or if the sample doesn't support
+        them."""
         self._check_rolling(sample)
         self._check_command()
-        wrong, server = "", self.program.server
+        problem, server = "", self.program.server
         str(self.program)  # raises if the server is not installed
         if self.contract.name != EXTENDED and not sample.contracts:
-            wrong = f"the {sample.name} sample doesn't support --contract {self.contract.name}"
+            problem = f"the {sample.name} sample doesn't support --contract {self.contract.name}"
         elif self.players and not sample.players:
-            wrong = f"the {sample.name} sample doesn't support --players {self.players}"
+            problem = f"the {sample.name} sample doesn't support --players {self.players}"
         elif self.way.self_joining and not (sample.etcd or (server and server.joins_itself)):
-            wrong = (
+            problem = (
                 f"the {sample.name} sample doesn't support --baseline, because its nodes can't "
                 "join the cluster on their own"
             )
-        elif not sample.etcd and self.fault and self.fault.action in _NEED_ETCD:
-            wrong = (
+        elif not sample.etcd and self.fault and self.fault.action in _ETCD_ONLY_ACTIONS:
+            problem = (
                 f"--fault {self.fault.name} requires etcd, which the {sample.name} sample doesn't "
                 "run"
             )
         elif self.fault and self.nodes < self.fault.nodes:
-            least = self.fault.nodes
-            raise CannotStart(f"--fault {self.fault.name} requires --nodes {least} or more")
+            min_nodes = self.fault.nodes
+            raise CannotStart(f"--fault {self.fault.name} requires --nodes {min_nodes} or more")
         elif self.fault and self.fault.engine not in ("", self._engine) and not self.rolls:
             raise CannotStart(f"--fault {self.fault.name} requires --engine {self.fault.engine}")
-        elif (played := self.way.scenario) and played.sample not in ("", sample.name):
-            raise CannotStart(f"--between {played.name} requires --service {played.sample}")
+        elif (scenario := self.way.scenario) and scenario.sample not in ("", sample.name):
+            raise CannotStart(f"--between {scenario.name} requires --service {scenario.sample}")
         elif self.build and not load(self.configuration).build.repository:
             raise CannotStart(
                 f"--build requires a [build] repository; add one to {self.configuration}"
             )
-        if wrong:
-            raise CannotStart(f"{wrong}; remove the option, or use --service snaketron")
+        if problem:
+            raise CannotStart(f"{problem}; remove the option, or use --service snaketron")
         for name, code in self.functions:
             try:
                 read_text(code, comment="#")
@@ -315,6 +348,8 @@ class Options:
             self._check_without_version_2()
 
     def _check_rolling(self, sample: Sample) -> None:
+        """Reject rolling-only options with a blue/green engine, and options that a rolling
+        rehearsal doesn't support."""
         if not self.rolls:
             if self.shape or self.way is OUTSIDE:
                 raise CannotStart(f"--shape and --deployed-by outside require --engine {ROLLING}")
@@ -325,9 +360,9 @@ class Options:
                 )
             return
         if sample.database or (self.per_node and not sample.stock and sample is not ETCD):
-            which = f"--shape {SERVICE_PER_NODE}" if self.per_node else f"--engine {ROLLING}"
+            option = f"--shape {SERVICE_PER_NODE}" if self.per_node else f"--engine {ROLLING}"
             raise CannotStart(
-                f"the {sample.name} sample doesn't support {which}; use --service {ETCD.name}"
+                f"the {sample.name} sample doesn't support {option}; use --service {ETCD.name}"
             )
         server = self.program.server if self.teams_own and not self.per_node else None
         if server and not server.pool("", self.nodes):
@@ -346,7 +381,10 @@ class Options:
         if self.strategy or (self.way.scenario and not self.way.scenario.is_maintenance):
             raise CannotStart(
                 f"--engine {ROLLING} doesn't support --strategy, and its only --between scenarios "
-                "are " + " and ".join(name for name, one in SCENARIOS.items() if one.is_maintenance)
+                "are "
+                + " and ".join(
+                    name for name, scenario in SCENARIOS.items() if scenario.is_maintenance
+                )
             )
         if self.ec2 not in (None, AWSVPC) and not self.per_node:
             raise CannotStart(
@@ -359,6 +397,7 @@ class Options:
             check_fault(self.fault, per_node=self.per_node, declared=self.teams_own)
 
     def _check_command(self) -> None:
+        """Reject the options that don't work with the user's own command."""
         program = self.program
         if not program.command:
             return
@@ -374,26 +413,30 @@ class Options:
             )
 
     def _check_without_version_2(self) -> None:
-        wrong = ""
+        """Reject the options that need a new image, in a mode that redeploys the current
+        revision."""
+        conflict = ""
         if self.fault and (
             self.fault.behaviour != self.fault.blue_behaviour or self.fault.engine == ROLLING
         ):
-            wrong = f"--fault {self.fault.name}"
+            conflict = f"--fault {self.fault.name}"
         elif self.contract.blue != self.contract.green:
-            wrong = f"--contract {self.contract.name}"
+            conflict = f"--contract {self.contract.name}"
         elif self.build:
-            wrong = "--build"
-        if wrong:
+            conflict = "--build"
+        if conflict:
             raise CannotStart(
-                f"{wrong} can't be combined with --start schedule, which redeploys the current "
+                f"{conflict} can't be combined with --start schedule, which redeploys the current "
                 "revision instead of a new version"
             )
 
 
-def _is_measured(check: OwnCheck) -> bool:
-    """Whether it compares metrics, and only such as the embedded load balancer has."""
+def _uses_simulated_metrics(check: OwnCheck) -> bool:
+    """Return whether the check has metrics, and the simulated load balancer provides all of
+    them."""
     metrics = [parse_metric(text) for text in check.metrics.values()]
-    known = (
-        one.namespace == LOAD_BALANCER_NAMESPACE and one.statistic in STATISTICS for one in metrics
+    supported = (
+        metric.namespace == LOAD_BALANCER_NAMESPACE and metric.statistic in STATISTICS
+        for metric in metrics
     )
-    return bool(metrics) and all(known)
+    return bool(metrics) and all(supported)

@@ -1,4 +1,4 @@
-"""The page of a rehearsed deployment: what ``quorumshift report`` shows, and the load beside it."""
+"""Writes a rehearsal's HTML report: the page of ``quorumshift report``, with the load added."""
 
 from __future__ import annotations
 
@@ -24,16 +24,16 @@ NAME = "report.html"
 
 
 def write_page(world: World, configuration: Configuration, arn: str, load: LoadResult) -> Path:
-    """Write the page of an execution that has ended into the rehearsal's folder."""
+    """Write the report of a finished execution to the rehearsal's folder, and return its path."""
     client, names = world.client("stepfunctions"), configuration.names
     executions = StepFunctionsExecutions(client, machine_arn(names.deploy))
     handovers = HandoverHistories(client, machine_arn(names.handover))
-    story = read_page_model(executions, handovers, arn, configuration.raft.policy, names.cluster)
-    document = remove_report_advice(story.build_full_data(executions.describe(arn), time.time()))
+    model = read_page_model(executions, handovers, arn, configuration.raft.policy, names.cluster)
+    document = remove_report_advice(model.build_full_data(executions.describe(arn), time.time()))
     if document["tasks"]:
-        logs = _logs(world, configuration, str(story.document["revision"]["to"]))
+        logs = _logs(world, configuration, str(model.document["revision"]["to"]))
         document["tasks"] = [
-            {**one, "log": logs.read_tail(one["task"])} for one in document["tasks"]
+            {**task, "log": logs.read_tail(task["task"])} for task in document["tasks"]
         ]
     file = world.directory / NAME
     html = render_html({**document, "load": seconds(load.began, load.timeline)})
@@ -42,19 +42,20 @@ def write_page(world: World, configuration: Configuration, arn: str, load: LoadR
 
 
 def _logs(world: World, configuration: Configuration, revision: str) -> TaskLogs:
-    described = world.client("ecs").describe_task_definition(taskDefinition=revision)
+    response = world.client("ecs").describe_task_definition(taskDefinition=revision)
     container = configuration.service.container
-    return TaskLogs(world.client("logs"), described["taskDefinition"], container)
+    return TaskLogs(world.client("logs"), response["taskDefinition"], container)
 
 
 def seconds(began: float, timeline: Iterable[Second]) -> list[dict[str, Any]]:
-    """The load as the page takes it. ``began``: epoch seconds of its second 0."""
+    """Convert the load's per-second statistics to the page's format. ``began`` is when the load
+    started, in epoch seconds."""
     return [
         {
-            "at": round(began + one.at, 2),
-            "total": one.total,
-            "failed": one.failed,
-            "slowest": one.longest_write_ms,
+            "at": round(began + second.at, 2),
+            "total": second.total,
+            "failed": second.failed,
+            "slowest": second.longest_write_ms,
         }
-        for one in timeline
+        for second in timeline
     ]

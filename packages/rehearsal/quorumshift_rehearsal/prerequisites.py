@@ -1,5 +1,8 @@
-"""What a team has before its stack is deployed: images in a repository, functions of its own, and a
-database."""
+"""Creates what a user has before deploying the stacks, such as images, their own Lambda functions
+and a database.
+
+*Version 1* is the image that the service starts with, and *version 2* is the new image.
+"""
 
 from __future__ import annotations
 
@@ -24,16 +27,19 @@ from quorumshift_rehearsal.programs import images
 from quorumshift_rehearsal.rolling.shapes import alarm_of
 
 END_SECONDS = 2.0
-"""Real seconds of its stop timeout in which a task does everything else that its end needs."""
-_LONGEST_SECONDS = 60
-"""No check may take longer."""
+"""The real seconds of a task's stop timeout that are reserved for shutting down. A voter may keep
+running for the rest."""
+_MAX_CHECK_SECONDS = 60
 COMMIT = "2" * 40
-"""What version 2 is built from."""
+"""The made-up commit that ``--build`` builds version 2 from."""
 
 
 def provide(aws: EmbeddedAws, configuration: Configuration, options: Options) -> dict[str, Any]:
-    """Push version 1, and version 2 as the fault or the way of deploying has it, or keep that ready
-    for the build of its commit; return the request that deploys version 2."""
+    """Create the prerequisites, push both images, and return the request that deploys version 2.
+
+    The fault or the mode determines how the images behave. With ``--build``, version 2 isn't pushed
+    until the simulated CodeBuild builds ``COMMIT``.
+    """
     for name, code in options.functions:
         _add_function(aws.world, name, code)
     if configuration.github.repository:  # `doctor` expects the account to have it
@@ -48,14 +54,14 @@ def provide(aws: EmbeddedAws, configuration: Configuration, options: Options) ->
     repository, program = configuration.names.repository, options.program
     stop_seconds = aws.world.real(configuration.service.stop_timeout_seconds)
 
-    def push(tag: str, version: str, behaviour: str, speaks: str) -> str:
+    def push(tag: str, version: str, behaviour: str, contract_name: str) -> str:
         return program.push(
             aws.world,
             repository,
             tag,
             version=version,
             behaviour=behaviour,
-            contract=speaks,
+            contract=contract_name,
             last_seconds=max(0.0, stop_seconds - END_SECONDS),
         )
 
@@ -65,17 +71,20 @@ def provide(aws: EmbeddedAws, configuration: Configuration, options: Options) ->
             repositoryName=repository, imageTagMutability="IMMUTABLE"
         )
     approval = {"approval": [fault.approval]} if fault.approval else {}
-    green = program.sample.joins_itself if options.way.self_joining else fault.behaviour
+    green_behaviour = program.sample.joins_itself if options.way.self_joining else fault.behaviour
     if not options.build:
-        push(images.NEW_TAG, "2", green, contract.green)
+        push(images.NEW_TAG, "2", green_behaviour, contract.green)
         return {"image": f"{repository}:{images.NEW_TAG}", **approval}
-    aws.builds.commits[COMMIT] = lambda tag: push(tag, "2", green, contract.green).partition("@")[2]
+    aws.builds.commits[COMMIT] = lambda tag: push(
+        tag, "2", green_behaviour, contract.green
+    ).partition("@")[2]
     source = urlsplit(configuration.build.repository).path.strip("/").removesuffix(".git")
     return {"source": {"repository": source, "commit": COMMIT[:12]}, **approval}
 
 
 def _add_alarm(world: World, name: str) -> None:
-    """An alarm of the team's. Its metric has no data, so it keeps the state that it is given."""
+    """Create an alarm that stands in for one of the user's. Its metric has no data, so it stays in
+    whichever state is set."""
     cloudwatch = world.client("cloudwatch")
     cloudwatch.put_metric_alarm(
         AlarmName=name,
@@ -92,50 +101,54 @@ def _add_alarm(world: World, name: str) -> None:
 
 
 def _add_function(world: World, name: str, code: Path) -> None:
-    """A Lambda function with this file as its code. It may do everything: the rehearsal is about
-    what our own functions may do."""
+    """Create one of the user's Lambda functions from a source file. Its role allows everything,
+    because a rehearsal tests only quorumshift's permissions."""
     world.client("lambda").create_function(
         FunctionName=name,
         Role=make_role(world, "*"),
         Runtime="python3.12",
         Handler="function.handler",
         Code={"ZipFile": build_zip_package({"function.py": read_text(code, comment="#")})},
-        Timeout=_LONGEST_SECONDS,
+        Timeout=_MAX_CHECK_SECONDS,
     )
 
 
 def provide_database(world: World, configuration: Configuration, database: Database) -> None:
-    """Make the secrets that tell of a server which is starting, and wait until it answers."""
+    """Store the database's connection details in Secrets Manager, and wait until it has started."""
     names = configuration.database
-    for name, access in (
+    for name, credentials in (
         (names.secret, database.secret()),
         (names.reader_secret, database.reader_secret()),
     ):
         if name:
-            world.client("secretsmanager").create_secret(Name=name, SecretString=json.dumps(access))
+            world.client("secretsmanager").create_secret(
+                Name=name, SecretString=json.dumps(credentials)
+            )
     database.wait()
 
 
-# A program that cannot start is the user's to mend, so the rehearsal says so at once.
-
-
-_LINES = 8
-_SHARED = (
+_LOG_TAIL_LINES = 8
+_ADDRESS_IN_USE_HINT = (
     "All tasks share this machine, so your program must listen on its task's address instead of "
     "on all addresses. Get the address from the task metadata endpoint."
 )
 
 
 def check_first_tasks(world: World, ecs: EcsEngine) -> None:
-    """Raise ``CannotStart`` if a task of version 1 has exited, or could not be started."""
+    """Raise ``CannotStart`` if one of the initial tasks has exited or failed to start. The user has
+    to fix the program, so there's no point in waiting for a timeout."""
     for task in ecs.tasks():
         if task.stop_code not in (CONTAINER_EXITED, FAILED_TO_START):
             continue
         log = world.directory / "tasks" / f"{task.number:03d}-{task.service}.log"
-        last = log.read_text(errors="replace").splitlines()[-_LINES:] if log.exists() else []
+        log_tail = (
+            log.read_text(errors="replace").splitlines()[-_LOG_TAIL_LINES:] if log.exists() else []
+        )
         exited = f"its program exited with code {task.exit_code}"
-        why = exited if task.stop_code == CONTAINER_EXITED else task.stopped_reason
-        hint = [_SHARED] if "address already in use" in " ".join(last).lower() else []
-        printed = ["Last output:", " | ".join(last)] if last else []
-        first = f"the task at {task.address} stopped while the service was starting: {why}."
-        raise CannotStart(" ".join([first, *hint, *printed]))
+        reason = exited if task.stop_code == CONTAINER_EXITED else task.stopped_reason
+        hint = (
+            [_ADDRESS_IN_USE_HINT] if "address already in use" in " ".join(log_tail).lower() else []
+        )
+        output = ["Last output:", " | ".join(log_tail)] if log_tail else []
+        summary = f"the task at {task.address} stopped while the service was starting: {reason}."
+        raise CannotStart(" ".join([summary, *hint, *output]))

@@ -1,4 +1,4 @@
-"""The operator brings a cluster back that has lost its quorum."""
+"""Simulates an operator who recovers a cluster that has lost its quorum."""
 
 from __future__ import annotations
 
@@ -11,26 +11,32 @@ from quorumshift.names import Names
 from quorumshift_rehearsal.waiting import NotSeen, wait_for
 
 RECOVERY_SECONDS = 120.0
-"""Real seconds until ECS has reported that the lost tasks have ended, and others have started."""
+"""Real seconds to wait for ECS to report that the lost tasks have stopped, and to start new
+ones."""
 
 
 def recover(
     world: World, names: Names, expected: RecoveryDecision, say: Callable[[str], None]
 ) -> None:
-    """The operator types ``quorumshift recover`` until this is the way, and then confirms twice.
-    Raises ``NotSeen``."""
+    """Do what ``quorumshift recover`` does: request plans until the decision is ``expected``, back
+    up the data if possible, and confirm the plan. Raises ``NotSeen`` on a timeout, or if the
+    recovery fails."""
     function = RecoverFunction(world.client("lambda"), names)
-    found = function.plan()
+    response = function.plan()
 
-    def ready() -> bool:
-        nonlocal found
-        found = function.plan()
-        return found.plan.decision is expected
+    def has_expected_plan() -> bool:
+        nonlocal response
+        response = function.plan()
+        return response.plan.decision is expected
 
-    wait_for(world, ready, "a recovery plan", RECOVERY_SECONDS, lambda: found.plan.reason)
-    if found.plan.can_be_saved:
-        say(f"backed up the data on {found.plan.address}: {function.save(found.plan.address)}")
-    say(f"an operator recovers the cluster from {found.plan.address}")
-    found = function.recover(found.plan.confirmation_key)
-    if not found.done:
-        raise NotSeen(f"could not recover the cluster: {found.plan.reason}")
+    wait_for(
+        world, has_expected_plan, "a recovery plan", RECOVERY_SECONDS, lambda: response.plan.reason
+    )
+    if response.plan.can_be_saved:
+        say(
+            f"backed up the data on {response.plan.address}: {function.save(response.plan.address)}"
+        )
+    say(f"an operator recovers the cluster from {response.plan.address}")
+    response = function.recover(response.plan.confirmation_key)
+    if not response.done:
+        raise NotSeen(f"could not recover the cluster: {response.plan.reason}")

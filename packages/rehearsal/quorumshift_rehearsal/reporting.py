@@ -1,7 +1,7 @@
-"""A child process that reports in lines of JSON, and its handle.
+"""Both sides of the protocol by which a child process reports its measurements in JSON lines.
 
-The child writes ``{"snapshot": …}`` now and then, and ``{"result": …}`` once after it has read the
-line ``finish`` from its standard input; then it ends. Nothing else goes to its standard output.
+The child periodically writes ``{"snapshot": …}``. When it reads the line ``finish`` from standard
+input, it writes ``{"result": …}`` and exits. It writes nothing else to standard output.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _TAIL_LINES = 15
 
 
 async def standard_input() -> asyncio.StreamReader:
-    """For the child: its orders, to be read line by line without blocking."""
+    """Return a non-blocking reader from which the child reads the parent's commands."""
     reader = asyncio.StreamReader()
     loop = asyncio.get_running_loop()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
@@ -36,16 +36,18 @@ async def standard_input() -> asyncio.StreamReader:
 
 
 def write_report(**report: Any) -> None:
-    """For the child: one line, ``snapshot=`` or ``result=`` a dataclass."""
-    print(json.dumps({kind: to_json(what) for kind, what in report.items()}), flush=True)
+    """Send one report from the child to the parent. Pass a dataclass as ``snapshot=`` or
+    ``result=``."""
+    print(json.dumps({kind: to_json(value) for kind, value in report.items()}), flush=True)
 
 
 class ReporterFailed(RuntimeError):
-    """The child ended or stayed silent; the message holds the end of its log."""
+    """The child exited or timed out. The message includes the end of its log."""
 
 
 class Reporter(Generic[S, R]):
-    """The handle. ``S`` is the dataclass of a snapshot, ``R`` of the result. Thread-safe."""
+    """The parent's thread-safe handle on a child. ``S`` is the snapshot's dataclass, and ``R`` is
+    the result's."""
 
     def __init__(
         self,
@@ -67,7 +69,7 @@ class Reporter(Generic[S, R]):
         self._ended = False
 
     def start(self) -> None:
-        """Start the child."""
+        """Start the child, and a thread that reads its reports."""
         self._process = self._world.processes.python(
             self._module,
             *self._arguments,
@@ -82,25 +84,26 @@ class Reporter(Generic[S, R]):
         view can call it from its own thread."""
         return self._snapshot
 
-    def wait_for(self, holds: Callable[[S], bool], what: str, seconds: float) -> S:
-        """The first snapshot of which ``holds`` is true. Raises :class:`ReporterFailed`."""
+    def wait_for(self, condition: Callable[[S], bool], description: str, seconds: float) -> S:
+        """Wait up to ``seconds`` for a snapshot that meets ``condition``, and return it. Raises
+        :class:`ReporterFailed`, with ``description`` in the message."""
         with self._changed:
             wait_on(
                 self._changed,
-                lambda: self._ended or (self._snapshot is not None and holds(self._snapshot)),
+                lambda: self._ended or (self._snapshot is not None and condition(self._snapshot)),
                 seconds,
             )
-            self._check(what)
-            if self._snapshot is None or not holds(self._snapshot):
+            self._check(description)
+            if self._snapshot is None or not condition(self._snapshot):
                 raise self._failure(
-                    f"timed out after {seconds:.0f} s waiting for {what}; the last report was "
+                    f"timed out after {seconds:.0f} s waiting for {description}; the last report was "
                     f"{self._snapshot}"
                 )
             return self._snapshot
 
     def finish(self, seconds: float, *details: str) -> R:
-        """Ask the child to finish, and return its result. Asking again gives the same.
-        ``details``: words that follow the order on its line."""
+        """Ask the child to finish, and wait up to ``seconds`` for its result. Later calls return
+        the same result. ``details`` are arguments for the ``finish`` command."""
         if self._process is None or self._process.stdin is None:
             raise ReporterFailed(f"{self._module} was not started")
         if not self._process.stdin.closed:
@@ -116,18 +119,19 @@ class Reporter(Generic[S, R]):
                 raise self._failure(f"no result within {seconds:.0f} s")
             return self._result
 
-    def _check(self, what: str) -> None:
+    def _check(self, waiting_for: str) -> None:
         if self._ended and self._result is None:
             code = None if self._process is None else self._process.wait()
             raise self._failure(
-                f"exited with code {code} while the rehearsal was waiting for {what}"
+                f"exited with code {code} while the rehearsal was waiting for {waiting_for}"
             )
 
-    def _failure(self, what: str) -> ReporterFailed:
+    def _failure(self, problem: str) -> ReporterFailed:
         lines = self._log.read_text(errors="replace").splitlines()[-_TAIL_LINES:]
-        return ReporterFailed("\n".join([f"{self._module}: {what} (log: {self._log})", *lines]))
+        return ReporterFailed("\n".join([f"{self._module}: {problem} (log: {self._log})", *lines]))
 
     def _read(self) -> None:
+        """Store each report until the child's output closes, then wake the waiting threads."""
         assert self._process is not None
         assert self._process.stdout is not None
         try:

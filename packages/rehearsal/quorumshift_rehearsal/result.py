@@ -1,4 +1,4 @@
-"""What a rehearsal found. The JSON keys stay; `quorumshift schema rehearse` lists them."""
+"""A rehearsal's result. Its JSON keys are stable, and `quorumshift schema rehearse` lists them."""
 
 from __future__ import annotations
 
@@ -8,18 +8,18 @@ from typing import TYPE_CHECKING
 
 from quorumshift_rehearsal.counting.failures import Overwrites
 
-if TYPE_CHECKING:  # the command line reads results without anything that makes them
+if TYPE_CHECKING:  # so that reading a result doesn't import the code that measures it
     from quorumshift_rehearsal.load import LoadResult
     from quorumshift_rehearsal.observer import ObserverResult
     from quorumshift_rehearsal.players import PlayersResult
 
 INITIATOR = "rehearsal"
-"""Who asks for a deployment that the rehearsal starts."""
+"""The initiator that is recorded for a deployment that the rehearsal starts."""
 
 
 class Outcome(StrEnum):
-    """How the deployment ended. ``SETTLED``: nothing was deployed, and the end was the expected
-    one."""
+    """How the deployment ended. ``SETTLED`` means that a scenario between deployments reached its
+    expected state."""
 
     DEPLOYED = "Deployed"
     ROLLED_BACK = "RolledBack"
@@ -29,7 +29,7 @@ class Outcome(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Requests:
-    """What the load saw; times in milliseconds."""
+    """The load generator's request counts, and their latencies in milliseconds."""
 
     total: int
     failed: int
@@ -38,15 +38,18 @@ class Requests:
 
     @classmethod
     def of(cls, load: LoadResult) -> Requests:
-        """What the load counted."""
         return cls(load.total, load.failed, load.p50_ms, load.p99_ms)
 
 
 @dataclass(frozen=True, slots=True)
 class Writes:
-    """Acknowledged writes are read back at the end; without a quorum they are ``unreadable``, and
-    nobody knows how many of them are lost. ``longest_stall_ms``: of a single write. ``failed``:
-    writes that were not acknowledged."""
+    """The load generator's writes. The acknowledged ones are read back at the end.
+
+    ``longest_stall_ms``: the duration of the slowest write.
+    ``failed``: writes that weren't acknowledged.
+    ``unreadable``: acknowledged writes that couldn't be read back without a quorum, and may or may
+    not be lost.
+    """
 
     acknowledged: int
     lost: int
@@ -57,7 +60,7 @@ class Writes:
 
     @classmethod
     def of(cls, load: LoadResult, measured: bool = True) -> Writes:
-        """What the load counted."""
+        """Summarize the load's writes. ``measured`` is false if the load sent only GET requests."""
         return cls(
             acknowledged=load.acknowledged,
             lost=load.lost,
@@ -70,7 +73,8 @@ class Writes:
 
 @dataclass(frozen=True, slots=True)
 class Connections:
-    """Open connections of players ``at`` seconds after the first of them came, by version."""
+    """The players' open connections by server version, ``at`` seconds after the first player
+    connected."""
 
     at: int
     versions: dict[str, int]
@@ -78,13 +82,17 @@ class Connections:
 
 @dataclass(frozen=True, slots=True)
 class PlayersFound:
-    """What the players went through, each on a connection that should stay.
+    """The results of the simulated players, who each keep a connection open. Their acknowledged
+    commands are read back at the end.
 
-    ``connected``: in the end. ``reconnects``: connections that a player had to replace by another,
-    ``broken`` of them because the old one broke, the others because its node told them that it
-    ends. ``longest_gap_seconds``: the longest time that a player had none; ``long_gaps``: those of
-    more than a second. Acknowledged commands are read back, as writes are; ``commands_refused``
-    were answered with a no, ``commands_unanswered`` not at all. ``timeline``: every second.
+    ``connected``: players who were connected at the end.
+    ``reconnects``: connections that a player had to replace.
+    ``broken``: reconnects after a dropped connection. The others followed a node's shutdown notice.
+    ``longest_gap_seconds``: the longest time that a player was disconnected.
+    ``long_gaps``: disconnections of more than a second.
+    ``commands_refused``: commands that the server rejected.
+    ``commands_unanswered``: commands that got no response.
+    ``timeline``: the open connections in each second.
     """
 
     connected: int
@@ -101,7 +109,7 @@ class PlayersFound:
 
     @classmethod
     def of(cls, players: PlayersResult) -> PlayersFound:
-        """What the players counted."""
+        """Convert the report of the players' process to the public result."""
         return cls(
             connected=players.connected,
             reconnects=players.reconnects,
@@ -113,15 +121,18 @@ class PlayersFound:
             commands_unanswered=players.unanswered,
             commands_lost=players.lost,
             commands_unreadable=players.unreadable,
-            timeline=tuple(Connections(each.at, each.versions) for each in players.timeline),
+            timeline=tuple(Connections(second.at, second.versions) for second in players.timeline),
         )
 
 
 @dataclass(frozen=True, slots=True)
 class GrpcClient:
-    """What an unmodified etcdctl saw. It repeats no write. ``lost``: acknowledged writes that are
-    not there in the end. ``events_lost``: those that its watch did not show. ``lease_kept``: the
-    key of the lease that it kept alive is still there."""
+    """The results of an unmodified etcdctl, which never retries a write.
+
+    ``lost``: acknowledged writes that were missing at the end.
+    ``events_lost``: acknowledged writes that its watch didn't report.
+    ``lease_kept``: whether the key under the lease that it kept alive still exists.
+    """
 
     acknowledged: int
     failed: int
@@ -132,8 +143,10 @@ class GrpcClient:
 
 @dataclass(frozen=True, slots=True)
 class Quorum:
-    """Seconds in which fewer than a quorum of the voters answered. ``lost_at_end``: it was still
-    so when the rehearsal ended."""
+    """The time in which fewer than a quorum of the voters responded.
+
+    ``lost_at_end``: whether the quorum was still lost when the rehearsal ended.
+    """
 
     lost_seconds: float
     lost_at_end: bool
@@ -142,7 +155,7 @@ class Quorum:
 
 @dataclass(frozen=True, slots=True)
 class Leader:
-    """How often leadership moved, the longest time without a leader, and all of them together."""
+    """The number of leader changes, and the longest and total time without a leader."""
 
     changes: int
     longest_gap_seconds: float
@@ -150,14 +163,20 @@ class Leader:
     measured: bool = True
 
     @classmethod
-    def of(cls, seen: ObserverResult, measured: bool = True) -> Leader:
-        """What the observer saw."""
-        return cls(seen.leader_changes, seen.longest_gap_seconds, seen.leaderless_seconds, measured)
+    def of(cls, observations: ObserverResult, measured: bool = True) -> Leader:
+        """Summarize the observer's results. ``measured`` is false if it couldn't query the
+        nodes."""
+        return cls(
+            observations.leader_changes,
+            observations.longest_gap_seconds,
+            observations.leaderless_seconds,
+            measured,
+        )
 
 
 @dataclass(frozen=True, slots=True)
 class Hook:
-    """A lifecycle hook's answer and what it rested on."""
+    """A lifecycle hook's verdict, and the reason for it."""
 
     name: str
     verdict: str
@@ -168,12 +187,13 @@ class Hook:
 class Between:
     """The additional results of a scenario between deployments.
 
-    ``locks``: tasks that ECS protects in the end.
-    ``vote_left_seconds``: from what happened to when a vote was last taken from a node; ``None``:
-    none was.
-    ``settled_seconds``: to when the expected end was seen; ``None``: it never was.
-    ``longest_stall_ms``: of a single write that was due from what happened until a second after the
-    last vote had left, or until the end if none left.
+    ``locks``: the number of protected tasks at the end.
+    ``vote_left_seconds``: the time from the event to the last removal of a voter, or ``None`` if
+    none was removed.
+    ``settled_seconds``: the time from the event to the expected state, or ``None`` if it wasn't
+    reached.
+    ``longest_stall_ms``: the slowest write that was due from the event until a second after the
+    last removal of a voter, or until the end if none was removed.
     """
 
     scenario: str
@@ -187,7 +207,8 @@ class Between:
 
 @dataclass(frozen=True, slots=True)
 class Bake:
-    """How long the first new node of a rolling deployment must vote: here, and on AWS."""
+    """The bake time of a rolling deployment's first new node, in the rehearsal and as
+    configured."""
 
     seconds: int
     configured_seconds: int
@@ -207,21 +228,28 @@ class Duration:
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """The whole result. ``states``: in the order in which they were first entered.
-    ``api_calls``: calls of AWS made by the deployment's functions. ``logs``: the run's folder.
-    ``service``: the sample that stood in for it, or else its own name; ``contract``: what its nodes
-    speak, empty where there is one only. ``players``: ``None`` where the service has none.
-    ``initiator``: who asked for the deployment, as the execution's input says. ``between``:
-    ``None`` of a deployment. ``report``: the page of the deployment; empty where quorumshift
-    deployed nothing. ``busy_percent``: of the machine's processors, meanwhile.
+    """The complete result of a rehearsal. With the user's own command, ``measured`` may be false in
+    ``writes``, ``quorum`` and ``leader``, and their numbers are then meaningless.
 
-    ``stand_in``: a sample played the service, and nothing of the user's ran. ``program``: what ran,
-    in words. ``etcd_version``: of the rehearsal's etcd, if the tasks ran it. With the user's own
-    command, ``writes``, ``quorum`` and ``leader`` may have ``measured`` false: their numbers then
-    say nothing. ``grpc``: ``None`` unless the launcher ran, and a quorum answers in the end.
-    ``overwrites``: ``None`` without writes. ``losses``: what was lost and should not have been, a
-    sentence each. ``rate``: the requests a second that were offered. ``bake``: ``None`` unless a
-    guarded rolling deployment has one."""
+    ``states``: the deployment's states, in order of first entry.
+    ``api_calls``: the AWS API calls that the deployment's Lambda functions made.
+    ``logs``: the rehearsal's folder.
+    ``service``: the name of the sample that ran, or otherwise of the user's service.
+    ``contract``: the nodes' membership API, or empty if the sample has only one.
+    ``players``: ``None`` if the service has no players.
+    ``initiator``: who requested the deployment, according to the execution's input.
+    ``between``: the scenario's results, or ``None`` for a deployment.
+    ``report``: the path of the HTML report, or empty if quorumshift deployed nothing.
+    ``busy_percent``: the machine's CPU usage during the run.
+    ``stand_in``: whether a sample ran in place of the user's code.
+    ``program``: a description of what the tasks ran.
+    ``etcd_version``: the version of the rehearsal's etcd, if the tasks ran it.
+    ``grpc``: ``None`` unless etcdctl ran and could read its writes back.
+    ``overwrites``: ``None`` if the load overwrote no keys.
+    ``losses``: a description of each unexpected loss.
+    ``rate``: the offered load, in requests per second.
+    ``bake``: ``None`` unless a guarded rolling deployment had a bake.
+    """
 
     outcome: Outcome
     cause: str
@@ -255,13 +283,16 @@ class Result:
 
 
 def losses(result: Result, *, in_outage: bool = False) -> tuple[str, ...]:
-    """What a cluster that keeps its quorum and its promises never loses. ``in_outage``: the quorum
-    was lost on purpose, and only the data must outlast that. Pure."""
-    hot, grpc, players = result.overwrites or Overwrites(), result.grpc, result.players
+    """Describe each loss of data, consistency or quorum in a result.
+
+    ``in_outage`` means that the quorum was lost on purpose. The outage and its effects on watches
+    and leases then count only if the quorum never returned.
+    """
+    overwrites, grpc, players = result.overwrites or Overwrites(), result.grpc, result.players
     counts: dict[str, float] = {
         "acknowledged writes lost": result.writes.lost,
-        "stale reads": hot.stale_reads,
-        "lost updates": hot.lost_updates,
+        "stale reads": overwrites.stale_reads,
+        "lost updates": overwrites.lost_updates,
         "player commands lost": players.commands_lost if players else 0,
         "etcdctl writes lost": grpc.lost if grpc else 0,
     }
@@ -271,5 +302,5 @@ def losses(result: Result, *, in_outage: bool = False) -> tuple[str, ...]:
             "etcdctl leases expired": int(not grpc.lease_kept) if grpc else 0,
             "seconds without a quorum": result.quorum.lost_seconds,
         }
-    found = [f"{what}: {count:,}" for what, count in counts.items() if count]
-    return (*found, *hot.examples)
+    messages = [f"{label}: {count:,}" for label, count in counts.items() if count]
+    return (*messages, *overwrites.examples)

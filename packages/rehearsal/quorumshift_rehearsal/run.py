@@ -1,4 +1,6 @@
-"""One rehearsal, from nothing to its result, and back to nothing.
+"""Runs a rehearsal: starts the service, deploys it under load, collects the result and cleans up.
+
+*Version 1* is the image that the service starts with, and *version 2* is the new image.
 
 Some durations have a real-time minimum, because the servers themselves don't speed up. The bake
 lasts at least five seconds, and the rehearsal's summary shows its actual length. A lifecycle hook's
@@ -84,13 +86,12 @@ from quorumshift_rehearsal.synthesis import assembly
 from quorumshift_rehearsal.used_actions import used_actions, write
 
 BOOT_SECONDS = 60.0
-"""How long a service of three may take to come up before the rehearsal gives up."""
+"""Real seconds that a three-node service may take to start."""
 BOOT_SECONDS_A_NODE = 15.0
-"""So much longer for each node more."""
 LISTENER_SECONDS = 20.0
-"""AWS's seconds until the test listener follows new weights."""
+"""Simulated seconds until the test listener applies new weights."""
 WARM_UP_SECONDS = 1.0
-"""Load before the deployment starts, so that the figures have a before."""
+"""How long the load runs before the deployment, to give the measurements a baseline."""
 _DATABASE_SAMPLE_LIBRARIES = (
     "google.protobuf.descriptor_pool",
     "google.protobuf.internal.builder",
@@ -101,18 +102,18 @@ _DATABASE_SAMPLE_LIBRARIES = (
 
 
 class Broken(Exception):
-    """The rehearsal itself broke; says nothing about the deployment."""
+    """The rehearsal itself failed. This says nothing about the deployment."""
 
 
 class Interrupted(Exception):
-    """The rehearsal was asked to end."""
+    """The rehearsal was asked to stop."""
 
 
 class Rehearsal:
-    """A context: everything it starts is ended when it is left, however it is left."""
+    """One rehearsal. Use it as a context manager, which stops everything on exit."""
 
     def __init__(self, options: Options) -> None:
-        """Read the configuration and take the addresses; nothing is started yet.
+        """Load the configuration, and reserve loopback addresses and a folder. Nothing starts yet.
 
         Raises ``InvalidConfiguration`` and ``CannotStart``.
         """
@@ -140,6 +141,8 @@ class Rehearsal:
         self._exits = contextlib.ExitStack()
 
     def _new_world(self) -> World:
+        """Create the simulator's shared state, with a free block of loopback addresses and a new
+        folder."""
         block = take_block(self._check_ports)
         try:
             directory, self._folder_lock = new_folder()
@@ -149,25 +152,26 @@ class Rehearsal:
         return World(block=block, speed=self.options.speed, directory=directory)
 
     def _check_ports(self, block: Block) -> None:
-        """Raises ``CannotStart`` where something listens on what the rehearsal needs."""
+        """Raise ``CannotStart`` if a port that the rehearsal needs is in use on this block of
+        addresses."""
         service, balancer = self.configuration.service, self.configuration.load_balancer
         raft = self.configuration.raft
-        of_raft = {
+        raft_ports = {
             raft.port,
             raft.peer_port,
             *filter(None, (raft.recovery_port, raft.bootstrap_port)),
         }
-        of_task = {service.port, service.health[0], *of_raft, *self.sample.ports}
-        of_task |= set(self.program.server.ports if self.program.server else ())
-        wanted = [
+        task_ports = {service.port, service.health[0], *raft_ports, *self.sample.ports}
+        task_ports |= set(self.program.server.ports if self.program.server else ())
+        endpoints = [
             (block.aws, AWS_PORT),
             (block.balancer, balancer.listener_port),
             (block.balancer, balancer.test_listener_port),
-            *((block.task(0), port) for port in sorted(of_task)),
+            *((block.task(0), port) for port in sorted(task_ports)),
         ]
         if self.sample.database:
-            wanted.append((block.database, DATABASE_PORT))
-        check_ports(wanted)
+            endpoints.append((block.database, DATABASE_PORT))
+        check_ports(endpoints)
 
     def __enter__(self) -> Rehearsal:
         return self
@@ -187,13 +191,14 @@ class Rehearsal:
             shutil.rmtree(self.world.directory, ignore_errors=True)
 
     def _nothing_to_read(self) -> bool:
-        """The logs of a rehearsal without a result have no reader; the others are named in it."""
+        """Return whether there's no result. A result refers the user to the logs, so they must
+        stay."""
         return self.result is None
 
     def run(self) -> Result:
-        """Bring everything up, deploy version 2 under load, and return what was found.
+        """Start the service, run the deployment or scenario under load, and return the result.
 
-        Raises :class:`Broken` with what failed and where the logs are.
+        Raises :class:`Broken` with the cause and the location of the logs.
         """
         try:
             self.bring_up()
@@ -201,15 +206,16 @@ class Rehearsal:
         except (KeyboardInterrupt, CannotStart):
             raise
         except Exception as error:
-            said = f"{type(error).__name__}: {error}"
-            if full := explain_full_disk(error, self.world.directory):
-                said = f"{full} ({said})"
-            self.world.events.say("error", said)
-            raise Broken(f"{said} (logs: {self.world.directory})") from error
+            message = f"{type(error).__name__}: {error}"
+            if disk_problem := explain_full_disk(error, self.world.directory):
+                message = f"{disk_problem} ({message})"
+            self.world.events.say("error", message)
+            raise Broken(f"{message} (logs: {self.world.directory})") from error
         return self.result
 
     def bring_up(self) -> None:
-        """Everything up to the service in version 1 under load, and quiet."""
+        """Start the simulated account, the service in version 1, the observer and the load. Return
+        when the service is ready for the deployment."""
         world, options = self.world, self.options
         say = world.events.say
         say("stage", f"the tasks run {self.program}")
@@ -220,7 +226,8 @@ class Rehearsal:
         if self._bake:
             say("stage", f"the first new node bakes for {self._bake}")
         say("stage", "synthesizing CloudFormation templates (cached for later runs)")
-        folder = None if options.teams_own else self._assembly({})  # else it needs the team's ids
+        # With user-created services, the templates need the IDs of a network that is created later.
+        folder = None if options.teams_own else self._assembly({})
         self._start_account()
         if folder:
             say(
@@ -233,8 +240,8 @@ class Rehearsal:
             self._adopt_node_services()
         say("stage", f"waiting for {options.nodes} tasks to form a Raft cluster")
         instances = self._instances
-        asked = self.configuration.raft.port
-        port = CLIENT_PORT if self.sample.etcd and self.program.protocol == KV else asked
+        raft_port = self.configuration.raft.port
+        port = CLIENT_PORT if self.sample.etcd and self.program.protocol == KV else raft_port
         stock = self.sample.name if self.program.server else ""
         self.observer = Observer(world, instances, port, etcd=self.sample.etcd, stock=stock)
         self.observer.start()
@@ -243,15 +250,15 @@ class Rehearsal:
         if options.rolls and (options.way.guarded or not options.teams_own):
             self._wait_until(self.is_guarded, "every voter to be locked")
         if options.way.self_joining or not (options.way.guarded or options.teams_own):
-            self.remove_guard()  # it has bootstrapped the cluster
+            self.remove_guard()  # quorumshift was needed only to bootstrap the cluster
         self._calls_before = self.aws.calls.count()
         self._alarms.release()
-        described = functools.partial(self.options.described, world.directory)
+        write_config = functools.partial(self.options.described, world.directory)
         self.injector = (RollingInjector if options.rolls else FaultInjector)(
-            world, self.configuration, self.ecs, self.observer, self.aws, described
+            world, self.configuration, self.ecs, self.observer, self.aws, write_config
         )
         if options.fault is not None:
-            self.injector.before(options.fault)  # before the load, which has requests under way
+            self.injector.before(options.fault)  # while no requests are in flight yet
         self.start_users()
         self._pause(WARM_UP_SECONDS)
         if options.fault is None or options.fault.action is not Action.CUT_FOLLOWER_BEFORE:
@@ -269,13 +276,13 @@ class Rehearsal:
         test_port = self.configuration.load_balancer.test_listener_port
         balancer.delays.seconds[test_port] = LISTENER_SECONDS
         alarms = self._alarms = AlarmEngine(world)
-        alarms.hold()  # the first tasks start in real seconds, and each is one of AWS's minutes
+        alarms.hold()  # startup takes real seconds, which the alarms would see as minutes
         engines: list[Engine] = [balancer, self.ecs, CodeDeployEngine(world), alarms]
         aws = EmbeddedAws(world, engines)
         aws.lambdas.preloaded = _DATABASE_SAMPLE_LIBRARIES if database else ()
         aws.machines.delay = functools.partial(delay_for_late_voters, world, self.configuration)
-        # Nothing deploys beside what is rehearsed, unless it is to. The periodic reconciler's
-        # schedule runs.
+        # Pause the scheduled deployment and the pings that keep Lambda functions active. The
+        # periodic reconciler's schedule keeps running.
         aws.schedules.hold(self.configuration.names.canary)
         aws.schedules.hold(self.configuration.names.pings)
         for function in PINGED:  # an upgrade rehearsal starts from an older stack
@@ -294,13 +301,16 @@ class Rehearsal:
 
     @property
     def _bake(self) -> Bake | None:
-        """The bake of a guarded rolling deployment; ``None``: there is none."""
-        seconds, way = self.configuration.deployment.node_bake_seconds, self.options.way
-        if not (self.options.rolls and way.guarded and seconds) or way.scenario:
+        """The actual and configured bake times, if this is a guarded rolling deployment with a
+        bake."""
+        seconds, mode = self.configuration.deployment.node_bake_seconds, self.options.way
+        if not (self.options.rolls and mode.guarded and seconds) or mode.scenario:
             return None
         return Bake(seconds, load(self.options.configuration).deployment.node_bake_seconds)
 
     def _provision(self, folder: Path) -> None:
+        """Create the stacks from the cloud assembly in ``folder``, on EC2 instances if ``--ec2`` is
+        set."""
         names, on_ec2 = self.configuration.names, self.options.ec2
         folder = with_launch_type_ec2(folder, self.world.directory) if on_ec2 else folder
         self.outputs = provision(self.world, folder)
@@ -308,7 +318,8 @@ class Rehearsal:
             add_instances_for(self.ecs, names.cluster, names.service, self.options.nodes)
 
     def _adopt_node_services(self) -> None:
-        """Create the team's network, and configure the guard for their services."""
+        """Simulate a user's existing cluster: create its network, reload the configuration with
+        that network's IDs, then create its ECS services and install the guard."""
         world = self.world
         self.options = replace(self.options, network=create_network(world))
         self.overrides = self.options.overrides
@@ -329,49 +340,53 @@ class Rehearsal:
         self.install(self.services, f"{registry()}/{names.repository}:{service.image_tag}")
 
     def install(self, services: NodeServices, image: str) -> None:
-        """Create the team's services, and when they run, the guard's stack."""
+        """Create the user's ECS services and wait for them to start. Then install the guard, unless
+        the mode is unguarded."""
         world = self.world
         folder = self._assembly({}) if self.options.way.guarded else None
         world.events.say("stage", f"creating the ECS services {', '.join(services.names)}")
         services.create(image, self.ecs)
 
-        def runs() -> bool:
+        def services_started() -> bool:
             check_first_tasks(world, self.ecs)
             return not self._founding()
 
-        self._wait_until(runs, "the ECS services to start")
+        self._wait_until(services_started, "the ECS services to start")
         self._set_up_server()
         if folder:
             world.events.say("stage", "installing the guard on the running services")
             self.outputs = provision(world, folder)
 
     def _set_up_server(self) -> None:
+        """Run the server's one-time setup, if it has one, once all tasks are running. Retry until
+        it succeeds, because the nodes may not accept connections yet."""
         server = self.program.server
 
         def is_set_up() -> bool:
             check_first_tasks(self.world, self.ecs)
             addresses = sorted(self._addresses())
             with contextlib.suppress(OSError):
-                all_run = len(addresses) >= self.options.nodes
+                all_running = len(addresses) >= self.options.nodes
                 return not server or (
-                    all_run and server.set_up(self.world, self.configuration, addresses)
+                    all_running and server.set_up(self.world, self.configuration, addresses)
                 )
             return False
 
         self._wait_until(is_set_up, "the server's initial setup")
 
     def is_guarded(self) -> bool:
-        """Whether each voter is locked, and no votes are moving."""
+        """Return whether there's a lock for every voter, and no handover is running."""
         nodes = self.options.nodes
-        wanted = self.configuration.raft.policy.wanted_voters(nodes) or nodes
+        voter_count = self.configuration.raft.policy.wanted_voters(nodes) or nodes
         locked = sum(task.protected for task in self.ecs.tasks() if task.wanted)
-        handovers = self.configuration.membership == MANAGED
-        return locked >= wanted and not (
-            handovers and running(self.world, self.configuration.names.handover)
+        uses_handovers = self.configuration.membership == MANAGED
+        return locked >= voter_count and not (
+            uses_handovers and running(self.world, self.configuration.names.handover)
         )
 
     def remove_guard(self) -> None:
-        """From now on nothing of ours acts, and no task is locked."""
+        """Disable quorumshift for a baseline run: stop the periodic reconciler and events, and
+        remove all locks."""
         names = self.configuration.names
         self.aws.schedules.hold(names.reconciler)
         self.world.drops_events.set()
@@ -388,33 +403,41 @@ class Rehearsal:
         return self.services.hosts if self.services else [self.configuration.peers_name]
 
     def _addresses(self) -> list[str]:
-        found = [address for name in self._hosts for address in self.ecs.resolve(name)]
-        return random.sample(found, len(found))
+        """Resolve the nodes' Cloud Map names, and return the addresses in random order."""
+        addresses = [address for name in self._hosts for address in self.ecs.resolve(name)]
+        return random.sample(addresses, len(addresses))
 
     @property
     def _instances(self) -> Path:
-        """Where the stage lists the running tasks."""
+        """The file in which the simulator lists the service's running tasks, or for user-created
+        services, the folder with all such files."""
         if self.options.teams_own:
             return self.world.directory
         return self.ecs.instances_path(self.configuration.names.service)
 
     def start_users(self) -> Load:
-        """Start a new load, and the other users; return the load."""
+        """Start the service's clients: a new load generator, and etcdctl and players where they
+        apply. Return the load generator."""
         instances = self._instances
         world, options, service = self.world, self.options, self.configuration.service
         say, protocol = world.events.say, self.program.protocol
         url = f"http://{world.block.balancer}:{self.configuration.load_balancer.listener_port}"
-        shown = url
+        target = url
         if options.rolls:
-            url, shown = f"http://{self._hosts[0]}:{service.port}", ", ".join(self._hosts)
+            url, target = f"http://{self._hosts[0]}:{service.port}", ", ".join(self._hosts)
         mix = f"GET {service.trial}" if protocol == GET else f"{options.writes}% writes"
-        say("stage", f"sending {options.rate} requests/s to {shown} ({mix})")
-        first = next(iter(read_instances(instances).values()))
-        how = {"protocol": protocol, "path": service.trial, "instances": instances, "first": first}
-        how["overwrites"] = "no" if protocol == GET or self.program.server else "yes"
+        say("stage", f"sending {options.rate} requests/s to {target} ({mix})")
+        initial_digest = next(iter(read_instances(instances).values()))
+        load_options = {
+            "protocol": protocol,
+            "path": service.trial,
+            "instances": instances,
+            "first": initial_digest,
+        }
+        load_options["overwrites"] = "no" if protocol == GET or self.program.server else "yes"
         if options.rolls:
-            how |= {"hosts": self.ecs.cloud_map.hosts, "names": ",".join(self._hosts)}
-        self.load = Load(world, url, options.rate, options.writes, **how)
+            load_options |= {"hosts": self.ecs.cloud_map.hosts, "names": ",".join(self._hosts)}
+        self.load = Load(world, url, options.rate, options.writes, **load_options)
         self.load.start()
         if self.program.protocol == ETCD_JSON and not options.way.scenario:
             name = ", ".join(self._hosts)
@@ -430,7 +453,7 @@ class Rehearsal:
         return self.load
 
     def _begin_database(self) -> Database:
-        """It starts while the embedded AWS does."""
+        """Start PostgreSQL without waiting, so that it starts in parallel with the simulator."""
         database = Database(self.world, self.world.block.database)
         self.world.events.say("stage", f"starting PostgreSQL on {database.address}")
         self._exits.callback(database.stop)
@@ -438,6 +461,9 @@ class Rehearsal:
         return database
 
     def _assembly(self, changed: Mapping[str, Any]) -> Path:
+        """Return the folder of the CDK cloud assembly, synthesizing it if needed. ``changed`` has
+        configuration overrides to add to the rehearsal's own."""
+
         def say(text: str) -> None:
             self.world.events.say("stage", text)
 
@@ -445,33 +471,40 @@ class Rehearsal:
         return assembly(self.options.configuration, overrides, say, self._prepare_for_stacks)
 
     def _is_up(self) -> bool:
+        """Return whether the cluster has its voters and a leader, ECS's initial deployment has
+        finished, and any load balancer reports every task as healthy."""
         if self.observer is None:
             return False
         check_first_tasks(self.world, self.ecs)
         nodes = self.options.nodes
-        wanted = self.configuration.raft.policy.wanted_voters(
-            nodes
-        )  # the periodic reconciler may be quick
-        seen = self.observer.snapshot()
-        voters = [m for m in seen.members if m.standing is RaftRole.VOTER and m.answering]
-        voting = self.program.server.count_voters(nodes) if self.program.server else nodes
-        up = len(voters) in (voting, wanted) and any(m.is_leader for m in voters)
-        if (self.program.observed and not up) or self._founding():
+        # The periodic reconciler may already have adjusted the number of voters.
+        target_voters = self.configuration.raft.policy.wanted_voters(nodes)
+        snapshot = self.observer.snapshot()
+        voters = [m for m in snapshot.members if m.standing is RaftRole.VOTER and m.answering]
+        initial_voters = self.program.server.count_voters(nodes) if self.program.server else nodes
+        has_formed = len(voters) in (initial_voters, target_voters) and any(
+            m.is_leader for m in voters
+        )
+        if (self.program.observed and not has_formed) or self._founding():
             return False
         return self.options.rolls or self._healthy(nodes)
 
     def _founding(self) -> bool:
-        """Whether ECS itself still makes the service's first deployment."""
-        made = (service.deployment for service in self.ecs.services())
-        return any(each is not None and each.active for each in made)
+        """Return whether ECS is still deploying a service. At startup, that's its initial
+        deployment."""
+        deployments = (service.deployment for service in self.ecs.services())
+        return any(deployment is not None and deployment.active for deployment in deployments)
 
     def _quiet(self) -> bool:
-        """No alarm is in ALARM: one that fired when the load began would stop a deployment."""
+        """Return whether no alarm that would stop a deployment is firing. One can fire when the
+        load starts."""
         alarms = self.world.client("cloudwatch").describe_alarms(StateValue="ALARM")
-        stops_none = self.configuration.names.unguarded  # and a fault may be meant to raise it
-        return all(alarm["AlarmName"] == stops_none for alarm in alarms["MetricAlarms"])
+        # This alarm stops no deployment, and a fault may trigger it on purpose.
+        ignored_alarm = self.configuration.names.unguarded
+        return all(alarm["AlarmName"] == ignored_alarm for alarm in alarms["MetricAlarms"])
 
     def _healthy(self, nodes: int) -> bool:
+        """Return whether the target groups have exactly ``nodes`` healthy targets in total."""
         elb = self.world.client("elbv2")
         states = [
             health["TargetHealth"]["State"]
@@ -484,7 +517,7 @@ class Rehearsal:
 
     @property
     def running(self) -> RunningService:
-        """What a deployment begins with, after :meth:`bring_up`."""
+        """The running service that a deployment starts from. Available after :meth:`bring_up`."""
         assert self.observer is not None
         return RunningService(
             self.world,
@@ -497,46 +530,49 @@ class Rehearsal:
         )
 
     def _deploy(self) -> Result:
-        way = self.options.way
-        way = GUARDED if self.options.rolls and way is QUORUMSHIFT else way
-        if self.options.fault and way.guarded:
-            way = WAY_OF_FAULT.get(self.options.fault.action, way)
-        deploying = way.begin(self.running)
-        self.world.events.say("stage", str(way))
-        processors, rolls = Processors(), self.options.rolls
+        """Run the deployment or scenario while injecting the fault, and return the result. The
+        rolling engine and some faults replace the default mode with their own."""
+        mode = self.options.way
+        mode = GUARDED if self.options.rolls and mode is QUORUMSHIFT else mode
+        if self.options.fault and mode.guarded:
+            mode = WAY_OF_FAULT.get(self.options.fault.action, mode)
+        deployer = mode.begin(self.running)
+        self.world.events.say("stage", str(mode))
+        cpu_meter, rolls = Processors(), self.options.rolls
         if not rolls:
-            deploying.start()
+            deployer.start()
         with self.injector.during(self.options.fault):
-            if rolls:  # its first moment may come before ``start`` returns
-                deploying.start()
+            if rolls:  # the fault may be due before ``start`` returns
+                deployer.start()
             self._wait_until(
-                lambda: deploying.ended() or self.injector.failed, "the run to finish", math.inf
+                lambda: deployer.ended() or self.injector.failed, "the run to finish", math.inf
             )
         self.aws.schedules.hold(self.configuration.names.canary)
-        self._pause(way.seconds_after)
-        return self._finish(deploying, processors.busy_percent())
+        self._pause(mode.seconds_after)
+        return self._finish(deployer, cpu_meter.busy_percent())
 
-    def _finish(self, deploying: Deployer, busy_percent: int) -> Result:
-        """Stop load and observer, and gather what everybody saw."""
+    def _finish(self, deployer: Deployer, busy_percent: int) -> Result:
+        """Stop the clients and the observer, write the reports, and build the result. Losses aren't
+        listed if the options are expected to cause them."""
         assert self.load is not None
         assert self.observer is not None
-        program, stands = self.program, self.observer.snapshot().has_quorum
+        program, has_quorum = self.program, self.observer.snapshot().has_quorum
         if program.protocol != GET:
             self.world.events.say(
                 "stage",
                 "verifying all acknowledged writes"
-                if stands
+                if has_quorum
                 else "can't verify the acknowledged writes, because the cluster has no quorum",
             )
-        grpc = self.etcdctl.finish(quorum=stands) if self.etcdctl else None
-        players = self.players.finish(quorum=stands) if self.players else None
-        load = self.load.finish(quorum=stands)
-        seen = self.observer.finish()
-        outcome, cause = deploying.outcome()
+        grpc = self.etcdctl.finish(quorum=has_quorum) if self.etcdctl else None
+        players = self.players.finish(quorum=has_quorum) if self.players else None
+        load = self.load.finish(quorum=has_quorum)
+        observations = self.observer.finish()
+        outcome, cause = deployer.outcome()
         fault = self.options.fault
         report = ""
-        if isinstance(deploying, Execution):
-            report = str(write_page(self.world, self.configuration, deploying.arn, load))
+        if isinstance(deployer, Execution):
+            report = str(write_page(self.world, self.configuration, deployer.arn, load))
         write(self.world.directory, used_actions(self.aws.calls.all(), self.configuration.names))
         result = Result(
             outcome=outcome,
@@ -547,11 +583,13 @@ class Rehearsal:
             requests=Requests.of(load),
             writes=Writes.of(load, measured=program.protocol != GET),
             quorum=Quorum(
-                seen.quorum_lost_seconds, program.observed and not stands, program.observed
+                observations.quorum_lost_seconds,
+                program.observed and not has_quorum,
+                program.observed,
             ),
-            leader=Leader.of(seen, program.observed),
-            hooks=deploying.hooks(),
-            states=deploying.states(),
+            leader=Leader.of(observations, program.observed),
+            hooks=deployer.hooks(),
+            states=deployer.states(),
             api_calls=self.aws.calls.count() - self._calls_before,
             duration=Duration(round(time.monotonic() - self.began, 1)),
             logs=str(self.world.directory),
@@ -559,8 +597,8 @@ class Rehearsal:
             service=self.sample.name if program.stand_in else self.configuration.service.name,
             contract=self.options.spoken.name if self.sample.contracts else "",
             players=PlayersFound.of(players) if players else None,
-            initiator=deploying.initiator(),
-            between=deploying.found(load) if isinstance(deploying, Course) else None,
+            initiator=deployer.initiator(),
+            between=deployer.found(load) if isinstance(deployer, Course) else None,
             busy_percent=busy_percent,
             stand_in=program.stand_in,
             program=str(program),
@@ -576,30 +614,34 @@ class Rehearsal:
         return replace(result, losses=losses(result, in_outage=hangs))
 
     def _wait_until(
-        self, holds: Callable[[], bool], what: str, seconds: float | None = None
+        self, condition: Callable[[], bool], description: str, seconds: float | None = None
     ) -> None:
+        """Poll until ``condition()`` is true, or raise :class:`Broken` after ``seconds``. The
+        default allows for the whole cluster to start."""
         if seconds is None:
             seconds = BOOT_SECONDS + BOOT_SECONDS_A_NODE * (self.options.nodes - 3)
             seconds += self.world.real(BOOT_SECONDS)  # ECS's own waits, which count at a low speed
             seconds += self.program.server.boots_seconds if self.program.server else 0
-        limit = LoadAwareTimeout(seconds)
-        while not holds():
-            if limit.is_over():
+        timeout = LoadAwareTimeout(seconds)
+        while not condition():
+            if timeout.is_over():
                 raise Broken(
-                    f"timed out after {seconds:.0f} s waiting for {what}; see the logs in "
+                    f"timed out after {seconds:.0f} s waiting for {description}; see the logs in "
                     f"{self.world.directory}"
                 )
             self._pause(0.1)
 
     def _pause(self, seconds: float) -> None:
+        """Sleep in real time, and raise :class:`Interrupted` if the rehearsal stops meanwhile."""
         if self.world.stopping.wait(seconds):
             raise Interrupted
 
     def how_to_reach(self) -> str:
-        """What to type to look at a rehearsal that stays up."""
+        """Return the instructions that ``--keep`` prints for connecting to the running
+        rehearsal."""
         balancer = self.configuration.load_balancer
         file = self.options.described(self.world.directory)
-        which = "" if file == default_configuration().absolute() else f" --config {file}"
+        config_option = "" if file == default_configuration().absolute() else f" --config {file}"
         url = f"http://{self.world.block.balancer}:{balancer.listener_port}"
         if self.options.rolls:
             url = (
@@ -614,16 +656,19 @@ class Rehearsal:
             f"  export AWS_ENDPOINT_URL={self.world.endpoint} AWS_REGION=us-east-1 "
             "AWS_DEFAULT_REGION=us-east-1 "
             "AWS_ACCESS_KEY_ID=rehearsal AWS_SECRET_ACCESS_KEY=rehearsal\n"
-            f"  quorumshift doctor{which}\n"
-            f"  quorumshift status{which}\n"
-            f"  quorumshift plan{which}\n"
+            f"  quorumshift doctor{config_option}\n"
+            f"  quorumshift status{config_option}\n"
+            f"  quorumshift plan{config_option}\n"
             f"  curl {url}{path}\n{grpc}"
             f"  logs: {self.world.directory}"
         )
 
     def wait_for_end(self) -> None:
-        """Return when the rehearsal is asked to end. Python handles a signal only in the main
-        thread, and does not wake that when the kernel has chosen another. Hence the polling."""
+        """Block until the rehearsal is asked to stop.
+
+        This polls because Python handles signals only in the main thread, and doesn't wake that
+        thread if the kernel delivers a signal to another one.
+        """
         with contextlib.suppress(KeyboardInterrupt, Interrupted):
             while True:
                 self._pause(0.1)

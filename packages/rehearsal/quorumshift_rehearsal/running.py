@@ -1,4 +1,4 @@
-"""The service in version 1 and all around it: what a deployment or a scenario begins with."""
+"""The starting point of a rehearsed deployment or scenario."""
 
 from __future__ import annotations
 
@@ -16,8 +16,12 @@ from quorumshift_rehearsal.observer import Observer
 
 @dataclass(frozen=True, slots=True)
 class RunningService:
-    """``request``: what asks ``deploy`` for version 2. ``assembly``: the folder with the service's
-    templates, after so many changes of its configuration."""
+    """A service that is running its old version, and the simulation around it.
+
+    ``request``: the input for the ``deploy`` state machine that deploys the new version.
+    ``assembly``: takes extra configuration overrides, and returns the folder of the synthesized
+    templates.
+    """
 
     world: World
     configuration: Configuration

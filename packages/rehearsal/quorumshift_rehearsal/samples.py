@@ -1,4 +1,5 @@
-"""The services that a rehearsal can deploy, and the contracts that SnakeTron's nodes can speak."""
+"""The *samples*, which are built-in services that a rehearsal runs in place of the user's, and the
+*contracts*, which are the versions of the SnakeTron sample's membership API."""
 
 from __future__ import annotations
 
@@ -24,19 +25,19 @@ ROOT = bundle.root()
 
 
 ON_SPOT = {"service.capacity_providers": {"FARGATE_SPOT": 1}, "service.stop_timeout_seconds": 120}
-"""What a service's configuration says if AWS may take the capacity of every task back. The tasks
-get all the time that AWS gives."""
+"""Overrides that run every task on Fargate Spot, with the longest stop timeout that AWS allows."""
 
 
 SHORT_LOCKS = {"raft.lock_minutes": 120}
-"""For functions that do not run until more than half of this time has passed. Two real minutes at
-speed 60 are left enough to move votes when they are back, which takes as long as on AWS."""
+"""Overrides for a Lambda outage that lasts for more than half of a lock's lifetime. At speed 60, a
+lock lasts two real minutes. That leaves enough time after the outage to change the voters, which
+takes as long as on AWS."""
 
 
 @dataclass(frozen=True, slots=True)
 class Contract:
-    """What the nodes of version 1 and of version 2 speak, and what the service's configuration
-    must say for it. ``about``: for the operator."""
+    """A value of ``--contract``: the membership APIs of the old (``blue``) and new (``green``)
+    nodes, and the configuration overrides that they need. ``about`` is the help text."""
 
     name: str
     about: str
@@ -63,12 +64,19 @@ CONTRACTS = {
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """A service. ``configuration``: how it is described. ``module``: what its tasks run, unless
-    they run the launcher. ``ports``: of a task, besides those in its configuration. ``database``:
-    it registers its nodes in one. ``players``: how many keep a WebSocket open at full load.
-    ``joins_itself``: the behaviour of an image, in the first contract, whose nodes join and vote by
-    themselves. ``contracts``: its nodes speak one of :data:`CONTRACTS`. ``etcd``: its Raft is an
-    etcd inside. ``nodes``: its default. ``speed``: the highest default that suits it."""
+    """A built-in service.
+
+    ``module``: the Python module that its tasks run, unless they run the launcher.
+    ``ports``: the ports that a task uses besides the configured ones.
+    ``database``: whether its nodes register in a database.
+    ``players``: the number of WebSocket clients at full load.
+    ``joins_itself``: the image behaviour with which nodes join as voters on their own, under the
+    legacy contract.
+    ``contracts``: whether it supports :data:`CONTRACTS`.
+    ``etcd``: whether it uses etcd for Raft.
+    ``nodes``: the default number of nodes.
+    ``speed``: the upper limit on the default clock speed.
+    """
 
     name: str
     about: str
@@ -83,10 +91,11 @@ class Sample:
     nodes: int = 3
     speed: float = math.inf
     stock: bool = False
-    """It is an unmodified server, of the package ``stock``."""
+    """Whether it's an unmodified server from the ``stock`` package."""
 
     def file(self) -> Path:
-        """Return its configuration. That of a stock server is written now, as ``init`` does."""
+        """Return the path of the sample's configuration. For a stock server, first generate the
+        file as ``init`` would, and write it atomically to the cache."""
         if not self.stock:
             return self.configuration
         file = cache_folder() / "samples" / self.name / starter.CONFIGURATION
@@ -134,7 +143,7 @@ PYSYNCOBJ = replace(
     nodes=5,
     speed=20.0,  # the handover takes real time, and must fit into CodeDeploy's hour
 )
-_STOCK = (
+_STOCK_SAMPLES = (
     replace(
         ETCD,
         name=name,
@@ -145,13 +154,13 @@ _STOCK = (
     )
     for name in stock.NAMES
 )
-SAMPLES = {sample.name: sample for sample in (SNAKETRON, ETCD, HTTP, PYSYNCOBJ, *_STOCK)}
-"""By name. Each programmed server kind has a sample of its name."""
+SAMPLES = {sample.name: sample for sample in (SNAKETRON, ETCD, HTTP, PYSYNCOBJ, *_STOCK_SAMPLES)}
+"""The samples by name. Each server with built-in support has a sample of the same name."""
 
 
 def sample_of(configuration: Configuration) -> Sample:
-    """What stands for the configured service in a rehearsal: the sample of its server.
-    Raises ``CannotStart``."""
+    """Return the sample for the configured server, or raise ``CannotStart`` if there is none.
+    PySyncObj stands in for a custom server that has no learners."""
     raft = configuration.raft
     if not (sample := SAMPLES.get(registry.server_kind(raft.dialect).server(configuration))):
         raise CannotStart(
@@ -159,7 +168,7 @@ def sample_of(configuration: Configuration) -> Sample:
             "raft check` to test your readiness checks, or `quorumshift rehearse --service "
             "rabbitmq` to see how the guard works"
         )
-    if sample.name != raft.dialect and sample is SAMPLES["kafka"]:  # it has no sidecars
+    if sample.name != raft.dialect and sample is SAMPLES["kafka"]:  # the sample has no sidecars
         raise CannotStart(
             'the Kafka preset can\'t be rehearsed. Set raft.dialect = "kafka" to use the built-in '
             "support, and test it with `quorumshift raft check`"

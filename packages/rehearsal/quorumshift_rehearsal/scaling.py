@@ -1,4 +1,4 @@
-"""The operator changes how many tasks a service should have."""
+"""Simulates an operator who scales the service."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from quorumshift.names import Names
 
 
 def scale(world: World, names: Names, count: int) -> None:
-    """As in the console, or with ``aws ecs update-service``."""
+    """Change the desired count directly in ECS, as the console or ``aws ecs update-service``
+    would."""
     world.events.say("fault", f"an operator sets the desired count to {count}")
     world.client("ecs").update_service(
         cluster=names.cluster, service=names.service, desiredCount=count

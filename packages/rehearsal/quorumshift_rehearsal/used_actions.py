@@ -1,4 +1,4 @@
-"""Which actions of AWS each function of a rehearsal used: what its role must grant, seen."""
+"""Records the IAM actions that each Lambda function used, which its role must therefore allow."""
 
 from __future__ import annotations
 
@@ -11,14 +11,12 @@ from quorumshift.function_specs import FUNCTIONS
 from quorumshift.names import Names
 
 FILE = "used-actions.json"
-"""In the folder of a rehearsal."""
+"""The name of the output file in the rehearsal's folder."""
 
 
 def used_actions(calls: Iterable[Call], names: Names) -> dict[str, list[str]]:
-    """State or hook → IAM actions of all that its function called, refused calls included.
-
-    A function that called nothing, or did not run, has an empty list.
-    """
+    """Return the IAM actions that each Lambda function called, by the name of its state or hook.
+    Denied calls are included, and a function that made no calls has an empty list."""
     by_caller: dict[str, set[str]] = {}
     for call in calls:
         by_caller.setdefault(call.caller, set()).add(call.action)
@@ -26,7 +24,7 @@ def used_actions(calls: Iterable[Call], names: Names) -> dict[str, list[str]]:
 
 
 def write(folder: Path, used: dict[str, list[str]]) -> Path:
-    """Leave them in the rehearsal's folder, for ``python -m benchmarks.grants``."""
+    """Save the actions in the rehearsal's folder, for ``python -m benchmarks.grants``."""
     file = folder / FILE
     file.write_text(json.dumps(used, indent=2) + "\n", encoding="utf-8")
     return file

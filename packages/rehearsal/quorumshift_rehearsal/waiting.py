@@ -1,4 +1,4 @@
-"""Waiting for what an action has brought about, with an end."""
+"""Waits for a condition in a rehearsal, with a timeout."""
 
 from __future__ import annotations
 
@@ -12,22 +12,26 @@ POLL_SECONDS = 0.05
 
 
 class NotSeen(RuntimeError):
-    """What was waited for did not happen."""
+    """An expected event didn't happen."""
 
 
 def wait_for(
     world: World,
-    holds: Callable[[], bool],
-    what: str,
+    condition: Callable[[], bool],
+    description: str,
     seconds: float,
-    left: Callable[[], str] = str,
+    explain_wait: Callable[[], str] = str,
 ) -> None:
-    """Return when ``holds()`` does. Raises :class:`NotSeen` after a ``LoadAwareTimeout`` of
-    ``seconds``, with what is ``left()`` to do, or when the rehearsal ends."""
-    limit = LoadAwareTimeout(seconds)
-    while not holds():
-        if limit.is_over():
-            why = f": {left()}" if left() else ""
-            raise NotSeen(f"timed out after {seconds:.0f} s waiting for {what}{why}")
+    """Poll until ``condition()`` is true.
+
+    Raises :class:`NotSeen` if the rehearsal stops, or after ``seconds``, which is extended on a
+    busy machine. The message includes ``description``, and after a timeout, the result of
+    ``explain_wait()``.
+    """
+    timeout = LoadAwareTimeout(seconds)
+    while not condition():
+        if timeout.is_over():
+            detail = f": {explain_wait()}" if explain_wait() else ""
+            raise NotSeen(f"timed out after {seconds:.0f} s waiting for {description}{detail}")
         if world.stopping.wait(POLL_SECONDS):
-            raise NotSeen(f"the rehearsal stopped while waiting for {what}")
+            raise NotSeen(f"the rehearsal stopped while waiting for {description}")

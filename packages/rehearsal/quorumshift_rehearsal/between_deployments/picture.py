@@ -1,4 +1,4 @@
-"""How a service stands between deployments, and what its expected end still lacks. Pure."""
+"""Compares a service's current state with the state that a scenario expects. It does no I/O."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from quorumshift.domain.cluster.observation import quorum
 
 @dataclass(frozen=True, slots=True)
 class Task:
-    """A task that ECS wants to run, and that runs."""
+    """A running task that ECS isn't stopping."""
 
     address: str
     zone: str
@@ -20,10 +20,10 @@ class Task:
 
 @dataclass(frozen=True, slots=True)
 class Picture:
-    """Nodes are identified by their addresses.
+    """A service's tasks and voters at one moment. Nodes are identified by their addresses.
 
-    ``silent``: voters that do not answer.
-    ``ending``: those whose task AWS ends, whatever anybody does.
+    ``silent``: the voters that don't respond.
+    ``ending``: the nodes whose tasks the scenario is going to stop.
     """
 
     tasks: tuple[Task, ...]
@@ -40,11 +40,11 @@ class Picture:
 
 @dataclass(frozen=True, slots=True)
 class End:
-    """What must be seen in the end.
+    """The state that the service must reach.
 
-    ``tasks``: how many run. The voters among them are locked, and no others.
-    ``voters``: how many vote; 0: all of them.
-    ``spread``: whether no zone may hold so many voters that its loss costs the quorum.
+    ``tasks``: the number of running tasks. Exactly the voters among them must be locked.
+    ``voters``: the number of voters, or 0 if every task must be a voter.
+    ``spread``: whether the quorum must be able to survive the loss of any zone.
     """
 
     tasks: int
@@ -57,46 +57,46 @@ class End:
             text = f"{self.tasks} running tasks, {self.voters} of them locked voters"
         return f"{text}, able to survive the loss of any zone" if self.spread else text
 
-    def lacks(self, seen: Picture, *, locks: bool = True) -> str:
-        """What is not so yet, for the operator; empty: the end is reached. ``locks``: somebody
-        locks the votes."""
-        return "; ".join(self._lacks(seen, locks))
+    def lacks(self, state: Picture, *, locks: bool = True) -> str:
+        """Describe how ``state`` differs from the expected state, or return an empty string if it
+        matches. With ``locks=False``, the voters don't have to be locked."""
+        return "; ".join(self._list_mismatches(state, locks))
 
-    def _lacks(self, seen: Picture, locks: bool) -> Iterator[str]:
-        if len(seen.tasks) != self.tasks:
-            yield f"{len(seen.tasks)} tasks are running instead of {self.tasks}"
-        addresses = {task.address for task in seen.tasks}
-        if left := seen.ending & addresses:
-            yield f"{_listed(left)} should have stopped but is still running"
-        if gone := seen.voters - addresses:
-            yield f"{_listed(gone)} is a voter but has no task"
-        outside = addresses - seen.voters
-        if outside and not self.voters:
-            yield f"{_listed(outside)} is running but is not a voter"
-        if self.voters and len(seen.voters) != self.voters:
-            yield f"{len(seen.voters)} tasks are voters instead of {self.voters}"
-        idle = {task.address for task in seen.tasks if task.locked} & outside
-        if self.voters and idle:
-            yield f"{_listed(idle)} is locked but is not a voter"
-        if silent := seen.silent & addresses:
-            yield f"{_listed(silent)} is not responding"
+    def _list_mismatches(self, state: Picture, locks: bool) -> Iterator[str]:
+        if len(state.tasks) != self.tasks:
+            yield f"{len(state.tasks)} tasks are running instead of {self.tasks}"
+        addresses = {task.address for task in state.tasks}
+        if still_running := state.ending & addresses:
+            yield f"{_join_sorted(still_running)} should have stopped but is still running"
+        if taskless_voters := state.voters - addresses:
+            yield f"{_join_sorted(taskless_voters)} is a voter but has no task"
+        non_voters = addresses - state.voters
+        if non_voters and not self.voters:
+            yield f"{_join_sorted(non_voters)} is running but is not a voter"
+        if self.voters and len(state.voters) != self.voters:
+            yield f"{len(state.voters)} tasks are voters instead of {self.voters}"
+        locked_non_voters = {task.address for task in state.tasks if task.locked} & non_voters
+        if self.voters and locked_non_voters:
+            yield f"{_join_sorted(locked_non_voters)} is locked but is not a voter"
+        if silent := state.silent & addresses:
+            yield f"{_join_sorted(silent)} is not responding"
         if (
-            unlocked := {task.address for task in seen.tasks if locks and not task.locked}
-            & seen.voters
+            unlocked := {task.address for task in state.tasks if locks and not task.locked}
+            & state.voters
         ):
-            yield f"{_listed(unlocked)} is a voter but is not locked"
-        if seen.leader is None:
+            yield f"{_join_sorted(unlocked)} is a voter but is not locked"
+        if state.leader is None:
             yield "there is no leader"
-        if self.spread and (crowded := _crowded(seen)):
-            yield f"the cluster would lose quorum if {crowded} failed"
+        if self.spread and (zone := _find_critical_zone(state)):
+            yield f"the cluster would lose quorum if {zone} failed"
 
 
-def _crowded(seen: Picture) -> str:
-    """The zone without which too few voters are left; empty: none."""
-    zones = Counter(task.zone for task in seen.tasks if task.address in seen.voters)
-    most = len(seen.voters) - quorum(len(seen.voters))
-    return next((zone for zone, voters in sorted(zones.items()) if voters > most), "")
+def _find_critical_zone(state: Picture) -> str:
+    """Return a zone whose failure would lose the quorum, or an empty string if there is none."""
+    zones = Counter(task.zone for task in state.tasks if task.address in state.voters)
+    tolerance = len(state.voters) - quorum(len(state.voters))
+    return next((zone for zone, voters in sorted(zones.items()) if voters > tolerance), "")
 
 
-def _listed(addresses: set[str] | frozenset[str]) -> str:
+def _join_sorted(addresses: set[str] | frozenset[str]) -> str:
     return ", ".join(sorted(addresses))

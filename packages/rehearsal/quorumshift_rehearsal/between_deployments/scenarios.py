@@ -1,7 +1,7 @@
-"""What can happen to a service between two deployments, and how each must end: as data.
+"""The table of scenarios: events that happen between deployments, and their expected results.
 
-``triggers.py`` does it, ``rehearse --help`` lists it, and
-``make bench ARGS='--only between'`` compares it with what comes of each.
+``triggers.py`` causes the events, ``rehearse --help`` lists them, and ``make bench ARGS='--only
+between'`` compares the actual results with the expected ones.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ if TYPE_CHECKING:  # the command shows its help without reading any configuratio
     from quorumshift.config import Configuration
 
 SPOT_SPEED = 5.0
-"""The two minutes that a task on Fargate Spot has are then 24 real seconds. What is done in them
-takes real time: etcd waits five seconds before it admits a member."""
+"""A clock speed at which Fargate Spot's two-minute warning lasts 24 real seconds. Reacting to the
+warning takes real time: etcd waits five seconds before it admits a member."""
 
 
 class Trigger(StrEnum):
@@ -44,18 +44,18 @@ class Trigger(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Scenario:
-    """One row of the table.
+    """An event between deployments, and its expected result.
 
-    ``about``: what happens, for the operator.
-    ``trigger``: the same, for a program.
-    ``tasks``: how many run and vote when it begins.
-    ``end``: what must be seen in the end.
-    ``wanted``: desired counts that the operator sets, one after another.
-    ``minutes``: AWS's minutes in which the end must come.
-    ``speed``: AWS's seconds in a real one, unless the command says otherwise.
-    ``changes``: in the service's configuration, as dotted keys.
-    ``loses_quorum``: the quorum is lost, as it never is otherwise.
-    ``sample``: the only one that can play it; empty: each can.
+    ``about``: the description that the user sees.
+    ``trigger``: the event to cause.
+    ``tasks``: the number of tasks at the start.
+    ``end``: the state that the service must reach.
+    ``wanted``: the desired counts that the operator sets, in order.
+    ``minutes``: the time limit for reaching ``end``, in simulated minutes.
+    ``speed``: the default number of simulated seconds per real second.
+    ``changes``: configuration overrides, by dotted key.
+    ``loses_quorum``: whether the scenario loses the quorum on purpose.
+    ``sample``: the only sample that supports the scenario, or empty if all do.
     """
 
     name: str
@@ -76,20 +76,23 @@ class Scenario:
         return self.trigger in (Trigger.RETIRE_ALL, Trigger.DRAIN)
 
     def overrides(self, plain: Configuration) -> dict[str, Any]:
-        """What to change in the service's configuration. Automatic scaling must allow every count
-        that the operator sets: it would bring the service back between its limits."""
-        changed = dict(self.changes)
+        """Return the scenario's configuration overrides. They widen the auto scaling limits to
+        cover every desired count, because auto scaling would otherwise undo the operator's change.
+        """
+        overrides = dict(self.changes)
         if plain.scaling.enabled:
             counts = (self.tasks, *self.wanted)
             if min(counts) < plain.scaling.minimum:
-                changed["scaling.minimum"] = min(counts)
+                overrides["scaling.minimum"] = min(counts)
             if max(counts) > plain.scaling.maximum:
-                changed["scaling.maximum"] = max(counts)
-        return changed
+                overrides["scaling.maximum"] = max(counts)
+        return overrides
 
 
-def _spot(name: str, about: str, trigger: Trigger) -> Scenario:
-    return Scenario(name, about, trigger, 3, End(3), minutes=10, speed=SPOT_SPEED, changes=ON_SPOT)
+def _build_spot_scenario(name: str, description: str, trigger: Trigger) -> Scenario:
+    return Scenario(
+        name, description, trigger, 3, End(3), minutes=10, speed=SPOT_SPEED, changes=ON_SPOT
+    )
 
 
 SCENARIOS = {
@@ -109,9 +112,13 @@ SCENARIOS = {
             End(3),
             (7, 3, 7, 3),
         ),
-        _spot("spot-follower", "Spot interruption of a follower", Trigger.INTERRUPT_FOLLOWER),
-        _spot("spot-leader", "Spot interruption of the leader", Trigger.INTERRUPT_LEADER),
-        _spot(
+        _build_spot_scenario(
+            "spot-follower", "Spot interruption of a follower", Trigger.INTERRUPT_FOLLOWER
+        ),
+        _build_spot_scenario(
+            "spot-leader", "Spot interruption of the leader", Trigger.INTERRUPT_LEADER
+        ),
+        _build_spot_scenario(
             "spot-two-at-once", "Spot interruption of two of three tasks", Trigger.INTERRUPT_BOTH
         ),
         Scenario("retirement", "AWS retires the leader's task", Trigger.RETIRE, 3, End(3)),
@@ -183,16 +190,16 @@ SCENARIOS = {
 
 
 def parse_scenario(text: str) -> Scenario:
-    """Raises ``ValueError`` with one line that says what can be typed instead."""
+    """Look up a scenario by name, or raise a ``ValueError`` that lists the valid names."""
     if text in SCENARIOS:
         return SCENARIOS[text]
-    close = difflib.get_close_matches(text, SCENARIOS, 1)
-    meant = f"did you mean {close[0]}? " if close else ""
-    raise ValueError(f"unknown scenario {text!r}; {meant}choose one of {', '.join(SCENARIOS)}")
+    matches = difflib.get_close_matches(text, SCENARIOS, 1)
+    suggestion = f"did you mean {matches[0]}? " if matches else ""
+    raise ValueError(f"unknown scenario {text!r}; {suggestion}choose one of {', '.join(SCENARIOS)}")
 
 
 def table() -> str:
-    """All scenarios, a line each, for a command's help on 80 columns."""
+    """List the scenarios for ``--help``, one per line, within 80 columns."""
     lines = ["scenarios for --between:"]
     lines += [f"  {name:<29}{scenario.about}" for name, scenario in SCENARIOS.items()]
     return "\n".join(lines)

@@ -1,4 +1,4 @@
-"""Lets a scenario happen, through the APIs that operators and AWS use."""
+"""Causes a scenario's event, through the APIs that operators and AWS use."""
 
 from __future__ import annotations
 
@@ -25,11 +25,11 @@ from quorumshift_rehearsal.scaling import scale
 from quorumshift_rehearsal.waiting import wait_for
 
 PAUSE_SECONDS = 600.0
-"""AWS's seconds between two changes of the desired count: some of the votes have moved by then."""
+"""Simulated seconds between two changes of the desired count. Some voters have changed by then."""
 NOTICE_SECONDS = 600.0
-"""AWS's seconds from the notice of a retirement to the end of the task: AWS takes days."""
+"""Simulated seconds between a retirement notice and the task's retirement. AWS allows days."""
 WEEK_SECONDS = 7 * 86_400
-"""The usual notice."""
+"""AWS's usual notice period for a task retirement."""
 SHORT_NOTICE_SECONDS = 6 * 3600
 """The notice with one service per node. Given more, the guard would wait for hours between
 restarts, and a rehearsal can't speed up the guard's clock."""
@@ -37,11 +37,10 @@ LEADER_SECONDS = 10.0
 
 
 class Triggers:
-    """What happens, and when.
+    """Causes a scenario's event, and records its time and the affected tasks.
 
-    ``seen``: reports how the service stands.
-    ``at``: when the last of it began, as epoch seconds.
-    ``ending``: addresses of the tasks that AWS ends.
+    ``at``: when the event's latest step began, in epoch seconds. The results are timed from then.
+    ``ending``: the addresses of the tasks that the event is expected to stop.
     """
 
     def __init__(self, now: RunningService, seen: Callable[[], Picture]) -> None:
@@ -51,20 +50,23 @@ class Triggers:
         self._configuration = now.configuration
         self._aws = now.aws
         self._ecs = now.ecs
-        self._seen = seen
+        self._read_state = seen
 
     def observe(self) -> Picture:
-        """How the service stands now, and who was to end."""
-        return dataclasses.replace(self._seen(), ending=self.ending)
+        """Return the service's current state, including which tasks are expected to stop."""
+        return dataclasses.replace(self._read_state(), ending=self.ending)
 
     def happen(self, scenario: Scenario, *, guarded: bool = True) -> None:
-        """Return when all of it has happened. Raises ``NotSeen``. Without a guard nobody uses the
-        week before a retirement, so it is left out."""
+        """Perform every step of the scenario's event. Raises ``NotSeen`` if a step times out.
+
+        Without a guard, nothing would react to a notice that all tasks are retiring, so they retire
+        immediately.
+        """
         match scenario.trigger:
             case Trigger.RETIRE_ALL:
                 is_per_node = len(self._configuration.ecs_services) > 1
                 notice = SHORT_NOTICE_SECONDS if is_per_node else WEEK_SECONDS
-                for arn in self._end(list(self.observe().tasks)):
+                for arn in self._expect_to_stop(list(self.observe().tasks)):
                     self._ecs.retire(arn, notice if guarded else 0)
             case Trigger.DRAIN:
                 self._drain()
@@ -75,124 +77,146 @@ class Triggers:
                 self._scale(scenario)
             case Trigger.SCALE_UNGUARDED:
                 minutes = self._configuration.raft.lock_minutes
-                with without_functions(self._world, self._aws.lambdas, minutes, self._say):
+                with without_functions(
+                    self._world, self._aws.lambdas, minutes, self._announce_step
+                ):
                     self._scale(scenario)
             case Trigger.INTERRUPT_FOLLOWER:
-                self._interrupt(self._leader_first()[1:2])
+                self._interrupt(self._voters_leader_first()[1:2])
             case Trigger.INTERRUPT_LEADER:
-                self._interrupt(self._leader_first()[:1])
+                self._interrupt(self._voters_leader_first()[:1])
             case Trigger.INTERRUPT_BOTH:
-                self._interrupt(self._leader_first()[:2])
+                self._interrupt(self._voters_leader_first()[:2])
             case Trigger.RETIRE:
-                self._retire(self._leader_first()[:1])
+                self._retire(self._voters_leader_first()[:1])
             case Trigger.REPLACE:
-                self._replace(self._leader_first()[0])
+                self._replace(self._voters_leader_first()[0])
             case Trigger.LOSE_ZONE:
                 self._lose_zone()
             case Trigger.REBALANCE:
-                self._lose_and_restore(scenario)
+                self._lose_and_restore_zone(scenario)
             case Trigger.LOSE_QUORUM:
                 self._lose_quorum()
             case Trigger.LOSE_ALL:
                 self._lose_all()
 
     def _scale(self, scenario: Scenario) -> None:
-        for number, count in enumerate(scenario.wanted):
-            if number:
+        """Set each of the scenario's desired counts in turn, with a pause between them."""
+        for index, count in enumerate(scenario.wanted):
+            if index:
                 self._world.sleep(PAUSE_SECONDS)
             self.at = time.time()
             scale(self._world, self._configuration.names, count)
 
     def _interrupt(self, tasks: list[Task]) -> None:
-        arns = self._end(tasks)
+        """Simulate a Spot interruption of each task."""
+        arns = self._expect_to_stop(tasks)
         for arn in arns:
             self._ecs.interrupt(arn)
 
     def _retire(self, tasks: list[Task]) -> None:
-        for arn in self._end(tasks):
+        """Send the tasks a retirement notice, and wait until the notice period is over."""
+        for arn in self._expect_to_stop(tasks):
             self._ecs.retire(arn, NOTICE_SECONDS)
         self._world.sleep(NOTICE_SECONDS)
 
     def _drain(self) -> None:
-        """As an instance refresh of Auto Scaling does with managed draining."""
+        """Add a replacement for each EC2 instance and drain the old ones, like an Auto Scaling
+        instance refresh with managed draining."""
         cluster, ec2 = self._configuration.names.cluster, self._world.client("ec2")
-        arns = self._end(list(self.observe().tasks))
-        old = {task.instance for task in self._ecs.tasks() if task.arn in arns and task.instance}
-        for one in sorted(old, key=lambda one: one.place.zone):
-            (found,) = ec2.describe_instances(InstanceIds=[one.id])["Reservations"][0]["Instances"]
-            groups = (group["GroupId"] for group in found["SecurityGroups"])
-            self._ecs.add_instance(cluster, one.place.subnet, *groups)
-        self._say(f"draining {len(old)} EC2 instances")
+        arns = self._expect_to_stop(list(self.observe().tasks))
+        old_instances = {
+            task.instance for task in self._ecs.tasks() if task.arn in arns and task.instance
+        }
+        for instance in sorted(old_instances, key=lambda instance: instance.place.zone):
+            (description,) = ec2.describe_instances(InstanceIds=[instance.id])["Reservations"][0][
+                "Instances"
+            ]
+            groups = (group["GroupId"] for group in description["SecurityGroups"])
+            self._ecs.add_instance(cluster, instance.place.subnet, *groups)
+        self._announce_step(f"draining {len(old_instances)} EC2 instances")
         self._world.client("ecs").update_container_instances_state(
-            cluster=cluster, containerInstances=[one.arn for one in old], status="DRAINING"
+            cluster=cluster,
+            containerInstances=[instance.arn for instance in old_instances],
+            status="DRAINING",
         )
 
     def _replace(self, task: Task) -> None:
-        """As ``quorumshift replace NODE --no-wait`` does: the periodic reconciler brings it to its
-        end."""
-        (arn,) = self._end([task])
+        """Start replacing a node, like ``quorumshift replace NODE --no-wait``. The periodic
+        reconciler finishes the replacement."""
+        (arn,) = self._expect_to_stop([task])
         names, client = self._configuration.names, self._world.client
         scaling = client("application-autoscaling")
-        replacing = NodeReplacer(
+        replacer = NodeReplacer(
             EcsServiceSize(client("ecs"), names.cluster, names.service),
             ServiceScaling(scaling, names.cluster, names.service),
         )
-        self._say(f"an operator replaces {task.address}")
-        replacing.begin(Replacement(arn_suffix(arn), len(self.observe().tasks), self.at))
+        self._announce_step(f"an operator replaces {task.address}")
+        replacer.begin(Replacement(arn_suffix(arn), len(self.observe().tasks), self.at))
 
-    def _end(self, tasks: list[Task]) -> list[str]:
-        """The ARNs of tasks that AWS ends from now on."""
+    def _expect_to_stop(self, tasks: list[Task]) -> list[str]:
+        """Record the time and that these tasks must stop, and return their ARNs."""
         arns = [self._ecs.task_at(task.address) for task in tasks]
         self.ending = frozenset(task.address for task in tasks)
         self.at = time.time()
         return arns
 
     def _lose_zone(self) -> str:
-        """The leader's; its name."""
-        zone = self._leader_first()[0].zone
-        self._end([task for task in self.observe().tasks if task.zone == zone])
+        """Make the leader's Availability Zone fail, and return its name."""
+        zone = self._voters_leader_first()[0].zone
+        self._expect_to_stop([task for task in self.observe().tasks if task.zone == zone])
         self._ecs.lose_zone(zone)
         return zone
 
-    def _lose_and_restore(self, scenario: Scenario) -> None:
-        """ECS then finds two tasks in one zone, and none in another."""
+    def _lose_and_restore_zone(self, scenario: Scenario) -> None:
+        """Make the leader's zone fail, and restore it once its tasks have been replaced in other
+        zones. That leaves the tasks unevenly spread."""
         zone, seconds = self._lose_zone(), self._world.real(scenario.minutes * 60)
         settled = dataclasses.replace(scenario.end, spread=False)
 
-        def left() -> str:
+        def explain_wait() -> str:
             return settled.lacks(self.observe())
 
-        what = f"the voters in {zone} to be replaced in other zones"
-        wait_for(self._world, lambda: not left(), what, seconds, left)
+        description = f"the voters in {zone} to be replaced in other zones"
+        wait_for(self._world, lambda: not explain_wait(), description, seconds, explain_wait)
         self.at = time.time()
         self._ecs.restore_zone(zone)
 
     def _lose_quorum(self) -> None:
-        """The leader's zone is lost, and a follower crashes."""
-        _, crashed, *_ = self._leader_first()
-        task = self._ecs.task_at(crashed.address)
+        """Make the leader's zone fail and crash a follower, then run ``recover``."""
+        _, follower, *_ = self._voters_leader_first()
+        task = self._ecs.task_at(follower.address)
         self._lose_zone()
         self._ecs.kill(task)
-        recover(self._world, self._configuration.names, RecoveryDecision.RESTART, self._say)
+        recover(
+            self._world, self._configuration.names, RecoveryDecision.RESTART, self._announce_step
+        )
 
     def _lose_all(self) -> None:
-        """Before each deployment a snapshot is saved. Here nothing is deployed, so the function is
-        called alone."""
+        """Save a snapshot, kill every task, and restore the snapshot.
+
+        Normally a deployment saves the snapshot. There is none here, so the Lambda function is
+        invoked directly.
+        """
         names, now = self._configuration.names, datetime.now(UTC).isoformat()
         execution = json.dumps({"execution": {"name": "rehearsal", "startTime": now}})
-        saved = invoke_function(self._world.client("lambda"), names, SAVE_SNAPSHOT, execution)
-        self._say(f"saved a snapshot ({saved['bytes']:,} bytes); now killing every task")
-        for task in self._end(list(self.observe().tasks)):
+        snapshot = invoke_function(self._world.client("lambda"), names, SAVE_SNAPSHOT, execution)
+        self._announce_step(
+            f"saved a snapshot ({snapshot['bytes']:,} bytes); now killing every task"
+        )
+        for task in self._expect_to_stop(list(self.observe().tasks)):
             self._ecs.kill(task)
-        recover(self._world, names, RecoveryDecision.RESTORE, self._say)
+        recover(self._world, names, RecoveryDecision.RESTORE, self._announce_step)
 
-    def _leader_first(self) -> list[Task]:
-        """The tasks that vote. Raises ``NotSeen`` when nobody leads."""
+    def _voters_leader_first(self) -> list[Task]:
+        """Return the voters' tasks, starting with the leader's. Raises ``NotSeen`` if no leader
+        is elected."""
         wait_for(self._world, lambda: self.observe().leader is not None, "a leader", LEADER_SECONDS)
-        seen = self.observe()
-        voters = [task for task in seen.tasks if task.address in seen.voters]
-        return sorted(voters, key=lambda task: (task.address != seen.leader, task.address))
+        state = self.observe()
+        voters = [task for task in state.tasks if task.address in state.voters]
+        return sorted(voters, key=lambda task: (task.address != state.leader, task.address))
 
-    def _say(self, text: str) -> None:
+    def _announce_step(self, text: str) -> None:
+        """Log a step of the event, and time the results from now."""
         self.at = time.time()
         self._world.events.say("fault", text)

@@ -1,4 +1,4 @@
-"""What can be asked of a rehearsal on the command line."""
+"""Defines and parses the command-line options that all kinds of rehearsal share."""
 
 from __future__ import annotations
 
@@ -25,34 +25,34 @@ PLAYERS = (0, 1000)
 CODEDEPLOY_TO_ECS = "codedeploy-to-ecs"
 DEFAULT_NODES = 3
 DEFAULT_RATE = 25
-"""Requests a second. One slow processor carries that, and the alarms still get some requests to
-green in each rehearsed minute."""
+"""Requests per second. One slow processor can handle this rate, and green still gets some requests
+in each simulated minute for the alarms to evaluate."""
 DEFAULT_SPEED = 60.0
 
 
-def add_scale_to(verb: Any) -> None:
-    """Add the options that hold for every rehearsal: of which service, how large, how fast."""
-    verb.add_argument(
+def add_scale_to(parser: Any) -> None:
+    """Add the options that apply to every rehearsal, such as the service, its size and the load."""
+    parser.add_argument(
         "--nodes",
         type=nodes,
         metavar="N",
         help="the number of tasks: 3, 5, 7 or 9 (default: 3, or 5 if you use --service pysyncobj "
         "or a fault that needs five nodes, such as scale-in)",
     )
-    verb.add_argument(
+    parser.add_argument(
         "--rate",
         type=rate,
         metavar="N",
         help=f"requests per second, from {RATE[0]} to {RATE[1]} (default: {DEFAULT_RATE})",
     )
-    verb.add_argument(
+    parser.add_argument(
         "--writes",
         type=writes,
         default=50,
         metavar="N",
         help="the percentage of requests that are writes, from 1 to 100 (default: 50)",
     )
-    verb.add_argument(
+    parser.add_argument(
         "--speed",
         type=speed,
         metavar="N",
@@ -60,15 +60,15 @@ def add_scale_to(verb: Any) -> None:
         f"always runs in real time (default: {DEFAULT_SPEED:.0f}, or less for some samples, faults "
         "and scenarios)",
     )
-    what = verb.add_mutually_exclusive_group()
-    what.add_argument(
+    service_group = parser.add_mutually_exclusive_group()
+    service_group.add_argument(
         "--service",
         choices=SAMPLES,
         metavar="NAME",
         help="deploy a sample service: "
         + ", ".join(f"{sample.name} ({sample.about})" for sample in SAMPLES.values()),
     )
-    what.add_argument(
+    service_group.add_argument(
         "--config",
         type=Path,
         metavar="FILE",
@@ -76,7 +76,7 @@ def add_scale_to(verb: Any) -> None:
         "place of yours unless you use raft.launcher, rehearsal.command or --command (default: "
         f"$QUORUMSHIFT_CONFIG, then ./quorumshift.toml, then the {SNAKETRON.name} sample)",
     )
-    verb.add_argument(
+    parser.add_argument(
         "--command",
         dest="own_command",
         type=command,
@@ -85,17 +85,17 @@ def add_scale_to(verb: Any) -> None:
         help="run this program in each task instead of a sample server, as both the old and the "
         "new version (default: rehearsal.command)",
     )
-    verb.add_argument(
+    parser.add_argument(
         "--contract",
         type=contract,
         default=CONTRACTS[EXTENDED],
         metavar="NAME",
         help="the membership API that the snaketron sample's nodes implement: "
-        + ", ".join(f"{each.name} ({each.about})" for each in CONTRACTS.values())
+        + ", ".join(f"{choice.name} ({choice.about})" for choice in CONTRACTS.values())
         + f"; see docs/servers/snaketron.md (default: {EXTENDED})",
     )
-    _add_engine_to(verb)
-    verb.add_argument(
+    _add_engine_options(parser)
+    parser.add_argument(
         "--function",
         type=function,
         action="append",
@@ -104,19 +104,19 @@ def add_scale_to(verb: Any) -> None:
         help="the code for a Lambda function that your [[checks]] refer to, as a Python file that "
         "defines handler(event, context); can be repeated",
     )
-    verb.add_argument(
+    parser.add_argument(
         "--run-pre-deploy",
         action="store_true",
         help="run the commands of your pre-deploy steps on this machine, with the service's "
         "environment variables (default: skip them)",
     )
-    verb.add_argument(
+    parser.add_argument(
         "--build",
         action="store_true",
         help="build a commit with the simulated CodeBuild and deploy it, instead of an existing "
         "image; can't be combined with --baseline",
     )
-    verb.add_argument(
+    parser.add_argument(
         "--players",
         type=players,
         metavar="N",
@@ -126,35 +126,35 @@ def add_scale_to(verb: Any) -> None:
     )
 
 
-def _add_engine_to(verb: Any) -> None:
-    verb.add_argument(
+def _add_engine_options(parser: Any) -> None:
+    parser.add_argument(
         "--engine",
         choices=(*ENGINES, CODEDEPLOY_TO_ECS, ROLLING),
         metavar="ENGINE",
         help=f"the deployment engine: {', '.join(ENGINES)} or {ROLLING}; or {CODEDEPLOY_TO_ECS} to "
         "rehearse a migration from CodeDeploy to ECS (default: deployment.engine)",
     )
-    verb.add_argument(
+    parser.add_argument(
         "--shape",
         choices=SHAPES,
         help="the service layout for the rolling engine: one-service runs all nodes in a single "
         "ECS service that quorumshift creates, and service-per-node simulates an existing cluster "
         "of unmodified servers, each in its own ECS service (default: from the configuration file)",
     )
-    verb.add_argument(
+    parser.add_argument(
         "--deployed-by",
         choices=DEPLOYERS,
         default=DEPLOYERS[0],
         help="what starts a rolling deployment; outside simulates your own pipeline, which updates "
         "all services at once (default: quorumshift)",
     )
-    verb.add_argument(
+    parser.add_argument(
         "--ec2",
         choices=NETWORK_MODES,
         help="with the rolling engine, simulate tasks on EC2 container instances in this network "
         "mode (default: Fargate)",
     )
-    verb.add_argument(
+    parser.add_argument(
         "--strategy",
         type=strategy,
         metavar="NAME",
@@ -162,7 +162,7 @@ def _add_engine_to(verb: Any) -> None:
         "the name of a deployment configuration for CodeDeploy (default: from the configuration "
         "file)",
     )
-    verb.add_argument(
+    parser.add_argument(
         "--uncertain",
         type=uncertain,
         action="append",
@@ -174,42 +174,40 @@ def _add_engine_to(verb: Any) -> None:
 
 
 def nodes(text: str) -> int:
-    """An odd number of tasks."""
-    number = _number(text, int)
+    """Parse ``--nodes``, and explain why an unsupported count is rejected."""
+    number = _parse_number(text, int)
     if number not in NODES:
-        why = (
+        reason = (
             "an even number of nodes adds no fault tolerance"
             if number % 2 == 0 and number > 3
             else "a cluster with fewer than 3 nodes can't tolerate a failure"
             if number < 3
             else "a cluster with more than 9 nodes has slow writes"
         )
-        raise argparse.ArgumentTypeError(f"{number} nodes: {why}; use 3, 5, 7 or 9")
+        raise argparse.ArgumentTypeError(f"{number} nodes: {reason}; use 3, 5, 7 or 9")
     return int(number)
 
 
 def rate(text: str) -> int:
-    """Requests a second."""
-    return int(_within(_number(text, int), RATE, "requests per second"))
+    return int(_require_in_range(_parse_number(text, int), RATE, "requests per second"))
 
 
 def writes(text: str) -> int:
-    """Percent of the requests. A read needs something that was written."""
-    return int(_within(_number(text, int), (1, 100), "percent"))
+    """Parse the percentage of requests that are writes. It can't be 0, because reads need data."""
+    return int(_require_in_range(_parse_number(text, int), (1, 100), "percent"))
 
 
 def speed(text: str) -> float:
-    """AWS's seconds in a real one."""
-    return float(_within(_number(text, float), SPEED, "times real time"))
+    """Parse ``--speed``, the number of simulated seconds per real second."""
+    return float(_require_in_range(_parse_number(text, float), SPEED, "times real time"))
 
 
 def players(text: str) -> int:
-    """How many WebSockets."""
-    return int(_within(_number(text, int), PLAYERS, "players"))
+    return int(_require_in_range(_parse_number(text, int), PLAYERS, "players"))
 
 
 def contract(text: str) -> Contract:
-    """What the nodes speak."""
+    """Parse ``--contract``, the membership API that the SnakeTron sample's nodes implement."""
     if text not in CONTRACTS:
         raise argparse.ArgumentTypeError(
             f"unknown contract {text!r}; choose one of {', '.join(CONTRACTS)}"
@@ -218,7 +216,7 @@ def contract(text: str) -> Contract:
 
 
 def command(text: str) -> tuple[str, ...]:
-    """A program and its arguments, split as a shell would."""
+    """Split ``--command`` into a program and its arguments, as a shell would."""
     try:
         words = tuple(shlex.split(text))
     except ValueError as error:
@@ -231,7 +229,7 @@ def command(text: str) -> tuple[str, ...]:
 
 
 def function(text: str) -> tuple[str, Path]:
-    """A function's name, and the file with its code."""
+    """Parse ``NAME=FILE`` into a Lambda function's name and the absolute path of its code."""
     name, _, file = text.partition("=")
     if not name or not file:
         raise argparse.ArgumentTypeError(f"expected NAME=FILE, but got {text!r}")
@@ -239,33 +237,38 @@ def function(text: str) -> tuple[str, Path]:
 
 
 def uncertain(text: str) -> tuple[str, str | bool]:
-    """One setting of ``awsstage.ecs.uncertain``."""
+    """Parse ``NAME=VALUE`` into a field of ``Uncertain`` and its value. That class holds the
+    simulator's assumptions about undocumented ECS behaviour, and its type hints give the allowed
+    values."""
     from awsstage.ecs.uncertain import Uncertain
 
-    known = typing.get_type_hints(Uncertain)
-    name, _, said = text.partition("=")
+    field_types = typing.get_type_hints(Uncertain)
+    name, _, value = text.partition("=")
     allowed = {
-        each: ("true", "false") if kind is bool else typing.get_args(kind)
-        for each, kind in known.items()
+        setting: ("true", "false") if kind is bool else typing.get_args(kind)
+        for setting, kind in field_types.items()
     }
     if name not in allowed:
         raise argparse.ArgumentTypeError(
             f"unknown setting {name!r}; choose one of {', '.join(allowed)}"
         )
-    if said not in allowed[name]:
-        ways = " or ".join(allowed[name])
-        raise argparse.ArgumentTypeError(f"{name} must be {ways}, not {said!r}")
-    return name, said == "true" if known[name] is bool else said
+    if value not in allowed[name]:
+        choices = " or ".join(allowed[name])
+        raise argparse.ArgumentTypeError(f"{name} must be {choices}, not {value!r}")
+    return name, value == "true" if field_types[name] is bool else value
 
 
 def scale_of(
     options: argparse.Namespace, nodes: int = DEFAULT_NODES, speed: float = DEFAULT_SPEED
 ) -> dict[str, Any]:
-    """What :func:`add_scale_to` added, as arguments of ``Options``. ``nodes``, ``speed``: unless
-    the command says otherwise."""
-    sample = SAMPLES.get(options.service) or _stock_sample(options) or SNAKETRON
+    """Convert the options of :func:`add_common_options` to keyword arguments for ``Options``.
+
+    ``nodes`` and ``speed`` are defaults, which the sample may raise and lower respectively. The
+    draining scenario implies ``--ec2``.
+    """
+    sample = SAMPLES.get(options.service) or _find_stock_sample(options) or SNAKETRON
     nodes = options.nodes or max(nodes, sample.nodes)
-    played = getattr(options, "between", None)
+    between = getattr(options, "between", None)
     return {
         "nodes": nodes,
         "rate": options.rate or DEFAULT_RATE,
@@ -281,27 +284,28 @@ def scale_of(
         "run_pre_deploy": options.run_pre_deploy,
         "command": options.own_command,
         "shape": options.shape,
-        "ec2": options.ec2 or (AWSVPC if played and played.trigger is Trigger.DRAIN else None),
+        "ec2": options.ec2 or (AWSVPC if between and between.trigger is Trigger.DRAIN else None),
     }
 
 
-def _stock_sample(options: argparse.Namespace) -> Sample | None:
+def _find_stock_sample(options: argparse.Namespace) -> Sample | None:
+    """Return the configuration's sample if it's an unmodified server from the ``stock`` package."""
     sample = sample_of(load(configuration_of(options)))
     return sample if sample.stock else None
 
 
 def configuration_of(options: argparse.Namespace) -> Path:
-    """Where the service that was asked for is configured: without an option, where the other
-    commands look for it too."""
+    """Return the configuration file that ``--config`` or ``--service`` selects. Otherwise, use the
+    same file as the other commands, or the SnakeTron sample if there is none."""
     if options.config or options.service:
         return options.config or SAMPLES[options.service].file()
-    described = default_configuration().absolute()
-    named = os.environ.get("QUORUMSHIFT_CONFIG")  # then a file that is missing is a mistake
-    return described if named or described.exists() else SNAKETRON.configuration
+    default_file = default_configuration().absolute()
+    explicit_path = os.environ.get("QUORUMSHIFT_CONFIG")  # if set, a missing file is an error
+    return default_file if explicit_path or default_file.exists() else SNAKETRON.configuration
 
 
 def fault(text: str) -> Fault:
-    """A fault, with its moment."""
+    """Parse ``--fault NAME[@MOMENT]``, and report a mistake as a usage error."""
     try:
         return parse_fault(text)
     except ValueError as error:
@@ -309,22 +313,22 @@ def fault(text: str) -> Fault:
 
 
 def scenario(text: str) -> Scenario:
-    """What happens between deployments."""
+    """Parse ``--between``, and report an unknown scenario as a usage error."""
     try:
         return parse_scenario(text)
     except ValueError as error:
         raise argparse.ArgumentTypeError(str(error)) from None
 
 
-def _number(text: str, kind: type[int] | type[float]) -> float:
+def _parse_number(text: str, kind: type[int] | type[float]) -> float:
     try:
         return kind(text)
     except ValueError:
-        what = "a whole number" if kind is int else "a number"
-        raise argparse.ArgumentTypeError(f"{text!r} is not {what}") from None
+        expected = "a whole number" if kind is int else "a number"
+        raise argparse.ArgumentTypeError(f"{text!r} is not {expected}") from None
 
 
-def _within(number: float, allowed: tuple[float, float], unit: str) -> float:
+def _require_in_range(number: float, allowed: tuple[float, float], unit: str) -> float:
     low, high = allowed
     if not low <= number <= high:  # also refuses NaN
         raise argparse.ArgumentTypeError(
@@ -334,5 +338,5 @@ def _within(number: float, allowed: tuple[float, float], unit: str) -> float:
 
 
 def strategy(text: str) -> str:
-    """A strategy of ECS without numbers has the usual ones."""
+    """Add the default step size and interval to a bare ``linear`` or ``canary``."""
     return {"linear": "linear:10%/1m", "canary": "canary:10%/5m"}.get(text, text)

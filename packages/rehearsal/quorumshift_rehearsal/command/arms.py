@@ -1,8 +1,9 @@
-"""Both arms of ``rehearse --baseline``, one after the other, each in a process of its own.
+"""Runs the two *arms* of ``rehearse --baseline``: a rehearsal without quorumshift, then one with
+it.
 
-The embedded AWS's state is global to its process, so two rehearsals cannot share one. An arm gets
-what holds for every rehearsal on its command line, shows its progress on the standard error that
-it inherits, and prints its result as JSON.
+Each arm runs in a child process, because the simulator's state is global to a process. The child
+gets the common options on its command line, shows its progress on the inherited standard error, and
+prints its result as JSON.
 """
 
 from __future__ import annotations
@@ -30,30 +31,31 @@ if TYPE_CHECKING:
     from quorumshift_rehearsal.deploying.modes import Way
     from quorumshift_rehearsal.result import Result
 
-_END_SECONDS = 20.0
+_STOP_TIMEOUT_SECONDS = 20.0
 
 
 def compare(options: argparse.Namespace) -> int:
-    """Run both arms and print them side by side. Returns the exit code of the product's arm, or
-    that of the first arm which has no result."""
+    """Run both arms and print their results side by side. Return the exit code of the quorumshift
+    arm, or of the first arm that produces no result."""
     from quorumshift_rehearsal.views.side_by_side import as_json, as_text
 
     results: dict[str, Result] = {}
     code = 0
-    ways = _ways(options)
-    for number, way in enumerate(ways.values(), 1):
-        what = f"run {number} of {len(ways)} ({way.name}): {way.about}"
-        print(one_line(what), file=sys.stderr, flush=True)
-        code, result = _run(way, options)
+    modes = _choose_modes(options)
+    for number, mode in enumerate(modes.values(), 1):
+        heading = f"run {number} of {len(modes)} ({mode.name}): {mode.about}"
+        print(one_line(heading), file=sys.stderr, flush=True)
+        code, result = _run(mode, options)
         if result is None:
             return code
-        results[way.name] = result
+        results[mode.name] = result
     print_result(as_json(results) if options.output == "json" else as_text(results))
     return code
 
 
-def _ways(options: argparse.Namespace) -> dict[str, Way]:
-    """The two arms, by name. Raises ``CannotStart``."""
+def _choose_modes(options: argparse.Namespace) -> dict[str, Way]:
+    """Return the modes of the two arms by name, with the baseline first. Raises ``CannotStart`` if
+    the sample or the engine doesn't support the options."""
     from quorumshift_rehearsal.between_deployments.course import without_deployment, without_guard
     from quorumshift_rehearsal.deploying.modes import WAYS
     from quorumshift_rehearsal.options import Options
@@ -66,60 +68,70 @@ def _ways(options: argparse.Namespace) -> dict[str, Way]:
             without_guard(options.between),
             replace(without_deployment(options.between), name=guarded.name),
         )
-    what = Options(
+    rehearsal_options = Options(
         **arguments.scale_of(options), fault=options.fault, way=arms[0] if arms else guarded
     )
-    what.check(what.program.sample)
-    if not what.rolls:
+    rehearsal_options.check(rehearsal_options.program.sample)
+    if not rehearsal_options.rolls:
         return WAYS
-    arms = arms or (deploying.baseline(per_node=what.per_node, declared=what.teams_own), guarded)
-    return {way.name: way for way in arms}
+    arms = arms or (
+        deploying.baseline(
+            per_node=rehearsal_options.per_node, declared=rehearsal_options.teams_own
+        ),
+        guarded,
+    )
+    return {mode.name: mode for mode in arms}
 
 
-def _run(way: Way, options: argparse.Namespace) -> tuple[int, Result | None]:
-    """An arm's exit code, and its result where it has one."""
+def _run(mode: Way, options: argparse.Namespace) -> tuple[int, Result | None]:
+    """Run an arm in a child process. Return its exit code, and its result if it printed one."""
     from quorumshift.domain.serialization import from_json
     from quorumshift_rehearsal.result import Result
 
-    scale = {
+    child_options = {
         name: getattr(options, name) for name in ("nodes", "rate", "writes", "speed", "players")
     }
-    scale["config"] = arguments.configuration_of(options)
-    scale["contract"] = options.contract.name
-    scale |= {"shape": options.shape, "deployed-by": options.deployed_by, "ec2": options.ec2}
-    scale["between"] = options.between and options.between.name
-    scale["fault"] = options.fault and options.fault.name
-    scale["engine"] = options.engine if options.engine == ROLLING else None
-    command = [sys.executable, "-m", __name__, way.name]
-    command += [f"--{name}={value}" for name, value in scale.items() if value is not None]
+    child_options["config"] = arguments.configuration_of(options)
+    child_options["contract"] = options.contract.name
+    child_options |= {
+        "shape": options.shape,
+        "deployed-by": options.deployed_by,
+        "ec2": options.ec2,
+    }
+    child_options["between"] = options.between and options.between.name
+    child_options["fault"] = options.fault and options.fault.name
+    child_options["engine"] = options.engine if options.engine == ROLLING else None
+    command = [sys.executable, "-m", __name__, mode.name]
+    command += [f"--{name}={value}" for name, value in child_options.items() if value is not None]
     command += [f"--command={shlex.join(options.own_command)}"] if options.own_command else []
     command += ["--debug"] if options.debug else []
     with subprocess.Popen(
         command, stdout=subprocess.PIPE, env=build_child_environment(), text=True
     ) as arm:
         try:
-            said, _ = arm.communicate()
+            output, _ = arm.communicate()
         except KeyboardInterrupt:
-            _end(arm)
+            _stop_arm(arm)
             raise
-    if not said:
+    if not output:
         return arm.returncode if arm.returncode > 0 else ExitCode.BROKEN, None
-    return arm.returncode, from_json(Result, json.loads(said))
+    return arm.returncode, from_json(Result, json.loads(output))
 
 
-def _end(arm: subprocess.Popen[str]) -> None:
-    """Let it end what it has started; if it cannot, the kernel does."""
+def _stop_arm(arm: subprocess.Popen[str]) -> None:
+    """Give the child time to stop its own processes, then kill it and leave them to the kernel."""
     arm.terminate()
     try:
-        arm.wait(_END_SECONDS)
+        arm.wait(_STOP_TIMEOUT_SECONDS)
     except subprocess.TimeoutExpired:
         arm.kill()
 
 
 def main() -> int:
-    """One arm: ``python -m quorumshift_rehearsal.command.arms WAY --nodes …``."""
+    """Run one arm as the child process: ``python -m quorumshift_rehearsal.command.arms MODE --nodes
+    …``."""
     die_with_parent()
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C: our parent ends us
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # on Ctrl-C, the parent stops this process
     enable_interrupts()
     install_traceback_escaping()
     from quorumshift_rehearsal.deploying.modes import WAYS
@@ -133,23 +145,24 @@ def main() -> int:
     add_debug(parser)
     options = parser.parse_args()
 
-    def act() -> int:
+    def run_arm() -> int:
         try:
-            return _run_here(_ways(options)[options.way], options)
+            return _run_arm_here(_choose_modes(options)[options.way], options)
         except (KeyboardInterrupt, Interrupted):
-            return ExitCode.INTERRUPTED  # our parent says so
+            return ExitCode.INTERRUPTED  # the parent prints the message
 
-    return explained(act, options.debug)
+    return explained(run_arm, options.debug)
 
 
-def _run_here(way: Way, options: argparse.Namespace) -> int:
+def _run_arm_here(mode: Way, options: argparse.Namespace) -> int:
+    """Run the rehearsal in this process, print its result as JSON, and return the exit code."""
     from quorumshift_rehearsal.options import Options
     from quorumshift_rehearsal.run import Rehearsal
     from quorumshift_rehearsal.views.live import live_view
     from quorumshift_rehearsal.views.outcome import as_json
 
-    what = Options(**arguments.scale_of(options), fault=options.fault, way=way)
-    with Rehearsal(what) as rehearsal, live_view(rehearsal, sys.stderr):
+    rehearsal_options = Options(**arguments.scale_of(options), fault=options.fault, way=mode)
+    with Rehearsal(rehearsal_options) as rehearsal, live_view(rehearsal, sys.stderr):
         result = rehearsal.run()
     print(escape_control_characters(as_json(result)), flush=True)
     return exit_code(result)

@@ -1,4 +1,4 @@
-"""How a rehearsal ends for whoever typed the command."""
+"""Converts a rehearsal's result or exception to an exit code."""
 
 from __future__ import annotations
 
@@ -15,7 +15,11 @@ if TYPE_CHECKING:
 
 
 def exit_code(result: Result) -> ExitCode:
-    """A failure after a deployment existed is none of the ends that a deployment may have."""
+    """Return the exit code for a result. Losses take precedence, except in a scenario that failed.
+
+    A failed deployment counts as refused if it never started. Once started, it should succeed or
+    roll back, so any other outcome is ``BROKEN``.
+    """
     from quorumshift.states import NOTIFY_STARTED
     from quorumshift_rehearsal.result import Outcome
 
@@ -31,18 +35,18 @@ def exit_code(result: Result) -> ExitCode:
 
 
 @compile_in_background()
-def explained(act: Callable[[], int], debug: bool = False) -> int:
-    """The exit code of ``act``; what it raises becomes a line on standard error and a code.
-    ``debug``: what it was not made to raise passes."""
+def explained(action: Callable[[], int], debug: bool = False) -> int:
+    """Call ``action`` and return its exit code. If it raises, print the error and return the
+    matching code. With ``debug``, unexpected errors propagate instead."""
     from awsstage.core.quick import import_moto
 
-    import_moto()  # before the engines do, which would be the slow way
+    import_moto()  # faster than the ordinary import that the simulator would trigger
     from awsstage.core.preflight import CannotStart
     from quorumshift_rehearsal.run import Broken, Interrupted
 
     try:
         enable_interrupts()
-        return act()
+        return action()
     except (InvalidConfiguration, CannotStart) as error:
         return report_exit("rehearse", error, ExitCode.USAGE)
     except (KeyboardInterrupt, Interrupted):

@@ -1,4 +1,4 @@
-"""One execution of the state machine ``deploy``, followed through its history."""
+"""Starts an execution of the ``deploy`` state machine, and reads its results from its history."""
 
 from __future__ import annotations
 
@@ -26,20 +26,19 @@ RUNNING = "RUNNING"
 
 
 class Execution:
-    """Deploys what ``request`` asks for with an execution, and reads from its history, the only
-    store there is. ``arn``: the execution's, once it has started."""
+    """A ``Deployer`` that starts an execution with ``request`` as its input. ``arn`` is empty until
+    the execution has started."""
 
     def __init__(self, world: World, names: Names, request: Mapping[str, Any]) -> None:
         self._names = names
         self._request = request
         self._client = world.client("stepfunctions")
         self.arn = ""
-        self._told: dict[tuple[str, str], str] = {}
-        self._whole: Timeline | None = None
+        self._statuses: dict[tuple[str, str], str] = {}
+        self._final_timeline: Timeline | None = None
         world.events.listen(self._hear)
 
     def start(self) -> None:
-        """Start it."""
         self.arn = self._client.start_execution(
             stateMachineArn=machine_arn(self._names.deploy),
             name=f"rehearsal-{uuid.uuid4().hex[:8]}",
@@ -47,81 +46,92 @@ class Execution:
         )["executionArn"]
 
     def ended(self) -> bool:
-        """Whether it has ended. The embedded AWS announces of every change, so nobody is asked: to
-        ask ten times a second was a sixth of what a rehearsal computed."""
+        """Return whether the execution has ended, according to the simulator's events. Polling the
+        API ten times a second would take a sixth of a rehearsal's CPU time."""
         machine, name = self.arn.split(":")[-2:]
-        return self._told.get((machine, name), RUNNING) != RUNNING
+        return self._statuses.get((machine, name), RUNNING) != RUNNING
 
     def outcome(self) -> tuple[Outcome, str]:
-        """How it ended, and the cause where it failed; what was stopped has failed.
+        """Return the outcome, and the cause of any failure. A stopped execution counts as failed.
 
-        Raises ``RuntimeError`` when it broke: it ended in no state that ends a deployment.
+        Raises ``RuntimeError`` if the execution crashed instead of reaching one of a deployment's
+        final states.
         """
-        described = self._describe()
-        if described["status"] == "ABORTED":
-            return Outcome.FAILED, f"the execution was stopped: {described.get('cause', '')}"
-        place = self._chronicle().position
-        found = _OUTCOMES.get(classify_execution(described["status"], place))
-        if found is None or STATES[place.state].type not in (StateType.SUCCEED, StateType.FAIL):
+        description = self._describe()
+        if description["status"] == "ABORTED":
+            return Outcome.FAILED, f"the execution was stopped: {description.get('cause', '')}"
+        position = self._chronicle().position
+        outcome = _OUTCOMES.get(classify_execution(description["status"], position))
+        if outcome is None or STATES[position.state].type not in (
+            StateType.SUCCEED,
+            StateType.FAIL,
+        ):
             raise RuntimeError(
-                f"the execution ended with status {described['status']} in the {place.state} "
-                f"state: {described.get('error', '')} {described.get('cause', '')}"
+                f"the execution ended with status {description['status']} in the {position.state} "
+                f"state: {description.get('error', '')} {description.get('cause', '')}"
             )
-        return found, str(described.get("cause") or "")
+        return outcome, str(description.get("cause") or "")
 
     def error(self) -> str:
-        """The name of the error with which it failed; empty: it did not."""
+        """Return the name of the execution's error, or an empty string if it didn't fail."""
         return str(self._describe().get("error") or "")
 
     def states(self) -> tuple[str, ...]:
-        """The states that were entered, each once, in the order of their first entries."""
+        """Return the distinct states that the execution entered, in order of first entry."""
         return tuple(dict.fromkeys(visit.state for visit in self._chronicle().visits))
 
     def hooks(self) -> tuple[Hook, ...]:
-        """The hooks' answers, as the latest state that reports them has them."""
+        """Return the lifecycle hooks' results, from the latest state that reports them."""
         return tuple(
             Hook(check["name"], "proceed" if check["passed"] else "abort", check["reason"])
             for check in list_check_results(self._chronicle().document)
         )
 
     def initiator(self) -> str:
-        """Who asked for it, as its input says."""
+        """Return who requested the deployment, according to the execution's input."""
         return str(json.loads(self._describe()["input"]).get("initiator", ""))
 
     def _describe(self) -> dict[str, Any]:
         return dict(self._client.describe_execution(executionArn=self.arn))
 
     def _hear(self, event: Event) -> None:
+        """Record any execution's new status, and invalidate the cached timeline."""
         if event.kind == "execution":
-            self._told[event.data["machine"], event.data["execution"]] = event.data["status"]
-            self._whole = None
+            self._statuses[event.data["machine"], event.data["execution"]] = event.data["status"]
+            self._final_timeline = None
 
     def _chronicle(self) -> Timeline:
-        """Read once after its end, when it has hundreds of events and grows no more."""
+        """Return the execution's timeline. It has hundreds of events, so it's cached once the
+        execution has ended."""
         ended = self.ended()
-        found = self._whole or self._read()
+        timeline = self._final_timeline or self._read()
         if ended:
-            self._whole = found
-        return found
+            self._final_timeline = timeline
+        return timeline
 
     def _read(self) -> Timeline:
-        found = Timeline()
+        timeline = Timeline()
         pages = self._client.get_paginator("get_execution_history").paginate(executionArn=self.arn)
         for page in pages:
             for event in filter(None, map(read_event, page["events"])):
-                found.add_event(event)
-        return found
+                timeline.add_event(event)
+        return timeline
 
 
 def running(world: World, machine: str) -> list[str]:
-    """ARNs of the machine's executions that run, and do more than watch."""
-    found = world.client("stepfunctions").list_executions(
+    """Return the ARNs of a state machine's running executions, except those that only watch the
+    cluster."""
+    response = world.client("stepfunctions").list_executions(
         stateMachineArn=machine_arn(machine), statusFilter=RUNNING
     )
-    busy = (one for one in found["executions"] if not one["name"].startswith(f"{WATCH}-"))
+    busy = (
+        execution
+        for execution in response["executions"]
+        if not execution["name"].startswith(f"{WATCH}-")
+    )
     return [execution["executionArn"] for execution in busy]
 
 
 def machine_arn(machine: str) -> str:
-    """The ARN of a state machine."""
+    """Return the ARN of the state machine with this name in the simulated account."""
     return f"arn:aws:states:{REGION}:{ACCOUNT}:stateMachine:{machine}"

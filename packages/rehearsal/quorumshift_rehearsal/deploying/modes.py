@@ -1,4 +1,8 @@
-"""What is rehearsed: a deployment, the product's or everybody's of today, or none at all."""
+"""Rehearsal modes: what happens once the service is running, such as a deployment with or without
+quorumshift.
+
+*Version 1* is the image that the service starts with, and *version 2* is the new image.
+"""
 
 from __future__ import annotations
 
@@ -28,16 +32,13 @@ if TYPE_CHECKING:
     from quorumshift_rehearsal.between_deployments.scenarios import Scenario
 
 
-# The deployment that everybody makes today: CodeDeploy alone, and nobody who thinks of votes.
-
-
-_ENDED = ("Succeeded", "Failed", "Stopped")
-_ROLL_BACK = "rollbackDeploymentId"
+_FINAL_STATUSES = ("Succeeded", "Failed", "Stopped")
+_ROLLBACK_ID_KEY = "rollbackDeploymentId"
 
 
 class PlainDeployment:
-    """One deployment of CodeDeploy's: the live task definition with the new image, no hooks, and
-    everything else as the deployment group says."""
+    """The baseline: a CodeDeploy deployment without quorumshift. It deploys the live task
+    definition with the new image, using the deployment group's settings and no hooks."""
 
     def __init__(self, world: World, configuration: Configuration) -> None:
         self._world = world
@@ -65,92 +66,94 @@ class PlainDeployment:
         )["deploymentId"]
 
     def ended(self) -> bool:
-        """Whether it has ended, and the deployment that rolls it back with it."""
+        """Return whether the deployment and its rollback, if any, have ended."""
         info = self._observe(self._id)
-        back = _rolled_back_by(info)
-        return info["status"] in _ENDED and (not back or self._observe(back)["status"] in _ENDED)
+        rollback_id = _get_rollback_id(info)
+        return info["status"] in _FINAL_STATUSES and (
+            not rollback_id or self._observe(rollback_id)["status"] in _FINAL_STATUSES
+        )
 
     def outcome(self) -> tuple[Outcome, str]:
-        """What CodeDeploy says of it. It knows of tasks and of traffic, and of no quorum."""
+        """Return the outcome and cause that CodeDeploy reports. CodeDeploy considers only tasks and
+        traffic, so it can report success without a quorum."""
         info = self._observe(self._id)
         if info["status"] == "Succeeded":
             return Outcome.DEPLOYED, ""
-        back = _rolled_back_by(info)
-        undone = back and self._observe(back)["status"] == "Succeeded"
+        rollback_id = _get_rollback_id(info)
+        rolled_back = rollback_id and self._observe(rollback_id)["status"] == "Succeeded"
         cause = str((info.get("errorInformation") or {}).get("message") or info["status"])
-        return (Outcome.ROLLED_BACK if undone else Outcome.FAILED), cause
+        return (Outcome.ROLLED_BACK if rolled_back else Outcome.FAILED), cause
 
     def states(self) -> tuple[str, ...]:
-        """None: there is no state machine."""
+        """Return no states, because no state machine is involved."""
         return ()
 
     def hooks(self) -> tuple[Hook, ...]:
-        """None."""
+        """Return no results, because the deployment has no hooks."""
         return ()
 
     def initiator(self) -> str:
-        """Nobody: CodeDeploy keeps no such word."""
+        """Return an empty string, because CodeDeploy doesn't record an initiator."""
         return ""
 
     def _observe(self, deployment: str) -> Mapping[str, Any]:
-        found = self._codedeploy.get_deployment(deploymentId=deployment)
-        return dict(found["deploymentInfo"])
+        response = self._codedeploy.get_deployment(deploymentId=deployment)
+        return dict(response["deploymentInfo"])
 
 
-def _rolled_back_by(info: Mapping[str, Any]) -> str:
-    return str((info.get("rollbackInfo") or {}).get(_ROLL_BACK) or "")
-
-
-# A service moves from CodeDeploy to ECS's own deployments, under one load
-# (docs/blue-green/engines.md).
+def _get_rollback_id(info: Mapping[str, Any]) -> str:
+    return str((info.get("rollbackInfo") or {}).get(_ROLLBACK_ID_KEY) or "")
 
 
 MOVED = {"deployment.engine": "ecs", "deployment.moved_from_codedeploy": True}
-"""What a team changes in its configuration."""
+"""The configuration changes that migrate a service from CodeDeploy to the ``ecs`` engine."""
 
 
 class Move(Execution):
-    """CodeDeploy deploys version 2. Then the changed stack is deployed, and ECS deploys what
-    serves, which is what is followed."""
+    """Migrates a service from CodeDeploy to the ``ecs`` engine under continuous load
+    (docs/blue-green/engines.md). The results are those of the last execution."""
 
     def __init__(self, now: RunningService) -> None:
         super().__init__(now.world, now.configuration.names, now.request)
-        self._now = now
+        self._service = now
 
     def start(self) -> None:
-        """Start the last of the three, or stay with the first if that does not end well."""
+        """Deploy version 2 with CodeDeploy and wait for the outcome. If it succeeds, update the
+        stacks, and start redeploying the current revision with ECS."""
         super().start()
-        wait_for(self._now.world, self.ended, "the CodeDeploy deployment to finish", math.inf)
+        wait_for(self._service.world, self.ended, "the CodeDeploy deployment to finish", math.inf)
         if self.outcome()[0] is not Outcome.DEPLOYED:
             return
-        self._now.world.events.say(
+        self._service.world.events.say(
             "stage", "redeploying the stacks to migrate the service to the ecs engine"
         )
-        provision(self._now.world, self._now.assembly(MOVED))
+        provision(self._service.world, self._service.assembly(MOVED))
         self._request = {}
         super().start()
 
 
 class Deployer(Protocol):
-    """One deployment, from its start to its end."""
+    """A deployment or scenario that a rehearsal starts and follows to its end."""
 
     def start(self) -> None:
-        """Start it. Raises ``NotSeen`` when somebody else was to start it, and did not."""
+        """Start the deployment. Raises ``NotSeen`` if something else, such as a schedule, should
+        have started it and didn't."""
 
     def ended(self) -> bool:
-        """Whether it has ended, a rollback of it included."""
+        """Return whether the deployment and its rollback, if any, have ended."""
 
     def outcome(self) -> tuple[Outcome, str]:
-        """How it ended, and the cause where it failed. Raises ``RuntimeError`` when it broke."""
+        """Return the outcome, and the cause of any failure. Raises ``RuntimeError`` if the
+        execution crashed."""
 
     def states(self) -> tuple[str, ...]:
-        """The states of ``deploy`` that it entered."""
+        """Return the states that the ``deploy`` state machine entered."""
 
     def hooks(self) -> tuple[Hook, ...]:
-        """What its hooks answered."""
+        """Return the lifecycle hooks' results."""
 
     def initiator(self) -> str:
-        """Who asked for it; empty where nobody kept that."""
+        """Return who requested the deployment, or an empty string if that wasn't recorded."""
 
 
 VERSION_2 = "version 2"
@@ -158,15 +161,15 @@ VERSION_2 = "version 2"
 
 @dataclass(frozen=True, slots=True)
 class Way:
-    """One way to deploy, or to leave the service as it is.
+    """What a rehearsal does once the service is running: a kind of deployment, or a scenario.
 
-    ``about``: a line for the operator.
-    ``self_joining``: version 2 is one that votes by itself.
-    ``seconds_after``: how long the load goes on after the end.
-    ``begin``: makes it.
-    ``deploys``: what green will be, :data:`VERSION_2` or what serves anyway.
-    ``scenario``: what happens instead, if nothing is deployed.
-    ``leaves``: what is different in the service's configuration afterwards.
+    ``about``: the description that the user sees.
+    ``self_joining``: whether version 2's nodes join as voters on their own.
+    ``seconds_after``: how long the load continues after the deployment ends.
+    ``begin``: creates the deployer, without starting it.
+    ``deploys``: describes what is deployed: :data:`VERSION_2` or the current revision.
+    ``scenario``: the scenario that runs instead of a deployment, if any.
+    ``leaves``: the configuration overrides that apply after the run.
     ``guarded``: ``False`` for a rolling deployment without locks.
     """
 
@@ -189,14 +192,14 @@ QUORUMSHIFT = Way(
     "votes move to the green tasks before the blue ones stop",
     False,
     1.0,
-    lambda now: Execution(now.world, now.configuration.names, now.request),
+    lambda service: Execution(service.world, service.configuration.names, service.request),
 )
 SCHEDULED = Way(
     "schedule",
     "triggered by the service's schedule",
     False,
     1.0,
-    lambda now: Scheduled(now.world, now.configuration.names, now.aws.schedules),
+    lambda service: Scheduled(service.world, service.configuration.names, service.aws.schedules),
     deploys="the current revision again",
 )
 MOVE = Way(
@@ -212,8 +215,8 @@ BASELINE = Way(
     "green tasks join as voters, and CodeDeploy stops blue immediately",
     True,
     10.0,
-    lambda now: PlainDeployment(now.world, now.configuration),
+    lambda service: PlainDeployment(service.world, service.configuration),
 )
 WAYS = {way.name: way for way in (BASELINE, QUORUMSHIFT)}
-"""In the order in which they are compared."""
+"""The blue/green modes that ``--baseline`` compares, in the order in which they run."""
 STARTED_BY = {Start.COMMAND: QUORUMSHIFT, Start.SCHEDULE: SCHEDULED}

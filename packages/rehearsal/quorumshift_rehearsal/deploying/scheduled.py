@@ -1,7 +1,7 @@
-"""Deployments that the service's own schedule starts: its stack's, and at its own time.
+"""Rehearses a deployment that the schedule in the service's stack starts.
 
-Nobody waits until four o'clock: the clock of the embedded EventBridge Scheduler is set to shortly
-before the schedule's next time, and the schedule does the rest.
+To avoid waiting for the scheduled time, the simulated EventBridge Scheduler's clock is set to
+shortly before it. The schedule then fires normally.
 """
 
 from __future__ import annotations
@@ -14,17 +14,17 @@ from quorumshift_rehearsal.deploying.execution import Execution, machine_arn
 from quorumshift_rehearsal.waiting import wait_for
 
 AHEAD_SECONDS = 60.0
-"""AWS's seconds by which the clock is set before the next time."""
+"""How long before the scheduled time the clock is set, in simulated seconds."""
 TIMEOUT_SECONDS = 20.0
-"""Real seconds after that time in which its execution must have begun, or have been skipped."""
+"""Real seconds to wait for the scheduled execution to start, or to be skipped."""
 
 
 class NotSkipped(RuntimeError):
-    """A deployment that the schedule started ran beside another one."""
+    """A scheduled deployment wasn't skipped, although another deployment was in progress."""
 
 
 class Scheduled(Execution):
-    """Deploys what the schedule asks for, with the execution that the schedule starts."""
+    """Follows the execution that the service's schedule starts."""
 
     def __init__(self, world: World, names: Names, schedules: SchedulesEngine) -> None:
         super().__init__(world, names, {})
@@ -32,16 +32,17 @@ class Scheduled(Execution):
         self._schedules = schedules
 
     def start(self) -> None:
-        """Let the schedule's time come; return when its execution is there."""
-        before = self._known()
+        """Advance the scheduler's clock, and wait until the schedule has started an execution."""
+        earlier_arns = self._known()
         self._schedules.approach(self._names.canary, AHEAD_SECONDS)
         seconds = self._world.real(AHEAD_SECONDS) + TIMEOUT_SECONDS
-        what = f"the {self._names.canary} schedule to start an execution"
-        wait_for(self._world, lambda: bool(self._known() - before), what, seconds)
-        (self.arn,) = self._known() - before
+        description = f"the {self._names.canary} schedule to start an execution"
+        wait_for(self._world, lambda: bool(self._known() - earlier_arns), description, seconds)
+        (self.arn,) = self._known() - earlier_arns
 
     def skipped(self) -> None:
-        """Return when it has ended in ``Skipped``. Raises :class:`NotSkipped` for another end."""
+        """Wait for the execution to end, and raise :class:`NotSkipped` unless its last state is
+        ``Skipped``."""
         wait_for(self._world, self.ended, "the scheduled execution to finish", TIMEOUT_SECONDS)
         if (last := self.states()[-1]) != SKIPPED:
             raise NotSkipped(
@@ -52,4 +53,4 @@ class Scheduled(Execution):
         pages = self._client.get_paginator("list_executions").paginate(
             stateMachineArn=machine_arn(self._names.deploy)
         )
-        return {each["executionArn"] for page in pages for each in page["executions"]}
+        return {execution["executionArn"] for page in pages for execution in page["executions"]}

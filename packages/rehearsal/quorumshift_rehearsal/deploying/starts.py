@@ -1,4 +1,4 @@
-"""Who starts the deployment that is rehearsed."""
+"""The values of ``rehearse --start``."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from enum import StrEnum
 
 
 class Start(StrEnum):
-    """``COMMAND``: the rehearsal, as the operator would. ``SCHEDULE``: the service's own
-    schedule."""
+    """What starts the deployment: the rehearsal, acting as an operator (``COMMAND``), or the
+    service's schedule (``SCHEDULE``)."""
 
     COMMAND = "command"
     SCHEDULE = "schedule"

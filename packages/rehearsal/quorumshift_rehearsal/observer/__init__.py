@@ -1,4 +1,4 @@
-"""An outsider's eye on the Raft cluster, from a process of its own."""
+"""Measures the cluster's quorum and leadership from outside, in a separate process."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from quorumshift_rehearsal.observer.record import (
 from quorumshift_rehearsal.reporting import Reporter
 from quorumshift_rehearsal.service.node import CLIENT_PORT
 
-if TYPE_CHECKING:  # this package is also the child, which needs no AWS client
+if TYPE_CHECKING:  # the child process imports this package too, and needs no AWS client
     from awsstage.core.world import World
 
 __all__ = [
@@ -32,10 +32,14 @@ _FINISH_SECONDS = 20.0
 
 
 class Observer:
-    """Watches the member of every task listed in the file ``instances``, which may not exist yet.
-    With the stage's folder instead: of all services, and members may be listed by name.
-    ``etcd``: whether they are etcd's, or answer ``GET /raft/status``, on ``port``.
-    ``stock``: the name of the stock server that they are instead."""
+    """Controls the child process that polls every task's cluster member.
+
+    ``instances``: the file that lists a service's tasks, which may not exist yet. Pass the
+    simulator's folder instead to cover all services, and to resolve members that are listed by DNS
+    name.
+    ``etcd``: whether to use etcd's API on ``port``, instead of ``GET /raft/status``.
+    ``stock``: the name of a server in the ``stock`` package, to use that server's API instead.
+    """
 
     def __init__(
         self,
@@ -60,19 +64,20 @@ class Observer:
         )
 
     def start(self) -> None:
-        """Returns once it watches, cluster or not. Raises ``ReporterFailed``."""
+        """Start the process and wait for its first report, even if there's no cluster yet. Raises
+        ``ReporterFailed``."""
         self._child.start()
         self.snapshot()
 
     def snapshot(self) -> ObserverSnapshot:
-        """What was seen last; at most half a second old, and not older than the last change.
-        Raises ``ReporterFailed`` when the process died."""
-        return self._child.wait_for(lambda _seen: True, "a progress report", _START_SECONDS)
+        """Return the latest snapshot. The process sends one after each change, and every half
+        second. Raises ``ReporterFailed`` if it has died."""
+        return self._child.wait_for(lambda _snapshot: True, "a progress report", _START_SECONDS)
 
     def latest(self) -> ObserverSnapshot | None:
-        """For views; see :meth:`Reporter.latest`."""
+        """Return the latest snapshot, if any, without waiting or raising. Views use this."""
         return self._child.latest()
 
     def finish(self) -> ObserverResult:
-        """Stop, and return what was seen in all. Raises ``ReporterFailed``."""
+        """Stop the process, and return the totals for the whole run. Raises ``ReporterFailed``."""
         return self._child.finish(_FINISH_SECONDS)

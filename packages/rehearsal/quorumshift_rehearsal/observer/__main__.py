@@ -1,4 +1,4 @@
-"""``python -m quorumshift_rehearsal.observer --instances FILE``."""
+"""The entry point of the observer's child process."""
 
 from __future__ import annotations
 
@@ -11,9 +11,10 @@ from awsstage.core.processes import die_with_parent
 
 
 def main() -> int:
-    """Run until ``finish`` comes by standard input; ends quietly when that is closed."""
+    """Observe the cluster until ``finish`` arrives on standard input. If standard input closes
+    instead, exit without a result."""
     die_with_parent()
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C: the rehearsal ends us in its own order
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # on Ctrl-C, the parent stops this process
     parser = argparse.ArgumentParser(prog="quorumshift_rehearsal.observer")
     parser.add_argument("--instances", type=Path, required=True, help="the service's tasks")
     parser.add_argument("--no-etcd", action="store_true", help="poll GET /raft/status instead")

@@ -1,25 +1,25 @@
-"""What the observer makes of its samples. Pure: times are passed in, in seconds.
+"""Computes quorum and leader outages from the observer's samples. It does no I/O, and all times are
+in seconds since the observer started.
 
-A *sample* is what all voters of the newest known configuration reported, at one time. The rules:
+A *sample* is what the voters in the latest member list reported at one moment. The rules are:
 
-* A voter **stands** when it answers as the member that the configuration names. It is **down**
-  when nobody listens at its address, when another member answers there, or when it has not
-  answered for :data:`SILENT_SECONDS`. A slow answer is no missing answer: until then a voter
-  counts with its last report. The time is etcd's election timeout, after which its peers give a
-  silent leader up too.
-* A voter that is down because it is silent, while its process still listens, is **slow** for
-  :data:`GONE_SECONDS`: on a busy machine nobody answers for a second or two, and nobody has gone.
-* **Quorum is lost** while fewer than ⌊n/2⌋ + 1 of the n voters stand or are slow; from the last
-  good sample (or from when the voter that broke the quorum was last heard, whichever is earlier) to
-  the next good one. It is an upper bound.
-* There **is a leader** while a quorum of the voters names the same one in the same term, and it
-  stands and says so itself: followers go on naming a dead leader until their election timeout.
-  A **gap** lasts from the last sample with a leader (or from when the one that fell silent was
-  last heard, whichever is earlier) to the next one with a leader. An upper bound, too; a change of
-  leader that no sample fell into is no gap, and still counts as a change.
-* Nothing is counted before the first good sample: a cluster that is bootstrapping lost nothing.
-* While the observer itself was not running (a busy machine), nothing is known: that time is
-  counted apart, as unmeasured.
+* A voter is **up** if it responds with the ID in the member list. It's **down** if nothing listens
+at its address, if another member responds there, or if it hasn't responded for
+:data:`SILENT_SECONDS`. Until then, its last report counts. The limit is etcd's election timeout,
+after which peers also give up on a silent leader.
+* A voter that is down because it doesn't respond, but still listens, is **slow** for
+:data:`GONE_SECONDS`. On a busy machine, healthy nodes can all stall for a second or two.
+* **The quorum is lost** while fewer than ⌊n/2⌋ + 1 of the n voters are up or slow. The outage
+starts at the last good sample, or at the last response of the voter that broke the quorum if that's
+earlier. It ends at the next good sample, so its length is an upper bound.
+* There **is a leader** while a quorum of the voters reports the same leader and term, and that node
+is up and agrees. Followers keep reporting a dead leader until their election timeout.
+* A **gap** starts at the last sample with a leader, or at that leader's last response if that's
+earlier, and ends at the next sample with a leader. It's also an upper bound. An election between
+two samples counts as a leader change, but not as a gap.
+* Nothing is counted before the first good sample, because the cluster is still bootstrapping.
+* The observer is **blind** while a busy machine gives it no CPU. That time is counted separately,
+as unmeasured.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ GONE_SECONDS = 10.0
 
 @dataclass(frozen=True, slots=True)
 class LeaderView:
-    """Whom a voter names as leader (a Raft id), in which term."""
+    """The leader's Raft ID and the term, as one voter reports them."""
 
     leader: str | None
     term: int
@@ -44,9 +44,13 @@ class LeaderView:
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """``voters``: Raft ids of the newest configuration. ``standing``: what those of them say that
-    stand. ``down``: since when the others have not been heard. ``blind``: for how many seconds
-    before this sample the observer was not running. ``slow``: those that are down, and listen."""
+    """The voters' reports at one moment. Voters are identified by their Raft IDs.
+
+    ``standing``: the report of each voter that is up.
+    ``down``: the time of each other voter's last response.
+    ``blind``: the seconds for which the observer was blind before this sample.
+    ``slow``: the voters that are down, but still listen.
+    """
 
     at: float
     voters: frozenset[str]
@@ -57,44 +61,47 @@ class Sample:
 
     @property
     def has_quorum(self) -> bool:
-        """Enough voters are there."""
-        there = len(self.standing) + len(self.slow)
-        return bool(self.voters) and there >= quorum(len(self.voters))
+        """Whether a majority of the voters is up or only slow."""
+        present = len(self.standing) + len(self.slow)
+        return bool(self.voters) and present >= quorum(len(self.voters))
 
     @property
     def leader(self) -> LeaderView | None:
-        """The leader that a quorum of the voters names, itself included."""
-        named = self._named
-        if named is None or named.leader is None:
+        """The leader that a quorum of the voters reports, provided that it's up and agrees."""
+        view = self._majority_view
+        if view is None or view.leader is None:
             return None
-        return named if self.standing.get(named.leader) == named else None
+        return view if self.standing.get(view.leader) == view else None
 
     @property
     def leaderless_since(self) -> float:
-        """When the leader that a quorum still names was last heard; now, if it does not name one
-        that is down."""
-        named = self._named
-        return self.at if named is None else self.down.get(named.leader or "", self.at)
+        """The time of the leader's last response, if a quorum still reports a leader that is down.
+        Otherwise, the time of this sample."""
+        view = self._majority_view
+        return self.at if view is None else self.down.get(view.leader or "", self.at)
 
     @property
-    def _named(self) -> LeaderView | None:
+    def _majority_view(self) -> LeaderView | None:
+        """The report that a quorum of the voters agrees on, if any."""
         if not self.standing:
             return None
-        said, count = Counter(self.standing.values()).most_common(1)[0]
-        return said if count >= quorum(len(self.voters)) else None
+        view, count = Counter(self.standing.values()).most_common(1)[0]
+        return view if count >= quorum(len(self.voters)) else None
 
     @property
     def lost_since(self) -> float:
-        """When the voter was last heard that was one too many to lose; now, if none was."""
+        """The time of the last response from the voter whose failure broke the quorum, or the time
+        of this sample if the quorum isn't lost."""
         if self.has_quorum or not self.voters:
             return self.at
-        spare = len(self.voters) - quorum(len(self.voters))
-        return sorted(at for voter, at in self.down.items() if voter not in self.slow)[spare]
+        tolerance = len(self.voters) - quorum(len(self.voters))
+        return sorted(at for voter, at in self.down.items() if voter not in self.slow)[tolerance]
 
 
 @dataclass(frozen=True, slots=True)
 class MemberSeen:
-    """One node, as the observer sees it. ``answering``: its etcd is up."""
+    """One node, as the observer sees it. ``standing`` is its role, and ``answering`` is whether its
+    server responds."""
 
     address: str
     standing: RaftRole
@@ -104,7 +111,8 @@ class MemberSeen:
 
 @dataclass(frozen=True, slots=True)
 class ObserverSnapshot:
-    """Now. ``leader`` is an address. The last three are of the whole time."""
+    """The cluster's current state. ``leader`` is an address. The last three fields cover the whole
+    run so far."""
 
     at: float
     members: tuple[MemberSeen, ...]
@@ -118,7 +126,7 @@ class ObserverSnapshot:
 
 @dataclass(frozen=True, slots=True)
 class VotersAt:
-    """From ``at`` on these addresses voted."""
+    """The voters' addresses from the time ``at`` onwards."""
 
     at: float
     voters: tuple[str, ...]
@@ -126,7 +134,7 @@ class VotersAt:
 
 @dataclass(frozen=True, slots=True)
 class LeaderAt:
-    """From ``at`` on this address led, in this term."""
+    """The leader's address and term from the time ``at`` onwards."""
 
     at: float
     leader: str
@@ -135,9 +143,12 @@ class LeaderAt:
 
 @dataclass(frozen=True, slots=True)
 class ObserverResult:
-    """The whole time. ``began``: epoch seconds of ``at`` = 0. ``leader_changes``: how often a
-    leader or its term was followed by another. ``unmeasured_seconds``: the observer itself did not
-    run."""
+    """The observer's measurements for the whole run.
+
+    ``began``: when the observer started, in epoch seconds.
+    ``leader_changes``: how often the leader or its term changed.
+    ``unmeasured_seconds``: how long the observer was blind.
+    """
 
     began: float
     seconds: float
@@ -152,7 +163,8 @@ class ObserverResult:
 
 
 class Outages:
-    """Adds up the times between a good sample and the next good one with a bad one in between."""
+    """Adds up outages. An outage is the time between two good samples that have bad ones between
+    them."""
 
     def __init__(self) -> None:
         self._total = 0.0
@@ -162,7 +174,11 @@ class Outages:
         self._ended = float("-inf")
 
     def add(self, at: float, *, good: bool, since: float, blind: float) -> None:
-        """One sample. ``since``: when things went bad at the latest, if it is bad."""
+        """Start, continue or end an outage with the sample taken at ``at``.
+
+        For a bad sample, ``since`` is the latest time at which the outage can have begun. Outages
+        never overlap, and exclude the ``blind`` seconds before the sample.
+        """
         if self._last_good is None and not good:
             return
         if blind and self._began is not None:
@@ -177,11 +193,11 @@ class Outages:
             self._began = max(self._ended, min(self._last_good, since))
 
     def total(self, now: float) -> float:
-        """Seconds, one that lasts still included."""
+        """Return the total seconds of all outages, including one in progress."""
         return self._total + self._running(now)
 
     def longest(self, now: float) -> float:
-        """Seconds of the longest one, one that lasts still included."""
+        """Return the seconds of the longest outage, including one in progress."""
         return max(self._longest, self._running(now))
 
     def _running(self, now: float) -> float:
@@ -189,7 +205,8 @@ class Outages:
 
 
 class Record:
-    """Everything that the samples reported so far."""
+    """Running totals over the samples so far. ``troubled`` is true if the latest sample had no
+    leader."""
 
     def __init__(self) -> None:
         self.samples = 0
@@ -203,7 +220,7 @@ class Record:
         self._leaderless = Outages()
 
     def add(self, sample: Sample) -> None:
-        """Take one sample in; they come in order."""
+        """Update the totals with a sample. Samples must be added in time order."""
         self.samples += 1
         self._at = sample.at
         self.leader = sample.leader
@@ -224,12 +241,10 @@ class Record:
 
     @property
     def quorum_lost_seconds(self) -> float:
-        """In all."""
         return round(self._quorum.total(self._at), 3)
 
     @property
     def leaderless_seconds(self) -> float:
-        """In all."""
         return round(self._leaderless.total(self._at), 3)
 
     @property

@@ -1,4 +1,4 @@
-"""Lets the observer ask an unmodified server."""
+"""Lets the observer poll the unmodified servers of the ``stock`` package."""
 
 from __future__ import annotations
 
@@ -18,7 +18,8 @@ from quorumshift_rehearsal.stock.base import NodeView, StockServer
 
 
 class StockGateway(Gateway):
-    """Learns from ``StockServer.look`` what :class:`Gateway` learns from etcd."""
+    """Adapts a ``StockServer`` to the interface of :class:`Gateway`, the etcd client that the
+    observer uses."""
 
     def __init__(self, server: StockServer, folder: Path) -> None:
         super().__init__(0)
@@ -27,24 +28,32 @@ class StockGateway(Gateway):
         self._last: dict[str, NodeView] = {}
 
     async def status(self, address: str, seconds: float) -> Status:
-        """Ask one node about itself."""
-        look, loop = self._server.look, asyncio.get_running_loop()
+        """Query a node's status in a worker thread, with a timeout of ``seconds``, and keep the
+        response for :meth:`members`.
+
+        The member count stands in for the applied index, so the observer prefers the longest member
+        list.
+        """
+        query, loop = self._server.look, asyncio.get_running_loop()
         try:
-            view = await loop.run_in_executor(self._threads, look, self._folder, address, seconds)
+            view = await loop.run_in_executor(self._threads, query, self._folder, address, seconds)
         except TimeoutError:
             raise Silent(f"{address} did not respond") from None
         except OSError as error:
             raise Refused(f"{address} did not respond: {error}") from None
         self._last[address] = view
-        learns = any(one.raft_id == view.raft_id and not one.votes for one in view.members)
-        return Status(view.raft_id, "", view.term, view.leader, 0, len(view.members), learns)
+        is_learner = any(
+            member.raft_id == view.raft_id and not member.votes for member in view.members
+        )
+        return Status(view.raft_id, "", view.term, view.leader, 0, len(view.members), is_learner)
 
     async def members(self, address: str, seconds: float, *, confirmed: bool = False) -> Members:
-        """The list in that node's last answer."""
+        """Return the member list from the node's last status response, without a new request."""
         view = self._last.get(address)
         if view is None or not view.members:
             raise Silent(f"{address} returned an empty member list")
-        listed = (
-            Member(one.raft_id, one.raft_id, one.address, not one.votes) for one in view.members
+        members = (
+            Member(member.raft_id, member.raft_id, member.address, not member.votes)
+            for member in view.members
         )
-        return Members(view.raft_id, view.term, tuple(listed))
+        return Members(view.raft_id, view.term, tuple(members))

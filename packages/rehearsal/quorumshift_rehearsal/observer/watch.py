@@ -1,4 +1,8 @@
-"""Asks every member, ten times a second, and reports what it saw."""
+"""The observer's main loop: polls every member ten times a second, and reports to the parent
+process.
+
+``record.py`` defines when a voter is up, down or slow, and computes the outages.
+"""
 
 from __future__ import annotations
 
@@ -32,16 +36,17 @@ from quorumshift_rehearsal.syncobj.client import ContractGateway
 
 INTERVAL_SECONDS = 0.1
 TROUBLED_INTERVAL_SECONDS = 0.02
-"""While no leader is known: the end of the gap is then known more exactly."""
-_LIST_SECONDS = 0.25
-_REPORT_SECONDS = 0.5
-_BEAT_SECONDS = 0.05
-_BLIND_SECONDS = 0.25
+"""The shorter poll interval while there's no leader, which measures the gap more precisely."""
+_MEMBER_LIST_INTERVAL_SECONDS = 0.25
+_REPORT_INTERVAL_SECONDS = 0.5
+_STALL_CHECK_SECONDS = 0.05
+_MIN_STALL_SECONDS = 0.25
 _IP = re.compile(r"[\d.]+")
 
 
 def run(instances: Path, port: int, *, etcd: bool, stock: str = "") -> int:
-    """Watch until asked to finish. Returns the exit code."""
+    """Choose the client for the server type, and observe the cluster until the parent asks to
+    finish. Return the exit code."""
     if stock:
         server, folder = stock_server(stock), instances if instances.is_dir() else instances.parent
         return asyncio.run(_run(instances, StockGateway(server, folder), server.asks_every))
@@ -49,16 +54,18 @@ def run(instances: Path, port: int, *, etcd: bool, stock: str = "") -> int:
 
 
 async def _run(instances: Path, gateway: Gateway, interval: float | None = None) -> int:
+    """Observe until standard input has a line or closes. Report the result if the line is
+    ``finish``."""
     commands = await standard_input()
     watch = Watch(gateway, instances)
-    told = asyncio.create_task(commands.readline())
-    endless = [asyncio.create_task(watch.beat()), asyncio.create_task(watch.follow(interval))]
-    ended, _ = await asyncio.wait([told, *endless], return_when=asyncio.FIRST_COMPLETED)
+    next_command = asyncio.create_task(commands.readline())
+    loops = [asyncio.create_task(watch.beat()), asyncio.create_task(watch.follow(interval))]
+    ended, _ = await asyncio.wait([next_command, *loops], return_when=asyncio.FIRST_COMPLETED)
     for task in ended:
-        task.result()  # raises what went wrong in one that should not have ended
-    for task in endless:
+        task.result()  # raises the exception of a loop that crashed
+    for task in loops:
         task.cancel()
-    if told.result().strip() == b"finish":
+    if next_command.result().strip() == b"finish":
         write_report(result=watch.result())
     await watch.close()
     gateway.close()
@@ -66,8 +73,13 @@ async def _run(instances: Path, gateway: Gateway, interval: float | None = None)
 
 
 class MemberPoller:
-    """One address that may have a member. An answer may take longer than the interval between two
-    samples; it is then waited for, not asked for again."""
+    """Polls one address for its member's status. A request can stay in flight across several
+    samples.
+
+    ``heard_at``: the time of the last response.
+    ``up``: whether the last request succeeded.
+    ``listens``: like ``up``, except that a timeout leaves it unchanged.
+    """
 
     def __init__(self, gateway: Gateway, address: str, now: float) -> None:
         self.status: Status | None = None
@@ -76,13 +88,13 @@ class MemberPoller:
         self.listens = False
         self._gateway = gateway
         self._address = address
-        self._asking: asyncio.Task[None] | None = None
+        self._request: asyncio.Task[None] | None = None
 
     def ask(self) -> asyncio.Task[None]:
-        """Ask, unless an answer is still awaited."""
-        if self._asking is None or self._asking.done():
-            self._asking = asyncio.create_task(self._ask())
-        return self._asking
+        """Return the status request that is in flight, or start a new one."""
+        if self._request is None or self._request.done():
+            self._request = asyncio.create_task(self._ask())
+        return self._request
 
     async def _ask(self) -> None:
         try:
@@ -97,14 +109,14 @@ class MemberPoller:
 
     async def close(self) -> None:
         """Cancel the last request."""
-        if self._asking is not None:
-            self._asking.cancel()
-            await asyncio.gather(self._asking, return_exceptions=True)
+        if self._request is not None:
+            self._request.cancel()
+            await asyncio.gather(self._request, return_exceptions=True)
 
 
 class Watch:
-    """Takes the samples. ``members``: the newest configuration, of the leader where there is one,
-    else of the voter that has applied most."""
+    """Samples the cluster. ``members`` is the latest member list, from the leader if there is one,
+    and otherwise from the most up-to-date node."""
 
     def __init__(self, gateway: Gateway, instances: Path) -> None:
         self.members: tuple[Member, ...] = ()
@@ -116,22 +128,24 @@ class Watch:
         self._began = self._clock()
         self._began_epoch = time.time()
         self._listed_at = 0.0
-        self._blind = 0.0
+        self._stalled_seconds = 0.0
         self._voters: list[VotersAt] = []
         self._leaders: list[LeaderAt] = []
         self._reported: tuple[float, object] = (0.0, None)
 
     async def beat(self) -> None:
-        """Notice when this process was not given the processor."""
+        """Add up the time in which this process got no CPU, by checking how late a short sleep
+        ends."""
         while True:
             before = self._clock()
-            await asyncio.sleep(_BEAT_SECONDS)
-            late = self._clock() - before - _BEAT_SECONDS
-            if late > _BLIND_SECONDS:
-                self._blind += late
+            await asyncio.sleep(_STALL_CHECK_SECONDS)
+            late = self._clock() - before - _STALL_CHECK_SECONDS
+            if late > _MIN_STALL_SECONDS:
+                self._stalled_seconds += late
 
     async def follow(self, interval: float | None = None) -> None:
-        """Sample and report, for ever. ``interval``: for a server that is costly to ask."""
+        """Sample and report until cancelled. ``interval`` overrides the poll interval for a server
+        that is expensive to query."""
         self._report()
         while True:
             before = self._clock()
@@ -142,38 +156,41 @@ class Watch:
             await asyncio.sleep(max(0.0, before + pause - self._clock()))
 
     async def close(self) -> None:
-        """Give up what is still awaited."""
+        """Cancel the requests that are in flight."""
         for poller in self._pollers.values():
             await poller.close()
 
     async def _sample(self, timeout: float) -> None:
-        before = {member.address for member in self.members}
-        questions = [self._poller(address).ask() for address in self._addresses()]
-        if questions:
-            await asyncio.wait(questions, timeout=timeout)
-        if self._clock() - self._listed_at > _LIST_SECONDS:
+        """Poll the nodes for up to ``timeout`` seconds, refresh the member list if needed, and
+        record the sample."""
+        old_addresses = {member.address for member in self.members}
+        requests = [self._get_poller(address).ask() for address in self._addresses_to_poll()]
+        if requests:
+            await asyncio.wait(requests, timeout=timeout)
+        if self._clock() - self._listed_at > _MEMBER_LIST_INTERVAL_SECONDS:
             await self._list()
-        sample = self._now()
+        sample = self._build_sample()
         if sample.leader is None or sample.leader != self.record.leader:
-            # Something has changed; was it the configuration, too?
+            # The leader is missing or has changed, so the member list may be stale too.
             await self._list()
-            sample = self._now()
-        joined = {member.address for member in self.members} - before
-        if joined and not sample.has_quorum:  # they have not been asked since they joined
-            await asyncio.wait([self._poller(address).ask() for address in joined])
-            sample = self._now()
-        self._blind = 0.0
+            sample = self._build_sample()
+        joined = {member.address for member in self.members} - old_addresses
+        if joined and not sample.has_quorum:  # the new members may just not have been polled yet
+            await asyncio.wait([self._get_poller(address).ask() for address in joined])
+            sample = self._build_sample()
+        self._stalled_seconds = 0.0
         self.record.add(sample)
-        self._note()
+        self._record_changes()
 
-    def _addresses(self) -> set[str]:
-        """Members alone, once there are any: others have no etcd to ask."""
-        listed = {member.address for member in self.members}
-        if listed and not self.record.troubled:
-            return listed
-        return listed | set(read_instances(self._instances))
+    def _addresses_to_poll(self) -> set[str]:
+        """Return the members' addresses. Other tasks normally have no server to query, so they're
+        included only while there's no member list or no leader."""
+        member_addresses = {member.address for member in self.members}
+        if member_addresses and not self.record.troubled:
+            return member_addresses
+        return member_addresses | set(read_instances(self._instances))
 
-    def _poller(self, address: str) -> MemberPoller:
+    def _get_poller(self, address: str) -> MemberPoller:
         if address not in self._pollers:
             self._pollers[address] = MemberPoller(self._gateway, address, self._clock())
         return self._pollers[address]
@@ -182,121 +199,146 @@ class Watch:
         return self._clock() - self._began
 
     async def _list(self) -> None:
+        """Fetch the member list from the most up-to-date node. If that fails, keep the previous
+        list."""
         self._listed_at = self._clock()
-        address = self._best_informed()
+        address = self._find_most_current_node()
         if address is None:
             return
         try:
-            listed = (await self._gateway.members(address, SILENT_SECONDS / 2)).members
+            reported_members = (await self._gateway.members(address, SILENT_SECONDS / 2)).members
         except NoAnswer:
             return
-        members = tuple(replace(one, address=self._locate(one)) for one in listed)
-        if all(one.address for one in members):  # else a node of a new cluster has not started
+        members = tuple(
+            replace(member, address=self._resolve_address(member)) for member in reported_members
+        )
+        # In a new cluster, a node that hasn't started yet has no address.
+        if all(member.address for member in members):
             self.members = members
 
-    def _locate(self, member: Member) -> str:
-        """A member that is listed by name is where Cloud Map says, or said last. A twin under the
-        same name does not take its place."""
+    def _resolve_address(self, member: Member) -> str:
+        """Return a member's IP address, resolving a name through Cloud Map, or an empty string if
+        it's unknown.
+
+        The previous address is kept while the name still resolves to it, so that a twin doesn't
+        take the member's place. It's also kept if the name no longer resolves.
+        """
         if _IP.fullmatch(member.address):
             return member.address
-        found = (
+        addresses = (
             read_hosts(self._instances / HOSTS, [member.address])
             if self._instances.is_dir()
             else []
         )
-        last = next((one.address for one in self.members if one.raft_id == member.raft_id), "")
-        return last if last in found else next(iter(found), last)
+        previous = next((old.address for old in self.members if old.raft_id == member.raft_id), "")
+        return previous if previous in addresses else next(iter(addresses), previous)
 
-    def _best_informed(self) -> str | None:
-        """The leader in the highest term, else who has applied most. The last answer of a node
-        that is no longer asked may be of any age."""
-        asked = self._addresses()
-        said = [
+    def _find_most_current_node(self) -> str | None:
+        """Return the address of a responding node, preferring a leader, then the highest term, then
+        the highest applied index. Nodes that are no longer polled are ignored, because their status
+        may be stale."""
+        polled_addresses = self._addresses_to_poll()
+        candidates = [
             ((status.leads, status.term, status.applied), address)
             for address, poller in self._pollers.items()
-            if address in asked and poller.up and (status := poller.status) is not None
+            if address in polled_addresses and poller.up and (status := poller.status) is not None
         ]
-        return max(said)[1] if said else None
+        return max(candidates)[1] if candidates else None
 
-    def _now(self) -> Sample:
-        standing: dict[str, LeaderView] = {}
+    def _build_sample(self) -> Sample:
+        """Classify the voters by their latest responses. A voter that is down also counts as slow
+        if it still listens and has responded within ``GONE_SECONDS``."""
+        reports: dict[str, LeaderView] = {}
         down: dict[str, float] = {}
         slow: set[str] = set()
         for member in self.members:
             if member.learner:
                 continue
-            poller = self._poller(member.address)
+            poller = self._get_poller(member.address)
             if poller.up and poller.status is not None and poller.status.raft_id == member.raft_id:
-                standing[member.raft_id] = LeaderView(poller.status.leader, poller.status.term)
+                reports[member.raft_id] = LeaderView(poller.status.leader, poller.status.term)
             else:
                 down[member.raft_id] = poller.heard_at - self._began
                 silent = not poller.up and self._clock() - poller.heard_at < GONE_SECONDS
                 slow |= {member.raft_id} if poller.listens and silent else set()
         return Sample(
             at=self._elapsed(),
-            voters=frozenset(standing.keys() | down.keys()),
-            standing=standing,
+            voters=frozenset(reports.keys() | down.keys()),
+            standing=reports,
             down=down,
-            blind=self._blind,
+            blind=self._stalled_seconds,
             slow=frozenset(slow),
         )
 
-    def _note(self) -> None:
-        """Write down what has changed."""
+    def _record_changes(self) -> None:
+        """Append the voters and the leader to their histories, if they have changed."""
         at = round(self._elapsed(), 3)
         voters = tuple(sorted(member.address for member in self.members if not member.learner))
         if voters and (not self._voters or self._voters[-1].voters != voters):
             self._voters.append(VotersAt(at, voters))
-        leader, term = self._leader(), self._term()
+        leader, term = self._leader_address(), self._current_term()
         last = self._leaders[-1] if self._leaders else None
         if leader is not None and (last is None or (last.leader, last.term) != (leader, term)):
             self._leaders.append(LeaderAt(at, leader, term))
 
-    def _leader(self) -> str | None:
-        said = self.record.leader
+    def _leader_address(self) -> str | None:
+        view = self.record.leader
         return next(
-            (m.address for m in self.members if said is not None and m.raft_id == said.leader), None
+            (m.address for m in self.members if view is not None and m.raft_id == view.leader), None
         )
 
-    def _term(self) -> int:
+    def _current_term(self) -> int:
+        """Return the leader's term, or without a leader, the highest term of any responding
+        node."""
         if self.record.leader is not None:
             return self.record.leader.term
-        return max((v.status.term for v in self._pollers.values() if v.up and v.status), default=0)
+        return max(
+            (
+                poller.status.term
+                for poller in self._pollers.values()
+                if poller.up and poller.status
+            ),
+            default=0,
+        )
 
     def _report(self) -> None:
-        """A line when something has changed, and one every half second."""
-        seen = self.snapshot()
-        essence = (seen.members, seen.term, seen.leader, seen.has_quorum)
-        if essence != self._reported[1] or seen.at - self._reported[0] >= _REPORT_SECONDS:
-            self._reported = (seen.at, essence)
-            write_report(snapshot=seen)
+        """Send a snapshot to the parent if the cluster has changed, or if half a second has
+        passed."""
+        snapshot = self.snapshot()
+        state = (snapshot.members, snapshot.term, snapshot.leader, snapshot.has_quorum)
+        if (
+            state != self._reported[1]
+            or snapshot.at - self._reported[0] >= _REPORT_INTERVAL_SECONDS
+        ):
+            self._reported = (snapshot.at, state)
+            write_report(snapshot=snapshot)
 
     def snapshot(self) -> ObserverSnapshot:
-        """What is known now."""
-        leader = self._leader()
-        listed = {member.address: member for member in self.members}
+        """Return the current state of every member and running task, with the totals so far."""
+        leader = self._leader_address()
+        members = {member.address: member for member in self.members}
         running = set(read_instances(self._instances))
         return ObserverSnapshot(
             at=round(self._elapsed(), 3),
             members=tuple(
                 MemberSeen(
                     address=address,
-                    standing=_standing(listed.get(address)),
+                    standing=_get_role(members.get(address)),
                     is_leader=address == leader,
-                    answering=address in listed and self._poller(address).up,
+                    answering=address in members and self._get_poller(address).up,
                 )
-                for address in sorted(listed.keys() | running, key=_numeric)
+                for address in sorted(members.keys() | running, key=_ip_sort_key)
             ),
-            term=self._term(),
+            term=self._current_term(),
             leader=leader,
-            has_quorum=self._now().has_quorum,
+            has_quorum=self._build_sample().has_quorum,
             quorum_lost_seconds=self.record.quorum_lost_seconds,
             leader_changes=self.record.leader_changes,
             longest_gap_seconds=self.record.longest_gap_seconds,
         )
 
     def result(self) -> ObserverResult:
-        """The whole time."""
+        """Return the measurements for the whole run."""
         record = self.record
         return ObserverResult(
             began=self._began_epoch,
@@ -312,11 +354,11 @@ class Watch:
         )
 
 
-def _standing(member: Member | None) -> RaftRole:
+def _get_role(member: Member | None) -> RaftRole:
     if member is None:
         return RaftRole.NON_MEMBER
     return RaftRole.LEARNER if member.learner else RaftRole.VOTER
 
 
-def _numeric(address: str) -> tuple[int, ...]:
+def _ip_sort_key(address: str) -> tuple[int, ...]:
     return tuple(int(part) for part in address.split("."))

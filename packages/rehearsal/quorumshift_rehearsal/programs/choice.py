@@ -1,4 +1,8 @@
-"""Which program plays the service, and what that changes in its configuration."""
+"""Chooses the program that the tasks run, and adapts the configuration to it.
+
+A *sample* is a built-in service that runs in place of the user's. A *behaviour* is how an image
+acts in order to simulate a fault, such as ``exit``.
+"""
 
 from __future__ import annotations
 
@@ -24,17 +28,21 @@ from quorumshift_rehearsal.service.node import CLIENT_PORT, HTTP_PORT, PEER_PORT
 from quorumshift_rehearsal.stock import stock_server
 from quorumshift_rehearsal.stock.base import StockServer
 
-_REAL = {"normal", "exit"}
+_GENERIC_BEHAVIOURS = {"normal", "exit"}
 """The behaviours that need no sample: any program can be replaced by one that exits."""
-_EXITS = ("/bin/sh", "-c", "echo 'simulated crash at startup' >&2; exit 1")
-_CALLS_PORT = 8081
+_CRASH_COMMAND = ("/bin/sh", "-c", "echo 'simulated crash at startup' >&2; exit 1")
+_MEMBERSHIP_API_PORT = 8081
 
 
 @dataclass(frozen=True, slots=True)
 class Program:
-    """With a ``command``, the user's own. With ``launcher``, the files of ``dockerfile``, or
-    without one those that ``init`` writes. Otherwise ``sample``. ``why``: a sample plays the
-    service."""
+    """The program that the tasks run, which is ``sample`` by default.
+
+    ``command``: the user's own command, to run instead.
+    ``launcher``: whether to run the launcher, from ``dockerfile`` or else from the files that
+    ``init`` writes.
+    ``why``: a sentence for the user about why a sample runs instead of their code.
+    """
 
     sample: Sample
     command: tuple[str, ...] = ()
@@ -42,79 +50,94 @@ class Program:
     dockerfile: Path | None = None
     why: str = ""
     observed: bool = True
-    """Whether the observer can ask its nodes."""
+    """Whether the observer can query the nodes for their members and leader."""
     stock: bool = False
-    """Each node has a service of its own, which runs an unmodified server without a launcher."""
+    """Whether the tasks run an unmodified server without a launcher, in services that the user
+    created."""
 
     @property
     def server(self) -> StockServer | None:
-        """The server that plays it, unless that is etcd, a sample or the user's command."""
+        """The server from the ``stock`` package that the tasks run. It's ``None`` for etcd, the
+        Python samples and the user's command."""
         return stock_server(self.sample.name) if self.sample.stock and not self.command else None
 
     @property
     def stand_in(self) -> bool:
-        """Whether nothing of the user's runs."""
+        """Whether a sample stands in for the service, so that none of the user's code runs."""
         return not (self.command or self.dockerfile)
 
     @property
     def protocol(self) -> str:
-        """What the load speaks."""
+        """The protocol that the load generator uses."""
         if self.server:
             return self.server.name
         return GET if self.command else ETCD_JSON if self.launcher or self.stock else KV
 
     @property
     def etcd_version(self) -> str:
-        """Of the rehearsal's etcd; empty if the tasks need not run it."""
+        """The version of the rehearsal's etcd, or an empty string for another server or the user's
+        command."""
         return find_etcd().version if self.sample.etcd and not self.command else ""
 
     def __str__(self) -> str:
         if self.command:
             return f"your command, {shlex.join(self.command)}"
         if self.server:
-            return f"a sample cluster of unmodified {self.server.name} {_version(self.server)}"
+            return f"a sample cluster of unmodified {self.server.name} {_get_cached_version(self.server)}"
         etcd = f"etcd {self.etcd_version}, {find_etcd().origin}" if self.etcd_version else ""
         if self.dockerfile:
             return f"the files from {self.dockerfile}, with {etcd}"
         if self.stock:
             return f"a sample cluster of unmodified {etcd}, using EFS and Cloud Map"
-        inside = f" It uses {etcd}." if etcd else ""
+        etcd_note = f" It uses {etcd}." if etcd else ""
         sample = f"the {self.sample.name} sample, not your own code."
-        return f"{sample}{inside} {self.why}".strip()
+        return f"{sample}{etcd_note} {self.why}".strip()
 
     def overrides(self, plain: Configuration) -> dict[str, Any]:
-        """What must change in the configuration for this program to run."""
+        """Return the configuration overrides that this program needs.
+
+        The user's image isn't available, so commands that depend on it are removed. A Python sample
+        also needs ports that fit the etcd that it runs internally.
+        """
         service, raft = plain.service, plain.raft
-        changed: dict[str, Any] = {}
+        overrides: dict[str, Any] = {}
         # A sample finds its peers as the launcher does. An adopted service has its own Cloud Map.
         if not plain.discovery.cloud_map and (raft.launcher or not self.command):
-            changed["discovery.cloud_map"] = f"{service.name}.internal"
+            overrides["discovery.cloud_map"] = f"{service.name}.internal"
         if self.launcher or self.server:
-            return changed
+            return overrides
         if service.command:
-            changed["service.command"] = []
+            overrides["service.command"] = []
         if service.health_command and not (
             self.command and shutil.which(service.health_command[0])
         ):
-            changed["service.health_command"] = []  # it is in the image; health_path is asked
+            overrides["service.health_command"] = []  # it's only in the image, so use health_path
         if self.command:
-            return changed
+            return overrides
         if not raft.bootstrap_port or raft.recovery_port not in (0, raft.bootstrap_port):
-            changed["raft.bootstrap_port"] = raft.recovery_port or RECOVERY_PORT
+            overrides["raft.bootstrap_port"] = raft.recovery_port or RECOVERY_PORT
         if raft.launcher:
-            changed |= {"raft.launcher": False, "service.health_path": "/health"}
+            overrides |= {"raft.launcher": False, "service.health_path": "/health"}
         if raft.dialect == "etcd" and (raft.port, raft.peer_port) != (CLIENT_PORT, PEER_PORT):
-            changed |= {"raft.port": CLIENT_PORT, "raft.peer_port": PEER_PORT}
+            overrides |= {"raft.port": CLIENT_PORT, "raft.peer_port": PEER_PORT}
         if raft.dialect == "http" and raft.port in (CLIENT_PORT, service.port):
-            changed["raft.port"] = _CALLS_PORT
+            overrides["raft.port"] = _MEMBERSHIP_API_PORT
         if service.port == CLIENT_PORT:
-            changed |= {"service.port": HTTP_PORT, "service.health_port": 0}
-        return changed
+            overrides |= {"service.port": HTTP_PORT, "service.health_port": 0}
+        return overrides
 
     def push(
-        self, world: World, repository: str, tag: str, version: str, behaviour: str, **sample: Any
+        self,
+        world: World,
+        repository: str,
+        tag: str,
+        version: str,
+        behaviour: str,
+        **sample_options: Any,
     ) -> str:
-        """Push an image of it, and return the reference. ``sample``: for ``images.push``."""
+        """Push an image of this program, and return its reference. ``sample_options`` apply only to
+        a Python sample, which simulates ``behaviour`` itself. For ``exit``, any other program is
+        replaced with a command that crashes."""
         if self.server and behaviour != "exit":
             image = self.server.image(world, version, per_node=self.stock)
             return images.push_stock(world, repository, tag, version, image)
@@ -122,58 +145,68 @@ class Program:
             return images.push_stock_etcd(world, repository, tag, version)
         if not (self.command or self.launcher or self.stock or self.server):
             module = self.sample.module
-            return images.push(world, repository, tag, version, behaviour, module, **sample)
+            return images.push(world, repository, tag, version, behaviour, module, **sample_options)
         if self.command or behaviour == "exit":
-            command = _EXITS if behaviour == "exit" else self.command
+            command = _CRASH_COMMAND if behaviour == "exit" else self.command
             return images.push_command(world, repository, tag, version, command)
         return images.push_launcher(world, repository, tag, version, self.dockerfile)
 
 
 def choose(
-    file: Path, plain: Configuration, command: Sequence[str], behaviours: set[str], wants: str
+    file: Path,
+    configuration: Configuration,
+    command: Sequence[str],
+    behaviours: set[str],
+    option_name: str,
 ) -> Program:
-    """The program for the configuration ``plain`` in ``file``. ``command``: of the command line.
-    ``behaviours``: of the images that ``wants``, an option, needs. Raises ``CannotStart``."""
-    sample, needs_sample = sample_of(plain), not behaviours <= _REAL
-    if own := command or plain.rehearsal.command:
+    """Choose the program for ``configuration``, which was loaded from ``file``. Prefer the user's
+    command, then their launcher's Dockerfile, then a sample.
+
+    ``command`` is the value of ``--command``. ``behaviours`` are those that the images need, and
+    ``option_name`` is the option that requires them, for messages. Raises ``CannotStart``.
+    """
+    sample, needs_sample = sample_of(configuration), not behaviours <= _GENERIC_BEHAVIOURS
+    if user_command := command or configuration.rehearsal.command:
         if needs_sample:
             raise CannotStart(
-                f"{wants} works only with the sample services, which can simulate that behaviour; "
+                f"{option_name} works only with the sample services, which can simulate that behaviour; "
                 "choose another fault, or rehearse without your own command"
             )
-        if not plain.service.trial:
+        if not configuration.service.trial:
             raise CannotStart(
                 f"{file}: set service.trial_path to the path that the load generator should "
                 "request from your program"
             )
-        dialect = plain.raft.dialect
+        dialect = configuration.raft.dialect
         return Program(
             replace(sample, etcd=dialect == "etcd", players=0, contracts=False),
-            _runnable(own, Path.cwd() if command else file.parent),
-            observed=dialect == "etcd" or (dialect == "http" and not plain.raft.admin_api),
+            _resolve_command(user_command, Path.cwd() if command else file.parent),
+            observed=dialect == "etcd" or (dialect == "http" and not configuration.raft.admin_api),
         )
     if sample.stock:
         return Program(sample)
-    if not plain.raft.launcher:
+    if not configuration.raft.launcher:
         return Program(sample, why="To run your own program, use --command.")
     if needs_sample:
-        return Program(sample, why=f"{wants} works only with a sample service.")
+        return Program(sample, why=f"{option_name} works only with a sample service.")
     dockerfile = file.with_name(starter.DOCKERFILE)
     if file == sample.configuration:
         return Program(sample, launcher=True)
     if not dockerfile.exists():
         return Program(sample, launcher=True, why=f"{dockerfile} was not found.")
-    read_dockerfile(dockerfile, find_etcd().files)
+    read_dockerfile(dockerfile, find_etcd().files)  # rejects an unsupported Dockerfile early
     return Program(sample, launcher=True, dockerfile=dockerfile)
 
 
 @functools.cache
-def _version(server: StockServer) -> str:
+def _get_cached_version(server: StockServer) -> str:
     return server.version()
 
 
-def _runnable(command: Sequence[str], folder: Path) -> tuple[str, ...]:
-    """With absolute paths for the files that it names in ``folder``: a task has its own disk."""
+def _resolve_command(command: Sequence[str], folder: Path) -> tuple[str, ...]:
+    """Make the program's path absolute, along with each argument that is a file in ``folder``,
+    because a task runs in its own directory. Raises ``CannotStart`` if the program can't be
+    executed."""
     first, *rest = command
     program = os.path.abspath(folder / first) if os.sep in first else shutil.which(first)
     if program is None or not os.path.isfile(program):
@@ -185,5 +218,5 @@ def _runnable(command: Sequence[str], folder: Path) -> tuple[str, ...]:
         raise CannotStart(f"the command {program or first} was not found; {hint}")
     if not os.access(program, os.X_OK):
         raise CannotStart(f"the command {program} is not executable; run chmod +x on it")
-    files = (os.path.abspath(folder / w) if os.path.isfile(folder / w) else w for w in rest)
-    return (program, *files)
+    arguments = (os.path.abspath(folder / w) if os.path.isfile(folder / w) else w for w in rest)
+    return (program, *arguments)

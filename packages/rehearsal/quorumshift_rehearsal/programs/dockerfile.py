@@ -1,7 +1,8 @@
-"""Lays out the files of a Dockerfile in a folder, without Docker.
+"""Lays out an image's files in a folder from its Dockerfile, without Docker.
 
-It follows ``COPY``, ``ENV``, ``ENTRYPOINT`` and ``CMD`` of the last stage. This machine's Python
-stands for the base image, and its etcd for what is copied from another stage. ``RUN`` is not run.
+It applies the last stage's ``COPY``, ``ENV``, ``WORKDIR``, ``ENTRYPOINT`` and ``CMD``, and ignores
+``RUN``. This machine's Python replaces the base image, and its etcd replaces the files from other
+stages.
 """
 
 from __future__ import annotations
@@ -19,7 +20,8 @@ from quorumshift.files import BadFile, read_text
 
 @dataclass(slots=True)
 class Layout:
-    """What a Dockerfile says. ``files``: path in the image → its source, and its mode if given."""
+    """The image that a Dockerfile describes. ``files`` maps each path in the image to its source
+    and its ``--chmod`` mode, if any."""
 
     files: dict[PurePosixPath, tuple[Path, int | None]] = field(default_factory=dict)
     environment: dict[str, str] = field(default_factory=dict)
@@ -28,7 +30,8 @@ class Layout:
     directory: PurePosixPath = field(default_factory=lambda: PurePosixPath("/"))
 
     def write(self, root: Path) -> None:
-        """Put the files below ``root``."""
+        """Create the image's files under ``root``: as symbolic links, or as copies if they need
+        their own mode."""
         for path, (source, mode) in self.files.items():
             target = root / path.relative_to("/")
             target.parent.mkdir(parents=True, exist_ok=True)
@@ -40,20 +43,22 @@ class Layout:
                 target.chmod(mode)
 
     def below(self, root: Path, word: str) -> str:
-        """``word``, or where it is below ``root`` if it is the path of a copied file."""
+        """Prefix a word of the command line with ``root`` if it's the path of one of the image's
+        files."""
         return f"{root}{word}" if PurePosixPath(word) in self.files else word
 
 
-def read_dockerfile(file: Path, of_stages: Mapping[str, Path]) -> Layout:
-    """``of_stages``: by name, the files that other stages have. Raises ``CannotStart``."""
+def read_dockerfile(file: Path, stage_files: Mapping[str, Path]) -> Layout:
+    """Parse a Dockerfile's last stage. ``stage_files`` has the local files that ``COPY --from`` can
+    copy, by name. Raises ``CannotStart``."""
     layout = Layout()
-    for number, instruction, rest in _instructions(file):
+    for number, instruction, rest in _read_instructions(file):
         try:
             match instruction:
                 case "FROM":
                     layout = Layout()
                 case "COPY":
-                    _copy(layout, _words(rest), file.parent, of_stages)
+                    _apply_copy(layout, _split_copy_arguments(rest), file.parent, stage_files)
                 case "ENV":
                     words = shlex.split(rest)
                     pairs = words if "=" in words[0] else [f"{words[0]}={' '.join(words[1:])}"]
@@ -61,9 +66,9 @@ def read_dockerfile(file: Path, of_stages: Mapping[str, Path]) -> Layout:
                 case "WORKDIR":
                     layout.directory /= rest
                 case "ENTRYPOINT":
-                    layout.entrypoint = _command(rest)
+                    layout.entrypoint = _parse_command(rest)
                 case "CMD":
-                    layout.command = _command(rest)
+                    layout.command = _parse_command(rest)
         except (ValueError, IndexError, OSError) as error:
             raise CannotStart(f"{file}:{number}: {instruction}: {error}") from None
     if not layout.entrypoint and not layout.command:
@@ -71,7 +76,9 @@ def read_dockerfile(file: Path, of_stages: Mapping[str, Path]) -> Layout:
     return layout
 
 
-def _instructions(file: Path) -> Iterator[tuple[int, str, str]]:
+def _read_instructions(file: Path) -> Iterator[tuple[int, str, str]]:
+    """Yield each instruction's last line number, keyword and arguments. Continuation lines are
+    joined, and comments are skipped."""
     try:
         lines = read_text(file, comment="#").split("\n")
     except BadFile as error:
@@ -87,26 +94,32 @@ def _instructions(file: Path) -> Iterator[tuple[int, str, str]]:
             joined = ""
 
 
-def _words(text: str) -> list[str]:
-    flags, bracket, listed = text.partition("[")
-    return [*flags.split(), *(json.loads(bracket + listed) if bracket else ())]
+def _split_copy_arguments(text: str) -> list[str]:
+    """Split the arguments of ``COPY``, which are plain words, or flags followed by a JSON array."""
+    flags, bracket, array_rest = text.partition("[")
+    return [*flags.split(), *(json.loads(bracket + array_rest) if bracket else ())]
 
 
-def _command(text: str) -> list[str]:
+def _parse_command(text: str) -> list[str]:
+    """Parse ``ENTRYPOINT`` or ``CMD``, in either exec form (a JSON array) or shell form."""
     return list(map(str, json.loads(text))) if text.startswith("[") else ["/bin/sh", "-c", text]
 
 
-def _copy(layout: Layout, words: list[str], context: Path, of_stages: Mapping[str, Path]) -> None:
+def _apply_copy(
+    layout: Layout, words: list[str], context: Path, stage_files: Mapping[str, Path]
+) -> None:
+    """Add the files of a ``COPY`` instruction to ``layout``. ``context`` is the build context's
+    folder."""
     flags = dict(word[2:].partition("=")[::2] for word in words if word.startswith("--"))
     *sources, target = (word for word in words if not word.startswith("--"))
     for source in sources:
         name = PurePosixPath(source).name
-        found = of_stages.get(name) if "from" in flags else (context / source).absolute()
-        if found is None:
-            raise ValueError(f"in a rehearsal, COPY --from can copy only {', '.join(of_stages)}")
-        if not found.is_file():
+        local_file = stage_files.get(name) if "from" in flags else (context / source).absolute()
+        if local_file is None:
+            raise ValueError(f"in a rehearsal, COPY --from can copy only {', '.join(stage_files)}")
+        if not local_file.is_file():
             raise ValueError(
-                f"{found} is missing or is not a file; a rehearsal can copy only individual files"
+                f"{local_file} is missing or is not a file; a rehearsal can copy only individual files"
             )
         path = layout.directory / target / (name if target.endswith(("/", ".")) else "")
-        layout.files[path] = found, int(flags["chmod"], 8) if "chmod" in flags else None
+        layout.files[path] = local_file, int(flags["chmod"], 8) if "chmod" in flags else None

@@ -1,4 +1,5 @@
-"""The images of a rehearsal: a sample's, the launcher's, or one with the user's own command."""
+"""Pushes a rehearsal's images to the simulated ECR. An image is a local command with environment
+variables, and each push returns the image's reference."""
 
 from __future__ import annotations
 
@@ -28,20 +29,21 @@ from quorumshift_rehearsal.stock.base import Image
 
 DEFAULT_MODULE = "quorumshift_rehearsal.service"
 NEW_TAG = "v2"
-"""The image that a rehearsal deploys, unless it deploys what serves."""
+"""The tag of version 2, the new image that a rehearsal deploys."""
 VERSION = "QUORUMSHIFT_IMAGE_VERSION"
-"""Every image sets it, to 1 or 2."""
+"""An environment variable that every image sets: 1 for the old version, and 2 for the new one."""
 _ONE_PROCESSOR = {"GOMAXPROCS": "1"}
-"""Six etcds share a laptop's processors, and more threads only lengthen everybody's answers."""
-_PROGRAMS = ("usr/local/sbin", "usr/local/bin", "usr/sbin", "usr/bin", "sbin", "bin")
-_STOCK_ETCD = f"""
+"""Six etcd processes share a laptop's processors, so more threads would only add latency."""
+_PATH_FOLDERS = ("usr/local/sbin", "usr/local/bin", "usr/sbin", "usr/bin", "sbin", "bin")
+_STOCK_ETCD_SCRIPT = f"""
 import json, os, urllib.request
 task = json.load(urllib.request.urlopen(os.environ["ECS_CONTAINER_METADATA_URI_V4"]))
 url = "http://" + task["Networks"][0]["IPv4Addresses"][0]
 listen = [f"--listen-client-urls={{url}}:{CLIENT_PORT}", f"--listen-peer-urls={{url}}:{PEER_PORT}"]
 os.execvp("etcd", ["etcd", *listen])
 """
-"""On AWS etcd would listen on all addresses. Here the tasks share one machine."""
+"""Starts etcd on its task's address. On AWS it would listen on all addresses, but here the tasks
+share one machine."""
 
 
 def push(
@@ -54,18 +56,20 @@ def push(
     contract: str = EXTENDED,
     last_seconds: float = 0.0,
 ) -> str:
-    """Push a sample's image, and return its reference with the digest. ``last_seconds``: how long
-    a voter stays after SIGTERM, real ones.
+    """Push the image of a sample service that runs as a Python module, and return its reference
+    with the digest.
 
-    Raises ``ValueError`` for a behaviour or a contract that no image has.
+    ``behaviour`` selects a simulated fault, and ``contract`` the membership API. An unknown value
+    of either raises ``ValueError``. ``last_seconds`` is how long a voter keeps running after
+    SIGTERM, in real seconds.
     """
-    for what, value, known in (
+    for label, value, choices in (
         ("behaviour", behaviour, BEHAVIOURS),
         ("contract", contract, CONTRACTS),
     ):
-        if value not in known:
-            raise ValueError(f"unknown {what} {value!r}; choose one of {', '.join(known)}")
-    says = {
+        if value not in choices:
+            raise ValueError(f"unknown {label} {value!r}; choose one of {', '.join(choices)}")
+    environment = {
         VERSION: version,
         "QUORUMSHIFT_IMAGE_BEHAVIOUR": behaviour,
         "QUORUMSHIFT_IMAGE_CONTRACT": contract,
@@ -73,22 +77,23 @@ def push(
         NETWORK: str(world.directory / FOLDER),
         **with_etcd(world.directory),
     }
-    return images.push(world, repository, tag, module, says)
+    return images.push(world, repository, tag, module, environment)
 
 
 def with_etcd(directory: Path) -> dict[str, str]:
-    """The variables with which a task finds the rehearsal's etcd, linked below ``directory``."""
+    """Link the etcd binaries under ``directory``, and return environment variables that put them on
+    a task's PATH."""
     folder = directory / "etcd-bin"
     for name, file in find_etcd().files.items():
-        _link(folder / name, file)
+        _ensure_symlink(folder / name, file)
     return {"PATH": os.pathsep.join([str(folder), *os.get_exec_path()]), **_ONE_PROCESSOR}
 
 
 def push_launcher(
     world: World, repository: str, tag: str, version: str, dockerfile: Path | None
 ) -> str:
-    """Push an image with the files that ``dockerfile`` copies; ``None``: that of ``init``. Raises
-    ``CannotStart``."""
+    """Push an image with the files that ``dockerfile`` copies. If it's ``None``, use the Dockerfile
+    that ``init`` writes. Raises ``CannotStart``."""
     if dockerfile is None:
         dockerfile = world.directory / "starter" / starter.DOCKERFILE
         dockerfile.parent.mkdir(exist_ok=True)
@@ -97,40 +102,46 @@ def push_launcher(
     root = world.directory / f"image-{version}"
     layout = read_dockerfile(dockerfile, find_etcd().files)
     layout.write(root)
-    # Only what the image has, and a Python outside the rehearsal's own environment.
-    _link(root / "usr/local/bin/python3", Path(sys.executable).resolve())
-    path = os.pathsep.join(str(root / folder) for folder in _PROGRAMS)
-    says = {**_ONE_PROCESSOR, **layout.environment, "PATH": path, VERSION: version}
+    # The PATH has only the image's files, and a Python outside the rehearsal's virtual environment.
+    _ensure_symlink(root / "usr/local/bin/python3", Path(sys.executable).resolve())
+    path = os.pathsep.join(str(root / folder) for folder in _PATH_FOLDERS)
+    environment = {**_ONE_PROCESSOR, **layout.environment, "PATH": path, VERSION: version}
     entrypoint = [layout.below(root, word) for word in (*layout.entrypoint, *layout.command)]
-    return images.push_program(world, repository, tag, entrypoint, says)
+    return images.push_program(world, repository, tag, entrypoint, environment)
 
 
 def push_stock_etcd(world: World, repository: str, tag: str, version: str) -> str:
-    """Push an image that runs etcd as its ``ETCD_…`` variables say; return the reference."""
-    says = {**with_etcd(world.directory), VERSION: version}
+    """Push an image of unmodified etcd, which is configured by the task's ``ETCD_…`` variables.
+    Without user namespaces, it runs a copy that is patched to resolve Cloud Map names."""
+    environment = {**with_etcd(world.directory), VERSION: version}
     if not relocation.can_mount():
         copy = world.directory / RELOCATED / "etcd"
         if not copy.exists():
             relocation.relocate_go_program(find_etcd().files["etcd"], copy)
-        says |= {"PATH": f"{copy.parent}{os.pathsep}{says['PATH']}", **relocation.GO_RESOLVER}
-    return images.push_program(world, repository, tag, (sys.executable, "-ISc", _STOCK_ETCD), says)
+        environment |= {
+            "PATH": f"{copy.parent}{os.pathsep}{environment['PATH']}",
+            **relocation.GO_RESOLVER,
+        }
+    return images.push_program(
+        world, repository, tag, (sys.executable, "-ISc", _STOCK_ETCD_SCRIPT), environment
+    )
 
 
 def push_stock(world: World, repository: str, tag: str, version: str, image: Image) -> str:
-    """Push the image of a stock server; return the reference."""
-    says = {**_ONE_PROCESSOR, **image.environment, VERSION: version}
-    return images.push_program(world, repository, tag, image.entrypoint, says)
+    """Push the image of an unmodified server from the ``stock`` package."""
+    environment = {**_ONE_PROCESSOR, **image.environment, VERSION: version}
+    return images.push_program(world, repository, tag, image.entrypoint, environment)
 
 
 def push_command(
     world: World, repository: str, tag: str, version: str, command: Sequence[str]
 ) -> str:
     """Push an image that runs ``command``, with this machine's PATH."""
-    says = {"PATH": with_etcd(world.directory)["PATH"], VERSION: version}
-    return images.push_program(world, repository, tag, command, says)
+    environment = {"PATH": with_etcd(world.directory)["PATH"], VERSION: version}
+    return images.push_program(world, repository, tag, command, environment)
 
 
-def _link(link: Path, target: Path) -> None:
+def _ensure_symlink(link: Path, target: Path) -> None:
     link.parent.mkdir(parents=True, exist_ok=True)
     if not link.is_symlink():
         link.symlink_to(target)

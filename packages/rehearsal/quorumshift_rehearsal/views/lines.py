@@ -1,4 +1,4 @@
-"""Which events the operator wants to read, and how each reads."""
+"""Selects the events that the live views show, and formats events and statistics as lines."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ SHOWN = {
     "warning": "WARNING",
     "error": "ERROR",
 }
-"""Kinds of events that are shown, and the word each is shown with."""
+"""The label of each kind of event that is shown."""
 
 CHATTER = (
     "PROVISIONING",
@@ -36,31 +36,32 @@ CHATTER = (
     "STOPPING",
     "DEPROVISIONING",
 )
-"""Steps of a task's life that say nothing to somebody who watches a deployment."""
+"""Intermediate task statuses that don't help someone who is watching a deployment."""
 
 
 def line(event: Event) -> str | None:
-    """One line for ``event``, or ``None`` when it is not worth one."""
-    if event.kind not in SHOWN or not _worth_reading(event):
+    """Format an event as one line, or return ``None`` if it isn't shown."""
+    if event.kind not in SHOWN or not _should_show(event):
         return None
     return f"{SHOWN[event.kind]:<11} {event.text}"
 
 
-def load_figures(seen: LoadSnapshot) -> str:
-    """The load so far."""
-    return f"{seen.total:,} requests, {seen.failed:,} failed, p99 {seen.p99_ms:.1f} ms"
+def load_figures(snapshot: LoadSnapshot) -> str:
+    return f"{snapshot.total:,} requests, {snapshot.failed:,} failed, p99 {snapshot.p99_ms:.1f} ms"
 
 
-def player_figures(seen: PlayersSnapshot) -> str:
-    """Where the players are, and what it cost them to get there. Blue is version 1."""
-    blue, green = seen.versions.get("1", 0), seen.versions.get("2", 0)
+def player_figures(snapshot: PlayersSnapshot) -> str:
+    """Summarize the players' connections and reconnects. Blue is version 1, and green is version
+    2."""
+    blue, green = snapshot.versions.get("1", 0), snapshot.versions.get("2", 0)
     return (
-        f"{seen.connected:,} of {seen.count:,} connected ({blue:,} blue, {green:,} green), "
-        f"{seen.reconnects:,} reconnects, longest gap {seen.longest_gap_seconds:.2f} s"
+        f"{snapshot.connected:,} of {snapshot.count:,} connected ({blue:,} blue, {green:,} green), "
+        f"{snapshot.reconnects:,} reconnects, longest gap {snapshot.longest_gap_seconds:.2f} s"
     )
 
 
-def _worth_reading(event: Event) -> bool:
+def _should_show(event: Event) -> bool:
+    """Return ``False`` for duplicate and routine events, such as a new alarm's first ``OK``."""
     if event.kind == "state":
         state = STATES.get(event.data.get("state", ""))
         return (
@@ -69,9 +70,9 @@ def _worth_reading(event: Event) -> bool:
             and not state.is_hidden_in_reports
         )
     if event.kind == "notification":
-        return not event.text.startswith("{")  # an event of AWS, already reported by its engine
+        return not event.text.startswith("{")  # JSON is an AWS event that was already shown
     if event.kind == "traffic":
-        return "port" not in event.data  # the balancer's own word for what was reported already
+        return "port" not in event.data  # a listener's event repeats the deployment's
     if event.kind == "alarm":
         return (event.data.get("before"), event.data.get("state")) != ("INSUFFICIENT_DATA", "OK")
     if event.kind == "task":

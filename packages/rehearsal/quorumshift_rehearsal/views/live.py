@@ -1,4 +1,4 @@
-"""The live view of a rehearsal: a picture on a terminal, plain lines in a log."""
+"""Shows a rehearsal's progress: as a dashboard on a terminal, and otherwise as log lines."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 
 @contextlib.contextmanager
 def live_view(rehearsal: Rehearsal, stream: TextIO, web: bool = False) -> Iterator[View]:
-    """Follow ``rehearsal`` on ``stream`` until the context is left. ``web``: on a page too, which
-    stays until then even if the view is closed before."""
+    """Show the rehearsal's progress on ``stream`` until the context exits. With ``web``, also serve
+    a live page, which stays up until then even if the view is closed earlier."""
     with contextlib.ExitStack() as stack:
         if web:
             from quorumshift_rehearsal.views.web import Page
@@ -39,7 +39,7 @@ def live_view(rehearsal: Rehearsal, stream: TextIO, web: bool = False) -> Iterat
 
 
 class Log(View):
-    """One line an event, no control codes; the load's and the players' figures every five
+    """Prints a plain line for each event, and the load's and players' statistics every five
     seconds."""
 
     EVERY_SECONDS = 5.0
@@ -58,6 +58,7 @@ class Log(View):
             self._write(event.at, text)
 
     def _figures(self) -> None:
+        """Print the load's and players' statistics periodically, until the view is closed."""
         while not self._closed.wait(self.EVERY_SECONDS):
             load, players = self._rehearsal.load, self._rehearsal.players
             if load and (requests := load.latest()):
@@ -65,10 +66,11 @@ class Log(View):
             if players and (connections := players.latest()):
                 self._report("players", player_figures(connections))
 
-    def _report(self, who: str, figures: str) -> None:
-        self._write(self._rehearsal.world.events.now(), f"{who:<11} {figures}")
+    def _report(self, label: str, stats: str) -> None:
+        self._write(self._rehearsal.world.events.now(), f"{label:<11} {stats}")
 
     def _write(self, at: float, text: str) -> None:
+        """Print a line with its time, in seconds since the rehearsal started."""
         with self._lock, contextlib.suppress(BrokenPipeError):
             print(
                 format_log_line(f"{at:6.1f} s  ", text, self._stream), file=self._stream, flush=True
@@ -79,8 +81,8 @@ class Log(View):
 
 
 class Kept(View):
-    """What goes on in a rehearsal that stays up, a line an event; of a message all that was sent,
-    as nothing leaves the machine and it can be read nowhere else."""
+    """Prints events while ``--keep`` leaves the rehearsal running. Notifications are printed in
+    full, because they aren't sent anywhere."""
 
     def __init__(self, rehearsal: Rehearsal, stream: TextIO) -> None:
         self._stream = stream

@@ -1,4 +1,4 @@
-"""A rehearsal's result, as text and as JSON."""
+"""Formats a rehearsal's result as text or JSON."""
 
 from __future__ import annotations
 
@@ -27,36 +27,37 @@ KINDLY = {
     Outcome.FAILED: "Failed",
     Outcome.SETTLED: "Settled",
 }
-"""How an outcome reads."""
 COLUMNS, LINES = 80, 23
 """A standard terminal, without the line of the next prompt."""
-_DISPENSABLE = ("hooks", "took", "bake", "leader", "hot keys", "etcdctl", "players", "initiator")
-"""The rows that give way to a long cause, in this order. Losses have their own row."""
+_OPTIONAL_ROWS = ("hooks", "took", "bake", "leader", "hot keys", "etcdctl", "players", "initiator")
+"""The rows to drop, in this order, if the text is too long. Losses have their own row, which
+stays."""
 _TOO_BUSY_PERCENT = 80
 _NOT_OBSERVED = "not measured (requires etcd or GET /raft/status)"
 
 
 def as_json(result: Result) -> str:
-    """The result as one JSON object."""
     return shown.as_json(to_json(result))
 
 
 def as_text(result: Result, *, debug: bool = False) -> str:
-    """The result as text that ends with the verdict, and fits a terminal of 80 by 24 unless its
-    cause is very long. ``debug``: with every row, each hook's reason, and the states."""
+    """Format the result as rows that end with the outcome. They fit an 80 by 24 terminal unless the
+    cause is very long. With ``debug``, keep every row, and add the states and each hook's reason.
+    """
     rows = {
         name: wrap_with_quoted_log(f"{name:<10}", text, min(get_page_width(), COLUMNS))
-        for name, text in _rows(result)
+        for name, text in _build_rows(result)
         if text
     }
-    for name in () if debug else _DISPENSABLE:
+    for name in () if debug else _OPTIONAL_ROWS:
         if sum(map(len, rows.values())) > LINES:
             rows.pop(name, None)
     lines = [line for row in rows.values() for line in row]
-    return "\n".join([*_details(result), *lines] if debug else lines)
+    return "\n".join([*_format_debug_details(result), *lines] if debug else lines)
 
 
-def _rows(result: Result) -> list[tuple[str, str]]:
+def _build_rows(result: Result) -> list[tuple[str, str]]:
+    """Return each row's label and text. The text is empty if the row doesn't apply."""
     requests = result.requests
     rate = f" ({result.rate}/s)" if result.rate else ""
     return [
@@ -66,34 +67,34 @@ def _rows(result: Result) -> list[tuple[str, str]]:
         ("bake", str(result.bake or "")),
         ("logs", result.logs),
         ("report", result.report),
-        ("hooks", _hooks(result.hooks)),
+        ("hooks", _format_hooks(result.hooks)),
         (
             "requests",
             f"{requests.total:,} sent{rate}, {requests.failed:,} failed; median "
             f"{requests.p50_ms:.1f} ms, p99 {requests.p99_ms:.1f} ms",
         ),
-        ("writes", _writes(result.writes)),
-        ("hot keys", _overwrites(result.overwrites) if result.overwrites else ""),
-        ("etcdctl", _grpc(result.grpc) if result.grpc else ""),
+        ("writes", _format_writes(result.writes)),
+        ("hot keys", _format_overwrites(result.overwrites) if result.overwrites else ""),
+        ("etcdctl", _format_grpc(result.grpc) if result.grpc else ""),
         ("players", players(result.players) if result.players else ""),
-        ("quorum", _quorum(result.quorum)),
-        ("leader", _leader(result.leader)),
-        *(_between(result.between) if result.between else ()),
+        ("quorum", _format_quorum(result.quorum)),
+        ("leader", _format_leader(result.leader)),
+        *(_build_scenario_rows(result.between) if result.between else ()),
         ("fault", result.fault or ""),
         ("serving", f"version {result.version_served}"),
-        ("machine", _too_busy(result)),
+        ("machine", _explain_overload(result)),
         ("cause", result.cause),
         ("LOST", "; ".join(result.losses)),
         ("outcome", KINDLY[result.outcome] + (", with LOSSES" if result.losses else "")),
     ]
 
 
-def _hooks(hooks: Sequence[Hook]) -> str:
+def _format_hooks(hooks: Sequence[Hook]) -> str:
     failed = [f"{hook.name} failed" for hook in hooks if hook.verdict != "proceed"]
     return "; ".join([f"{len(hooks) - len(failed)} passed", *failed]) if hooks else ""
 
 
-def _details(result: Result) -> list[str]:
+def _format_debug_details(result: Result) -> list[str]:
     lines = []
     if result.states:
         lines += ["states", *wrap_with_prefix("  ", " → ".join(result.states)), ""]
@@ -102,7 +103,7 @@ def _details(result: Result) -> list[str]:
     return [*lines, ""] if result.hooks else lines
 
 
-def _writes(writes: Writes) -> str:
+def _format_writes(writes: Writes) -> str:
     if not writes.measured:
         return "not measured (the load generator only requests service.trial_path)"
     return (
@@ -111,29 +112,29 @@ def _writes(writes: Writes) -> str:
     )
 
 
-def _overwrites(seen: Overwrites) -> str:
+def _format_overwrites(overwrites: Overwrites) -> str:
     return (
-        f"{seen.reads:,} reads after an overwrite, {seen.stale_reads:,} stale; "
-        f"{seen.lost_updates:,} updates lost"
+        f"{overwrites.reads:,} reads after an overwrite, {overwrites.stale_reads:,} stale; "
+        f"{overwrites.lost_updates:,} updates lost"
     )
 
 
-def _grpc(seen: GrpcClient) -> str:
+def _format_grpc(grpc: GrpcClient) -> str:
     return (
-        f"{seen.acknowledged:,} gRPC writes acknowledged, {seen.failed:,} failed, {seen.lost:,} "
-        f"lost; {seen.events_lost:,} watch events missed; lease "
-        f"{'kept' if seen.lease_kept else 'EXPIRED'}"
+        f"{grpc.acknowledged:,} gRPC writes acknowledged, {grpc.failed:,} failed, {grpc.lost:,} "
+        f"lost; {grpc.events_lost:,} watch events missed; lease "
+        f"{'kept' if grpc.lease_kept else 'EXPIRED'}"
     )
 
 
-def _quorum(quorum: Quorum) -> str:
+def _format_quorum(quorum: Quorum) -> str:
     if not quorum.measured:
         return _NOT_OBSERVED
     was_lost = quorum.lost_seconds or quorum.lost_at_end
     return f"lost for {without_quorum(quorum)}" if was_lost else "never lost"
 
 
-def _leader(leader: Leader) -> str:
+def _format_leader(leader: Leader) -> str:
     if not leader.measured:
         return _NOT_OBSERVED
     return (
@@ -142,56 +143,58 @@ def _leader(leader: Leader) -> str:
     )
 
 
-def _too_busy(result: Result) -> str:
-    """A hint for an end that no fault explains."""
+def _explain_overload(result: Result) -> str:
+    """Suggest reducing the load if a run without a fault failed on a busy machine. Otherwise,
+    return an empty string."""
     ended_well = result.outcome in (Outcome.DEPLOYED, Outcome.SETTLED)
     if ended_well or result.fault or result.busy_percent < _TOO_BUSY_PERCENT:
         return ""
     rate = max(1, result.rate // 4) if result.rate else 50
-    less = f"--rate {rate}{' --players 30' if result.players else ''}"
+    lighter_load = f"--rate {rate}{' --players 30' if result.players else ''}"
     return (
         f"CPU usage was {result.busy_percent}%, which can make healthy nodes time out. Stop other "
-        f"programs, or reduce the load, for example with {less}"
+        f"programs, or reduce the load, for example with {lighter_load}"
     )
 
 
-def _between(found: Between) -> list[tuple[str, str]]:
-    left, settled = found.vote_left_seconds, found.settled_seconds
-    took = [
-        f"last voter removal after {left:.1f} s" if left is not None else "",
+def _build_scenario_rows(between: Between) -> list[tuple[str, str]]:
+    removal, settled = between.vote_left_seconds, between.settled_seconds
+    timings = [
+        f"last voter removal after {removal:.1f} s" if removal is not None else "",
         f"settled after {settled:.1f} s" if settled is not None else "",
     ]
     return [
-        ("scenario", found.scenario),
-        ("voters", f"{found.voters_before} before, {found.voters_after} after"),
-        ("locks", f"{found.locks}"),
-        ("timing", "; ".join(filter(None, took))),
+        ("scenario", between.scenario),
+        ("voters", f"{between.voters_before} before, {between.voters_after} after"),
+        ("locks", f"{between.locks}"),
+        ("timing", "; ".join(filter(None, timings))),
     ]
 
 
 def lost(writes: Writes) -> str:
-    """How many acknowledged writes are lost, as far as somebody could be asked."""
-    return _lost(writes.lost, writes.unreadable)
+    """Format the number of lost writes, which is unknown if some couldn't be read back."""
+    return _format_loss_count(writes.lost, writes.unreadable)
 
 
-def players(found: PlayersFound) -> str:
-    """What they went through, and what became of their commands."""
-    told = found.reconnects - found.broken
-    missing = _lost(found.commands_lost, found.commands_unreadable)
+def players(result: PlayersFound) -> str:
+    """Summarize the players' connections and commands."""
+    graceful = result.reconnects - result.broken
+    missing = _format_loss_count(result.commands_lost, result.commands_unreadable)
     return (
-        f"{found.connected:,} connected; {told:,} reconnected gracefully, {found.broken:,} after "
-        f"a dropped connection; longest gap {found.longest_gap_seconds:.2f} s; "
-        f"{found.commands_acknowledged:,} commands acknowledged, {found.commands_refused:,} "
-        f"rejected, {found.commands_unanswered:,} unanswered, {missing} lost"
+        f"{result.connected:,} connected; {graceful:,} reconnected gracefully, {result.broken:,} after "
+        f"a dropped connection; longest gap {result.longest_gap_seconds:.2f} s; "
+        f"{result.commands_acknowledged:,} commands acknowledged, {result.commands_refused:,} "
+        f"rejected, {result.commands_unanswered:,} unanswered, {missing} lost"
     )
 
 
 def without_quorum(quorum: Quorum) -> str:
-    """How long there was none, and whether that has ended."""
+    """Format the time without a quorum, and note if the quorum never returned."""
     return f"{quorum.lost_seconds:.1f} s{', not regained' if quorum.lost_at_end else ''}"
 
 
-def _lost(known: int, unreadable: int) -> str:
+def _format_loss_count(confirmed: int, unreadable: int) -> str:
+    """Format a number of losses. It's only a lower bound if some items couldn't be read back."""
     if not unreadable:
-        return f"{known:,}"
-    return f"unknown (at least {known:,})" if known else "unknown"
+        return f"{confirmed:,}"
+    return f"unknown (at least {confirmed:,})" if confirmed else "unknown"

@@ -1,4 +1,4 @@
-"""Results of several ways to deploy, one column each."""
+"""Formats the results of ``--baseline`` side by side, with one column for each run."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ ROWS: tuple[tuple[str, Callable[[Result], str]], ...] = (
     ("time without quorum", lambda result: without_quorum(result.quorum)),
     ("time without a leader", lambda result: f"{result.leader.lost_seconds:.1f} s"),
 )
-"""What is compared: the name of a row, and what stands in it."""
+"""Each row's label, and the function that formats its cells."""
 OF_PLAYERS: tuple[tuple[str, Callable[[PlayersFound], str]], ...] = (
     ("players connected", lambda players: f"{players.connected:,}"),
     ("connections dropped", lambda players: f"{players.broken:,}"),
@@ -34,37 +34,48 @@ OF_PLAYERS: tuple[tuple[str, Callable[[PlayersFound], str]], ...] = (
     ("commands acknowledged", lambda players: f"{players.commands_acknowledged:,}"),
     ("commands unanswered", lambda players: f"{players.commands_unanswered:,}"),
 )
-"""The same, where the service has players."""
+"""The additional rows for a service that has players."""
 
 
 def as_json(results: Mapping[str, Result]) -> str:
-    """One JSON object: the name of a way → its result."""
+    """Format the results as one JSON object, keyed by the runs' names."""
     document = {name: to_json(result) for name, result in results.items()}
     return shown.as_json(document)
 
 
 def as_text(results: Mapping[str, Result]) -> str:
-    """A table, a row a figure, and then the verdict; it fits 80 columns with two results."""
+    """Format the results as a table, followed by the causes and whether the cluster survived. Two
+    results fit in 80 columns."""
     lines = []
     for name, result in results.items():
         lines += wrap_with_prefix(f"{name} ran ", result.program, COLUMNS)
     lines += [f"{name} logs: {result.logs}" for name, result in results.items()]
-    lines += ["", _row("", results)]
-    lines += [_row(name, [show(result) for result in results.values()]) for name, show in ROWS]
+    lines += ["", _format_row("", results)]
+    lines += [
+        _format_row(name, [show(result) for result in results.values()]) for name, show in ROWS
+    ]
     players = [result.players for result in results.values() if result.players]
     if len(players) == len(results):
-        lines += [_row(name, [show(found) for found in players]) for name, show in OF_PLAYERS]
-    lines.append(_row("outcome", [KINDLY[result.outcome] for result in results.values()]))
+        lines += [
+            _format_row(name, [show(player_result) for player_result in players])
+            for name, show in OF_PLAYERS
+        ]
+    lines.append(_format_row("outcome", [KINDLY[result.outcome] for result in results.values()]))
     for name, result in results.items():
         lines += wrap_with_prefix(f"{name}: ", result.cause, COLUMNS)
         if result.quorum.lost_at_end:
             lines.append(f"{name}: the cluster never regained quorum, so all reads and writes fail")
         elif name == BASELINE.name and not (result.writes.lost or result.writes.unreadable):
-            gone = result.quorum.lost_seconds
-            how = f"regained quorum after {gone:.1f} s" if gone else "never lost quorum"
-            lines.append(f"{name}: the cluster survived and {how}")
+            lost_seconds = result.quorum.lost_seconds
+            summary = (
+                f"regained quorum after {lost_seconds:.1f} s"
+                if lost_seconds
+                else "never lost quorum"
+            )
+            lines.append(f"{name}: the cluster survived and {summary}")
     return "\n".join(lines)
 
 
-def _row(name: str, cells: Mapping[str, Result] | list[str]) -> str:
+def _format_row(name: str, cells: Mapping[str, Result] | list[str]) -> str:
+    """Format a table row. For the header, pass the results: their names become the cells."""
     return f"{name:<{HEAD}}{''.join(f'{cell:<{COLUMN}}' for cell in cells)}".rstrip()

@@ -1,4 +1,4 @@
-"""The live view on a terminal: one picture, drawn four times a second."""
+"""The live dashboard on a terminal, which is redrawn four times a second."""
 
 from __future__ import annotations
 
@@ -22,33 +22,36 @@ if TYPE_CHECKING:
     from quorumshift_rehearsal.run import Rehearsal
 
 EVENTS_SHOWN = 12
-"""How many of the last lines are shown."""
+"""The number of recent events below the dashboard."""
 
 
 class Terminal(View):
-    """Keeps what the events reported and draws it; never in the way of the reporter."""
+    """Shows the traffic, nodes, load and recent events. An event only updates the stored state, so
+    drawing never delays the thread that published it."""
 
     def __init__(self, rehearsal: Rehearsal, stream: TextIO) -> None:
         self._rehearsal = rehearsal
         self._events: collections.deque[str] = collections.deque(maxlen=EVENTS_SHOWN)
         self._state = ""
         self._stage = ""
-        self._green = 0
+        self._green_percent = 0
         rehearsal.world.events.listen(self._take)
         self._drawing = contextlib.ExitStack()
         self._drawing.enter_context(live_display(stream, self._picture))
 
     def close(self) -> None:
-        """Draw a last time and leave the picture standing."""
+        """Draw the dashboard a last time, and leave it on the screen."""
         self._drawing.close()
 
     def _take(self, event: Event) -> None:
+        """Update the current state, progress message, green's share of the traffic and recent
+        events."""
         if event.kind == "state" and event.data.get("verb") == "entered":
             self._state = str(event.data.get("state", ""))
         if event.kind == "stage":
             self._stage = event.text
         if event.kind == "traffic" and {"green", "deployment"} <= event.data.keys():
-            self._green = int(event.data["green"])
+            self._green_percent = int(event.data["green"])
         text = line(event)
         if text is not None:
             self._events.append(truncate_words(f"{event.at:6.1f} s  {text}", get_page_width()))
@@ -63,46 +66,46 @@ class Terminal(View):
         ]
         title = f"quorumshift rehearsal · {self._rehearsal.world.events.now():.0f} s"
         subtitle = self._state or self._stage
-        news = Text("\n".join(self._events), overflow="ellipsis", no_wrap=True)
+        recent_events = Text("\n".join(self._events), overflow="ellipsis", no_wrap=True)
         return Group(
             Panel(Group(*parts), title=Text(title), subtitle=Text(subtitle), title_align="left"),
-            news,
+            recent_events,
         )
 
     def _traffic(self) -> Text:
-        return Text.assemble(("traffic   ", "bold"), draw_traffic_bar(self._green))
+        return Text.assemble(("traffic   ", "bold"), draw_traffic_bar(self._green_percent))
 
     def _nodes(self) -> RenderableType:
         table = Table.grid(padding=(0, 2))
         observer = self._rehearsal.observer
-        seen = observer.latest() if observer else None
-        members = seen.members if seen else ()
+        snapshot = observer.latest() if observer else None
+        members = snapshot.members if snapshot else ()
         for member in members:
-            missing = not member.answering and member.standing is not RaftRole.NON_MEMBER
-            standing = "leader" if member.is_leader else member.standing.value
+            unresponsive = not member.answering and member.standing is not RaftRole.NON_MEMBER
+            role = "leader" if member.is_leader else member.standing.value
             style = "bold" if member.is_leader else "dim" if not member.answering else ""
             if member.standing is RaftRole.LEARNER:
                 style = "yellow"
             table.add_row(
                 Text(member.address, style=style),
-                Text(standing, style=style),
-                Text("not responding" if missing else "", style="red"),
+                Text(role, style=style),
+                Text("not responding" if unresponsive else "", style="red"),
             )
         return table
 
     def _figures(self) -> Text:
         load = self._rehearsal.load
-        if load is None or (seen := load.latest()) is None:
+        if load is None or (snapshot := load.latest()) is None:
             return Text("")
         return Text.assemble(
             ("load      ", "bold"),
-            f"{seen.total:,} requests, ",
-            (f"{seen.failed:,} failed", "red bold" if seen.failed else "green"),
-            f", median {seen.p50_ms:.1f} ms, p99 {seen.p99_ms:.1f} ms",
+            f"{snapshot.total:,} requests, ",
+            (f"{snapshot.failed:,} failed", "red bold" if snapshot.failed else "green"),
+            f", median {snapshot.p50_ms:.1f} ms, p99 {snapshot.p99_ms:.1f} ms",
         )
 
     def _players(self) -> list[RenderableType]:
         players = self._rehearsal.players
-        if players is None or (seen := players.latest()) is None:
+        if players is None or (snapshot := players.latest()) is None:
             return []
-        return [Text.assemble(("players   ", "bold"), player_figures(seen))]
+        return [Text.assemble(("players   ", "bold"), player_figures(snapshot))]

@@ -1,10 +1,10 @@
-"""What shows a rehearsal."""
+"""The base class of the live views."""
 
 from __future__ import annotations
 
 
 class View:
-    """What shows a rehearsal; :meth:`close` ends it and may be called twice."""
+    """Shows a rehearsal's progress until it's closed."""
 
     def close(self) -> None:
-        """Stop showing."""
+        """Stop showing progress. It's safe to call this twice."""

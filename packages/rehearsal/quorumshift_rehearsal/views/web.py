@@ -1,4 +1,4 @@
-"""``rehearse --web``: the page of the deployment, from the first process to the end."""
+"""``rehearse --web``: a live web page that follows the whole rehearsal."""
 
 from __future__ import annotations
 
@@ -22,13 +22,12 @@ if TYPE_CHECKING:
     from quorumshift_rehearsal.run import Rehearsal
 
 EVERY_SECONDS = 1.0
-"""How often the load is reported, at least."""
 SETTLED_SECONDS = 2
-"""After how long nearly all requests of a second have ended."""
+"""How long to hold back a second's statistics, so that nearly all of its requests have finished."""
 
 
 class Page(View):
-    """Follows the first execution of ``deploy``. What happens before is reported as well."""
+    """Shows the setup's progress on a live page, and then the first ``deploy`` execution."""
 
     def __init__(self, rehearsal: Rehearsal, stream: TextIO) -> None:
         world, names = rehearsal.world, rehearsal.configuration.names
@@ -37,11 +36,11 @@ class Page(View):
         client = InProcessStepFunctions()
         self._executions = StepFunctionsExecutions(client, machine_arn(names.deploy))
         self._handovers = HandoverHistories(client, machine_arn(names.handover))
-        self._story = PageModel(
+        self._model = PageModel(
             rehearsal.configuration.raft.policy, rehearsal.configuration.names.cluster
         )
         self._arn = ""
-        self._seen = self._second = 0
+        self._last_event_number = self._next_second = 0
         self._page = LivePage(lambda action: f"{action} is not available in a rehearsal")
         self._changed, self._closed = threading.Event(), False
         print(f"live page (local access only): {self._page.url}", file=stream, flush=True)
@@ -51,7 +50,7 @@ class Page(View):
         self._thread.start()
 
     def close(self) -> None:
-        """Report the end, and stop."""
+        """Send a last update, and stop serving the page."""
         if not self._closed:
             self._closed = True
             self._changed.set()
@@ -59,45 +58,53 @@ class Page(View):
             self._page.close()
 
     def _hear(self, event: Event) -> None:
+        """Record the first deployment's ARN, and forward progress messages to the page until then.
+        Wake the update thread whenever an execution advances."""
         if event.kind == "execution" and event.data["machine"] == self._machine and not self._arn:
             self._arn = self._executions.arn(str(event.data["execution"]))
         if event.kind == "stage" and not self._arn:
             now = time.time()
-            told = {"at": now, "kind": "rehearsal", "text": event.text}
-            self._page.tell({"frames": [{"at": now, "says": event.text}], "news": [told]})
+            entry = {"at": now, "kind": "rehearsal", "text": event.text}
+            self._page.tell({"frames": [{"at": now, "says": event.text}], "news": [entry]})
         elif event.kind in ("execution", "state"):
             self._changed.set()
 
     def _follow(self) -> None:
+        """Update the page after each change and at least once a second, and once more after
+        closing."""
         while True:
             self._changed.wait(EVERY_SECONDS)
             self._changed.clear()
-            over = self._closed
+            is_last_update = self._closed
             try:
                 self._page.tell({**self._deployment(), "load": self._load(), "note": ""})
-            except Exception as error:  # noqa: BLE001 # a view is never in the way of a rehearsal
+            except Exception as error:  # noqa: BLE001 # a view must never break a rehearsal
                 self._page.tell({"note": f"{type(error).__name__}: {error}"})
-            if over:
+            if is_last_update:
                 return
 
     def _deployment(self) -> dict[str, Any]:
-        """What is new of the deployment."""
+        """Read the execution's new history events, and return the resulting update for the page."""
         if not self._arn:
             return {}
-        now = self._executions.describe(self._arn)
-        events = self._executions.history(self._arn, self._seen)
+        execution = self._executions.describe(self._arn)
+        events = self._executions.history(self._arn, self._last_event_number)
         for event in events:
-            self._story.add_event(event)
-            self._seen = event.number
-        add_handovers(self._story, self._handovers)
-        return self._story.build_update(now, time.time())
+            self._model.add_event(event)
+            self._last_event_number = event.number
+        add_handovers(self._model, self._handovers)
+        return self._model.build_update(execution, time.time())
 
     def _load(self) -> list[dict[str, Any]]:
-        """The seconds that are over, each once."""
+        """Return the load statistics for the completed seconds that haven't been sent yet."""
         load = self._rehearsal.load
-        if load is None or (seen := load.latest()) is None:
+        if load is None or (snapshot := load.latest()) is None:
             return []
-        new = [one for one in seen.recent if self._second <= one.at < seen.at - SETTLED_SECONDS]
-        if new:
-            self._second = new[-1].at + 1
-        return seconds(seen.began, new)
+        new_seconds = [
+            second
+            for second in snapshot.recent
+            if self._next_second <= second.at < snapshot.at - SETTLED_SECONDS
+        ]
+        if new_seconds:
+            self._next_second = new_seconds[-1].at + 1
+        return seconds(snapshot.began, new_seconds)
