@@ -1,7 +1,7 @@
-"""The cloud assembly that a rehearsal is provisioned from, synthesized once per content.
+"""Synthesizes and caches the CDK cloud assemblies that rehearsals create their stacks from.
 
-Synthesis takes seconds; everything it depends on is hashed in milliseconds. An assembly is kept
-under its hash, so that the second rehearsal of the same sources starts at once.
+Synthesis takes seconds, but hashing its inputs takes milliseconds. Each assembly is cached under
+that hash, so a second rehearsal of the same sources starts immediately.
 """
 
 from __future__ import annotations
@@ -30,14 +30,14 @@ from quorumshift.config import load
 from quorumshift.domain.errors import QuorumshiftError
 
 Described = tuple[Path, Mapping[str, Any]]
-"""A configuration's file, and what is changed in it."""
+"""A configuration file and its overrides."""
 ROOT = bundle.root()
 KEPT = 16
 IN_USE_SECONDS = 7200
-"""A process that has asked for an assembly may read it for so long."""
+"""How long a process may keep reading an assembly after requesting it."""
 DEADLINE_SECONDS = 300
-_UNFINISHED = "synth-"
-_APP = ("cdk.json", "infra/**/*.py", "workflows/golden/*.json")
+_WORK_FOLDER_PREFIX = "synth-"
+_CDK_APP_PATTERNS = ("cdk.json", "infra/**/*.py", "workflows/golden/*.json")
 
 
 def assembly(
@@ -46,64 +46,72 @@ def assembly(
     say: Callable[[str], None],
     meanwhile: Callable[[], None] = lambda: None,
 ) -> Path:
-    """Return the folder of the cloud assembly for this configuration, from the cache if it can.
+    """Return the folder of the cloud assembly for this configuration, synthesizing it unless it's
+    cached.
 
-    ``overrides``: as for :func:`quorumshift.config.load`. ``say`` is told when it takes a while.
-    ``meanwhile`` is called in this thread each time the CDK app runs, so not on a cache hit.
-    Raises ``InvalidConfiguration`` for the file, ``QuorumshiftError`` when the CDK app fails.
+    ``overrides`` are passed to :func:`quorumshift.config.load`, and ``say`` gets progress messages.
+    ``meanwhile`` is called in this thread each time the CDK app runs, so not on a cache hit. Raises
+    ``InvalidConfiguration``, or ``QuorumshiftError`` if the CDK app fails.
     """
-    (found,) = assemblies([(config_path, overrides)], say, meanwhile)
-    return found
+    (folder,) = assemblies([(config_path, overrides)], say, meanwhile)
+    return folder
 
 
 def assemblies(
-    described: Sequence[Described],
+    inputs: Sequence[Described],
     say: Callable[[str], None],
     meanwhile: Callable[[], None] = lambda: None,
 ) -> list[Path]:
-    """As :func:`assembly`, of several configurations. One process synthesizes all that are missing,
-    because the CDK takes longer to import than to synthesize."""
-    for config_path, overrides in described:
+    """Return the assembly folders for several configurations, like :func:`get_assembly`.
+
+    One process synthesizes all that are missing, because importing the CDK takes longer than a
+    synthesis. If the sources change meanwhile, the loop tries again.
+    """
+    for config_path, overrides in inputs:
         load(config_path, overrides)
     cache = cache_folder() / "assemblies"
     cache.mkdir(parents=True, exist_ok=True)
     while True:
-        folders = [cache / content_key(*each) for each in described]
-        wanted = dict(zip(folders, described, strict=True))
-        if all(_touch(folder) for folder in wanted):
+        folders = [cache / content_key(*config_input) for config_input in inputs]
+        inputs_by_folder = dict(zip(folders, inputs, strict=True))
+        if all(_touch(folder) for folder in inputs_by_folder):
             return folders
         with ExitStack() as locks:
-            for folder in sorted(wanted):  # in one order for everybody: no two wait for each other
-                locks.enter_context(_alone(folder.with_suffix(".lock"), say))
-            missing = {folder: each for folder, each in wanted.items() if not folder.exists()}
+            for folder in sorted(inputs_by_folder):  # a fixed order prevents deadlocks
+                locks.enter_context(_exclusive_lock(folder.with_suffix(".lock"), say))
+            missing = {
+                folder: config_input
+                for folder, config_input in inputs_by_folder.items()
+                if not folder.exists()
+            }
             if missing:
                 say("synthesizing the infrastructure (cached until the source changes)")
                 _synthesize(missing, cache, meanwhile)
-        _prune(cache, wanted)
+        _prune(cache, inputs_by_folder)
 
 
 def content_key(config_path: Path, overrides: Mapping[str, Any]) -> str:
-    """A hash of all that an assembly depends on."""
+    """Return an assembly's cache key, which is a hash of all its inputs."""
     digest = hashlib.sha256()
     for part in (
         importlib.metadata.version("aws-cdk-lib"),
         json.dumps(dict(overrides), sort_keys=True),
     ):
-        _add(digest, part.encode())
-    _add(digest, config_path.read_bytes())
+        _hash_part(digest, part.encode())
+    _hash_part(digest, config_path.read_bytes())
     if certificates := load(config_path, overrides).database.certificates:
-        _add(digest, Path(certificates).read_bytes())
-    for name, file in sorted(_sources().items()):
-        _add(digest, name.encode())
-        _add(digest, file.read_bytes())
+        _hash_part(digest, Path(certificates).read_bytes())
+    for name, file in sorted(_list_source_files().items()):
+        _hash_part(digest, name.encode())
+        _hash_part(digest, file.read_bytes())
     return digest.hexdigest()[:32]
 
 
 def cache_folder() -> Path:
-    """``$XDG_CACHE_HOME/quorumshift`` or ``~/.cache/quorumshift``; where neither can be written,
-    ``.cache`` of this checkout."""
-    named = os.environ.get("XDG_CACHE_HOME")
-    for base in (named, os.path.expanduser("~/.cache")):
+    """Return ``$XDG_CACHE_HOME/quorumshift`` or ``~/.cache/quorumshift``. If neither is writable,
+    return this checkout's ``.cache``."""
+    xdg_cache = os.environ.get("XDG_CACHE_HOME")
+    for base in (xdg_cache, os.path.expanduser("~/.cache")):
         if not base:
             continue
         folder = Path(base) / "quorumshift"
@@ -116,23 +124,28 @@ def cache_folder() -> Path:
     return ROOT / ".cache"
 
 
-def _sources() -> dict[str, Path]:
-    """The files that an assembly is made from, by their names below :data:`ROOT` or beside the
-    product."""
-    app = {file.relative_to(ROOT).as_posix(): file for one in _APP for file in ROOT.glob(one)}
-    shipped = bundle.list_lambda_sources(ROOT)
-    reading = shipped["quorumshift/config/settings.py"].with_name("reading.py")  # not for Lambda
-    return app | shipped | {"quorumshift/config/reading.py": reading}
+def _list_source_files() -> dict[str, Path]:
+    """Return an assembly's source files by relative name: the CDK app, the Lambda code, and the
+    configuration reader, which the Lambda code doesn't include."""
+    app = {
+        file.relative_to(ROOT).as_posix(): file
+        for pattern in _CDK_APP_PATTERNS
+        for file in ROOT.glob(pattern)
+    }
+    bundled = bundle.list_lambda_sources(ROOT)
+    reader = bundled["quorumshift/config/settings.py"].with_name("reading.py")
+    return app | bundled | {"quorumshift/config/reading.py": reader}
 
 
-def _add(digest: Any, part: bytes) -> None:
+def _hash_part(digest: Any, part: bytes) -> None:
     digest.update(len(part).to_bytes(8, "big"))  # so that no two lists of parts look the same
     digest.update(part)
 
 
 @contextmanager
-def _alone(lock: Path, say: Callable[[str], None]) -> Iterator[None]:
-    """Hold ``lock``; the kernel gives it back however the process ends."""
+def _exclusive_lock(lock: Path, say: Callable[[str], None]) -> Iterator[None]:
+    """Hold a file lock, waiting for it if needed. The kernel releases it even if the process is
+    killed."""
     with lock.open("w") as file:
         try:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -145,27 +158,28 @@ def _alone(lock: Path, say: Callable[[str], None]) -> Iterator[None]:
 def _synthesize(
     missing: Mapping[Path, Described], cache: Path, meanwhile: Callable[[], None]
 ) -> None:
-    """Run the CDK app in a process of its own and move its results into place, each in one step.
+    """Run the CDK app in a child process, and move each assembly into the cache atomically.
 
-    Does not move one when the sources changed meanwhile: it may be neither of before nor after.
+    An assembly is discarded if its sources changed meanwhile, because it could mix the old and new
+    sources.
     """
-    with tempfile.TemporaryDirectory(prefix=_UNFINISHED, dir=cache) as folder:
+    with tempfile.TemporaryDirectory(prefix=_WORK_FOLDER_PREFIX, dir=cache) as folder:
         work = Path(folder)
         log = work / "log"
-        libraries = str(_libraries(work / "libraries"))
+        libraries = str(_create_placeholder_layer(work / "libraries"))
         calls = [
             [
                 *("--config", str(config_path.resolve())),
-                *("--output", str(work / wanted.name)),
+                *("--output", str(work / target.name)),
                 *("--overrides", json.dumps(dict(overrides))),
                 *("--libraries", libraries),
             ]
-            for wanted, (config_path, overrides) in missing.items()
+            for target, (config_path, overrides) in missing.items()
         ]
         spawner = Spawner()
         try:
             child = spawner.python(
-                __name__, json.dumps(calls), env=_environment(), log=log, cwd=ROOT
+                __name__, json.dumps(calls), env=_build_cdk_environment(), log=log, cwd=ROOT
             )
             meanwhile()
             communicate(child, DEADLINE_SECONDS)
@@ -176,19 +190,19 @@ def _synthesize(
         finally:
             spawner.close()
         if status := child.returncode:
-            said = log.read_text(errors="replace").strip().splitlines()
+            log_lines = log.read_text(errors="replace").strip().splitlines()
             raise QuorumshiftError(
                 f"the CDK app exited with code {status}; run `make synth` to debug it. Last "
-                "output:\n  " + "\n  ".join(said[-8:])
+                "output:\n  " + "\n  ".join(log_lines[-8:])
             )
-        for wanted, each in missing.items():
-            if wanted.name == content_key(*each):
-                (work / wanted.name).rename(wanted)
+        for target, config_input in missing.items():
+            if target.name == content_key(*config_input):
+                (work / target.name).rename(target)
 
 
-def _libraries(folder: Path) -> Path:
-    """What stands for the layer: here functions import the libraries of others from the
-    environment that the rehearsal itself runs in, and nothing has to be downloaded for it."""
+def _create_placeholder_layer(folder: Path) -> Path:
+    """Create a placeholder for the Lambda layer, so that nothing has to be downloaded. In a
+    rehearsal, the functions import third-party libraries from the local environment."""
     readme = folder / "python" / "README"
     readme.parent.mkdir(parents=True)
     readme.write_text(
@@ -198,8 +212,9 @@ def _libraries(folder: Path) -> Path:
     return folder
 
 
-def _environment() -> dict[str, str]:
-    """This process's variables, without AWS's: the assembly must not depend on an account."""
+def _build_cdk_environment() -> dict[str, str]:
+    """Return the CDK app's environment. It inherits no AWS, CDK or quorumshift variables, because
+    the assembly must not depend on an account."""
     environment = {
         name: value
         for name, value in os.environ.items()
@@ -207,15 +222,15 @@ def _environment() -> dict[str, str]:
     }
     environment["PYTHONPATH"] = str(ROOT)
     # The CDK's validation of the templates that it has written takes a third of the time. `make
-    # synth` validates them; here CloudFormation refuses what is wrong.
+    # synth` validates them; here, the simulated CloudFormation rejects invalid ones.
     environment["CDK_VALIDATION"] = "false"
-    environment["CDK_DISABLE_STACK_TRACE"] = "1"  # where each resource was made: nobody reads it
+    environment["CDK_DISABLE_STACK_TRACE"] = "1"  # the resources' stack traces aren't used
     environment["JSII_RUNTIME_PACKAGE_CACHE_ROOT"] = str(cache_folder() / "jsii")
     return environment
 
 
 def _touch(folder: Path) -> bool:
-    """Mark an assembly as used now. ``False``: it is not there."""
+    """Mark an assembly as just used, and return whether it exists."""
     try:
         os.utime(folder)
     except FileNotFoundError:
@@ -224,31 +239,35 @@ def _touch(folder: Path) -> bool:
 
 
 def _prune(cache: Path, wanted: Container[Path]) -> None:
-    """Keep the assemblies used last and those that may be in use, and nothing that a killed
-    synthesis left. Others may tidy up at the same time."""
+    """Delete old assemblies, and the work folders of killed syntheses. Keep the ``wanted``
+    assemblies, the most recently used ones, and anything that may still be in use. Other processes
+    may prune at the same time."""
     now = time.time()
-    used = {entry: seconds for entry in cache.iterdir() if (seconds := _last_use(entry))}
-    unfinished = {entry for entry in used if entry.name.startswith(_UNFINISHED)}
-    newest_first = sorted(used.keys() - unfinished, key=used.__getitem__, reverse=True)
+    last_used = {entry: seconds for entry in cache.iterdir() if (seconds := _last_use(entry))}
+    unfinished = {entry for entry in last_used if entry.name.startswith(_WORK_FOLDER_PREFIX)}
+    newest_first = sorted(last_used.keys() - unfinished, key=last_used.__getitem__, reverse=True)
     for old in newest_first[KEPT:]:
         if old not in wanted and _last_use(old) < now - IN_USE_SECONDS:
             shutil.rmtree(old, ignore_errors=True)
             old.with_suffix(".lock").unlink(missing_ok=True)
-    for left in unfinished:
-        if used[left] < now - IN_USE_SECONDS:
-            shutil.rmtree(left, ignore_errors=True)
+    for work_folder in unfinished:
+        if last_used[work_folder] < now - IN_USE_SECONDS:
+            shutil.rmtree(work_folder, ignore_errors=True)
 
 
 def _last_use(entry: Path) -> float:
-    """When a folder was used last, as a Unix time; 0 if it is a file or was deleted meanwhile."""
+    """Return when a folder was last used, as a Unix time, or 0 if it's a file or has been
+    deleted."""
     try:
-        found = entry.stat()
+        status = entry.stat()
     except FileNotFoundError:
         return 0
-    return found.st_mtime if stat.S_ISDIR(found.st_mode) else 0
+    return status.st_mtime if stat.S_ISDIR(status.st_mode) else 0
 
 
-def _child() -> None:
+def _run_cdk_app() -> None:
+    """In the child process, run the CDK app once for each argument list in the JSON of
+    ``sys.argv[1]``."""
     die_with_parent()
     gc.disable()  # the CDK's objects live until the process exits
     # Python's path begins with the parent's PYTHONPATH, hence with this checkout's infra/.
@@ -260,4 +279,4 @@ def _child() -> None:
 
 
 if __name__ == "__main__":
-    _child()
+    _run_cdk_app()
