@@ -130,9 +130,11 @@ class Options:
         if self.teams_own:
             return Program(sample_of(load(self.configuration)), stock=True)
         fault = self.fault or Fault("", "nothing")
-        behaviours, option_name = {fault.behaviour, fault.blue_behaviour}, f"--fault {fault.name}"
+        behaviours = {fault.behaviour, fault.blue_behaviour}
+        option_name = f"--fault {fault.name}"
         if self.way.self_joining:
-            behaviours, option_name = {"self-join"}, "--baseline"
+            behaviours = {"self-join"}
+            option_name = "--baseline"
         file = self.configuration
         return choose(file, load(file), self.command, behaviours, option_name)
 
@@ -310,7 +312,8 @@ class Options:
         them."""
         self._check_rolling(sample)
         self._check_command()
-        problem, server = "", self.program.server
+        problem = ""
+        server = self.program.server
         str(self.program)  # raises if the server is not installed
         if self.contract.name != EXTENDED and not sample.contracts:
             problem = f"the {sample.name} sample doesn't support --contract {self.contract.name}"

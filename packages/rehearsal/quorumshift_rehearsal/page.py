@@ -25,7 +25,8 @@ NAME = "report.html"
 
 def write_page(world: World, configuration: Configuration, arn: str, load: LoadResult) -> Path:
     """Write the report of a finished execution to the rehearsal's folder, and return its path."""
-    client, names = world.client("stepfunctions"), configuration.names
+    client = world.client("stepfunctions")
+    names = configuration.names
     executions = StepFunctionsExecutions(client, machine_arn(names.deploy))
     handovers = HandoverHistories(client, machine_arn(names.handover))
     model = read_page_model(executions, handovers, arn, configuration.raft.policy, names.cluster)

@@ -50,7 +50,8 @@ def provide(aws: EmbeddedAws, configuration: Configuration, options: Options) ->
         _add_alarm(aws.world, alarm_of(configuration))
     if server := options.program.server:
         server.prepare(aws.world, configuration)
-    contract, fault = options.spoken, options.fault or Fault("", "nothing")
+    contract = options.spoken
+    fault = options.fault or Fault("", "nothing")
     repository, program = configuration.names.repository, options.program
     stop_seconds = aws.world.real(configuration.service.stop_timeout_seconds)
 

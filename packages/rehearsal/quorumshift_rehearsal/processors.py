@@ -19,7 +19,8 @@ class Processors:
     def busy_percent(self) -> int:
         """Return the average CPU usage of all processes so far. In a container with a CPU quota,
         100 means that the quota was used up."""
-        (idle_before, total_before), (idle, total) = self._initial_ticks, self._read_ticks()
+        idle_before, total_before = self._initial_ticks
+        idle, total = self._read_ticks()
         elapsed = total - total_before
         busy = (elapsed - (idle - idle_before)) / elapsed if elapsed else 0
         quota_share = min(1, cpu_quota() / len(os.sched_getaffinity(0)))

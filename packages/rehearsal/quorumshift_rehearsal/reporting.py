@@ -96,8 +96,8 @@ class Reporter(Generic[S, R]):
             self._check(description)
             if self._snapshot is None or not condition(self._snapshot):
                 raise self._failure(
-                    f"timed out after {seconds:.0f} s waiting for {description}; the last report was "
-                    f"{self._snapshot}"
+                    f"timed out after {seconds:.0f} s waiting for {description}; the last report "
+                    f"was {self._snapshot}"
                 )
             return self._snapshot
 

@@ -288,7 +288,9 @@ def losses(result: Result, *, in_outage: bool = False) -> tuple[str, ...]:
     ``in_outage`` means that the quorum was lost on purpose. The outage and its effects on watches
     and leases then count only if the quorum never returned.
     """
-    overwrites, grpc, players = result.overwrites or Overwrites(), result.grpc, result.players
+    overwrites = result.overwrites or Overwrites()
+    grpc = result.grpc
+    players = result.players
     counts: dict[str, float] = {
         "acknowledged writes lost": result.writes.lost,
         "stale reads": overwrites.stale_reads,

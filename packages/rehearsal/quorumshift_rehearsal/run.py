@@ -424,7 +424,8 @@ class Rehearsal:
         url = f"http://{world.block.balancer}:{self.configuration.load_balancer.listener_port}"
         target = url
         if options.rolls:
-            url, target = f"http://{self._hosts[0]}:{service.port}", ", ".join(self._hosts)
+            url = f"http://{self._hosts[0]}:{service.port}"
+            target = ", ".join(self._hosts)
         mix = f"GET {service.trial}" if protocol == GET else f"{options.writes}% writes"
         say("stage", f"sending {options.rate} requests/s to {target} ({mix})")
         initial_digest = next(iter(read_instances(instances).values()))
@@ -538,7 +539,8 @@ class Rehearsal:
             mode = WAY_OF_FAULT.get(self.options.fault.action, mode)
         deployer = mode.begin(self.running)
         self.world.events.say("stage", str(mode))
-        cpu_meter, rolls = Processors(), self.options.rolls
+        cpu_meter = Processors()
+        rolls = self.options.rolls
         if not rolls:
             deployer.start()
         with self.injector.during(self.options.fault):

@@ -36,8 +36,11 @@ class Course:
     deployment. With ``guarded=False``, no task is expected to be locked."""
 
     def __init__(self, scenario: Scenario, now: RunningService, *, guarded: bool = True) -> None:
-        self._scenario, self._guarded, self._ecs = scenario, guarded, now.ecs
-        self._deploy_machine, self._initial_task_arns = now.configuration.names.deploy, set[str]()
+        self._scenario = scenario
+        self._guarded = guarded
+        self._ecs = now.ecs
+        self._deploy_machine = now.configuration.names.deploy
+        self._initial_task_arns = set[str]()
         self._world = now.world
         self._handover_machine = now.configuration.names.handover
         self._observer = now.observer
@@ -132,7 +135,8 @@ class Course:
     def found(self, load: LoadResult) -> Between:
         """Build the part of the result that only a scenario has. Its durations count from the
         trigger."""
-        observations, triggered_at = self._observer.finish(), self._triggers.at
+        observations = self._observer.finish()
+        triggered_at = self._triggers.at
         removal_seconds = last_vote_left(observations.voters, triggered_at - observations.began)
         since = triggered_at - load.began
         return Between(
@@ -172,9 +176,9 @@ def without_deployment(scenario: Scenario) -> Way:
     return Way(
         "between deployments",
         scenario.about,
-        False,
-        1.0,
-        lambda service: Course(scenario, service),
+        self_joining=False,
+        seconds_after=1.0,
+        begin=lambda service: Course(scenario, service),
         scenario=scenario,
     )
 
@@ -183,7 +187,15 @@ def without_guard(scenario: Scenario) -> Way:
     """Build the baseline mode that runs ``scenario`` with no locks and quorumshift disabled."""
     begin = functools.partial(Course, scenario, guarded=False)
     description = f"{scenario.about}, with no locks"
-    return Way("baseline", description, False, 1.0, begin, scenario=scenario, guarded=False)
+    return Way(
+        "baseline",
+        description,
+        self_joining=False,
+        seconds_after=1.0,
+        begin=begin,
+        scenario=scenario,
+        guarded=False,
+    )
 
 
 def observe(ecs: EcsEngine, observer: Observer) -> Picture:

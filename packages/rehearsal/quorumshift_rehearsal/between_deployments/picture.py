@@ -80,10 +80,8 @@ class End:
             yield f"{_join_sorted(locked_non_voters)} is locked but is not a voter"
         if silent := state.silent & addresses:
             yield f"{_join_sorted(silent)} is not responding"
-        if (
-            unlocked := {task.address for task in state.tasks if locks and not task.locked}
-            & state.voters
-        ):
+        unprotected = {task.address for task in state.tasks if locks and not task.locked}
+        if unlocked := unprotected & state.voters:
             yield f"{_join_sorted(unlocked)} is a voter but is not locked"
         if state.leader is None:
             yield "there is no leader"

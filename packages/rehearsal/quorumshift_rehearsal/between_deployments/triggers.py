@@ -123,7 +123,8 @@ class Triggers:
     def _drain(self) -> None:
         """Add a replacement for each EC2 instance and drain the old ones, like an Auto Scaling
         instance refresh with managed draining."""
-        cluster, ec2 = self._configuration.names.cluster, self._world.client("ec2")
+        cluster = self._configuration.names.cluster
+        ec2 = self._world.client("ec2")
         arns = self._expect_to_stop(list(self.observe().tasks))
         old_instances = {
             task.instance for task in self._ecs.tasks() if task.arn in arns and task.instance
@@ -171,7 +172,8 @@ class Triggers:
     def _lose_and_restore_zone(self, scenario: Scenario) -> None:
         """Make the leader's zone fail, and restore it once its tasks have been replaced in other
         zones. That leaves the tasks unevenly spread."""
-        zone, seconds = self._lose_zone(), self._world.real(scenario.minutes * 60)
+        zone = self._lose_zone()
+        seconds = self._world.real(scenario.minutes * 60)
         settled = dataclasses.replace(scenario.end, spread=False)
 
         def explain_wait() -> str:
@@ -198,7 +200,8 @@ class Triggers:
         Normally a deployment saves the snapshot. There is none here, so the Lambda function is
         invoked directly.
         """
-        names, now = self._configuration.names, datetime.now(UTC).isoformat()
+        names = self._configuration.names
+        now = datetime.now(UTC).isoformat()
         execution = json.dumps({"execution": {"name": "rehearsal", "startTime": now}})
         snapshot = invoke_function(self._world.client("lambda"), names, SAVE_SNAPSHOT, execution)
         self._announce_step(

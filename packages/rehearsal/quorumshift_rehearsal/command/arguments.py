@@ -177,13 +177,12 @@ def nodes(text: str) -> int:
     """Parse ``--nodes``, and explain why an unsupported count is rejected."""
     number = _parse_number(text, int)
     if number not in NODES:
-        reason = (
-            "an even number of nodes adds no fault tolerance"
-            if number % 2 == 0 and number > 3
-            else "a cluster with fewer than 3 nodes can't tolerate a failure"
-            if number < 3
-            else "a cluster with more than 9 nodes has slow writes"
-        )
+        if number % 2 == 0 and number > 3:
+            reason = "an even number of nodes adds no fault tolerance"
+        elif number < 3:
+            reason = "a cluster with fewer than 3 nodes can't tolerate a failure"
+        else:
+            reason = "a cluster with more than 9 nodes has slow writes"
         raise argparse.ArgumentTypeError(f"{number} nodes: {reason}; use 3, 5, 7 or 9")
     return int(number)
 

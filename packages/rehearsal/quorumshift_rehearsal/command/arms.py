@@ -114,7 +114,8 @@ def _run(mode: Way, options: argparse.Namespace) -> tuple[int, Result | None]:
             _stop_arm(arm)
             raise
     if not output:
-        return arm.returncode if arm.returncode > 0 else ExitCode.BROKEN, None
+        code = arm.returncode if arm.returncode > 0 else ExitCode.BROKEN
+        return code, None
     return arm.returncode, from_json(Result, json.loads(output))
 
 

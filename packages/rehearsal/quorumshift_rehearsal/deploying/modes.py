@@ -49,7 +49,8 @@ class PlainDeployment:
 
     def start(self) -> None:
         """Register the task definition and create the deployment."""
-        names, ecs = self._names, Client(lambda: self._world.client("ecs"))
+        names = self._names
+        ecs = Client(lambda: self._world.client("ecs"))
         service = EcsService(ecs, names.cluster, names.service, self._service.container)
         definitions = EcsTaskDefinitions(ecs, names.family, self._service.container, service.live)
         revision, _ = definitions.with_image(f"{registry()}/{names.repository}:{NEW_TAG}")
@@ -190,32 +191,34 @@ class Way:
 QUORUMSHIFT = Way(
     "quorumshift",
     "votes move to the green tasks before the blue ones stop",
-    False,
-    1.0,
-    lambda service: Execution(service.world, service.configuration.names, service.request),
+    self_joining=False,
+    seconds_after=1.0,
+    begin=lambda service: Execution(service.world, service.configuration.names, service.request),
 )
 SCHEDULED = Way(
     "schedule",
     "triggered by the service's schedule",
-    False,
-    1.0,
-    lambda service: Scheduled(service.world, service.configuration.names, service.aws.schedules),
+    self_joining=False,
+    seconds_after=1.0,
+    begin=lambda service: Scheduled(
+        service.world, service.configuration.names, service.aws.schedules
+    ),
     deploys="the current revision again",
 )
 MOVE = Way(
     "codedeploy-to-ecs",
     "first with CodeDeploy, then again after migrating to the ecs engine",
-    False,
-    1.0,
-    Move,
+    self_joining=False,
+    seconds_after=1.0,
+    begin=Move,
     leaves=MOVED,
 )
 BASELINE = Way(
     "baseline",
     "green tasks join as voters, and CodeDeploy stops blue immediately",
-    True,
-    10.0,
-    lambda service: PlainDeployment(service.world, service.configuration),
+    self_joining=True,
+    seconds_after=10.0,
+    begin=lambda service: PlainDeployment(service.world, service.configuration),
 )
 WAYS = {way.name: way for way in (BASELINE, QUORUMSHIFT)}
 """The blue/green modes that ``--baseline`` compares, in the order in which they run."""

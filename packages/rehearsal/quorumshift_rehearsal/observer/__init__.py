@@ -57,7 +57,7 @@ class Observer:
                 f"--instances={instances}",
                 f"--port={port}",
                 f"--stock={stock}",
-                *["--no-etcd"] * (not etcd),
+                *([] if etcd else ["--no-etcd"]),
             ),
             ObserverSnapshot,
             ObserverResult,

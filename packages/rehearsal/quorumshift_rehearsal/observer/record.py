@@ -170,8 +170,8 @@ class Outages:
         self._total = 0.0
         self._longest = 0.0
         self._last_good: float | None = None
-        self._began: float | None = None
-        self._ended = float("-inf")
+        self._began: float | None = None  # the start of the outage in progress
+        self._ended = float("-inf")  # the end of the previous outage
 
     def add(self, at: float, *, good: bool, since: float, blind: float) -> None:
         """Start, continue or end an outage with the sample taken at ``at``.
@@ -187,8 +187,10 @@ class Outages:
             self._last_good = since = at
         if good:
             self._total, self._longest = self.total(at), self.longest(at)
-            self._ended = self._ended if self._began is None else at
-            self._last_good, self._began = at, None
+            if self._began is not None:
+                self._ended = at
+            self._last_good = at
+            self._began = None
         elif self._began is None and self._last_good is not None:
             self._began = max(self._ended, min(self._last_good, since))
 
@@ -236,7 +238,8 @@ class Record:
             blind=sample.blind,
         )
         if self.leader is not None and self.leader != self._last_leader:
-            self.leader_changes += self._last_leader is not None
+            if self._last_leader is not None:
+                self.leader_changes += 1
             self._last_leader = self.leader
 
     @property

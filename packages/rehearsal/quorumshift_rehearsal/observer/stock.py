@@ -34,7 +34,8 @@ class StockGateway(Gateway):
         The member count stands in for the applied index, so the observer prefers the longest member
         list.
         """
-        query, loop = self._server.look, asyncio.get_running_loop()
+        query = self._server.look
+        loop = asyncio.get_running_loop()
         try:
             view = await loop.run_in_executor(self._threads, query, self._folder, address, seconds)
         except TimeoutError:

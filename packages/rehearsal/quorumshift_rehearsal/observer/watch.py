@@ -48,7 +48,8 @@ def run(instances: Path, port: int, *, etcd: bool, stock: str = "") -> int:
     """Choose the client for the server type, and observe the cluster until the parent asks to
     finish. Return the exit code."""
     if stock:
-        server, folder = stock_server(stock), instances if instances.is_dir() else instances.parent
+        server = stock_server(stock)
+        folder = instances if instances.is_dir() else instances.parent
         return asyncio.run(_run(instances, StockGateway(server, folder), server.asks_every))
     return asyncio.run(_run(instances, Gateway(port) if etcd else ContractGateway(port)))
 
@@ -243,7 +244,10 @@ class Watch:
             for address, poller in self._pollers.items()
             if address in polled_addresses and poller.up and (status := poller.status) is not None
         ]
-        return max(candidates)[1] if candidates else None
+        if not candidates:
+            return None
+        _, best_address = max(candidates)
+        return best_address
 
     def _build_sample(self) -> Sample:
         """Classify the voters by their latest responses. A voter that is down also counts as slow
@@ -260,7 +264,8 @@ class Watch:
             else:
                 down[member.raft_id] = poller.heard_at - self._began
                 silent = not poller.up and self._clock() - poller.heard_at < GONE_SECONDS
-                slow |= {member.raft_id} if poller.listens and silent else set()
+                if poller.listens and silent:
+                    slow.add(member.raft_id)
         return Sample(
             at=self._elapsed(),
             voters=frozenset(reports.keys() | down.keys()),
@@ -276,7 +281,8 @@ class Watch:
         voters = tuple(sorted(member.address for member in self.members if not member.learner))
         if voters and (not self._voters or self._voters[-1].voters != voters):
             self._voters.append(VotersAt(at, voters))
-        leader, term = self._leader_address(), self._current_term()
+        leader = self._leader_address()
+        term = self._current_term()
         last = self._leaders[-1] if self._leaders else None
         if leader is not None and (last is None or (last.leader, last.term) != (leader, term)):
             self._leaders.append(LeaderAt(at, leader, term))
@@ -306,10 +312,8 @@ class Watch:
         passed."""
         snapshot = self.snapshot()
         state = (snapshot.members, snapshot.term, snapshot.leader, snapshot.has_quorum)
-        if (
-            state != self._reported[1]
-            or snapshot.at - self._reported[0] >= _REPORT_INTERVAL_SECONDS
-        ):
+        reported_at, reported_state = self._reported
+        if state != reported_state or snapshot.at - reported_at >= _REPORT_INTERVAL_SECONDS:
             self._reported = (snapshot.at, state)
             write_report(snapshot=snapshot)
 

@@ -71,7 +71,9 @@ class Program:
         """The protocol that the load generator uses."""
         if self.server:
             return self.server.name
-        return GET if self.command else ETCD_JSON if self.launcher or self.stock else KV
+        if self.command:
+            return GET
+        return ETCD_JSON if self.launcher or self.stock else KV
 
     @property
     def etcd_version(self) -> str:
@@ -83,7 +85,10 @@ class Program:
         if self.command:
             return f"your command, {shlex.join(self.command)}"
         if self.server:
-            return f"a sample cluster of unmodified {self.server.name} {_get_cached_version(self.server)}"
+            return (
+                f"a sample cluster of unmodified {self.server.name} "
+                f"{_get_cached_version(self.server)}"
+            )
         etcd = f"etcd {self.etcd_version}, {find_etcd().origin}" if self.etcd_version else ""
         if self.dockerfile:
             return f"the files from {self.dockerfile}, with {etcd}"
@@ -165,12 +170,13 @@ def choose(
     ``command`` is the value of ``--command``. ``behaviours`` are those that the images need, and
     ``option_name`` is the option that requires them, for messages. Raises ``CannotStart``.
     """
-    sample, needs_sample = sample_of(configuration), not behaviours <= _GENERIC_BEHAVIOURS
+    sample = sample_of(configuration)
+    needs_sample = not behaviours <= _GENERIC_BEHAVIOURS
     if user_command := command or configuration.rehearsal.command:
         if needs_sample:
             raise CannotStart(
-                f"{option_name} works only with the sample services, which can simulate that behaviour; "
-                "choose another fault, or rehearse without your own command"
+                f"{option_name} works only with the sample services, which can simulate that "
+                "behaviour; choose another fault, or rehearse without your own command"
             )
         if not configuration.service.trial:
             raise CannotStart(

@@ -119,7 +119,9 @@ def _apply_copy(
             raise ValueError(f"in a rehearsal, COPY --from can copy only {', '.join(stage_files)}")
         if not local_file.is_file():
             raise ValueError(
-                f"{local_file} is missing or is not a file; a rehearsal can copy only individual files"
+                f"{local_file} is missing or is not a file; a rehearsal can copy only individual "
+                "files"
             )
         path = layout.directory / target / (name if target.endswith(("/", ".")) else "")
-        layout.files[path] = local_file, int(flags["chmod"], 8) if "chmod" in flags else None
+        mode = int(flags["chmod"], 8) if "chmod" in flags else None
+        layout.files[path] = local_file, mode

@@ -181,8 +181,9 @@ def players(result: PlayersFound) -> str:
     graceful = result.reconnects - result.broken
     missing = _format_loss_count(result.commands_lost, result.commands_unreadable)
     return (
-        f"{result.connected:,} connected; {graceful:,} reconnected gracefully, {result.broken:,} after "
-        f"a dropped connection; longest gap {result.longest_gap_seconds:.2f} s; "
+        f"{result.connected:,} connected; {graceful:,} reconnected gracefully, "
+        f"{result.broken:,} after a dropped connection; "
+        f"longest gap {result.longest_gap_seconds:.2f} s; "
         f"{result.commands_acknowledged:,} commands acknowledged, {result.commands_refused:,} "
         f"rejected, {result.commands_unanswered:,} unanswered, {missing} lost"
     )

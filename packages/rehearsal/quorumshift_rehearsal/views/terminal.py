@@ -83,9 +83,12 @@ class Terminal(View):
         for member in members:
             unresponsive = not member.answering and member.standing is not RaftRole.NON_MEMBER
             role = "leader" if member.is_leader else member.standing.value
-            style = "bold" if member.is_leader else "dim" if not member.answering else ""
             if member.standing is RaftRole.LEARNER:
                 style = "yellow"
+            elif member.is_leader:
+                style = "bold"
+            else:
+                style = "" if member.answering else "dim"
             table.add_row(
                 Text(member.address, style=style),
                 Text(role, style=style),

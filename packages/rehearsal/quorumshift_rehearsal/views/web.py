@@ -42,7 +42,8 @@ class Page(View):
         self._arn = ""
         self._last_event_number = self._next_second = 0
         self._page = LivePage(lambda action: f"{action} is not available in a rehearsal")
-        self._changed, self._closed = threading.Event(), False
+        self._changed = threading.Event()
+        self._closed = False
         print(f"live page (local access only): {self._page.url}", file=stream, flush=True)
         self._page.tell({"began": time.time(), "title": "Rehearsal"})
         world.events.listen(self._hear)
