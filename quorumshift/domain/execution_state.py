@@ -89,7 +89,7 @@ class Build:
 
 @dataclass(frozen=True, slots=True)
 class RevisionChange:
-    """The task definitions (ARNs) before and after; see ``Choice`` in ``usecases/revisions.py``."""
+    """The task definitions (ARNs) before and after; see ``usecases.revisions.RevisionChoice``."""
 
     old: str = field(default="", metadata=stored_as("from"))
     new: str = field(default="", metadata=stored_as("to"))
@@ -146,7 +146,8 @@ class CommandStep:
 
 @dataclass(frozen=True, slots=True)
 class Preempted:
-    """The result of ``MakeRoom``; see ``Preemption`` in ``usecases/starting.py``."""
+    """The result of ``MakeRoom``, which stops a running ``deployment`` (an ID) in favour of this
+    one. ``stopped``: this execution stopped it. See ``usecases.starting.Preemption``."""
 
     decision: str = ""
     deployment: str = ""
@@ -347,6 +348,7 @@ class DeployState(_State):
     def ignored_alarms(self) -> tuple[str, ...]:
         """The names of the alarms that ``ignoreFiringAlarms`` or ``allowDegraded`` overrides."""
         verification = self.verification or Verification()
+        # Only a rolling deployment stores them in ``deployment``.
         return self.deployment.ignored_alarms or verification.ignored_alarms
 
     @property
@@ -377,6 +379,7 @@ class DeployState(_State):
         """The message of each pre-deploy step that has passed, by name."""
         passed = dict(self.pre_deploy_results or {})
         step = self.command_step
+        # The command step that has just passed is recorded in its own section.
         if step and step.status is CommandStatus.PASSED:
             passed[step.name] = f"task {step.task.rpartition('/')[2]} exited with code 0"
         return passed
@@ -398,6 +401,7 @@ class DeployState(_State):
             return bool(self.pre_deploy_results)
         if self.pre_deploy_results is not None:  # the execution has reached RunCommandStep
             return True
+        # The function that runs the steps raises ``Transient`` only before the first one.
         refusals = ("DeploymentActive", "DeploymentRefused", "StoppedForAnother", "Transient")
         refused = self.failure is not None and self.failure.name in refusals
         return self.verification is not None and not self.saving_snapshot and not refused

@@ -18,10 +18,8 @@ class LastExecution:
 
     @property
     def running(self) -> bool:
-        """Whether Step Functions reports the execution as running."""
         return self.status == "RUNNING"
 
     @property
     def succeeded(self) -> bool:
-        """Whether the execution has ended successfully."""
         return self.status == "SUCCEEDED"

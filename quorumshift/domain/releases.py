@@ -2,6 +2,8 @@
 
 A stack reports its release in the response of its ``Observe`` function. Every command that changes
 a service may already call that function, so an older IAM policy needs no new permission.
+
+Here, *release* and *version* both mean a version of quorumshift itself.
 """
 
 from __future__ import annotations

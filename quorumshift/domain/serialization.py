@@ -114,6 +114,7 @@ def from_partial_json(value_type: type[T], value: Any) -> T:
     for key, name, read, hint in _list_field_readers(typing.cast(Any, value_type)):
         if (item := document.get(key)) is None:
             continue
+        # The only supported union is ``X | None``, so unwrap it to ``X``.
         inner = typing.get_args(hint)[0] if isinstance(hint, types.UnionType) else hint
         if isinstance(inner, type) and dataclasses.is_dataclass(inner):
             fields[name] = from_partial_json(inner, item)
@@ -194,7 +195,7 @@ def _read_dataclass(value_type: type, value: Any) -> Any:
         fields["unknown_keys"] = tuple(pair for pair in value.items() if pair[0] not in known_keys)
     try:
         return value_type(**fields)
-    except TypeError:
+    except TypeError:  # the constructor lacks a required argument
         missing = sorted(
             {key for key, _ in _list_keys_and_names(value_type)}
             - set(value)
@@ -240,6 +241,7 @@ def _read_scalar(value_type: type, value: Any) -> Any:
         return value
     if value_type is float and isinstance(value, int) and not isinstance(value, bool):
         return float(value)
+    # ``bool`` is a subclass of ``int``, but a JSON boolean must not pass as a number.
     if not isinstance(value, value_type) or isinstance(value, bool):
         raise _TypeMismatch(f"expected {value_type.__name__}, not {value!r}")
     return value
@@ -250,6 +252,8 @@ def _list_field_readers(value_type: Any) -> tuple[tuple[str, str, Reader, Any], 
     """Return each field's JSON key, name, reader and type. Values of that type skip the reader."""
     hints = typing.get_type_hints(value_type)
     stored = ((field.name, field.metadata.get("once")) for field in dataclasses.fields(value_type))
+    # ``once`` is the key and converter of ``once_stored_as``. Old keys are read first, so that the
+    # current key wins.
     legacy_readers = [(once[0], name, once[1], None) for name, once in stored if once]
     keys = (*aliases(value_type), *_list_keys_and_names(value_type))
     return (

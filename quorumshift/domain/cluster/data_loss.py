@@ -1,4 +1,9 @@
-"""Applies the checks in ``storage`` to the data directories that running servers report."""
+"""Applies the checks in ``storage`` to the data directories that running servers report.
+
+A task's ``storage_change`` holds its own storage (``old``) and its replacement's, if they're known.
+In a node's report, ``needed`` is why the node must not stop, and ``sole_copies`` names the data
+that draining the node would move elsewhere.
+"""
 
 from __future__ import annotations
 

@@ -21,11 +21,15 @@ _ADVICE = (
 
 def can_meet_policy(cluster: ClusterObservation, policy: Policy) -> bool:
     """Whether the service's desired count allows as many voters as the policy requires."""
+    # A majority survives n failures only if there are at least 2n + 1 voters.
     return cluster.desired_voters >= max(policy.minimum_voters, 2 * policy.tolerance + 1)
 
 
 def relax_for_old_nodes(cluster: ClusterObservation, policy: Policy) -> Policy:
-    """Return a policy that requires only a quorum, unless green may be why voters are missing."""
+    """Return a policy that requires only a quorum, unless green may be why voters are missing.
+
+    The policy also stays as it is if the desired count is too low for green ever to meet it.
+    """
     unhealthy = evaluate_health(cluster, policy).complaints
     has_unhealthy_green = any(
         node.colour is Colour.GREEN and node.address in unhealthy for node in cluster.voters

@@ -15,6 +15,10 @@ results in *abort*.
 A *complaint* says why a node is unhealthy, and is worded to follow its address: "did not respond".
 A *limited* node runs software that can add members, but can't list or remove them, or transfer
 leadership.
+
+An observation lists its own problems as sentences: ``unknown`` for unreadable or inconsistent data,
+``unsupported`` for those that waiting can't fix, and ``incomplete`` for other Raft groups that lack
+replicas.
 """
 
 from __future__ import annotations
@@ -74,7 +78,9 @@ def evaluate_health(observation: ClusterObservation, policy: Policy) -> ClusterH
     members = [node for node in observation.nodes if node.role is not RaftRole.NON_MEMBER]
     terms = [node.report.term for node in members if node.report]
     if not terms:
-        return ClusterHealth(None, None, "No member responded.", (), {})
+        return ClusterHealth(
+            term=None, leader=None, why_leaderless="No member responded.", healthy=(), complaints={}
+        )
     term = max(terms)
     claimed_leaders = [node for node in members if _follows(node, node, term)]
     if len(claimed_leaders) > 1:
@@ -84,12 +90,16 @@ def evaluate_health(observation: ClusterObservation, policy: Policy) -> ClusterH
             "This can happen briefly during an election. If it persists, check which of them "
             "belongs to a different cluster."
         )
-        return ClusterHealth(term, None, why_leaderless, (), {})
+        return ClusterHealth(
+            term, leader=None, why_leaderless=why_leaderless, healthy=(), complaints={}
+        )
     if not claimed_leaders:
         why_leaderless = _explain_unreachable_voters(observation) or _describe_election(
             members, term
         )
-        return ClusterHealth(term, None, why_leaderless, (), {})
+        return ClusterHealth(
+            term, leader=None, why_leaderless=why_leaderless, healthy=(), complaints={}
+        )
     leader = claimed_leaders[0]
     voters = observation.voters
     followers = [node for node in voters if _follows(node, leader, term)]
@@ -104,14 +114,16 @@ def evaluate_health(observation: ClusterObservation, policy: Policy) -> ClusterH
             f"{leader.address} is the leader in term {term}, but only {len(followers)} of "
             f"{len(voters)} voters are following it ({why})."
         )
-        return ClusterHealth(term, None, why_leaderless, (), {})
+        return ClusterHealth(
+            term, leader=None, why_leaderless=why_leaderless, healthy=(), complaints={}
+        )
     complaints = {
         node.address: text
         for node in voters
         if (text := why_member_unhealthy(node, leader, voters, policy))
     }
     healthy = tuple(node for node in voters if node.address not in complaints)
-    return ClusterHealth(term, leader, "", healthy, complaints)
+    return ClusterHealth(term, leader, why_leaderless="", healthy=healthy, complaints=complaints)
 
 
 def _evaluate_readiness(nodes: Sequence[Node]) -> ClusterHealth:
@@ -122,9 +134,14 @@ def _evaluate_readiness(nodes: Sequence[Node]) -> ClusterHealth:
         for node in nodes
     }
     ready = tuple(node for node in nodes if not reasons[node.address])
+    # A declared node's report always has term 0.
     leader = next((node for node in ready if _follows(node, node, 0)), None)
     return ClusterHealth(
-        None, leader, "", ready, {address: why for address, why in reasons.items() if why}
+        term=None,
+        leader=leader,
+        why_leaderless="",
+        healthy=ready,
+        complaints={address: why for address, why in reasons.items() if why},
     )
 
 
@@ -148,6 +165,7 @@ def why_member_unhealthy(node: Node, leader: Node, voters: Sequence[Node], polic
     if node.stopping:
         return "is being stopped by AWS"
     if report is None:
+        # ``other_cluster`` is the complaint about a node that answered for a different cluster.
         return node.other_cluster or "did not respond"
     if leader.report is None:
         raise ValueError(f"the leader {leader.address} did not report its status")
@@ -157,6 +175,7 @@ def why_member_unhealthy(node: Node, leader: Node, voters: Sequence[Node], polic
         return f"is in term {report.term} while the leader is in term {leader.report.term}"
     if report.leader != leader.raft_id:
         return "is not following the leader"
+    # ``learns`` means that the node still believes it's a learner.
     if report.learns and node.role is RaftRole.VOTER:
         return "has not yet applied its promotion to voter"
     lag = measure_lag(node, leader)
@@ -178,7 +197,10 @@ def measure_lag(node: Node, leader: Node) -> int:
 def list_membership_problems(
     observation: ClusterObservation, policy: Policy, contract: LimitedContract = UNNAMED_CONTRACT
 ) -> tuple[str, ...]:
-    """Return a sentence for each reason not to trust the member list."""
+    """Return a sentence for each reason not to trust the member list.
+
+    ``contract`` supplies the wording for messages about limited nodes.
+    """
     reasons = tuple(observation.unknown)
     if observation.membership in _TRUSTED_SOURCES or _accepts_inferred_list(observation, policy):
         return reasons
@@ -372,6 +394,7 @@ def assess_stability(
 def apply_data_comparison(verdict: Verdict, copies: Comparison) -> Verdict:
     """Amend a *proceed* verdict with a comparison of the members' data. It becomes *abort* if the
     copies differ, and *wait* if they can't be compared right now."""
+    # This is true if the copies agree, or if the server can never compare them.
     if copies.allows_any_removal:
         return replace(verdict, reasons=(*verdict.reasons, copies.sentence), copies=copies)
     decision = Decision.ABORT if copies.agreement is Agreement.DIFFER else Decision.WAIT
@@ -381,6 +404,7 @@ def apply_data_comparison(verdict: Verdict, copies: Comparison) -> Verdict:
 def build_health_evidence(observation: ClusterObservation, health: ClusterHealth) -> HealthEvidence:
     """Collect the evidence for a verdict from one observation."""
     voters = observation.voters
+    # A declared server reports no log or quorum, so it has no lag or tolerance.
     leader = None if observation.declared else health.leader
     lags = [measure_lag(node, leader) for node in health.healthy] if leader else []
     return HealthEvidence(
@@ -456,8 +480,10 @@ def _assess_voters(
         summary = _describe_healthy_cluster(voters, health, tolerance, policy)
         inferred = observation.membership is MemberListSource.INFERRED
         return Decision.PROCEED, (summary, _INFERRED_LIST_WARNING) if inferred else (summary,)
+    # If every voter is healthy, a second reason would only repeat the advice to add voters.
     if tolerance < policy.tolerance and (health.complaints or not reasons):
         membership_change = _explain_membership_change(observation, health.leader, policy)
+        # Don't report a lost quorum if the voters merely disagree about the member list.
         if membership_change and tolerance < 0:
             shortage = membership_change
         else:

@@ -67,6 +67,7 @@ def build_cluster_observation(
     all_tasks = tuple(tasks)
     task_at = {task.address: task for task in all_tasks}
     members = {member.raft_id: member for member in view.members}
+    # A ``successor`` is a task that has a stopped task's address, and has never been locked.
     reused_addresses = {task.address for task in all_tasks if task.successor}
     address_by_id = _assign_member_addresses(members, view.reports.items(), reused_addresses)
     member_at = {address: members[raft_id] for raft_id, address in address_by_id.items()}
@@ -130,6 +131,7 @@ def _check_learner_slots(replicas: Sequence[str], learner_limit: int | None) -> 
 def _build_node(
     address: str, task: Task | None, member: RaftMember | None, view: RaftView, stopping: bool
 ) -> Node:
+    """Combine the task and the member at an address, either of which may be missing."""
     report = view.reports.get(address)
     return Node(
         address=address,
@@ -256,6 +258,7 @@ def delay_votes_after_scale_in(
         or cluster.replacement
     ):
         return cluster
+    # A majority survives n failures only if there are at least 2n + 1 voters.
     required = max(policy.minimum_voters, 2 * policy.tolerance + 1)
     voters = max(len(cluster.voters), required)
     if voters >= cluster.desired_voters:

@@ -22,6 +22,7 @@ def build_node_names(
     second task. Otherwise the name is the start of the task ID. A node without a task keeps its
     address.
     """
+    # A node whose address is its task's ARN also keeps that address as its name.
     ids = shorten_task_ids({task for address, task in tasks.items() if task and task != address})
     service_at = {address: services.get(task or "", "") for address, task in tasks.items()}
     task_counts = Counter(service_at.values())
@@ -44,6 +45,7 @@ def match_absent_members_to_services(
     ``services`` are those with no task that is known to vote. An unresponsive static member is
     listed by its DNS name, so the name's first label is compared with the service names.
     """
+    # With only one of each, they match whatever their names are.
     if len(members) == len(services) == 1:
         return dict(zip(members, services, strict=True))
     service_by_label = {service.lower(): service for service in services}

@@ -25,7 +25,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.serialization import read_fields
 
 TAG = "quorumshift:replace"
-"""The name of the tags that hold the record (see ``tags``)."""
+"""The start of the record's tag key, to which ``build_timestamped_key`` adds the time."""
 REPLACEMENT_TIMEOUT_SECONDS = 1800.0
 """After this time, the service's desired count is restored and the old node stays."""
 

@@ -172,8 +172,8 @@ def compare_readings(what: str, readings: Iterable[Reading], remedy: str = "") -
             Agreement.DIFFER,
             what,
             members,
-            len(all_readings),
-            tuple(differing[:MAX_STORED_READINGS]),
+            subjects=len(all_readings),
+            readings=tuple(differing[:MAX_STORED_READINGS]),
             odd=tuple(sorted(odd)),
             majority=has_majority,
             remedy=remedy,
@@ -185,8 +185,8 @@ def compare_readings(what: str, readings: Iterable[Reading], remedy: str = "") -
         agreement,
         what,
         members,
-        len(all_readings),
-        tuple((unread or all_readings)[:MAX_STORED_READINGS]),
+        subjects=len(all_readings),
+        readings=tuple((unread or all_readings)[:MAX_STORED_READINGS]),
     )
 
 

@@ -42,6 +42,7 @@ class StorageChange(NamedTuple):
         old_directories = new_directories = reported or old.directories
         if new.directories != old.directories:
             new_directories = new.directories
+            # One side uses the image's default directory, which we can't compare with the other.
             if not (old_directories and new_directories):
                 return (
                     f"the next revision {'sets' if new_directories else 'unsets'} the data "

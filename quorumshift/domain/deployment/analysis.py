@@ -317,7 +317,7 @@ def evaluate_metric_check(
     condition = Condition(check.holds)
     step = analysis.shares[-1]
     minutes = _evaluate_minutes(condition, series, analysis)
-    last_run = analysis.passing_runs.get(check.name, PassingRun(0, waited))
+    last_run = analysis.passing_runs.get(check.name, PassingRun(minute=0, waited=waited))
     passed_minute = None
     for end in range(check.minutes, len(minutes) + 1):
         window = minutes[end - check.minutes : end]
@@ -328,6 +328,7 @@ def evaluate_metric_check(
         if all(minute.good for minute in window):
             if window[-1].at > last_run.minute:
                 last_run = PassingRun(window[-1].at, waited)
+            # A run that began in an earlier step restarts the timeout, but isn't a pass.
             passed_minute = window[-1] if window[0].at >= step.at else None
     without_data = [name for name in condition.names if not series.get(name)]
     if read_error:

@@ -125,7 +125,7 @@ def build_handover_approval_request(invocation_id: str, at: float) -> HookResult
     named after the hook, because the first result with that name counts as the handover's."""
     reason = "All traffic is on green. To start the handover, run `quorumshift approve`."
     evidence = {HANDOVER.request_key: invocation_id, _UNTIL: at + HANDOVER_APPROVAL_MINUTES * 60}
-    return HookResult("BeforeHandover", True, reason, evidence)
+    return HookResult("BeforeHandover", passed=True, reason=reason, evidence=evidence)
 
 
 def build_approval_decision(

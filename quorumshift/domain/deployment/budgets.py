@@ -94,6 +94,7 @@ def list_pre_deploy_loops(command_timeouts: Sequence[int]) -> list[tuple[int, in
     earlier execution's steps, and the start and the polls of each command step."""
     loops = [(MAX_FUNCTION_STEPS_SECONDS + sum(command_timeouts), EVENTS_PER_RETRIED_POLL)]
     for seconds in command_timeouts:
+        # Starting the task happens once, so it counts as a loop with only a final poll.
         loops.append((0, EVENTS_PER_COMMAND_STEP))
         loops.append((seconds + ECS_DELAY_SECONDS, EVENTS_PER_RETRIED_POLL))
     return loops

@@ -79,6 +79,8 @@ def build_metadata(
 ) -> DeploymentMetadata:
     """Build the metadata for an execution that deploys ``task_definition`` over the revision
     ``replaces``. All three are ARNs. The old revision is recorded only if it's in the same family.
+
+    ``ignores_all_alarms`` is recorded by listing no alarm IDs (see ``_NO_ALARM_ID``).
     """
     execution_hash = hash_execution_id(execution_id)[:12]
     family, _, revision = task_definition.rpartition(":")

@@ -1,7 +1,7 @@
 """Decides which execution owns a blue/green service.
 
-CodeDeploy and ECS know about a release only once its deployment exists. Until then, while it builds
-and runs pre-deploy steps, the :class:`Owner` record keeps other executions out.
+CodeDeploy and ECS know about an execution only once its deployment exists. Until then, while it
+builds and runs pre-deploy steps, the :class:`Owner` record keeps other executions out.
 
 An execution replaces the owner by overwriting the record. The old owner finds that out before its
 next build poll, its pre-deploy steps or its deployment, and ends. Work that it has already started

@@ -128,6 +128,7 @@ class Percentages:
         extra_tasks = desired * _ONE_EXTRA_TASK_PERCENT // 100 - desired
         if self.allows_overlap and self._surplus > 0:
             return 100, one_extra_percent
+        # With fewer than three voters, even one extra voter is at least half of their number.
         if self.static or (self.votes_by_itself and self.voters < 3):
             return 100 * (desired - 1) // desired, 100
         if 0 < 2 * extra_tasks < self.voters:
@@ -145,6 +146,7 @@ def describe_unguarded_deployment(services: Sequence[Percentages]) -> str:
     locks."""
     nodes = sum(service._desired for service in services)
     voters = sum(service.voters for service in services)
+    # ECS stops some nodes at once, and others (``overlapping``) once their replacements run.
     stopped_first = sum(service._desired - service._min_tasks for service in services)
     overlapping = sum(
         min(service._surplus, service._min_tasks) for service in services if service._surplus > 0

@@ -1,5 +1,10 @@
 """Decides after each poll whether a deployment continues, has succeeded, has failed, or must be
-stopped. Also builds the metrics that each poll publishes."""
+stopped. Also builds the metrics that each poll publishes.
+
+A hook result is ``refused`` if it failed, and not merely because the deployment had already been
+stopped. A *preemption*, recorded as the hook result ``CONTINUE``, means that another execution has
+stopped this deployment in order to start its own.
+"""
 
 from __future__ import annotations
 
@@ -298,6 +303,7 @@ def _diagnose_ended_deployment(observation: DeploymentObservation) -> Deployment
             if check.name == CONTINUE:
                 return replace(_describe_failed_check(check), decision=DeploymentDecision.FAILED)
         return describe_requested_stop(observation)
+    # The engine gave up on a hook that was still waiting for its approval.
     if (
         observation.deployment.ended_by is EndedBy.CHECK
         and find_approval(observation.checks).is_open
@@ -323,6 +329,7 @@ def _describe_engine_failure(deployment: Deployment) -> DeploymentAssessment:
         advice = (
             "The hook did not record a result. Check its Lambda function's logs in CloudWatch Logs."
         )
+    # This is CodeDeploy's error for a listener that doesn't forward to the serving target group.
     if "must be behind listener" in reason:
         advice = (
             "Run `quorumshift status` for the command that fixes the listener, then deploy again."
@@ -403,6 +410,7 @@ def _describe_failed_check(check: HookResult) -> DeploymentAssessment:
             "Fix the problem that the check reported (or the check itself), then deploy again.",
         )
     advice = _ADVICE_BY_HOOK.get(check.name, "Fix the problem, then deploy again.")
+    # The hook couldn't confirm that every listener rule forwards to green.
     if check.reason.startswith(UNSHIFTED):
         advice = CHECK_RULES
     cause = f"{check.name} failed: {check.reason}"

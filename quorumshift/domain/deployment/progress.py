@@ -214,10 +214,10 @@ def select_effective_results(results: Iterable[HookResult]) -> tuple[HookResult,
     effective: dict[str, HookResult] = {}
     for result in results:
         earlier = effective.get(result.name)
-        withdrawn = earlier is not None and UNSENT in earlier.evidence and not result.passed
+        fails_unsent_pass = earlier is not None and UNSENT in earlier.evidence and not result.passed
         if (
             earlier is None
-            or withdrawn
+            or fails_unsent_pass
             or (earlier.passed and _GREEN_PERCENT_KEY in result.evidence)
         ):
             effective[result.name] = result

@@ -134,6 +134,7 @@ def find_previous_revision(
     image's digest, if the revision uses a tag.
     """
     for deployment in history:
+        # The history doesn't record what ``serving`` replaced, so use the next older entry.
         if deployment.revision != serving:
             return deployment.revision
         if deployment.previous_revision not in (None, serving):

@@ -17,11 +17,13 @@ def build_preemption_record(execution_name: str, initiator: str, new_version: st
     ``initiator`` may be empty."""
     of_initiator = f" of {initiator}" if initiator else ""
     reason = f"the execution {execution_name}{of_initiator} deploys {new_version} instead"
-    return HookResult(CONTINUE, False, reason, {"execution": execution_name})
+    return HookResult(CONTINUE, passed=False, reason=reason, evidence={"execution": execution_name})
 
 
 DEGRADED_ROLLBACK = HookResult(
-    "AllowDegraded", True, "the execution that replaces this deployment allows a degraded cluster"
+    "AllowDegraded",
+    passed=True,
+    reason="the execution that replaces this deployment allows a degraded cluster",
 )
 """The evidence that extends ``allowDegraded`` to the rollback of a preempted deployment."""
 
@@ -29,6 +31,7 @@ STOP = "Stop"
 """The name of the hook result that records a ``quorumshift stop``."""
 _BEFORE_DEPLOYMENT = " before a deployment existed"
 _CAUSE = re.compile(f"stopped by (?!hand \\()(.+?){_BEFORE_DEPLOYMENT}(?:: (.*))?")
+"""Matches ``StopRequest.cause``, but not the older "stopped by hand (…)", which names nobody."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +61,9 @@ class StopRequest:
         """The entry for the evidence log. It's marked as a ``consequence``, so that a poll doesn't
         treat it as a failed check if the engine refuses the operator's stop."""
         evidence = {"by": self.by, "comment": self.reason}
-        return HookResult(STOP, False, self.describe(), evidence, consequence=True)
+        return HookResult(
+            STOP, passed=False, reason=self.describe(), evidence=evidence, consequence=True
+        )
 
 
 def find_stop(checks: Iterable[HookResult], cause: str = "") -> StopRequest | None:

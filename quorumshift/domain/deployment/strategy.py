@@ -1,6 +1,9 @@
 """The stages of ECS's own deployments, and how they shift traffic.
 
 Amazon ECS Developer Guide, "Amazon ECS blue/green service deployments workflow".
+
+The *bake* here is ECS's bake time, in which blue keeps running after the last hook. It's unrelated
+to the guard's bake.
 """
 
 from __future__ import annotations
@@ -186,6 +189,7 @@ def identify_strategy(configuration: Mapping[str, Any]) -> tuple[str, float]:
     The defaults are from the Amazon ECS API Reference, LinearConfiguration and CanaryConfiguration.
     """
     kind = str(configuration.get("strategy"))
+    # Only the linear and canary strategies have steps.
     if kind not in _MIN_STEP_PERCENT:
         return "blue-green" if kind == BLUE_GREEN else "", 0
     options = configuration.get(f"{kind.lower()}Configuration") or {}
@@ -210,7 +214,7 @@ def parse_strategy(text: str) -> Strategy:
     ``ValueError`` with a suggestion if ECS doesn't support the strategy."""
     predefined = _CODEDEPLOY_NAME.fullmatch(text)
     if text == "blue-green" or (predefined and predefined[1]):  # group 1 is AllAtOnce
-        return Strategy(BLUE_GREEN, 100, 0)
+        return Strategy(BLUE_GREEN, percent=100, minutes=0)
     if predefined:
         kind, percent, minutes = (part for part in predefined.groups() if part)
     elif match := _STRATEGY_NAME.fullmatch(text):

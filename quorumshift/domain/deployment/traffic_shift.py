@@ -2,6 +2,8 @@
 
 Users report that CodeDeploy updates host and path rules, but AWS doesn't document it. A rule that
 stayed on blue would return errors once the handover has let the blue tasks stop.
+
+An *adopted* listener is an existing one, which quorumshift's stack didn't create.
 """
 
 from __future__ import annotations

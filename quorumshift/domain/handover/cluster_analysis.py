@@ -129,4 +129,4 @@ def why_unfit(node: Node, leader: Node, policy: Policy) -> str:
         return f"has {backlog:,} log entries left to apply"
     # Don't compare the node's list of voters, because a learner's list may be slightly stale.
     without_voters = replace(node, report=replace(node.report, voters=None))
-    return why_member_unhealthy(without_voters, leader, (), policy)
+    return why_member_unhealthy(without_voters, leader, voters=(), policy=policy)

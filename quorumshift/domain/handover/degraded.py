@@ -1,4 +1,7 @@
-"""Plans for the old (blue) nodes in a deployment with ``allowDegraded``."""
+"""Plans for the old (blue) nodes in a deployment with ``allowDegraded``.
+
+A *goal* is the set of nodes that should vote in the end.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +25,7 @@ def lacks_old_nodes(cluster: ClusterObservation) -> bool:
         node
         for node in cluster.nodes
         if node.colour is Colour.BLUE and node.ready
+        # Only members have a report, so being ready is enough for a non-member.
         if node.role is RaftRole.NON_MEMBER or node.report
     ]
     return len(usable) < cluster.desired_voters
@@ -49,6 +53,7 @@ def relax_for_rollback(analysis: ClusterAnalysis, goal: Goal, policy: Policy) ->
         return policy
     healthy = len(goal.voters & analysis.healthy)
     tolerance = healthy - quorum(len(goal.voters))
+    # Never settle for a goal without a quorum, or with too few copies of the data.
     if tolerance < 0 or healthy < min(_MIN_DATA_COPIES, len(voters)):
         return policy
     return replace(
@@ -65,6 +70,7 @@ def plan_repair(analysis: ClusterAnalysis) -> Step | None:
     task: the handover could be relying on it.
     """
     cluster = analysis.observation
+    # A green member means that the handover has already begun.
     if any(n.colour is Colour.GREEN and n.role is not RaftRole.NON_MEMBER for n in cluster.nodes):
         return None
     step = plan_towards(analysis, goal_for(cluster, Colour.BLUE), analysis.policy).step

@@ -159,6 +159,7 @@ def next_iteration(
     course = current_course(requested_colour, last, stopped=state.stopped)
     if veto:
         course = replace(course, colour=Colour.BLUE, rollback_reason=veto)
+    # The last step found that the members' data differs. ``refused`` has the explanation.
     if last_result and last_result.copies_differ and course.colour is Colour.GREEN:
         course = replace(course, colour=Colour.BLUE, rollback_reason=last_result.refused)
     plan = _plan_course(context, course)
@@ -173,7 +174,7 @@ def _end_as_superseded(
     return Iteration(
         decision=IterationDecision.SUPERSEDED,
         goal=last.goal if last else requested_colour,
-        plan=Plan(PlanDecision.WAIT, None, state.superseded, "", (), needs_green=False),
+        plan=Plan(PlanDecision.WAIT, None, state.superseded, advice="", path=(), needs_green=False),
         reason=state.superseded,
         began=last.began if last else state.cluster.at,
         rollback_reason=last.rollback_reason if last else "",
@@ -201,7 +202,11 @@ def _update_memory(
 
 def _plan_course(context: _Context, course: Course) -> Plan:
     """Plan for the course's goal. Instead of waiting for a learner whose task is gone, remove
-    it."""
+    it.
+
+    With ``allowDegraded``, the old version may never start. So a reverse handover leaves out the
+    blue tasks that can't join, and lowers the policy to what the others provide.
+    """
     analysis = context.analysis
     memory = context.memory
     goal = course.goal(analysis, memory)
@@ -221,6 +226,8 @@ def _revise_route(context: _Context, route: _Route) -> _Route:
     """Change course and plan again if the bake has ended, or the route is blocked or stuck.
 
     A stuck reverse handover enters last-resort mode. A handover to green tries to roll back.
+
+    The *bake* here is the pause of ``bake_before_majority``, just before the quorum needs green.
     """
     course = route.course
     plan = route.plan
@@ -255,6 +262,7 @@ def _fall_back(context: _Context, stuck: _Route) -> _Route:
     if (waited := _seconds_since(stuck.stuck_since, context)) >= 1:
         reason = f"no progress for {waited:.0f} s: {reason}"
     course = replace(stuck.course, colour=Colour.BLUE, rollback_reason=reason)
+    # The reverse handover gets a full settle deadline, counted from now.
     return _Route(course, _plan_course(context, course), context.at)
 
 
@@ -273,6 +281,7 @@ def _awaits_external_protection(cluster: ClusterObservation, plan: Plan, began: 
         (node.foreign_until or 0) <= began + MAX_PROTECTION_WAIT_SECONDS for node in protected
     )
     no_path = plan.decision is PlanDecision.WAIT and len(plan.path) == 1
+    # With an unhealthy voter, the protection may not be the only obstacle.
     return bool(protected) and expires_soon and no_path and not plan.path[0].unhealthy
 
 
@@ -284,6 +293,7 @@ def _find_stuck_since(context: _Context, plan: Plan, last: Iteration | None) -> 
     """
     since = last.stuck_since if last else None
     is_waiting = plan.decision in (PlanDecision.WAIT, PlanDecision.BLOCKED)
+    # A refusal's ``until`` is the time of the last observation that showed the step not done.
     was_just_refused = any(refusal.until == context.at for refusal in context.memory.refusals)
     has_changed = last is None or last.memory.configuration != context.memory.configuration
     is_retrying = plan.decision is PlanDecision.STEP and since is not None and not has_changed
@@ -335,6 +345,7 @@ def _build_iteration(context: _Context, route: _Route) -> Iteration:
     ruling = _enforce_timeout(context, ruling)
 
     number = context.last.number + 1 if context.last else 1
+    # The operator is notified of a stuck reverse handover only once.
     was_notified = bool(context.last and context.last.notified)
     notify = (
         not was_notified
@@ -369,6 +380,7 @@ def _add_voter_locks(context: _Context, route: _Route) -> _Route:
     locks_refused = any(
         kind is StepKind.LOCK for kind, _ in _find_steps_to_avoid(context, route.course)
     )
+    # ``busy`` is the ID of a deployment that has started since, and now manages the voters.
     if locks_refused or not context.between_deployments or context.state.busy:
         return route
     return replace(route, plan=with_votes_locked(context.analysis, route.plan))
@@ -473,7 +485,10 @@ def _find_problem_since(context: _Context, plan: Plan) -> float | None:
 
 
 def _count_unavoidable_refusals(context: _Context, route: _Route) -> int:
-    """Return how often the planned step was refused if the search failed to avoid it, or else 0."""
+    """Return how often the planned step was refused if the search failed to avoid it, or else 0.
+
+    The count makes each retry ask a different member.
+    """
     step = route.plan.step
     if step is None or (step.kind, step.address) not in _find_steps_to_avoid(context, route.course):
         return 0
@@ -531,7 +546,7 @@ def decide_drain_wait(
     users = count_blue_users(cluster)
     max_wait = policy.drain_minutes * 60
     if users is None or not max_wait:
-        return DrainWait("", 0)
+        return DrainWait(text="", pause=0)
     text = f"{users:,} user{' is' if users == 1 else 's are'} still connected to blue"
     text += (
         f" (limit {policy.drain_connections:,}); waited {waited / 60:.1f} of {max_wait / 60:.0f}"
@@ -540,7 +555,7 @@ def decide_drain_wait(
     if remaining and elapsed >= DRAIN_DEADLINE_SECONDS:
         return DrainWait(
             f"{text} min. Continuing now so that the lifecycle hook does not time out.",
-            0,
+            pause=0,
         )
     return DrainWait(f"{text} min.", min(DRAIN_PAUSE_SECONDS, remaining))
 

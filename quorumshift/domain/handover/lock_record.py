@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from quorumshift.domain.serialization import read_fields
 
 TAG = "quorumshift:lock"
-"""The name of the tags that hold the records (see ``tags``)."""
+"""The start of each record's tag key, to which ``build_timestamped_key`` adds the time."""
 SLACK_SECONDS = 120.0
 """How much the recorded and reported expiry of one protection may differ. ECS counts from our
 request, which comes several calls after we read the clock, and restored protection is rounded up to

@@ -7,6 +7,9 @@ while its node is a healthy voter.
 ECS protects at most as many tasks as the service wants; these are the *slots*. A task that protects
 itself, or that the operator protects, counts as locked and takes a slot. We never release that
 protection (see ``lock_record``).
+
+A node's ``locked_until`` is the expiry that ECS reports. Its ``foreign_until`` is when the
+protection would expire without our lock.
 """
 
 from __future__ import annotations
@@ -146,7 +149,7 @@ def plan_quorum_lock(
                 f"At least {quorum(len(voters))} of {len(voters)} voters (a quorum) must be locked."
             )
             return build_lock_step(StepKind.LOCK, to_lock, reason)
-    return plan_lock_renewal(observation, frozenset(), policy)
+    return plan_lock_renewal(observation, wanted=frozenset(), policy=policy)
 
 
 def plan_locking_all_voters(

@@ -157,13 +157,15 @@ def update_handover_memory(
     previous = last or Memory()
     cluster = analysis.observation
     configuration = _summarize_configuration(analysis)
-    voters_changed = not analysis.problems and _list_voter_entries(
-        previous.configuration
-    ) != _list_voter_entries(configuration)
+    # With ``problems``, the member list can't be trusted to show a change.
+    voters_changed = not analysis.problems and (
+        _list_voter_entries(previous.configuration) != _list_voter_entries(configuration)
+    )
     refusals = () if voters_changed else previous.refusals
     if step is not None:
         refusals = _update_refusals(refusals, step, refusal_reason, analysis, previous)
     unhealthy = previous.unhealthy
+    # Health can only be evaluated with a trusted member list and a leader.
     if analysis.is_plannable:
         unhealthy = tuple(
             _list_unhealthy_members(analysis, previous, include_missing_tasks=between_deployments)
@@ -186,7 +188,7 @@ def plan_stale_learner_removal(cluster: ClusterObservation, memory: Memory) -> S
         node = cluster.node(learner.address)
         if node and node.task and node.task != learner.task and node.report is None:
             text = "The learner's task has stopped, and another task now uses its address."
-            return Step(StepKind.REMOVE, node.address, node.raft_id, None, text)
+            return Step(StepKind.REMOVE, node.address, node.raft_id, task=None, reason=text)
     return None
 
 
@@ -221,12 +223,13 @@ def is_step_done(step: Step, analysis: ClusterAnalysis) -> bool | None:
         return {node.task for node in list_nodes_with_our_lock(cluster)}.isdisjoint(step.tasks)
     if step.kind is StepKind.LOCK:
         return _are_locked(step.tasks, cluster, analysis.policy)
-    if step.kind is StepKind.END:
+    if step.kind is StepKind.END:  # stops the leader's task
         return all(node.task != step.task for node in cluster.nodes)
-    if analysis.problems:
+    if analysis.problems:  # the member list can't be trusted
         return None
     node = cluster.node(step.address)
     role = node.role if node else RaftRole.NON_MEMBER
+    # If the node has disappeared, there's nothing left to retry.
     if step.kind is StepKind.ADMIT:
         return node is None or role is not RaftRole.NON_MEMBER
     if step.kind is StepKind.PROMOTE:

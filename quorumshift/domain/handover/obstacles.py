@@ -4,6 +4,8 @@ A *path* is the sequence of steps to the goal, and its first row is the current 
 what the locks must protect along the path: a locked quorum (``QUORUM``), a quorum that survives if
 the unlocked tasks of either colour stop (``EITHER``), or nothing (``NONE``). A *limited* node runs
 software that can't remove members or transfer leadership.
+
+The *goal* is the set of nodes that should vote in the end.
 """
 
 from __future__ import annotations
@@ -69,6 +71,7 @@ def find_goal_obstacle(analysis: ClusterAnalysis, goal: Goal, policy: Policy) ->
     if observation.unsupported:
         return " ".join(observation.unsupported), "Then try again."
     alarm_messages = describe_server_alarms(observation)
+    # An alarm doesn't block a reverse handover, which has nothing to fall back to.
     if alarm_messages and to_green:
         return " ".join(alarm_messages), "Clear the alarm, then try again."
     if is_member_list_unconfirmable(observation, analysis.health, policy):
@@ -78,6 +81,7 @@ def find_goal_obstacle(analysis: ClusterAnalysis, goal: Goal, policy: Policy) ->
             "The cluster would have no voters.",
             "Check that the service's desired count is not 0.",
         )
+    # A goal that is too small isn't an obstacle while ECS has more tasks to start.
     return None if awaits_tasks(observation, goal) else _check_voter_count(len(goal.voters), policy)
 
 
@@ -155,9 +159,23 @@ def plan_without_path(planner_input: PlannerInput) -> Plan:
     if wait_reason or not is_towards_green(planner_input):
         lock = planner_input.plan_quorum_lock()
         if lock:
-            return Plan(PlanDecision.STEP, lock, lock.reason, "", (current_row,), needs_green)
+            return Plan(
+                PlanDecision.STEP,
+                lock,
+                lock.reason,
+                advice="",
+                path=(current_row,),
+                needs_green=needs_green,
+            )
     if wait_reason:
-        return Plan(PlanDecision.WAIT, None, wait_reason, "", (current_row,), needs_green)
+        return Plan(
+            PlanDecision.WAIT,
+            None,
+            wait_reason,
+            advice="",
+            path=(current_row,),
+            needs_green=needs_green,
+        )
     # One observation may mistake our lock for somebody else's: ECS may show a lock's record
     # earlier or later than the lock. So wait for another observation.
     external_protection = describe_external_protection(planner_input.observation)
@@ -182,7 +200,9 @@ def plan_with_extra_voters(planner_input: PlannerInput, path: Rows) -> Plan:
         lock = planner_input.plan_quorum_lock()
     needs_green = not path[0].quorum_without_green
     if lock:
-        return Plan(PlanDecision.STEP, lock, lock.reason, "", path, needs_green)
+        return Plan(
+            PlanDecision.STEP, lock, lock.reason, advice="", path=path, needs_green=needs_green
+        )
     extra_voters = comma_list(sorted(planner_input.extra_voters))
     goal = comma_list(sorted(planner_input.goal.voters))
     if count_missing_voters(planner_input):
@@ -192,7 +212,7 @@ def plan_with_extra_voters(planner_input: PlannerInput, path: Rows) -> Plan:
             f"{extra_voters} {verb} alongside "
             f"{goal}."
         )
-        return Plan(PlanDecision.WAIT, None, reason, "", path, needs_green)
+        return Plan(PlanDecision.WAIT, None, reason, advice="", path=path, needs_green=needs_green)
     reason = (
         f"{extra_voters} remains a voter alongside {goal}, because a leader cannot remove itself "
         f"and {_describe_limited_nodes(planner_input)}."
@@ -245,6 +265,7 @@ def _diagnose_missing_path(planner_input: PlannerInput) -> Obstacle:
     capable_input = replace(planner_input, capabilities=full_capabilities, unlocked_green=True)
     if planner_input.capabilities != full_capabilities and _has_path(capable_input):
         return _explain_missing_capabilities(planner_input)
+    # If there's a path that needs no locks, then the locks are the obstacle.
     if find_path(planner_input, LockCover.NONE) is not None:
         external_protection = describe_external_protection(planner_input.observation)
         remedy = "Remove that protection" if external_protection else "Increase the desired count"

@@ -142,9 +142,11 @@ class PlannerInput:
             joins_need_every_voter=self.capabilities.joins_need_every_voter
             and not self.assume_admission,
             cover=cover,
+            # Refused steps are avoided only for as long as these nodes are the voters.
             current_voters=tuple(counts.voters for counts in self.build_start_counts())
             if has_refusals
             else (),
+            # In a rollback, for example, ECS stops a green task as soon as it's unlocked.
             released_tasks_stop=not is_towards_green(self),
             locks_green=cover is not LockCover.NONE and not self.unlocked_green,
         )
@@ -222,6 +224,7 @@ def count_missing_voters(planner_input: PlannerInput) -> int:
     """Return how many more voters the goal needs to meet the policy, up to the desired number. They
     are missing because ECS hasn't started all of the tasks yet."""
     policy = planner_input.policy
+    # A majority survives n failures only if there are at least 2n + 1 voters.
     required = max(policy.minimum_voters, 2 * policy.tolerance + 1)
     return max(
         0, min(planner_input.observation.desired_voters, required) - len(planner_input.goal.voters)
@@ -269,7 +272,7 @@ def find_path(planner_input: PlannerInput, cover: LockCover = LockCover.QUORUM) 
 
 def build_current_row(planner_input: PlannerInput) -> PathRow:
     """Return the cluster's current state, as the first row of a path."""
-    return _PathWriter(planner_input).build_row(None)
+    return _PathWriter(planner_input).build_row(step=None)
 
 
 class _PathWriter:
@@ -290,7 +293,7 @@ class _PathWriter:
     def write(self, operations: Sequence[Operation]) -> Rows:
         """Build the path's rows. Consecutive locks share one row, and so do consecutive
         releases."""
-        self.rows.append(self.build_row(None))
+        self.rows.append(self.build_row(step=None))
         position = 0
         for move, consecutive in groupby(operations, key=lambda operation: operation.move):
             batch = list(consecutive)
@@ -354,7 +357,7 @@ class _PathWriter:
             self.voters.discard(node.address)
             why = f"{self._why_remove(node)} {self._describe_quorum()}"
             self._add_step(StepKind.REMOVE, node.address, why)
-        else:
+        else:  # Move.TRANSFER
             capable = self.leader in self.planner_input.fully_capable
             why = "is leaving the cluster" if capable else "can only add and promote members"
             self.leader = self._pick_leader(operation.group)

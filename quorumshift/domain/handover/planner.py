@@ -7,6 +7,8 @@ Each iteration observes the cluster, plans from scratch and performs one step. T
 state, so it doesn't matter if a Lambda function dies, a step is repeated or a response is lost.
 Following the plan reaches the goal, because each step shortens the best path (see
 ``search.space``).
+
+The *bake* here is the optional pause just before the quorum needs green (``bake_before_majority``).
 """
 
 from __future__ import annotations
@@ -96,17 +98,21 @@ def plan_towards(
             if other_clusters
             else "Waiting for ECS to start the tasks."
         )
-        return Plan(PlanDecision.WAIT, None, text, "", (), needs_green)
+        return Plan(PlanDecision.WAIT, None, text, advice="", path=(), needs_green=needs_green)
     if obstacle := find_goal_obstacle(analysis, goal, policy):
         return Plan(PlanDecision.BLOCKED, None, *obstacle, path=(), needs_green=needs_green)
+    # Expiring locks come first, because renewing them needs no leader.
     renewal = plan_lock_renewal(observation, goal.voters, policy)
     if renewal and not any(kind is StepKind.LOCK for kind, _ in refused):
-        return Plan(PlanDecision.STEP, renewal, renewal.reason, "", (), needs_green)
+        return Plan(
+            PlanDecision.STEP, renewal, renewal.reason, advice="", path=(), needs_green=needs_green
+        )
     if not analysis.is_plannable:
         reason = " ".join(analysis.problems) or analysis.health.why_leaderless
-        return Plan(PlanDecision.WAIT, None, reason, "", (), needs_green)
+        return Plan(PlanDecision.WAIT, None, reason, advice="", path=(), needs_green=needs_green)
     planner_input = PlannerInput(analysis, goal, analysis.capabilities, policy, refused=refused)
     current_row = build_current_row(planner_input)
+    # Voters that AWS is stopping count as unhealthy, but may still be able to save the quorum.
     if current_row.tolerance < 0:
         # A rollback would stop a green successor, and the only voter with it.
         successors = (
@@ -115,12 +121,21 @@ def plan_towards(
             else [analysis.nodes[address] for address in goal.voters]
         )
         if step := plan_urgent_step(analysis, successors):
-            return Plan(PlanDecision.STEP, step, step.reason, "", (current_row,), needs_green)
+            return Plan(
+                PlanDecision.STEP,
+                step,
+                step.reason,
+                advice="",
+                path=(current_row,),
+                needs_green=needs_green,
+            )
         reason = (
             f"The quorum is lost{format_voter_complaints(planner_input)}. "
             f"Healthy voters required: {current_row.quorum}."
         )
-        return Plan(PlanDecision.WAIT, None, reason, "", (current_row,), needs_green)
+        return Plan(
+            PlanDecision.WAIT, None, reason, advice="", path=(current_row,), needs_green=needs_green
+        )
     return _plan_path(planner_input)
 
 
@@ -188,7 +203,7 @@ def _search_for_plan(planner_input: PlannerInput) -> Plan | None:
         ):
             path = find_path(variant, cover)
             if path is not None:
-                if len(path) > 1:
+                if len(path) > 1:  # there are steps left
                     return _plan_first_step(variant, path, cover)
                 return plan_with_extra_voters(variant, path)
     return None
@@ -229,7 +244,10 @@ def _plan_at_goal(planner_input: PlannerInput, path: Rows) -> Plan:
     current_row = path[0]
     needs_green = not current_row.quorum_without_green
     if wait_reason := _explain_wait_at_goal(planner_input, current_row):
-        return Plan(PlanDecision.WAIT, None, wait_reason, "", path, needs_green)
+        return Plan(
+            PlanDecision.WAIT, None, wait_reason, advice="", path=path, needs_green=needs_green
+        )
+    # The search never releases a task that someone else protects too, so our lock may remain.
     if to_release := [
         node
         for node in list_nodes_with_our_lock(planner_input.observation)
@@ -237,7 +255,14 @@ def _plan_at_goal(planner_input: PlannerInput, path: Rows) -> Plan:
     ]:
         text = "Restoring the task's original scale-in protection setting."
         release = build_lock_step(StepKind.RELEASE, to_release, text)
-        return Plan(PlanDecision.STEP, release, release.reason, "", path, needs_green)
+        return Plan(
+            PlanDecision.STEP,
+            release,
+            release.reason,
+            advice="",
+            path=path,
+            needs_green=needs_green,
+        )
     locked_count = len(set(current_row.locked) & set(current_row.voters))
     reason = (
         f"The voters are now {comma_list(current_row.voters)}. The leader is {current_row.leader}, "
@@ -250,7 +275,7 @@ def _plan_at_goal(planner_input: PlannerInput, path: Rows) -> Plan:
             else f"the leader {current_row.leader} cannot remove members"
         )
         reason += f" Some learners remain ({comma_list(current_row.learners)}) because {why}."
-    return Plan(PlanDecision.DONE, None, reason, "", path, needs_green)
+    return Plan(PlanDecision.DONE, None, reason, advice="", path=path, needs_green=needs_green)
 
 
 def _explain_wait_at_goal(planner_input: PlannerInput, current_row: PathRow) -> str:
@@ -263,6 +288,7 @@ def _explain_wait_at_goal(planner_input: PlannerInput, current_row: PathRow) -> 
             "The planned voters are in place, but the failure tolerance is only "
             f"{current_row.tolerance}{complaints}."
         )
+    # Green needs all of its tasks, but blue only needs the policy's minimum.
     has_too_few_voters = len(current_row.voters) < planner_input.policy.minimum_voters
     if awaits_tasks(planner_input.observation, planner_input.goal) and (
         is_towards_green(planner_input) or has_too_few_voters

@@ -156,7 +156,7 @@ class DuePlan:
         """Whether AWS may stop a node before it's replaced: either an urgent plan is blocked until
         the operator acts, or the replacements, at ``node_seconds`` each, would take too long."""
         stuck = self.is_urgent and self.rule not in (None, Rule.ONE_AT_A_TIME)
-        return stuck or not self.has_time(0, node_seconds)
+        return stuck or not self.has_time(seconds=0, node_seconds=node_seconds)
 
     def has_time(self, seconds: float, node_seconds: float) -> bool:
         """Whether every node meets its deadline if the replacements start after ``seconds``, and
@@ -219,10 +219,13 @@ def _find_due_voters(
         if task not in addresses:
             continue
         if placement.draining:
-            yield DueVoter(addresses[task], task, service, ReplacementReason.DRAINING, None)
+            yield DueVoter(
+                addresses[task], task, service, ReplacementReason.DRAINING, deadline=None
+            )
             continue
         retirements = find_task_retirements(notices, arn_suffix(task), service, placement.created)
         if retirements:
+            # A missing deadline means "at any time", so it counts as the earliest.
             deadline = min(retirements, key=lambda notice: notice.deadline or 0).deadline
             yield DueVoter(addresses[task], task, service, ReplacementReason.RETIRING, deadline)
 
@@ -237,7 +240,11 @@ def _find_wrong_zone_voters(
     zones = Counter(node.zone for node in voters if node.zone)
     return [
         DueVoter(
-            node.address, placement.task, placement.service, ReplacementReason.WRONG_ZONE, None
+            node.address,
+            placement.task,
+            placement.service,
+            ReplacementReason.WRONG_ZONE,
+            deadline=None,
         )
         for node in voters
         if (placement := blocked.get(str(node.task)))
@@ -300,7 +307,7 @@ def _find_gate(
     if (
         not (analysis.is_plannable and others_are_healthy)
         or cluster.unsupported
-        or cluster.incomplete
+        or cluster.incomplete  # the server's other Raft groups lack replicas
     ):
         why = "No node can be stopped safely right now. Run `quorumshift verify` to see why."
         return Gate(Rule.QUORUM_NEEDS_IT, why)
@@ -316,6 +323,7 @@ def _find_spacing_gate(
     unhealthy node, or one that AWS may stop at any time, doesn't wait.
     """
     due_services = {node.service for node in nodes}
+    # The newest task among the services that aren't due marks the last restart.
     start_times = [task.created for task in placements if task.service not in due_services]
     if not start_times or nodes[0].task not in {node.task for node in analysis.health.healthy}:
         return None

@@ -82,6 +82,7 @@ def classify_execution(status: str, position: Position) -> ExecutionResult:
         return ExecutionResult.RUNNING
     if status == "SUCCEEDED":
         return ExecutionResult.SKIPPED if position.state == SKIPPED else ExecutionResult.DEPLOYED
+    # A rolling deployment that a later one took over has no result of its own.
     if status == "FAILED" and position.state in (ROLLED_BACK, SUPERSEDED):
         return ExecutionResult.ROLLED_BACK
     if not may_have_deployment(position):
@@ -94,6 +95,7 @@ def may_have_deployment(position: Position) -> bool:
     if position.state == CREATE_DEPLOYMENT:
         return True
     state = DeployState.read(position.document)
+    # ``touched`` means that a deployment was started.
     return bool(state.deployment.id or state.outcome.touched)
 
 

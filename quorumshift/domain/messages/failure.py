@@ -82,12 +82,14 @@ class Failure:
 
 def suggest_first_command(code: str, execution: str, state: DeployState) -> Command:
     """Choose the command to run first after the error ``code`` in the execution with this name."""
+    # The ``CONTINUE`` hook result names the execution that stopped this one.
     if code == "StoppedForAnother":
         for check in state.checks:
             if check.name == CONTINUE and (other := check.evidence.get("execution")):
                 return suggest_command(
                     "watch", str(other), "follow the deployment that preempted this one"
                 )
+    # ``failures`` lists the new tasks that stopped.
     if code not in _COMMAND_BY_ERROR and state.observation.failures:
         return suggest_command("report", execution, "show the stopped tasks' logs")
     return _COMMAND_BY_ERROR.get(code, STATUS)

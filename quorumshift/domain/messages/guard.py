@@ -80,6 +80,7 @@ class GuardSender:
         if evidence.get("leader") and isinstance(tolerance, int) and tolerance >= 0:
             summary = f"{healthy} of {voters} voters healthy ({healthy - tolerance} required)."
             return replace(self, availability=f"The cluster is available. {health or summary}")
+        # Only a quorum can confirm the member list, so there is one even though no leader is known.
         if evidence.get("membership") == MemberListSource.CONFIRMED and not evidence.get("leader"):
             return replace(
                 self, availability="The cluster has a quorum, but its health is unknown."
@@ -102,6 +103,7 @@ class GuardSender:
         file. A command that doesn't accept ``--guard`` is returned unchanged."""
         if line.split()[1] not in GUARD_COMMANDS:
             return line
+        # Anything after "--" is positional, so the options must go before it.
         options, dashes, rest = line.partition(" -- ")
         region = f" --region {self.region}" if self.region else ""
         return f"{options} --guard {self.name}{region}{dashes}{rest}"

@@ -237,6 +237,7 @@ def build_unreconciled_notice(service: Sender, reason: str) -> Notification:
         "it recovers, its fault tolerance may be reduced and deployments may be rejected."
     )
     headline = Headline(Event.UNHEALTHY, "the Raft cluster is not healthy")
+    # A guard's notification recommends the first command as the next step.
     commands = (PLAN, STATUS) if isinstance(service, GuardSender) else (STATUS, PLAN)
     return compose_notification(service, headline, _build_minimal_state(), text, commands)
 
@@ -359,7 +360,10 @@ def build_nodes_due_notice(service: Sender, text: str) -> Notification:
 def build_watchdog_cleanup_notice(
     service: Sender, execution: str, current_state: str
 ) -> Notification:
-    """Report that the watchdog cleaned up after a failed execution."""
+    """Report that the watchdog cleaned up after a failed execution.
+
+    The watchdog is the Lambda function that reacts when an execution is stopped from outside.
+    """
     text = (
         "The watchdog has cleaned up after the failed execution that was reported earlier: "
         f"{current_state}. {CHECK_BY_HAND}"
@@ -460,12 +464,14 @@ def _format_details(state: DeployState, without: Collection[str]) -> list[str]:
         "from": arn_suffix(state.revision.old),
         "to": arn_suffix(state.revision.new),
         "image": state.revision.image,
+        # The traffic strategy is shown only once a deployment exists.
         "traffic": request and state.deployment.id and request.deployment_config,
         "override": "the old nodes need only a quorum" if state.allows_degraded else "",
         "alarms": f"ignored: {ignored}" if ignored else "",
         "build": state.build.log,
         "snapshot": state.saved and state.saved.location,
         "deployment": state.deployment.id,
+        # ``undo`` is the ID of the deployment that rolls this one back.
         "rollback": "" if state.stop and state.stop.nothing_to_undo else state.rollback.undo,
         "execution": state.execution.id,
     }

@@ -26,6 +26,7 @@ class VersionNames:
         """Return a title such as ``Rolled back to etcd:v2: etcd:bad failed on node-2``. It blames
         the new version only if its tasks failed, since an operator may have stopped a good one."""
         result = "failed" if state.observation.failures else "did not finish deploying"
+        # A guard with several services records the nodes whose new tasks failed.
         nodes = get_mapping(state.data, "observation").get("blamed")
         if nodes and isinstance(nodes, list):
             result = f"failed on {and_list([str(node) for node in nodes])}"
@@ -52,6 +53,7 @@ def requested_image(state: DeployState) -> str:
     """Name the new image by the tag in the request, if any. Its revision only has the digest."""
     image = short_image(state.revision.image)
     requested = str(get_mapping(state.data, "request").get("image") or "")
+    # For example, ``etcd@sha256:…`` that was requested as ``v2`` becomes ``etcd:v2``.
     if tag := _TAGGED.fullmatch(requested):
         return f"{re.split('[:@]', image)[0]}:{tag[1]}"
     return image

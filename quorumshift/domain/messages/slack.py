@@ -37,7 +37,7 @@ def build_slack_payload(subject: str, message: str) -> dict[str, Any]:
     heading = (subject or paragraphs[0].partition("\n")[0]).strip() or "(empty message)"
     if paragraphs[0].strip() == heading:
         paragraphs = paragraphs[1:]
-    title = next(_escape_and_split(heading, MAX_SECTION_LENGTH - 2))
+    title = next(_escape_and_split(heading, MAX_SECTION_LENGTH - 2))  # room for the asterisks
     texts = [
         f"*{title}*",
         *(text for paragraph in paragraphs for text in _format_paragraph(paragraph.strip("\n"))),

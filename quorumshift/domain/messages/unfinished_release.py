@@ -2,6 +2,8 @@
 
 ``rollback`` replaces whatever is serving. An operator who runs it to undo v3, while v3 is still
 migrating or after v3 has been rolled back, would replace v2 with v1.
+
+A *release* here is an execution that deploys a different version, not the removal of a lock.
 """
 
 from __future__ import annotations
@@ -48,6 +50,7 @@ def _changes_version(state: DeployState) -> bool:
         return False
     if revision.new:  # ``moved`` means that the same revision's tag now points to another image
         return revision.new != revision.old or bool(revision.moved)
+    # No revision has been chosen yet, so go by what the request asks for.
     names_revision = request.task_definition not in (None, CURRENT)
     return request.has_image or names_revision or bool(request.apply_settings)
 

@@ -122,6 +122,7 @@ def decide_bootstrap_step(
         return _decide_after_naming(record, cluster, tasks)
     if cluster.voters or not cluster.desired or _list_tasks_with_data(tasks):
         return BootstrapStep()
+    # An unreachable task may have the data, so it's too early to report a loss.
     if _list_unreachable_tasks(tasks):
         return BootstrapStep(poll=True)
     reason = (
@@ -155,6 +156,8 @@ def plan_bootstrap(
 
     A bootstrap that can still succeed takes priority. A new, empty cluster is the last resort, for
     when there is no snapshot and no task may have data.
+
+    In the result, ``starting`` means that the plan waits only for tasks that may still be starting.
     """
     if record is None or record.state is BootstrapState.WAITING:
         if _list_tasks_with_data(tasks):
@@ -166,6 +169,7 @@ def plan_bootstrap(
         return RecoveryPlan(RecoveryDecision.WAIT, f"{_NOT_BOOTSTRAPPED} {why}")
     if record.state is BootstrapState.NAMED and _can_form_quorum(record, tasks):
         return RecoveryPlan(RecoveryDecision.WAIT, _describe_unformed_cluster(record))
+    # Restoring a snapshot is better than starting empty.
     if has_snapshot:
         return plan
     if holders := _list_tasks_with_data(tasks):
@@ -217,6 +221,7 @@ def name_bootstrap_nodes(
 ) -> BootstrapRecord:
     """Build a record that names the first voters. All of the desired tasks must have responded."""
     colour = next(node.colour for node in cluster.nodes if node.task)
+    # If there are more tasks than desired voters, choose among them as a handover would.
     voters = goal_for(cluster, colour).voters
     nodes = tuple(
         BootstrapNode(address, status.node)

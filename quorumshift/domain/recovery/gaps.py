@@ -84,6 +84,7 @@ def find_gaps(
     gaps = (
         _check_membership(cluster),
         _build_missing_hooks_gap(unguarded) if unguarded else None,
+        # A low desired count can cause the other two lock problems, so report only the first.
         _check_desired_count(cluster, policy)
         or _check_lock_renewal(cluster, policy)
         or _check_lock_slots(cluster, policy),
@@ -98,6 +99,7 @@ def should_have_run_hooks(deployment: Deployment, cluster: ClusterObservation) -
     If no hook has logged a result by then, the deployment has no hooks. Only our own deployments
     have a ``revision``. ``cluster`` must have been observed for this deployment.
     """
+    # A rollback (``undoes``) and a new service's first deployment don't count.
     is_external = deployment.revision is None and not (
         deployment.undoes or deployment.creates_service
     )
@@ -166,6 +168,7 @@ def _build_unreadable_tag_gap(cluster: ClusterObservation) -> ProtectionGap:
 
 def _check_desired_count(cluster: ClusterObservation, policy: Policy) -> ProtectionGap | None:
     """Report a desired count that is too low, since ECS protects at most that many tasks."""
+    # A declared server has no known quorum, and its smallest supported size is two nodes.
     min_tasks = min(2 if cluster.declared else policy.minimum_voters, len(cluster.voters))
     if cluster.desired >= min_tasks:
         return None
@@ -185,6 +188,7 @@ def _check_lock_renewal(cluster: ClusterObservation, policy: Policy) -> Protecti
     overdue = [
         node.address for node in locked_voters if (node.locked_until or 0) < half_duration_from_now
     ]
+    # With ``raft.reconcile`` off, locks aren't meant to be renewed between deployments.
     if not overdue or not policy.reconcile:
         return None
     fix = (

@@ -4,6 +4,9 @@ Executions, the watchdog and ``Reconcile`` act at once, and give up within an ho
 reconciler runs every ten minutes and never gives up. It leaves alone what a running execution
 handles. Each of its actions may be repeated, and does no harm if the execution comes back
 meanwhile.
+
+Between deployments, *blue* means the serving tasks. A *gap* is something that keeps quorumshift
+from protecting the quorum.
 """
 
 from __future__ import annotations
@@ -186,6 +189,7 @@ def choose_periodic_actions(
         actions += _choose_membership_actions(observation, non_blue_members, policy)
     elif is_unattended and not under_way and find_lost_quorum(observation.cluster):
         actions.append(PeriodicAction.RECONCILE)  # which notifies the operator
+    # Finish a ``quorumshift replace`` whose node has left, or that has timed out.
     replacement = observation.cluster.replacement
     if replacement and not (under_way or observation.handover_running):
         if (
@@ -328,4 +332,5 @@ def _choose_membership_actions(
     has_running_non_blue = any(
         node.address in non_blue_members and node.task for node in observation.cluster.nodes
     )
+    # Members on leftover tasks are dealt with even if ``raft.reconcile`` is off.
     return [PeriodicAction.RECONCILE] if policy.reconcile or has_running_non_blue else []

@@ -141,7 +141,7 @@ def plan_recovery(
         answering = sum(node.report is not None for node in cluster.voters)
         text = f"The cluster has a quorum: {answering} of {len(cluster.voters)} voters responded."
         return RecoveryPlan(RecoveryDecision.NOTHING, text)
-    if lost.may_come_back:
+    if lost.may_come_back:  # enough voters still have a task to form a quorum
         return RecoveryPlan(
             RecoveryDecision.WAIT, _explain_quorum_may_return(lost.unreachable), lost
         )
@@ -180,6 +180,7 @@ def plan_recovery(
             lost,
             starting=starting,
         )
+    # ``answering`` has the longest log first. Prefer a voter that AWS isn't stopping.
     survivor = next((node for node in lost.answering if not node.stopping), lost.answering[0])
     text = (
         f"The cluster cannot regain its quorum automatically. {survivor.address} has the longest "

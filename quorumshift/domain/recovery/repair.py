@@ -24,6 +24,7 @@ def recommend_repair(
         return RECOVER_ADVICE
     if cluster.membership_unknown or evaluate_health(cluster, policy).leader is None:
         return ""
+    # A voter is hung if its task runs but it doesn't respond, not even for another cluster.
     hung = [
         node for node in cluster.voters if node.task and not (node.report or node.other_cluster)
     ]
@@ -81,7 +82,13 @@ def simulate_node_replacement(
     cluster: ClusterObservation, address: str, policy: Policy
 ) -> ClusterObservation:
     """Return the observation with the node at ``address`` leaving, and one more ready task."""
-    new_node = Node("a new task", Colour.BLUE, RaftRole.NON_MEMBER, "a new task", ready=True)
+    new_node = Node(
+        address="a new task",
+        colour=Colour.BLUE,
+        role=RaftRole.NON_MEMBER,
+        task="a new task",
+        ready=True,
+    )
     nodes = (replace(node, leaving=node.address == address) for node in cluster.nodes)
     desired = cluster.desired + 1
     return replace(

@@ -140,6 +140,7 @@ def assess_rollback(observation: RollbackObservation) -> RollbackAssessment:
         )
     if observation.deployment.progress is DeploymentStatus.RUNNING:
         return _wait_or_time_out(observation, "the deployment is being stopped")
+    # Only blue votes now. If it has too few voters, one handover may try to add more.
     if (
         len(observation.cluster.voters) < observation.minimum_voters
         and not observation.reverse_handovers.ended
@@ -153,6 +154,7 @@ def assess_rollback(observation: RollbackObservation) -> RollbackAssessment:
 def lacks_rollback(deployment: Deployment) -> bool:
     """Whether a deployment started tasks and then ended, with nothing to undo or replace it."""
     has_ended = deployment.progress in (DeploymentStatus.FAILED, DeploymentStatus.STOPPED)
+    # The engine starts the new tasks right after this stage.
     has_tasks = deployment.stage("BeforeInstall") is StageStatus.DONE
     return has_ended and has_tasks and not (deployment.undone_by or deployment.replaced_by)
 

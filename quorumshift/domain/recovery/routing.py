@@ -44,6 +44,7 @@ def find_misrouting(
     if not routings:  # the default action may belong to another service, so don't change it
         return _NO_RULE if voters else None
     groups = {arn: group for routing in routings for arn, group in routing.groups.items()}
+    # ``unchecked`` targets have no health result, as in a group that no listener uses.
     targets = {arn: {*group.healthy, *group.unchecked} for arn, group in groups.items()}
     active_groups = list(
         dict.fromkeys(arn for routing in routings for arn in _list_active_groups(routing))
@@ -64,7 +65,7 @@ def find_misrouting(
     destination = next(matching, None)
     is_primary = destination is not None and bool(targets[destination] & primary)
     routings_to_fix = [*routings, *test_routings] if is_primary else routings
-    if destination is not None and active_groups == [destination]:
+    if destination is not None and active_groups == [destination]:  # production is correct
         name = groups[destination].group
         return _check_test_listener(test_routings, destination, name) if is_primary else None
     serving = summarize_serving(merge_groups(routings), revisions).sentence

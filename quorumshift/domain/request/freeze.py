@@ -65,6 +65,7 @@ def normalize_freeze(text: str) -> str:
     ends = "" if ends == "24:00" else ends
     if date and last_date:
         return f"{f'{date} {begins}'.strip()} - {last_date} {ends}".strip()
+    # Each word must abbreviate a weekday. A date mixed with a weekday gives only one match.
     days = [
         index
         for word in (day, last_day)

@@ -53,6 +53,7 @@ def parse_container_image(image: str) -> ImageReference:
     ``latest`` can change.
     """
     head, slash, _ = image.partition("/")
+    # As in Docker, the first component is a registry only if it looks like a host name.
     if slash and ("." in head or ":" in head or head == "localhost"):
         return parse_image(image)
     try:
@@ -79,7 +80,7 @@ def is_allowed_on_hub(image: str, allow: Sequence[str]) -> bool:
     return (
         bool(reference.name)
         and not reference.registry
-        and is_allowed(parse_container_image(image), "", allow)
+        and is_allowed(parse_container_image(image), own_uri="", allow=allow)
     )
 
 
@@ -106,6 +107,7 @@ def repository_of(image: str) -> str:
     """Return ``host/name`` of a task definition's image, which may lack a tag; empty if invalid."""
     name = re.sub(r":[^:/]*$", "", image.partition("@")[0])
     try:
+        # The parser requires a tag, so add a dummy one.
         return normalize_repository(parse_container_image(f"{name}:any"))
     except InvalidRequest:
         return ""

@@ -42,6 +42,7 @@ def _without_defaults(value: Any) -> Any:
         return [_without_defaults(item) for item in value]
     if not isinstance(value, Mapping):
         return value
+    # In a port mapping, ECS fills in the host port from the container port.
     defaults = _DEFAULTS | {"hostPort": value.get("containerPort")}
     return {
         key: _without_defaults(item)

@@ -52,7 +52,7 @@ BUILD_DEADLINE_SECONDS = 3600
 CURRENT = "current"
 PREVIOUS = "previous"
 SCHEDULE = "schedule"
-"""The initiator of the scheduled canary."""
+"""The initiator of the scheduled redeployment that checks whether deployments still work."""
 MAINTENANCE = "AWS"
 """The initiator of the redeployments that we start for a task retirement or a zone rebalance."""
 FOR_ROLLBACK, FOR_MAINTENANCE = AUTOMATIC_OVERRIDES = (
@@ -165,7 +165,10 @@ class Request:
 
     @property
     def replaces_preparation(self) -> bool:
-        """Whether the request takes over from an execution that has no deployment yet."""
+        """Whether the request takes over from an execution that has no deployment yet.
+
+        A rollback does so even without ``replace``, unless it asks to be skipped.
+        """
         return self.when_busy == REPLACE or (self.is_rollback and self.when_busy != SKIP)
 
     def describe(self) -> str:
@@ -217,7 +220,7 @@ def parse_request(
             f"the input must be a JSON object, not {_describe_json_type(document)}; use {{}} "
             f'or a request such as {{"taskDefinition": "previous"}}'
         )
-    _reject_unknown_keys(document, KEYS, "")
+    _reject_unknown_keys(document, KEYS, key_prefix="")
     _reject_conflicting_targets(document)
     document = _narrow_alarm_override(document)
     _validate_ignore_alarms(document)
@@ -235,6 +238,7 @@ def parse_request(
         initiator=_read_string(document, "initiator", _MAX_TEXT_LENGTH) or "",
         when_busy=_read_when_busy(document),
         ignore_alarms=ignores_alarms,
+        # Only a rollback ignores alarms, and it doesn't get the configured default.
         irreversible=_read_flag(
             document, "irreversible", default=irreversible and not ignores_alarms
         ),
@@ -267,13 +271,13 @@ def parse_image(text: str) -> ImageReference:
     if at and not _DIGEST.fullmatch(digest):
         raise _build_value_error("image", text, "expected sha256: and 64 hex digits after the @")
     if _DIGEST.fullmatch(text):
-        return ImageReference("", "", "", text)
+        return ImageReference(registry="", name="", tag="", digest=text)
     if "/" not in rest and ":" not in rest and not at:
         if not _TAG.fullmatch(rest):
             raise _build_value_error(
                 "image", text, "a tag can contain only letters, digits, '_', '.' and '-'"
             )
-        return ImageReference("", "", rest, "")
+        return ImageReference(registry="", name="", tag=rest, digest="")
     return _parse_named_image(text, rest, digest)
 
 
@@ -327,15 +331,15 @@ def _read_source(document: Mapping[str, Any]) -> Source | None:
 
 
 def _read_image(document: Mapping[str, Any]) -> str | None:
-    text = _read_string(document, "image", 512)
+    text = _read_string(document, "image", max_length=512)
     if text is None:
         return None
-    parse_image(text)
+    parse_image(text)  # raises if it's invalid
     return text
 
 
 def _read_task_definition(document: Mapping[str, Any]) -> str | None:
-    text = _read_string(document, "taskDefinition", 512)
+    text = _read_string(document, "taskDefinition", max_length=512)
     if text is None or text in (CURRENT, PREVIOUS):
         return text
     if not _REVISION.fullmatch(text) and not _REVISION_ARN.fullmatch(text):

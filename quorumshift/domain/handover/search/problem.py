@@ -228,6 +228,7 @@ class Votes:
         """Whether the other voters are a quorum without this colour."""
         if colour is Colour.BLUE:
             return self.quorum_without_blue
+        # Nodes of neither colour aren't counted separately, so the answer for them is false.
         return colour is Colour.GREEN and self.quorum_without_green
 
 

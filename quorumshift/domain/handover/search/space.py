@@ -129,6 +129,7 @@ class Space(Layout):
         """How many votes of the goal's quorum cannot be locked."""
         self.goal_locks = goal.quorum - self.goal_unlockable
         """How many votes of the goal must be locked in the end."""
+        # ``released_tasks_stop`` is set exactly if the goal isn't green.
         self._is_locking_green_goal = problem.locks_green and not problem.released_tasks_stop
         self._goal_green = goal.green if self._is_locking_green_goal else 0
         self._green_groups = [
@@ -161,6 +162,7 @@ class Space(Layout):
             return 0
         if self.problem.cover is LockCover.QUORUM:
             return max(0, votes.quorum - self.count_locked_votes(state))
+        # ``EITHER``: assume that the colour with more unlocked voters loses them all.
         unlocked_blue = votes.blue - (state >> self.blue_at & SUM_MASK)
         unlocked_green = votes.green - (state >> self.green_at & SUM_MASK)
         return max(0, votes.quorum - votes.healthy + max(unlocked_blue, unlocked_green))
@@ -177,9 +179,9 @@ class Space(Layout):
     def is_goal(self, state: int) -> bool:
         """Whether only the goal's nodes vote and lead, enough are locked, and we lock no others."""
         locks_outside_goal = state >> self.stray_at & SUM_MASK
-        has_enough_locks = self.count_locked_votes(
-            state
-        ) >= self.goal_locks and not self.count_unlocked_green(state)
+        has_enough_locks = (self.count_locked_votes(state) >= self.goal_locks) and (
+            not self.count_unlocked_green(state)
+        )
         return (
             not locks_outside_goal
             and has_enough_locks
@@ -211,6 +213,7 @@ class Space(Layout):
         leader_locks = state >> self.locked_at[self.get_leader_group(state)] & COUNT_MASK
         cost += 0 if leader_locks else UNLOCKED_LEADER
         for operation, after, change_cost in self._list_change_edges(state, min_tolerance):
+            # ``ELECT`` stops the leader's task, which must be unlocked first.
             if self.measure_shortfall(after) > shortfall or (
                 operation.move is Move.ELECT and leader_locks
             ):
@@ -236,6 +239,7 @@ class Space(Layout):
         if cover is LockCover.QUORUM:
             shortfall = votes.quorum - (state >> self.green_at & SUM_MASK) - movable_locks
         else:
+            # Count the blue voters that stay unlocked, beyond those that the quorum can spare.
             shortfall = votes.blue - votes.tolerance - movable_locks
         return max(votes.min_shortfall[cover], shortfall)
 
@@ -430,6 +434,7 @@ class Space(Layout):
         slots if the leader can't remove them."""
         refuses_joins = self.problem.joins_need_every_voter and votes.healthy < votes.total
         learners = votes.learners + (0 if leader.fully_capable else self.problem.unwanted_learners)
+        # ``problem.learners`` is the number of slots, or 0 if new nodes join directly as voters.
         return not refuses_joins and (not self.problem.learners or learners < self.problem.learners)
 
     def _may_transfer_to(self, group: NodeGroup, leader: NodeGroup) -> bool:
@@ -478,8 +483,10 @@ class Space(Layout):
         unreachable. Only the costs of locking may be underestimated."""
         plain_cost = self._compute_best_plain_cost(state & self.plain_mask, min_tolerance)
         locks_in_goal = state >> self.held_at & SUM_MASK
+        # The goal is also unreachable if its green voters can never all be locked.
         if plain_cost is None or (locks_in_goal < self._goal_green and not self._green_fits_budget):
             return None
+        # Each lock outside the goal needs a release, and each that the goal lacks needs a lock.
         lock_operations = state >> self.stray_at & SUM_MASK
         lock_operations += max(0, max(self.goal_locks, self._goal_green) - locks_in_goal)
         missing_locks = max(0, self.count_missing_locks(state) - self.goal_unlockable)
@@ -553,6 +560,7 @@ def _find_cheapest_path(
     if estimate is None:
         return None
     order = count()
+    # Each entry has the estimated total cost, a tie-breaker, the cost so far, and the state.
     frontier = [(estimate, next(order), 0, start)]
     costs = {start: 0}
     came_from: dict[int, tuple[int, Operation]] = {}
