@@ -132,6 +132,7 @@ class Access:
                 ) from None
             if tls and is_pattern(self._name):
                 accept_patterns(tls, self._name)
+            # The current token, then any previous one as ``Security.old_token``.
             tokens = (
                 f"Bearer {login.token}" if login.token else "" for login in credentials.logins
             )

@@ -42,6 +42,11 @@ class BootstrapPort:
         return list(filter(None, in_parallel(refusal, addresses)))
 
     def _fetch_status(self, address: str) -> TaskStatus | None:
+        """Query a task's bootstrap status, or return ``None`` without a valid response.
+
+        In the response, ``node`` identifies the process, ``data`` means that it has a member's data
+        or has accepted a bootstrap, and the optional ``fresh`` that it has never seen a cluster.
+        """
         try:
             response = post(address, self._port, "/member", {}, _TIMEOUT_SECONDS)
         except CallFailed:

@@ -120,6 +120,7 @@ def call(
     address: str, port: int, method: str, request: bytes, seconds: float, security: Security = PLAIN
 ) -> bytes:
     """Make a unary call, and return its one message. Raises as :func:`stream` does."""
+    # This turns the ValueError into NoReply, whose message names the port.
     with awaiting_reply(endpoint(address, port)[1], seconds):
         messages = list(islice(stream(address, port, method, request, seconds, security), 2))
         if len(messages) != 1:

@@ -2,6 +2,8 @@
 
 It follows no redirect and uses no proxy. Its deadlines and errors are those of
 :mod:`~quorumshift.adapters.connection`.
+
+An ``address`` is a host, or a ``host:port`` that overrides the ``port`` argument.
 """
 
 from __future__ import annotations
@@ -205,7 +207,7 @@ def _request_once(
             yield response
             if pool and response.isclosed() and not response.will_close:
                 pool.keep(address, sock)
-                connection.sock = None
+                connection.sock = None  # so that closing the connection leaves the socket open
 
 
 def _iterate_with_deadline(
@@ -264,6 +266,8 @@ def post(
 
 
 def _parse_response(status: int, text: bytes, *, strict: bool) -> JsonResponse:
+    """Parse a JSON object. Any other body raises ``ValueError`` if ``strict``, and otherwise
+    becomes the response's error text."""
     try:
         parsed = json.loads(text)
     except ValueError:

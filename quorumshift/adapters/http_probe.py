@@ -50,7 +50,7 @@ class HttpProbe:
             with self._get(url, seconds, {"Connection": "close"}) as response:
                 body = response.read(200)
         except CallFailed as error:
-            return StatusProbeResult(0, f"GET {url}: {describe_call_failure(error)}")
+            return StatusProbeResult(code=0, text=f"GET {url}: {describe_call_failure(error)}")
         status = response.status
         quoted = "" if status in http.SUCCESS else f" {body[:80].decode(errors='replace')!r}"
         return StatusProbeResult(status, f"GET {url}: {status}{quoted}")
@@ -100,10 +100,17 @@ class HttpProbe:
         security = self._choose_security(url)
         if security.name:
             headers["Host"] = security.name
-        return http.request(*http.split_url(url), {}, seconds, security, "GET", headers=headers)
+        return http.request(
+            *http.split_url(url),
+            body={},
+            seconds=seconds,
+            security=security,
+            method="GET",
+            headers=headers,
+        )
 
     def _choose_security(self, url: str) -> Security:
-        return Security(self._context, self._host) if url.startswith("https:") else PLAIN
+        return Security(tls=self._context, name=self._host) if url.startswith("https:") else PLAIN
 
     @functools.cached_property
     def _context(self) -> ssl.SSLContext:

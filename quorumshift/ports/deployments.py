@@ -84,7 +84,7 @@ class DeploymentStarter(Protocol):
         *,
         ignore_alarms: bool = False,
     ) -> StartedDeployment:
-        """Start a deployment, or adopt the one that the same execution started after ``since``.
+        """Start a deployment, or reuse the one that the same execution started after ``since``.
 
         ``task_definition``: ARN of the revision to deploy.
         ``config``: how traffic shifts, by the engine's name for it.
@@ -276,7 +276,8 @@ class Handovers(Protocol):
         """Move the votes back to blue, unless an execution already does."""
 
     def state(self, deployment: str) -> ReverseHandovers:
-        """The state of the reverse handover."""
+        """Report whether any of the deployment's handovers is running, how many reverse handovers
+        have ended, and the last one's outcome."""
 
     def succeeded(self, deployment: str, by: float) -> bool | None:
         """Whether the deployment's handover succeeded, so that blue may stop. Return ``None`` if
@@ -291,6 +292,8 @@ class Handovers(Protocol):
 
         The same cause starts one execution, until that one has succeeded. Returns its name, or
         empty when it was already started.
+
+        ``cause`` is a hash of the cluster's state.
         """
 
     def running(self) -> tuple[str, ...]:

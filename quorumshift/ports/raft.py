@@ -25,7 +25,8 @@ class RaftControl(Protocol):
     dialect: Capabilities
 
     def observe(self, addresses: Sequence[str]) -> RaftView:
-        """Query all addresses at once. Never raises for an unreachable node."""
+        """Read the member list and each node's status, querying all addresses in parallel. Never
+        raises for an unreachable node."""
 
     def admit(self, address: str, via: Sequence[str]) -> None:
         """Make the node at ``address`` a learner."""
@@ -132,10 +133,12 @@ class BootstrapStore(Protocol):
         """Return the last record that was written successfully, if any."""
 
     def write(self, record: BootstrapRecord) -> None:
-        """Store the record if the stored version is its predecessor, and otherwise do nothing.
+        """Store the bootstrap record, unless another write has come first.
 
-        Call :meth:`read` to learn the outcome: a retried write fails this condition even if its
-        first attempt succeeded.
+        ``record.version`` counts the writes, starting at 1. If it isn't exactly one more than the
+        stored record's, this does nothing and raises no error. So call :meth:`read` to learn which
+        record is stored. This method can't tell, because a request that is resent after a lost
+        response conflicts with its own first attempt.
         """
 
 
@@ -143,7 +146,8 @@ class BootstrapTasks(Protocol):
     """Calls the tasks on ``raft.bootstrap_port``. Neither method raises."""
 
     def statuses(self, addresses: Sequence[str]) -> Statuses:
-        """Query all addresses at once."""
+        """Ask all tasks in parallel whether they have data or have seen a cluster. The result is
+        keyed by address, with ``None`` for a task without a valid response."""
 
     def send(self, record: BootstrapRecord, addresses: Sequence[str]) -> Sequence[str]:
         """Send the record to all at once. Returns a sentence for each that did not accept it."""

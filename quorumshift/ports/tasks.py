@@ -168,7 +168,8 @@ class TaskDefinitions(Protocol):
         """The successful deployments, newest first."""
 
     def recorded_numbers(self) -> Iterator[int]:
-        """The numbers of the revisions that our stack has recorded, from its current one back."""
+        """Yield the numbers of the revisions that our CloudFormation stack has recorded as its own,
+        newest first."""
 
     def latest_number(self) -> int:
         """The number of the latest active revision, or 0 if there is none."""
@@ -236,7 +237,7 @@ class Builds(Protocol):
     """Builds an image from a commit. ``mark`` identifies the execution that the build is for."""
 
     def start(self, source: Source, mark: str) -> str:
-        """Start a build, or adopt the one with this ``mark``. Returns its id."""
+        """Start a build, or reuse the one with this ``mark``. Returns its id."""
 
     def describe(self, build: str) -> BuildStatus:
         """Read the status of a build."""

@@ -56,6 +56,7 @@ def _list_readable_secrets(configuration: Configuration) -> set[str]:
     """Return the name or ARN of each secret that the stack lets the execution role read."""
     adopt = configuration.adopt
     secrets = set(map(configuration.names.secret, configuration.service.generated_secrets.values()))
+    # ``[adopt]`` lists the team's existing secrets. Retired ones stay readable for old revisions.
     secrets.update(adopt.secret(variable)[0] for variable in adopt.secrets)
     secrets.update(adopt.retired_secrets)
     if configuration.database.environment:

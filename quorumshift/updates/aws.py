@@ -149,7 +149,7 @@ class AwsRunningService:
         deployment.
         """
         function = self._names.function(OBSERVE)
-        payload = json.dumps(json.loads(HandoverInput("").text()) | event).encode()
+        payload = json.dumps(json.loads(HandoverInput(deployment="").text()) | event).encode()
         try:
             result = self._client("lambda", _OBSERVE_TIMEOUT_SECONDS).invoke(
                 FunctionName=function, Payload=payload

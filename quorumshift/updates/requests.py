@@ -45,6 +45,7 @@ def check_request(event: Mapping[str, Any], client: Callable[..., Any], clock: C
     if properties["Check"] == "edit":
         return list_refusals(edit, service)
     keys = list_connection_changes(edit)
+    # DatabaseCa is a hash of the CA file's contents, which can change while its path doesn't.
     if event.get("OldResourceProperties", properties)["DatabaseCa"] != properties["DatabaseCa"]:
         keys.append("database.ca_file")
     return check_connection([key for key in keys if key not in edit.forced_keys], service, clock)
@@ -63,6 +64,7 @@ def read_configuration_before_upgrade(cloudformation: Any, new: Configuration) -
     if stored := deployed.stored or deployed.stored_blue_green:
         return read_checked_keys(stored)
     settings = {name.removeprefix(PREFIX): value for name, value in deployed.variables.items()}
+    # HEALTH_URL looks like ":8080/health".
     health_port, _, health_path = settings["HEALTH_URL"].removeprefix(":").partition("/")
     service = replace(
         new.service,

@@ -1,4 +1,8 @@
-"""Decides whether an edit of the configuration may be applied to a running service."""
+"""Decides whether an edit of the configuration may be applied to a running service.
+
+A resource is *adopted* if it's the team's own, listed under ``[adopt]``, and the stacks don't
+create it. Only a blue/green service has ``layout.has_load_balancer``.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
 """Bootstraps a service's Raft cluster once (``domain/recovery/bootstrap.py`` has the rules).
 
 The *record* is a stored, versioned item that lists the tasks chosen to start the cluster.
+
+Its *version* counts the writes. A write is silently ignored unless it has the next version.
 """
 
 from __future__ import annotations
@@ -85,7 +87,10 @@ class Bootstrapper:
     def plan(
         self, recovery_plan: RecoveryPlan, cluster: ClusterObservation, *, has_snapshot: bool
     ) -> RecoveryPlan:
-        """Return the plan that ``quorumshift recover`` offers when no voter responds."""
+        """Return the plan that ``quorumshift recover`` offers when no voter responds.
+
+        It amends ``recovery_plan``, which doesn't consider bootstrapping a new, empty cluster.
+        """
         statuses = self._read_statuses(cluster)
         return plan_bootstrap(
             recovery_plan, self.store.read(), cluster, statuses, has_snapshot=has_snapshot
@@ -98,11 +103,12 @@ class Bootstrapper:
         ``ChangeRefused`` if the cluster has changed so that the plan no longer applies.
         """
         record = self.store.read()
+        # ``record_version`` is the version that the plan writes, so nobody has written it yet.
         if record is None or record.version < agreed_plan.record_version:
             cluster = self.observer.observe(deployment=None)
             statuses = self._read_statuses(cluster)
             current_plan = plan_bootstrap(
-                plan_recovery(cluster, None), record, cluster, statuses, has_snapshot=False
+                plan_recovery(cluster, data=None), record, cluster, statuses, has_snapshot=False
             )
             if current_plan.confirmation_key != agreed_plan.confirmation_key:
                 raise ChangeRefused(f"No new cluster was bootstrapped. {current_plan.reason}")
@@ -136,6 +142,7 @@ class Bootstrapper:
                 continue
             if record is not None and step.send_to:
                 refusals = self.tasks.send(record, step.send_to)
+                # ``poll``: observing again may help. ``reason``: why there's no cluster yet.
                 if step.poll and step.reason:
                     step = replace(step, reason=" ".join((step.reason, *refusals)))
             if not step.poll or self.clock.now() >= deadline:

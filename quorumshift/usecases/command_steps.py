@@ -63,6 +63,7 @@ class CommandSteps:
         timeout_text = f"timed out after {step.seconds} s"
         try:
             task = self.tasks.describe(step.task)
+            # ECS may take ECS_DELAY_SECONDS to show a new task, or to stop one.
             if task is None and elapsed >= ECS_DELAY_SECONDS:
                 raise _build_step_error(
                     step.name, f"has no result, because ECS can't find {step.task}"

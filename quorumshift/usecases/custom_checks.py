@@ -137,7 +137,7 @@ class MetricAnalyzer:
         if has_passed(observation.checks):  # the votes may be moving
             return replace(observation, analysis=None)
         analysis = record_traffic_share(
-            observation.analysis or Analysis(observation.at),
+            observation.analysis or Analysis(blue_only_at=observation.at),
             observation.deployment,
             observation.at,
             observation.waited,
@@ -155,7 +155,11 @@ class MetricAnalyzer:
 
     def _evaluate_checks(self, analysis: Analysis, observation: DeploymentObservation) -> Analysis:
         """Read each check's metrics from CloudWatch, evaluate its condition, and update the
-        analysis."""
+        analysis.
+
+        ``check.holds`` is the condition. Metrics are read from before blue last had all the traffic
+        (``blue_only_at``), to include a baseline. A failed read counts as missing data.
+        """
         series = {}
         read_error = ""
         try:

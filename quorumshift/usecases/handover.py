@@ -1,5 +1,10 @@
 """Performs the handover's I/O: observes the cluster, applies the planned step, and checks whether
-blue may stop."""
+blue may stop.
+
+A deployment is *superseded* once it no longer controls the votes and locks, for example because
+another one has started. An ``ADMIT`` step adds a member, ``END`` stops the task of a leader that
+can't transfer its leadership, and ``DONE`` undoes a ``DRAIN``.
+"""
 
 from __future__ import annotations
 
@@ -117,6 +122,7 @@ class Handover:
         details = self._deployments.describe_briefly(deployment)
         superseded_reason = why_superseded(self._deployments, details)
         stopped = details.progress is not DeploymentStatus.RUNNING
+        # ``undone_by`` is the ID of the deployment's rollback.
         if stopped and not (superseded_reason or details.undone_by):
             superseded_reason = self._explain_if_left_on_green(deployment)
         return ClusterState(
@@ -159,6 +165,7 @@ class Handover:
         if recovered := self._find_recovered_voters(step, cluster):
             return StepResult(f"{comma_list(recovered)} started responding again")
         rolling_back = deployment is not None and planned.goal is Colour.BLUE
+        # The data consistency check never blocks a blue/green rollback.
         if not rolling_back and (refusal := self._refuse_if_data_is_needed(step, cluster)):
             return refusal
         if step.kind is StepKind.ADMIT and (failure := self._replace_diverged_leader(cluster)):
@@ -171,11 +178,13 @@ class Handover:
             if unreachable:
                 return StepResult(f"{comma_list(unreachable)} stopped responding")
             try:
-                self._execute_step(step, _list_members_to_contact(cluster, planned.asked_before))
+                self._execute_step(
+                    step, _list_members_to_contact(cluster, earlier_attempts=planned.asked_before)
+                )
             except ChangeRefused as error:
                 return StepResult(str(error))
             except Transient as error:
-                if step.kind in OF_ECS:
+                if step.kind in OF_ECS:  # the step called ECS, not Raft
                     raise
                 if self._clock.now() >= deadline:
                     return StepResult(str(error))
@@ -196,6 +205,7 @@ class Handover:
             return None
         if node not in evaluate_health(cluster, self._policy).healthy:
             return None
+        # This is an alarm that the server itself has raised, not a CloudWatch alarm.
         if alarm := why_alarm_blocks_removal(cluster, node):
             return StepResult(alarm)
         comparison = self._observer.compare(cluster)
@@ -215,6 +225,7 @@ class Handover:
         comparison = self._observer.compare(cluster)
         if not (comparison and health.leader and comparison.outvotes(health.leader.address)):
             return ""
+        # ``odd`` lists the members whose data differs.
         intact = [node for node in health.healthy if node.address not in comparison.odd]
         try:
             if not intact:

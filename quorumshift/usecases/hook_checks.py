@@ -65,7 +65,11 @@ class LoadTestSettings:
 
 @dataclass(frozen=True, slots=True)
 class HookChecks:
-    """Runs the checks of each hook."""
+    """Runs the checks of each hook.
+
+    ``observer.advise`` adds a hint about ``allowDegraded`` to a failed health check, if that would
+    help. ``observer.compare`` compares the nodes' data.
+    """
 
     observer: Observer
     locks: VoteLocks
@@ -257,7 +261,7 @@ class HookChecks:
         if self.custom_checks is None or not result.passed:
             return result
         details = self.deployments.describe(deployment)
-        if between_steps and not are_checks_due(details, ()):
+        if between_steps and not are_checks_due(details, checks=()):
             return result
         return self.custom_checks.run_checks(details, result)
 

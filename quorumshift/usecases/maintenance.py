@@ -137,8 +137,9 @@ class Maintainer:
             return ""
         name = ""
         if plan.rule is None:
-            execution_input = json.dumps({**plan.build_request_fields({}), **request(plan)})
+            execution_input = json.dumps({**plan.build_request_fields(names={}), **request(plan)})
             name = self.deploys.start_after(last_execution.name, DUE, execution_input)
+        # The key is empty for a delay that needs no alert.
         elif (cause := plan.build_alert_key()) and not self.sent.was_sent(cause):
             notification = build_nodes_due_notice(
                 self.name, f"{describe_due_voters(plan.nodes)} {plan.why}"
@@ -167,6 +168,7 @@ class Maintainer:
         if not (draft := plan_due_replacements(analysis, placements, notices, circumstances)).nodes:
             return draft, LastExecution()
         last_execution = self.deploys.last()
+        # Only a failed replacement counts for ``failed_at``, not any other failed deployment.
         ended_at = last_execution.stopped if last_execution.name.startswith(f"{DUE}-") else None
         circumstances = replace(
             circumstances,

@@ -2,6 +2,10 @@
 
 Every change is a conditional write, so only one of two simultaneous claims succeeds. Nothing has
 to release a claim, because it counts only while its execution is running.
+
+The *owner record* holds the owning execution's ARN. Its ``steps`` and ``creation`` say which
+execution last ran pre-deploy steps or began creating a deployment, and until when that may last. An
+owner is *preparing* until it has created its deployment.
 """
 
 from __future__ import annotations
@@ -161,6 +165,7 @@ class Ownership:
         """
         other = execution_name(owner.steps.execution) or "(unknown)"
         now = self.clock.now()
+        # ``command_step`` is set if this execution has pre-deploy commands to run.
         if state.command_step and (tasks := self.list_step_tasks()):
             started = datetime.fromisoformat(state.execution.start_time).timestamp()
             if now >= started + self.wait_seconds:

@@ -1,4 +1,8 @@
-"""The periodic reconciler: observes everything, acts, and notifies of what it cannot repair."""
+"""The periodic reconciler: observes everything, acts, and notifies of what it cannot repair.
+
+A *gap* is a problem to alert on: an unprotected quorum, a failed action or misrouted traffic. An
+observation is ``under_way`` while any deployment or rollback is in progress.
+"""
 
 from __future__ import annotations
 
@@ -142,7 +146,7 @@ class PeriodicReconciler:
             or PeriodicAction.RECONCILE in result.actions
         )
         if not is_handled and any(gap.code == QUORUM_LOST for gap in result.gaps):
-            self.alerter.report_unreconciled(observation.cluster, "")
+            self.alerter.report_unreconciled(observation.cluster, reason="")
         for gap in result.gaps:
             if gap.code == MISROUTED:
                 self.alerter.report_misrouting(gap, observation.cluster)
@@ -223,7 +227,7 @@ class PeriodicReconciler:
         if not observation.other:
             return observation
         details = self.deployments.describe_briefly(observation.other)
-        if details.undoes:
+        if details.undoes:  # for a rollback, examine the deployment that it undoes
             details = self.deployments.describe_briefly(details.undoes)
         started_by_us = details.revision is not None
         if started_by_us or details.creates_service:

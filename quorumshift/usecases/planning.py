@@ -51,6 +51,7 @@ def plan_next_step(
         capabilities,
         policy,
         between_deployments=not handover_input.deployment,
+        # A reverse handover belongs to a deployment, but no hook waits for its result.
         rolling_back=bool(handover_input.deployment) and not handover_input.hook,
         veto=veto,
     )

@@ -88,7 +88,7 @@ class Reconciler:
 
         iteration = next_iteration(
             state,
-            Colour.BLUE,
+            Colour.BLUE,  # between deployments, the serving tasks count as blue
             last=None,
             last_result=None,
             capabilities=self.capabilities,
@@ -97,6 +97,7 @@ class Reconciler:
         )
         if iteration.decision is IterationDecision.DONE:
             return ReconcileResult(started="", reason=iteration.reason)
+        # ``unsupported`` lists the reasons why no change can be made, however long we wait.
         if iteration.plan.decision is PlanDecision.BLOCKED and not find_lost_quorum(state.cluster):
             needs_alert = bool(list_voters_without_task(state.cluster) or state.cluster.unsupported)
             return ReconcileResult(
@@ -106,6 +107,8 @@ class Reconciler:
             return ReconcileResult(
                 started="", reason="another execution is already updating the voters"
             )
+        # An unchanged cluster gets a new key every ten minutes, or daily if it has a problem that
+        # no step solves.
         has_problem = iteration.problem_since is not None
         deduplication_key = fingerprint(
             state.cluster, SAME_PROBLEM_SECONDS if has_problem else SAME_CAUSE_SECONDS
@@ -120,7 +123,11 @@ def list_voters_without_task(cluster: ClusterObservation) -> tuple[str, ...]:
 
 @dataclass(frozen=True, slots=True)
 class HandoverResumer:
-    """Resumes a handover that somebody stopped, or finds that its hook must be failed instead."""
+    """Resumes a handover that somebody stopped, or finds that its hook must be failed instead.
+
+    ``hook.execution`` is the ID of the hook invocation that awaits the handover's result, if any.
+    ``LONGEST_SECONDS`` is a handover's time limit.
+    """
 
     deployments: DeploymentReader
     handovers: Handovers

@@ -79,7 +79,7 @@ class QuorumRecovery:
         The plan also says whether a snapshot of the survivor can be saved before it restarts.
         """
         if self.restart is None:
-            return plan_recovery(cluster, None)
+            return plan_recovery(cluster, data=None)
         running = [node.address for node in cluster.nodes if node.task or node.stopping]
         data = self.restart.have_data(running)
         plan = plan_recovery(cluster, data)

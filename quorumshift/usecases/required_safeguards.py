@@ -31,7 +31,7 @@ def require_safeguards_for_revision(
     state: DeployState, settings: Settings, read_alarms: Callable[[], Iterable[Alarm]]
 ) -> None:
     """Raise ``DeploymentRefused`` if the chosen revision is new and would miss a safeguard."""
-    request = state.known_request
+    request = state.known_request  # None if the execution's request can't be read
     if not (request and request.require_safeguards and _is_new_version(request, state.revision)):
         return
     deployed = safeguards_of_settings(settings)
@@ -50,7 +50,8 @@ def _is_new_version(request: Request, revision: RevisionChange) -> bool:
         return False
     if request.has_image or revision.moved:
         return True
-    # The action has no asServed input, so naming an older revision is how it rolls further back.
+    # The GitHub action can't mark a request as a rollback (asServed), so it rolls further back by
+    # naming an older family:revision.
     if request.task_definition and ":" in request.task_definition:
         return revision_number(request.task_definition) > revision_number(revision.old)
     return bool(request.apply_settings) and revision.new != revision.old

@@ -5,6 +5,9 @@ what is deployed. Only :func:`register_revision` changes anything.
 
 The *live* revision is the one that is serving. *Pending settings* are task settings that a stack
 update has registered as a revision, but that haven't been deployed.
+
+A request with ``as_served`` is a rollback to the digest that a revision ran, wherever its tag
+points now. The stack *owns the settings* unless the team deploys its own task definition.
 """
 
 from __future__ import annotations
@@ -289,6 +292,7 @@ class RevisionChooser:
             keeps_image = request.image and request.image == stack.serving_image
             if not (keeps_image and revision == stack.latest) and number in stack.served_numbers:
                 return base, False
+        # The user has edited service.image_tag, so this revision's own image is wanted.
         if not request.has_image and stack.has_new_image_tag(revision):
             return revision.arn, False
         changed_settings = list_changed_settings(self.definitions, stack.live, revision.arn)

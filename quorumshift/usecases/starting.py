@@ -107,7 +107,11 @@ class Preemption:
 @dataclass(frozen=True, slots=True)
 class Preemptor:
     """Stops the running deployment, and follows it to its end. With ``allows_degraded``, its
-    rollback doesn't wait for old tasks that may never start."""
+    rollback doesn't wait for old tasks that may never start.
+
+    To *follow* a deployment here is to poll it. ``stop_record`` is the evidence log entry which
+    shows that this execution stopped it.
+    """
 
     monitor: DeploymentMonitor
     history: Deployments
@@ -211,8 +215,8 @@ class Preemptor:
         deployment = self.monitor.deployments.describe(deployment_id)
         if (
             deployment.progress is DeploymentStatus.SUCCEEDED
-            or deployment.undone_by
-            or deployment.replaced_by
+            or deployment.undone_by  # its rollback exists
+            or deployment.replaced_by  # another took its place, so nobody rolls it back
         ):
             return False
         return any(

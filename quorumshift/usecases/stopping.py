@@ -138,6 +138,7 @@ class DeploymentStopper:
                     StopEffect.NOTHING if current.running else StopEffect.STOPPED_EXECUTION,
                     f"execution {execution.name} did not create a deployment",
                 )
+            # After an abort, keep waiting: its Lambda function may still create the deployment.
             if not current.running and current.status != "ABORTED":
                 return StopResult(
                     StopEffect.NOTHING, f"execution {current.name} ended without deploying anything"
@@ -161,6 +162,8 @@ class DeploymentStopper:
             self.deployments.stop(deployment)
             if self.deployments.describe(deployment).unstoppable:
                 return build_too_late_result(deployment)
+            # ``unread`` lists the deployment's options that this version of quorumshift doesn't
+            # know.
             monitored_by = "its execution" if execution.running else "the watchdog Lambda function"
             return StopResult(
                 StopEffect.STOPPED_DEPLOYMENT,

@@ -19,7 +19,10 @@ _FAILURE_MESSAGE = "the Raft health check failed"
 
 @dataclass(frozen=True, slots=True)
 class RaftVerifier:
-    """Checks that a cluster is ready for a deployment."""
+    """Checks that a cluster is ready for a deployment.
+
+    ``find_blue_alarms`` returns the alarms that watch only the serving target group.
+    """
 
     observer: Observer
     find_active_deployment: Callable[[], str | None]
@@ -45,6 +48,7 @@ class RaftVerifier:
             require_no_deployment(self.find_active_deployment())
             ignored = {*result.get("ignoredAlarms", ()), *self.find_blue_alarms()}
             result["ignoredAlarms"] = sorted(ignored)
+            # If only serving tasks vote, the deployment may start despite a running handover.
             result["supersedesHandover"] = has_only_blue_voters(health.observation)
         return result
 
@@ -55,7 +59,7 @@ class RaftVerifier:
         another deployment explains the problem. A Retry in the state machine couldn't do this
         waiting, because stability takes two polls and each invocation would start over.
         """
-        health = self.observer.wait_until_whole(None, self.observer.compare)
+        health = self.observer.wait_until_whole(deployment=None, compare=self.observer.compare)
         try:
             return require_healthy(health, _FAILURE_MESSAGE)
         except (ClusterUnsafe, ClusterUnsettled) as error:

@@ -93,7 +93,11 @@ class Watchdog:
         self, ended: EndedExecution, respond: Callable[[HookInvocation, HookResult], None]
     ) -> dict[str, str | None]:
         """Handle a handover execution that ended early: resume it, or call ``respond`` to fail its
-        hook."""
+        hook.
+
+        In the result, ``fate`` is the decision, and ``answered`` is the deployment whose hook was
+        failed (``Recovery.ANSWER``), if any.
+        """
         handover_input = HandoverInput.read(json.loads(ended.input or "{}"))
         hook = HookInvocation(
             handover_input.deployment, handover_input.hook if awaits_answer(handover_input) else ""
@@ -132,15 +136,17 @@ class Watchdog:
             if not finalizer.left_behind(deployment):
                 return {"touched": False, "cause": "the execution has already ended and cleaned up"}
         else:
+            # An interrupted execution's function may still be creating a deployment, so this waits.
             deployment = find_deployment(
                 self.deployments, self.clock, ended.arn, since, ended.stopped
             )
         progress = self.deployments.describe(deployment).progress if deployment else None
         result = finalizer.after_failure(ended.arn, since, deployment or "")
+        # ``runs_on`` means that the attempt to stop the deployment failed.
         still_running = result.runs_on and progress is DeploymentStatus.RUNNING
         if deployment and not still_running and finalizer.needs_votes_back(deployment, progress):
             self.handovers.hand_back(deployment)  # which also releases the locks
-        status_text = meter.complete(result)
+        status_text = meter.complete(result)  # describes the cleanup and the serving revision
         if ended.status == _FAILED:  # its last state has already reported the cause
             self.notifier.notify(
                 build_watchdog_cleanup_notice(self.settings.service, ended.arn, status_text)

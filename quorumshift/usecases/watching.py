@@ -202,6 +202,7 @@ class DeploymentMonitor:
         if deployment.ended_by is not EndedBy.CHECK:
             return checks
         for _ in range(LOG_DELAY_SECONDS):
+            # ``refused``: the hook failed, and not just because the deployment had been stopped.
             if any(check.refused for check in checks):
                 break
             self.clock.sleep(1)
@@ -319,6 +320,8 @@ class DeploymentMonitor:
         renewal_seconds = max(1, self.policy.lock_minutes * 60 // RENEWALS_PER_LOCK)
         try:
             self.locks.step_towards_quorum(observation.cluster)
+            # ``waited`` is the seconds spent polling, and ``renewed`` its value at the last
+            # renewal.
             if observation.waited - observation.renewed >= renewal_seconds:
                 self.locks.renew(observation.cluster)
                 return replace(observation, renewed=observation.waited)

@@ -74,7 +74,7 @@ class Account:
     @property
     def id(self) -> str:
         """The account's id. Raises ``ObservationFailed``."""
-        return self.arn("", "").split(":")[4]
+        return self.arn(service="", resource="").split(":")[4]
 
     def command(self, operation: str, *values: str) -> str:
         """Return an AWS CLI command for this account and region. Only ``values`` are quoted."""
@@ -133,6 +133,7 @@ def readable_errors(names: Names) -> Iterator[None]:
 
 
 def _raise_readable_error(error: botocore.exceptions.ClientError, names: Names) -> NoReturn:
+    """Raise ``ObservationFailed``, with advice if the stack or a permission is missing."""
     detail = (
         f"{error.operation_name}: {aws_error_code(error)}: {one_line(aws_error_message(error))}"
     )

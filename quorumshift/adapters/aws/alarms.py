@@ -21,7 +21,10 @@ def fetch_alarms(cloudwatch: Any, names: Sequence[str]) -> Iterator[dict[str, An
     """The alarms with these names that exist, as DescribeAlarms returns them."""
     for batch in chunks(names, _MAX_NAMES_PER_CALL):
         yield from paginate(
-            functools.partial(_fetch_page, cloudwatch), "both", "NextToken", AlarmNames=batch
+            functools.partial(_fetch_page, cloudwatch),
+            key="both",
+            token="NextToken",
+            AlarmNames=batch,
         )
 
 
@@ -31,6 +34,8 @@ def find_serving_alarms(
     """Return the alarms that watch only the target group that gets all production traffic.
 
     The groups swap roles with every deployment, so an alarm's name doesn't identify the version.
+
+    ``route`` lists the production listener's groups. If traffic is split, no alarm qualifies.
     """
     serving = {target.group for target in route if target.weight > 0}
     if len(serving) != 1:

@@ -44,7 +44,9 @@ class BootstrapTable:
             ) from None
 
     def write(self, record: BootstrapRecord) -> None:
-        """Write the record if the stored version is the previous one."""
+        """Write the record if its ``version``, a write counter, is one more than the stored
+        record's. A conflict isn't an error: the caller reads the record to learn which write
+        won."""
         condition: dict[str, Any] = {"ConditionExpression": "attribute_not_exists(id)"}
         if record.version > 1:
             condition = {

@@ -36,22 +36,28 @@ class LambdaCheckFunctions:
         self._client = client
 
     def ask(self, function: str, event: Mapping[str, Any], seconds: float) -> Answer:
-        """Invoke a check function, and return its result or why there is none."""
+        """Invoke a check function, and return its result or why there is none.
+
+        ``ok=None`` means no result. ``never_started`` tells the caller that a retry is safe.
+        """
         try:
             response = self._client(math.ceil(seconds)).invoke(
                 FunctionName=function, Payload=json.dumps(event).encode()
             )
             text = response["Payload"].read().decode(errors="replace")
         except (BotoCoreError, ClientError, Transient) as problem:
+            # Our client wraps throttling in Transient, so look at the original error.
             cause = problem.__cause__ or problem
             not_ready = isinstance(cause, ClientError) and aws_error_code(cause) in _NOT_READY
             refused = not_ready or isinstance(problem, ClientError)  # server errors are Transient
             reason = shorten_reason(f"could not invoke {function}: {problem}")
-            return Answer(None, reason, never_started=not_ready, may_be_running=not refused)
+            return Answer(
+                ok=None, reason=reason, never_started=not_ready, may_be_running=not refused
+            )
         if response.get("FunctionError"):
             return Answer(
-                None,
-                shorten_reason(
+                ok=None,
+                reason=shorten_reason(
                     f"{function} failed: "
                     f"{': '.join(parse_function_error(_parse_json_or_text(text)))}"
                 ),

@@ -47,6 +47,7 @@ _TRANSIENT_CODES = frozenset(
 NON_RETRYABLE_OPERATIONS = frozenset({"CreateDeployment", "RegisterTaskDefinition"})
 """Operations that the SDK does not repeat after a lost reply, because AWS would do them twice, or
 refuse the second one. Our own next try first searches for what the earlier one did."""
+# ``{"way":`` begins the payload that makes the ``Recover`` function recover a lost quorum.
 _NON_RETRYABLE_MARKERS = {"UpdateService": b"forceNewDeployment", "Invoke": b'{"way":'}
 """Operations that aren't retried if the request body contains these bytes. A second deployment
 would stop the first. A second ``Recover`` would run alongside the first, and report that nothing
@@ -186,6 +187,7 @@ class Client:
         A retry is forbidden if time is short, or if AWS may have performed an operation that must
         not be repeated.
         """
+        # ``response`` is (HTTP response, parsed body), or None if AWS didn't respond.
         refused = response is not None and response[0].status_code < 500
         if _is_unsafe_to_repeat(operation, request_dict) and not refused:
             return False
@@ -201,6 +203,7 @@ def _add_iam_action(parsed: dict[str, Any], model: Any, **_: Any) -> None:
     if "Error" in parsed:
         service = model.service_model.signing_name
         action = f"{service}:{model.name}"
+        # CloudWatch signs requests as "monitoring", but its IAM prefix is "cloudwatch".
         parsed[_ACTION_KEY] = _IAM_ACTIONS.get(action, action).replace("monitoring:", "cloudwatch:")
         error = parsed["Error"]
         message = error.get("Message") or ""

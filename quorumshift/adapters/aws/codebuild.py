@@ -37,7 +37,10 @@ _STATUS_MESSAGES = {
 class CodeBuilds:
     """Implements ``ports.Builds``. The project's buildspec pushes the image to ``repository`` (a
     URI), and exports the image's digest. ``logs`` is the CloudWatch Logs client for quoting a
-    failed build's output."""
+    failed build's output.
+
+    ``project`` is empty if the service has no build project.
+    """
 
     def __init__(self, codebuild: Any, project: str, repository: str, logs: Any = None) -> None:
         self._codebuild = codebuild
@@ -115,10 +118,11 @@ class CodeBuilds:
         return None
 
     def _fetch_recent_builds(self) -> Iterator[dict[str, Any]]:
+        """Yield the details of the project's latest builds, newest batch first."""
         build_ids = paginate(
             self._codebuild.list_builds_for_project,
-            "ids",
-            optional=True,
+            key="ids",
+            optional=True,  # a page without builds may omit "ids"
             projectName=self._project,
         )
         newest = itertools.islice(build_ids, _MAX_BUILDS_SEARCHED)

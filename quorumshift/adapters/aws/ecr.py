@@ -36,6 +36,7 @@ def fetch_image_tags(ecr: Any, region: str, image: str) -> list[str]:
     repository, _, digest = image.partition("@")
     host, _, name = repository.partition("/")
     registry = parse_ecr_host(host)
+    # A colon in the name means that the reference already has a tag.
     if not digest or ":" in name or registry is None or registry.region != region:
         return []
     response = ecr.describe_images(
@@ -152,6 +153,8 @@ class EcrImages:
             refuse_unpinned(reference, image, self._own)
 
     def _fetch_digest(self, image: str, reference: ImageReference) -> str:
+        """Look up the digest in ECR. Raises ``InvalidRequest``, which quotes ``image``, if the
+        image is missing or archived."""
         image_id = (
             {"imageDigest": reference.digest} if reference.digest else {"imageTag": reference.tag}
         )
@@ -201,6 +204,7 @@ class EcrImages:
         }
 
     def _build_repository_arguments(self, reference: ImageReference) -> dict[str, str]:
+        """Identify the repository for an ECR call, with its account if the host name has one."""
         private = parse_ecr_host(reference.registry)
         account = {"registryId": private.account} if private else {}
         return {"repositoryName": reference.name, **account}

@@ -1,5 +1,9 @@
 """Invokes a service's deployed functions from the operator's machine, which cannot reach its
-nodes."""
+nodes.
+
+Here, a *release* is a version of quorumshift. ``Observe`` takes the same JSON input as a handover
+(``HandoverInput``), in which the deployment's ID may be empty.
+"""
 
 from __future__ import annotations
 
@@ -147,7 +151,7 @@ class ObserveFunction:
     def read_variables(self) -> dict[str, Any]:
         """Return the function's settings, which are empty for stacks up to 0.6.0. Raises
         ``ObservationFailed``."""
-        request = {**json.loads(HandoverInput("").text()), VARIABLES: True}
+        request = {**json.loads(HandoverInput(deployment="").text()), VARIABLES: True}
         return dict(get_mapping(self._call(json.dumps(request)), VARIABLES))
 
     def _call(self, request: str) -> Any:
@@ -194,6 +198,7 @@ class RecoverFunction:
         return self._recover({"way": way, "raftId": way})
 
     def _recover(self, request: dict[str, str]) -> Recovered:
+        """Invoke ``Recover``, which only plans unless ``request`` confirms a recovery method."""
         try:
             response = self._call(RECOVER, json.dumps(request | self._choice))
         except ObservationFailed as failure:

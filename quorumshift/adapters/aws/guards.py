@@ -63,12 +63,13 @@ class InstalledGuard:
 
     @property
     def by_guard(self) -> bool:
-        """Its ``names.by_guard``."""
+        """Whether its stored state is named after the guard instead of the ECS service."""
         return bool(self._get_variable("GUARD"))
 
     @property
     def by_region(self) -> bool:
-        """Its ``names.by_region``. A variable that has its default is left out."""
+        """Whether its dashboard's and GitHub role's names end with the region. The variable is
+        absent if they don't."""
         return bool(self._get_variable("BY_REGION"))
 
     @property
@@ -115,6 +116,7 @@ def parse_guard_template(template: Json, name: str) -> InstalledGuard | None:
         name,
         get_mapping(get_mapping(function, "Environment"), "Variables"),
         stored=config_metadata[GUARD_CONFIG_KEY] if config_metadata else "",
+        # A construct path with a slash means that the guard is nested in another construct.
         in_own_app="/" in config_metadata[CDK_PATH_KEY]
         if config_metadata
         else _looks_nested(resources, name),
@@ -137,6 +139,7 @@ def list_guards(cloudformation: Any, lambdas: Any) -> list[InstalledGuard]:
     CloudFormation's rate limit is low, and are empty if the function doesn't exist."""
 
     def read(stack: Json) -> InstalledGuard:
+        # The stack name for an empty guard name is just the suffix that all of them have.
         name = stack["StackName"].removesuffix(Names("").stack)
         outputs = {
             output["OutputKey"]: output["OutputValue"] for output in stack.get("Outputs", ())

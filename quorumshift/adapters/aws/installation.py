@@ -24,6 +24,7 @@ from quorumshift.ports.system import Clock
 
 _PAUSE_SECONDS = 5.0
 _NO_ROUTE_ERRORS = (Transient.__name__, "Sandbox.Timedout", parse_function_error(None)[0])
+"""The errors of a function that can't reach AWS. The last stands for an error without a type."""
 
 
 def why_unreached(lambdas: Any, function: str, clock: Clock, seconds: int, *, nodes: bool) -> str:
@@ -73,10 +74,13 @@ def _try_migration(lambdas: Any, function: str, event: dict[str, bool]) -> str:
 
 
 def _check_connectivity(lambdas: Any, function: str, *, nodes: bool) -> str:
-    """Observe the cluster once through ``function``, and return the problem or an empty string."""
+    """Observe the cluster once through ``function``, and return the problem or an empty string.
+
+    ``nodes`` means that the nodes should be running. Without it, only access to AWS is checked.
+    """
     try:
         invocation = lambdas.invoke(
-            FunctionName=function, Payload=HandoverInput("").text().encode()
+            FunctionName=function, Payload=HandoverInput(deployment="").text().encode()
         )
     except (ClientError, Transient) as refusal:
         message = aws_error_message(refusal) if isinstance(refusal, ClientError) else refusal

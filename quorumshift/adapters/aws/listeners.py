@@ -1,7 +1,7 @@
 """Where the two listeners send requests: the test listener to green, the production listener to the
 tasks that serve.
 
-ECS names the rule that it changes. CodeDeploy names only the listener, so on an adopted listener we
+ECS names the rule that it changes. CodeDeploy names only the listener, so on a team's listener we
 find the service's rules by their target groups (``rule_groups``, which is otherwise empty).
 """
 
@@ -42,7 +42,11 @@ class _Listeners:
     def _find_rules(self, listener: str, groups: Collection[str]) -> dict[str, list[Any]]:
         """Return the actions of the service's rules, by the ARN through which they're modified."""
         rules = paginate(
-            self._elbv2.describe_rules, "Rules", "NextMarker", "Marker", ListenerArn=listener
+            self._elbv2.describe_rules,
+            "Rules",
+            token="NextMarker",
+            sent_as="Marker",
+            ListenerArn=listener,
         )
         return {
             listener if rule.get("IsDefault") else rule["RuleArn"]: rule["Actions"]
@@ -51,9 +55,11 @@ class _Listeners:
 
     def _read_healthy_addresses(self, group: str) -> tuple[str, ...]:
         """Addresses of the healthy targets of a group (ARN)."""
-        return self._read_group(group, 0).healthy
+        return self._read_group(group, weight=0).healthy  # the weight doesn't matter here
 
     def _read_group(self, arn: str, weight: int) -> ForwardedGroup:
+        """Read the health of a target group's targets. ``weight``, the group's share of the
+        listener's traffic, is only copied into the result."""
         targets = self._elbv2.describe_target_health(TargetGroupArn=arn)["TargetHealthDescriptions"]
 
         def select(*states: str) -> tuple[str, ...]:
@@ -64,7 +70,11 @@ class _Listeners:
             )
 
         return ForwardedGroup(
-            group_name(arn), weight, select("healthy"), select("initial", "unused")
+            group=group_name(arn),
+            weight=weight,
+            healthy=select("healthy"),
+            # These have no health check result: they're new, or no listener uses the group.
+            unchecked=select("initial", "unused"),
         )
 
 
@@ -111,6 +121,7 @@ class ListenerRoute(_Listeners):
         )
 
     def _list_used_groups(self) -> list[str]:
+        """Return the ARNs of the groups to which the test listener sends the service's requests."""
         listener = self.describe_listener()
         routes = [listener["DefaultActions"]]
         if self._rule_groups:
@@ -123,8 +134,8 @@ class ListenerRoute(_Listeners):
         listeners = paginate(
             self._elbv2.describe_listeners,
             "Listeners",
-            "NextMarker",
-            "Marker",
+            token="NextMarker",
+            sent_as="Marker",
             LoadBalancerArn=production[0]["LoadBalancerArn"],
         )
         for listener in listeners:
@@ -208,6 +219,8 @@ def find_green_groups(service: Mapping[str, Any], deployment: str) -> list[str]:
 
 
 def _list_target_groups(service: Mapping[str, Any]) -> list[str]:
+    """Return the target group ARNs in an ECS service's description, including those of its task
+    sets and the alternate group for ECS blue/green deployments."""
     arns = []
     for owner in (service, *(service.get("taskSets") or ())):
         for balancer in owner.get("loadBalancers") or ():
@@ -217,7 +230,7 @@ def _list_target_groups(service: Mapping[str, Any]) -> list[str]:
 
 
 def group_name(arn: str) -> str:
-    """The name of a target group."""
+    """Extract the name from a target group's ARN, which ends with ``targetgroup/NAME/ID``."""
     return arn.rpartition("targetgroup/")[2].split("/")[0]
 
 

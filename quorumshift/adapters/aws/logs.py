@@ -119,7 +119,10 @@ class EvidenceLog:
 
 class SentMessageLog:
     """Implements ``ports.SentMessages`` with empty log streams, one for each notification. A
-    stream can be created once, so one caller wins."""
+    stream can be created once, so one caller wins.
+
+    ``cause`` is a notification's deduplication key.
+    """
 
     def __init__(self, logs: Any, group: str) -> None:
         self._logs = logs

@@ -75,6 +75,8 @@ def without_nulls(value: Any) -> Any:
 def _save_raw_response(
     response_dict: Mapping[str, Any], customized_response_dict: dict[str, Any], **_: Any
 ) -> None:
+    """Keep a successful response's JSON. botocore merges ``customized_response_dict`` into the
+    parsed response."""
     if response_dict["status_code"] >= 300:
         return
     try:

@@ -34,7 +34,7 @@ class JsonSecret:
         self.content = content
 
     def read(self, **version: str) -> dict[str, Any]:
-        """Read the secret's value, by default the current one."""
+        """Read the secret's current value, or the version that ``VersionStage=…`` selects."""
         try:
             response = self._secretsmanager.get_secret_value(SecretId=self._name, **version)
         except ClientError as error:

@@ -56,9 +56,9 @@ class SnapshotBucket:
             objects = paginate(
                 self._s3.list_objects_v2,
                 "Contents",
-                "NextContinuationToken",
-                "ContinuationToken",
-                optional=True,
+                token="NextContinuationToken",
+                sent_as="ContinuationToken",
+                optional=True,  # an empty bucket's response has no "Contents"
                 Bucket=self._bucket,
             )
             files = sorted(objects, key=lambda file: file["LastModified"])

@@ -22,7 +22,12 @@ _MIGRATE_SECONDS = 200
 
 @dataclass(frozen=True, slots=True)
 class StackLifecycle:
-    """Handles the custom resources' events for the guarded ECS ``services``."""
+    """Handles the custom resources' events for the guarded ECS ``services``.
+
+    ``client`` creates an AWS client from a service name and an optional read timeout. The
+    properties ``Observer`` and ``Migrator`` name the Lambda function to invoke, and ``Seconds``
+    limits the retries.
+    """
 
     client: Callable[..., Client]
     clock: Clock
@@ -41,6 +46,7 @@ class StackLifecycle:
         if not custom_resource.is_being_created(self.client("cloudformation"), event["StackId"]):
             return ""
         lambda_client = self.client("lambda", _OBSERVE_SECONDS)
+        # "running" if the guard is added to an existing service, and otherwise "new".
         expects_nodes = properties["Nodes"] == "running"
         problem = one_line(
             why_unreached(
@@ -86,6 +92,7 @@ class StackLifecycle:
         if custom_resource.is_rolling_back(self.client("cloudformation"), event["StackId"]):
             return ""
         protection = EcsTaskProtection(self.client("ecs"), self.cluster, self.clock)
+        # With an infinite time limit, this lists all of our locks.
         if not any(protection.list_expiring_locks(name, math.inf) for name in self.services):
             return ""
         return (

@@ -71,6 +71,7 @@ class Stream(Generic[T]):
         try:
             for page in event_pages(self._logs, self._name, oldest_first=False, **arguments):
                 values = []
+                # Order by arrival, because the timestamps come from the writers' own clocks.
                 for event in sorted(page, key=lambda entry: entry.get("ingestionTime", 0))[::-1]:
                     try:
                         values.append(self._parse(event["message"]))

@@ -51,7 +51,7 @@ class EcsInstances:
         if not (instance := self._look_up([arn])[0]):
             if task.get("desiredStatus") == "STOPPED":  # its instance has ended too
                 return ""
-            del self._known[arn]
+            del self._known[arn]  # so that the retry asks EC2 again
             raise Transient(f"EC2 returned no IP address for container instance {arn}; try again")
         host_port = next(
             (

@@ -27,7 +27,7 @@ class _Bucket:
         self._lock = threading.Lock()
 
     def take(self) -> None:
-        """Take a token, and wait until it is due."""
+        """Take a token. If that overdraws the bucket, sleep until it has refilled to zero."""
         with self._lock:
             now = self._clock.now()
             refill = max(0.0, now - self._counted) * MAX_CALLS_PER_SECOND

@@ -38,6 +38,7 @@ class EcsPlacements:
         tasks = list(TaskLocks(self.ecs, self.cluster).described(list(owners)))
         instances = {arn for task in tasks if (arn := task.get("containerInstanceArn"))}
         draining = set(self._find_draining(sorted(instances)))
+        # ECS rebalances within a service, so this doesn't apply if each node has its own.
         unbalanced = len(self.services) == 1 and bool(tasks) and self._is_rebalancing_blocked(tasks)
         return tuple(
             Placement(
@@ -59,6 +60,7 @@ class EcsPlacements:
         zones = {task.get("availabilityZone") for task in tasks}
         if len(zones) >= min(len(tasks), _SUFFICIENT_ZONES):
             return False
+        # ``find`` describes the service, whose events are listed newest first.
         events = (find(self.ecs, self.cluster, self.services[0]) or {}).get("events") or ()
         last = next(
             (event for event in events if _REBALANCING_EVENT.search(event["message"])), None

@@ -66,6 +66,7 @@ class EcsTaskProtection:
         key = build_timestamped_key(TAG, now)
         renewed = {}
         for task, protection in protections.items():
+            # No record is built for a task that's already protected for longer.
             if record := build_lock_record(protection.record, protection.until, now, minutes):
                 self._write_record(task, key, record)
                 self._remove_records(task, [older for older in protection.keys if older != key])
@@ -92,6 +93,7 @@ class EcsTaskProtection:
         ``ChangeRefused``, but not for a task that is gone."""
         protections = self._read_protections(tasks)
         now = self._clock.now()
+        # Minutes of earlier protection to restore: 0 if there is none, None if we hold no lock.
         restore_minutes = {
             task: minutes_to_restore(protection.record, protection.until, now)
             for task, protection in protections.items()
@@ -134,10 +136,12 @@ class EcsTaskProtection:
             task
             for task, protection in self._read_service_protections(service).items()
             if protection.until and protection.until <= limit
+            # The lock is ours if the expiry would be different without it.
             if find_external_expiry(protection.record, protection.until) != protection.until
         )
 
     def _read_service_protections(self, service: str) -> dict[str, _Protection]:
+        """Read the protection of the service's running tasks. A deleted service has none."""
         filters: dict[str, Any] = {"cluster": self._cluster, "serviceName": service}
         filters["desiredStatus"] = "RUNNING"
         try:
@@ -153,6 +157,7 @@ class EcsTaskProtection:
             return {}
 
     def _read_protections(self, tasks: Sequence[str]) -> dict[str, _Protection]:
+        """Read each task's protection and records, by ARN. Omit tasks that ECS doesn't know."""
         until = self._locks.protected_until(tasks)
         return {
             str(task["taskArn"]): _Protection(

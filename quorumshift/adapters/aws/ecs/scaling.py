@@ -47,6 +47,7 @@ class ServiceScaling:
         if not records and current == _ALL_SUSPENDED:
             # Read again: a concurrent resume may have removed its record since the first read.
             current = _get_suspended(self._fetch_target() or target)
+        # If there's a record already, it has the original state, and ``current`` is our own doing.
         record = Suspension(
             deployment, next((earlier.before for earlier in records.values()), current)
         )
@@ -78,6 +79,7 @@ class ServiceScaling:
             )
         if record is None:
             return False
+        # Keep what was suspended before the deployment, unless someone has resumed it since.
         restored = record.find_still_suspended(current)
         if restored != current:
             self._set_suspended(restored)

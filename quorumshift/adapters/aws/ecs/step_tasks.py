@@ -43,7 +43,8 @@ class EcsStepTasks:
         return name_step_family(self.service_family)
 
     def start(self, revision: str, command: Sequence[str], key: str) -> str:
-        """Run the command on demand, even if the service uses Spot, and return the task's ARN."""
+        """Run the command with the settings of ``revision``, and return the task's ARN. Calls with
+        the same ``key`` start only one task. It never runs on Spot, even if the service does."""
         try:
             response = self.ecs.run_task(
                 cluster=self.cluster,
@@ -99,7 +100,9 @@ class EcsStepTasks:
 
     def _register(self, revision: str, command: Sequence[str]) -> str:
         """Return the ARN of the step's task definition, reusing an identical recent revision."""
-        definitions = EcsTaskDefinitions(self.ecs, self._family, self.container, lambda: revision)
+        definitions = EcsTaskDefinitions(
+            self.ecs, self._family, self.container, live=lambda: revision
+        )
         contents = definitions.contents(revision)
         try:
             definition = build_step_definition(contents, self.container, command, self.raft_ports)

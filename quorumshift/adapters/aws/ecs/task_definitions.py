@@ -146,6 +146,7 @@ class EcsTaskDefinitions:
         """Follow a chain of copies made by stack updates, and return the original revision's
         number. Return ``number`` if the revision isn't a copy."""
         copied = self.find(number)
+        # The tag's value is the number of the revision that was copied.
         source = copied.tags.get(COPY_TAG, "") if copied else ""
         original = self.find(int(source)) if source.isdecimal() and int(source) < number else None
         # Other tools copy the tags when they change the image.
@@ -315,6 +316,7 @@ class EcsTaskDefinitions:
                 f"runs {self._family}"
             )
         report = ParamValidator().validate(wanted, shape).generate_report()
+        # Such as "Invalid type for parameter cpu, value: 256, type: …, valid types: …".
         if problem := re.search(
             r"(?m)^(Invalid|Missing)(.*?)(, value: .*?)?(, valid .*)?$", report
         ):
@@ -363,11 +365,13 @@ class EcsTaskDefinitions:
         perhaps because they're read-only or set in another way, this raises ``InvalidRequest`` with
         their names.
         """
+        # These tags would mark the new revision as one that a stack update registered.
         tags = [tag for tag in tags if tag["key"] not in (STACK_TAG, COPY_TAG)]
         request = {**contents, **({"tags": tags} if tags else {})}
         shape = self._get_operation_model("RegisterTaskDefinition").input_shape
         unknown_fields = find_unknown_fields(contents, shape)
         try:
+            # botocore validates the known fields, but the JSON under RAW is what gets sent.
             response = self._ecs.register_task_definition(
                 **drop_unknown_fields(request, shape), **{RAW: request}
             )
@@ -393,6 +397,7 @@ class EcsTaskDefinitions:
         revision = {
             key: value
             for key, value in response[RAW]["taskDefinition"].items()
+            # This drops the output-only fields, such as the ARN and the status.
             if key in input_fields or key not in output_shape.members
         }
         tags = [tag for tag in response.get("tags") or [] if not tag["key"].startswith("aws:")]
@@ -435,6 +440,8 @@ class EcsTaskDefinitions:
         return previous_number
 
     def _resolve_previous(self) -> str:
+        """Return the ARN of the revision that served before the live one. If the history shows
+        none, raise ``InvalidRequest`` with older revisions to choose from."""
         number = self.find_previous_number()
         if number is None:
             live = revision_number(self.live())

@@ -131,6 +131,8 @@ class StepFunctionsExecutions:
         return self._machine.replace(":stateMachine:", ":execution:") + f":{name}"
 
     def _require_same_request(self, existing: Execution, request: dict[str, Any]) -> Execution:
+        """Return ``existing``, or raise ``InvalidRequest`` if its request differs in anything but
+        who started it (``initiator``)."""
         requested = _drop_initiator(request)
         original = _drop_initiator(existing.request)
         if requested != original:

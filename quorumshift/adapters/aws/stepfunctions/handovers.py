@@ -127,7 +127,7 @@ class StepFunctionsHandovers:
         if handovers and handovers[-1].resumable and self._redrive(handovers[-1].name):
             return
         for name in list_handover_names(deployment)[1:]:
-            if self._start(name, HandoverInput(deployment, "", Colour.BLUE)):
+            if self._start(name, HandoverInput(deployment, hook="", goal=Colour.BLUE)):
                 return
 
     def state(self, deployment: str) -> ReverseHandovers:
@@ -175,6 +175,9 @@ class StepFunctionsHandovers:
         runs, or after it failed and was reported, it is not repeated. Two may run at once if
         :meth:`running` was out of date. That does no harm: each plans from what it sees, and every
         step may be done twice.
+
+        ``cause`` is a hash of the cluster's state. Between deployments, the serving tasks count as
+        blue. Returns the execution's name, or an empty string if that name was taken.
         """
         name = f"{RECONCILE}{cause}"
         succeeded = paginate(
@@ -279,6 +282,7 @@ class StepFunctionsFollowers:
             maxResults=100,
         )
         for execution in itertools.islice(executions, _MAX_DEPLOYS_SEARCHED):
+            # Only the ARN's hash is needed, so "none:0" stands in for the task definition.
             if build_metadata(execution["executionArn"], "none:0").execution == mark:
                 return self._seconds_since_end(execution["executionArn"])
         return None

@@ -23,10 +23,10 @@ def read_event(event: Mapping[str, Any]) -> Event | None:
     number = int(event["id"])
     at = to_epoch_seconds(event["timestamp"])
     if entered := event.get("stateEnteredEventDetails"):
-        return Event(number, at, EventType.ENTERED, str(entered["name"]))
+        return Event(number, at, EventType.ENTERED, state=str(entered["name"]))
     if exited := event.get("stateExitedEventDetails"):
         document = _parse_json_object(exited.get("output"))
-        return Event(number, at, EventType.LEFT, str(exited["name"]), document)
+        return Event(number, at, EventType.LEFT, state=str(exited["name"]), document=document)
     details = _find_details(event)
     if kind == "ExecutionStarted":
         return Event(number, at, EventType.STARTED)

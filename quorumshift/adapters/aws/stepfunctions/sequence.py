@@ -61,7 +61,10 @@ class StepFunctionsSequence:
 
     def start_after(self, last: str, kind: str, execution_input: str) -> str:
         """Start the successor of the execution named ``last``, and return its name. The name is
-        derived from ``last``, so concurrent callers start only one execution."""
+        derived from ``last``, so concurrent callers start only one execution.
+
+        ``kind`` is the name's prefix, and ``last`` is empty if there has been no execution.
+        """
         name = f"{kind}-{hashlib.sha256(str(last or None).encode()).hexdigest()[:16]}"
         try:
             self.steps.start_execution(
