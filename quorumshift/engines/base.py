@@ -74,10 +74,10 @@ class Engine(ABC):
     """The services' deployment controller, or empty for ECS's own. An engine that sets this must
     define ``read_deployments`` in its ``adopt`` module."""
     hooks: tuple[str, ...] = ()
-    """The hooks that it invokes, in their order."""
+    """The hooks that the engine invokes, in order."""
     takes_any_tag = False
-    """Whether it deploys a tag whose digest cannot be looked up. Otherwise a hook compares the
-    digests of the new tasks."""
+    """Whether the engine deploys a tag whose digest can't be looked up. Otherwise, a hook compares
+    the digests of the new tasks."""
     refusals: Mapping[str, str] = MappingProxyType({})
     """Maps each CLI option that this engine rejects to the reason."""
     safety_probes: tuple[tuple[str, ...], ...] = ()
@@ -94,7 +94,7 @@ class Engine(ABC):
     @property
     @abstractmethod
     def functions(self) -> EngineFunctions:
-        """Its Lambda functions, and the IAM actions that they need."""
+        """The engine's Lambda functions, and the IAM actions that they need."""
 
     @abstractmethod
     def check_strategy(self, config: str) -> None:
@@ -130,7 +130,7 @@ class Engine(ABC):
         return Messages(settings.service)
 
     def raft(self, context: Context, client: RaftControl) -> RaftControl:
-        """Return the server kind's client, or a wrapper of it."""
+        """Return the client that talks to the nodes. An engine may override this to wrap it."""
         return client
 
     def hook_answers(self, client: Callable[[str], Client]) -> HookAnswers:

@@ -34,8 +34,9 @@ def save_if_due(executor: Executor, seconds: float) -> None:
         return
     identity = store.identity.read() or Identity()
     analysis = analyse_cluster(
-        ports.observer.observe(None), ports.dialect, executor.settings.policy
+        ports.observer.observe(deployment=None), ports.dialect, executor.settings.policy
     )
+    # This only plans the snapshot, and sets ``error`` if the cluster is in no state to be saved.
     backup = next_backup(last_backup, analysis, identity)
     if not backup.error:
         file = file_name(backup)

@@ -1,4 +1,9 @@
-"""Reads the guarded services for CLI commands, and stops rolling deployments."""
+"""Reads the guarded services for CLI commands, and stops rolling deployments.
+
+A *record* is the stored data of one deployment. It's *open* while the deployment or its rollback is
+in progress. Its ``targets`` are the ECS deployments that it follows, and ``converted`` is set once
+an irreversible upgrade has opened a node's data.
+"""
 
 from __future__ import annotations
 
@@ -127,7 +132,8 @@ class FleetReader:
         )
 
     def previous(self) -> str:
-        """Return the revision to which ``rollback`` goes."""
+        """Return the revision that ``rollback`` would deploy. If the guard has stored no suitable
+        good version, the task definition adapter looks for the previous revision."""
         services = self._fleet.read_services_with_tasks()
         stored_revision = find_previous_revision(
             self._deployments.read_full_state(services), services
@@ -163,7 +169,8 @@ class FleetReader:
         )
 
     def serving(self, healthy: Collection[str] | None = None) -> tuple[str, str]:
-        """Return the revision that serves, and a sentence about what runs."""
+        """Return the revision that serves, and a sentence about what runs. ``healthy`` holds the
+        healthy nodes' task ARNs, or is ``None`` to rely on ECS's health status."""
         services = self._fleet.read_services_with_tasks()
         return find_serving_revision(services, healthy), describe_running_versions(
             services, healthy
@@ -177,7 +184,9 @@ class FleetReader:
             {
                 service.name: finding
                 for service in services
-                for finding in check_service_requirements(settings, service.described, None)
+                for finding in check_service_requirements(
+                    settings, service.described, definition=None
+                )
             }
         )
 
@@ -222,6 +231,7 @@ class FleetReader:
         if stored_versions := find_rollback_versions(
             self._deployments.read_full_state(services), services, request, revision
         ):
+            # Only a rollback skips services. Any other request deploys them all.
             changed = list_services_to_roll_back(
                 services, stored_versions if is_rollback_request(request) else {}
             )
@@ -265,6 +275,7 @@ class RollingStopper(DeploymentStopper):
         is_held = record.is_still_held(services)
         if record.status is not RecordStatus.RUNNING and not is_held:
             return DeploymentStopper.stop(self, execution)
+        # With twins, even a rollback can be stopped, because continuing it could lose data.
         if record.rolls_back and not self.deployments.build_transition_context(services).has_twins:
             advice = (
                 "Run `quorumshift resume` to continue it" if is_held else "Wait for it to finish"
@@ -273,6 +284,7 @@ class RollingStopper(DeploymentStopper):
                 f"deployment {record.id} was not stopped because it is already a rollback. {advice}"
             )
             return StopResult(StopEffect.NOTHING, text, record.id)
+        # Converted data is left to ``evaluate_event`` below.
         if record.metadata.irreversible and not record.converted and self._has_no_old_voter(record):
             return build_too_late_result(record.id)
         stop = Stopped(record.id)
@@ -281,9 +293,11 @@ class RollingStopper(DeploymentStopper):
             self._record_stop_request(record.id)
             deployments = self.deployments.on_behalf_of(self.request.by)
             with deployments.executor.log.batch():
+                # ``Overrule`` only logs the operator's intervention.
                 deployments.executor.execute(
                     Overrule("stop", node=record.id, why=self.request.reason)
                 )
+                # The cache lets the stop proceed even if DynamoDB is down.
                 refusal = deployments.apply(stop, Cache(record, Identity())).refusal
         if refusal:
             advice = "Deploy a fixed version, or let this deployment continue"
@@ -323,7 +337,7 @@ class RollingStopper(DeploymentStopper):
             primary_ids[name] != target.id for name, target in record.targets.items()
         ):
             return False
-        with contextlib.suppress(ObservationFailed):  # then what ECS shows must do
+        with contextlib.suppress(ObservationFailed):  # the caller then relies on ECS alone
             cluster = self.observe(record.id)
             has_old_voter = any(node.colour is Colour.BLUE for node in cluster.voters)
             return bool(cluster.voters) and not cluster.membership_unknown and not has_old_voter

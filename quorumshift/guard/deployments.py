@@ -1,7 +1,7 @@
 """Reads rolling deployments for the Lambda handlers and the CLI, and applies events to them.
 
 Applying an event contacts no node. It reads the state and the services, computes the next state
-with ``advance``, saves it, and performs any resulting rollback or withdrawal. To *withdraw* a
+with ``apply_event``, saves it, and performs any resulting rollback or withdrawal. To *withdraw* a
 deployment is to have ECS cancel it and keep the old tasks.
 
 A *record* is the stored data of one deployment. A rollback's ID is its deployment's ID plus
@@ -117,7 +117,7 @@ class RollingDeployments:
         are read from each version's task definition."""
 
         def read(version: Version) -> Version:
-            if version.settings:
+            if version.settings:  # only a complete version has this fingerprint
                 return version
             full_version = self.fleet.read_version(version.revision)
             if version.images and full_version.images:  # only the first digest was stored
@@ -157,6 +157,7 @@ class RollingDeployments:
 
     def describe(self, deployment: str) -> Deployment:
         """Return a deployment or rollback by its id. One that has no record yet is running."""
+        # That prefix marks an ECS deployment that no execution is tracking.
         record = None if deployment.startswith(UNFOLLOWED_ID_PREFIX) else self.find(deployment)
         if record is None:
             return Deployment(deployment, DeploymentStatus.RUNNING)
@@ -201,12 +202,14 @@ class RollingDeployments:
         return min(changed.values(), key=lambda target: target.at).name if changed else None
 
     def find_by_execution(self, execution: str, since: str) -> str | None:
-        """Return the deployment of this execution, even if it has ended."""
+        """Return the deployment of this execution, even if it has ended. ``since`` is unused,
+        because the record's ID is derived from the execution's ARN."""
         record = self.find(derive_record_id(execution))
         return record.id if record else None
 
     def newest_of_ours(self, since: str) -> OwnDeployment | None:
-        """None: a rolling deployment that has ended leaves nothing to clean up."""
+        """Return ``None``. Callers use this to clean up after a deployment, and a rolling
+        deployment leaves nothing behind."""
         return None
 
     def list_successful(self) -> Iterator[SuccessfulDeployment]:
@@ -244,6 +247,7 @@ class RollingDeployments:
         so that it can't block a rollback.
         """
         last = last or (self.read_newest_record() if revisions else None)
+        # During an unfinished deployment, compare with the revisions that it would roll back to.
         previous_revisions = last.before if last and not last.is_finished else {}
         reasons: list[str] = []
         for service in services:
@@ -280,7 +284,8 @@ class RollingDeployments:
     def build_transition_context(
         self, services: Services, image_gone: str = ""
     ) -> TransitionContext:
-        """Collect the services, the time and the settings that ``advance`` needs."""
+        """Collect the services, the time and the settings that ``apply_event`` needs.
+        ``image_gone`` is the reason, if any, why the good version's image can't be pulled."""
         return build_guard_settings(self.settings).build_transition_context(
             services, self.clock.now(), image_gone
         )
@@ -378,6 +383,8 @@ class RollingDeployments:
         """Execute one service's rollback, leaving out service settings if ECS rejects them.
 
         Returns the action's value and the omitted settings. Raises ``DeploymentRefused``.
+        ``restores_revision`` means that the revision changes too, so the call is worth making even
+        without any of the settings.
         """
         refusals = []
         for attempt, omitted in rollbacks.list_rollback_attempts(
@@ -408,6 +415,7 @@ class RollingDeployments:
             )
             if action is None:
                 continue
+            # Clearing ``setup`` leaves the service settings out of the comparison.
             revision_differs = record.get_good_version(service.name).differs(
                 replace(service.version, setup="")
             )
@@ -418,11 +426,12 @@ class RollingDeployments:
             except DeploymentRefused as refusal:
                 refusals.append(refusal)
                 continue
+            # ECS's own rollback (``Abandon``) returns only a boolean, so there's nothing to record.
             if isinstance(target, EcsDeploymentRef):
                 targets[service.name] = target
         if targets:
             read_at = float("inf") if applied.unsaved else 0.0  # skip a table that just failed
-            cache = Cache(record, Identity(), read_at, applied.unsaved)
+            cache = Cache(record, Identity(), read_at=read_at, unsaved=applied.unsaved)
             applied = self.apply(Updated(record.id, targets, back=True, omitted=omitted), cache)
         if refusals:
             raise refusals[0]

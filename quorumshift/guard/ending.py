@@ -1,7 +1,8 @@
 """Implements the Step Functions states that stop a deployment or clean up after a failure.
 
 Each gets an event from ``decisions.endings`` and applies it. ``data`` is the execution's data, and
-its *cache* is the execution's copy of the deployment record.
+its *cache* is the execution's copy of the deployment record. A deployment is *withdrawn* from a
+service if ECS has cancelled it there and kept the old tasks.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ def stop_deployment(deployments: RollingDeployments, data: DeployState) -> dict[
     is held instead of rolled back.
     """
     deployment_id = data.deployment.id
-    poll = data.read_optional_section(PollState, "observation")
+    poll = data.read_optional_section(PollState, "observation")  # the last poll's result
     if poll and poll.deployment.replaced_by:
         return dict(_STOPPED)
     cache = unpack_last_cache(data.data)
@@ -58,6 +59,7 @@ def stop_deployment(deployments: RollingDeployments, data: DeployState) -> dict[
         raise DeploymentHeld(
             f"Deployment {deployment_id} cannot continue: {record.message}{withdrawn_note}"
         )
+    # Drop the cached task lists, so that the rollback's first poll lists the tasks again.
     cache = cache and replace(applied.update_cache(cache), tasks={}, counts={})
     had_ended = (poll and poll.deployment.undone_by) or record.status is RecordStatus.SUCCEEDED
     return {
@@ -69,7 +71,8 @@ def stop_deployment(deployments: RollingDeployments, data: DeployState) -> dict[
 
 
 def hold_if_stuck(deployments: RollingDeployments, poll: PollState) -> None:
-    """Hold a rollback that cannot go on, and raise ``DeploymentHeld`` or ``RollbackFailed``."""
+    """If the rollback can't continue, hold it and raise ``DeploymentHeld`` or
+    ``RollbackFailed``."""
     if end := endings.find_rollback_failure(poll):
         event, error = end
         deployments.apply(event, poll.cache)
@@ -84,7 +87,7 @@ def roll_back_or_hold(
     Returns the condition in which the services are left, and the record if there is one.
     """
     deployment_id = derive_record_id(data.execution.id)
-    if endings.has_been_held(data):
+    if endings.has_been_held(data):  # by an earlier state, so only the record is still needed
         with contextlib.suppress(Transient):
             if (record := deployments.find(deployment_id)) and record.status is RecordStatus.HELD:
                 return FailureOutcome.HELD, record
@@ -95,6 +98,7 @@ def roll_back_or_hold(
     ):
         if end_state := endings.find_outcome_without_record(data, newest):
             return end_state, None
+        # The execution was meant to follow another tool's deployment, which ECS is still running.
         record_request(deployments, data)
     record = deployments.apply(endings.event_after_failure(data), cache).state.record
     return endings.get_recorded_outcome(record, deployment_id), record
@@ -103,6 +107,7 @@ def roll_back_or_hold(
 def end_failed_execution(deployments: RollingDeployments, data: DeployState) -> dict[str, Any]:
     """Roll back or hold a failed execution's deployment, and send the final notification. Never
     raises."""
+    # ``LOCKED`` claims only that the voters are still locked, so it's the safe default.
     end_state = FailureOutcome.LOCKED
     record = None
     try:

@@ -1,4 +1,9 @@
-"""Performs all of the guard's writes: it saves the state, and executes and logs actions."""
+"""Performs all of the guard's writes: it saves the state, and executes and logs actions.
+
+``model.actions`` documents each action. ``Abandon`` asks ECS for its own rollback, and falls back
+to its ``otherwise`` action if ECS doesn't comply. A ``Deploy`` falls back to ``if_full`` if the
+service has too many unfinished deployments.
+"""
 
 from __future__ import annotations
 
@@ -82,7 +87,7 @@ class Executor:
         record.
         """
         state = change.state
-        stored = change.over
+        stored = change.over  # the state that the change was based on
         if stored is None or (stored.record is None and state.record and not required):
             return AppliedChange(state, unsaved=True)
         try:
@@ -92,6 +97,7 @@ class Executor:
             if required:
                 raise
             return AppliedChange(state, unsaved=True)
+        # ``serial`` counts the item's writes, and is the condition for the next one.
         return AppliedChange(state if state == stored else replace(state, serial=stored.serial + 1))
 
     def execute(self, action: Action, observation: Observation | None = None) -> Result:
@@ -118,7 +124,7 @@ class Executor:
         return result
 
     def notify(self, notification: Notification, *, can_wait: bool = False) -> None:
-        """Send a message that is already worded."""
+        """Send a composed notification. ``can_wait`` downgrades a critical one to a warning."""
         self.execute(Publish(notification, can_wait, why=notification.subject))
 
     def resolve_revision(self, revision: str | Register) -> str:
@@ -207,9 +213,10 @@ class Executor:
             case AddEvidence(deployment_id, result):
                 self.store.evidence.write(deployment_id, result)
             case Publish():
+                # The dashboard is named after the guard.
                 guard = self.settings.dashboard or self.settings.service
                 alerts.send(action, guard, ports.topic, self.store)
-            case Overrule():
+            case Overrule():  # an operator's override, which only needs to be logged
                 pass
             case _:
                 raise TypeError(f"unsupported guard action: {type(action).__name__}")
@@ -232,7 +239,8 @@ class Executor:
         return self.store.named(Journal.TURN).change(promise) or own_claim in reads
 
     def _has_newer_deployment(self, action: Abandon) -> bool:
-        """Whether ECS has rolled back with a newer deployment than the action allows."""
+        """Whether ECS rolled back with a deployment created after ``no_newer_than``, instead of
+        returning to the old one and keeping its tasks. ``action.node`` is the service's name."""
         if action.no_newer_than is None:
             return False
         service = next(

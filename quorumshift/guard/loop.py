@@ -58,7 +58,7 @@ class Loop:
                 )
                 self._context = recovered or self._context
                 if routine.takes_steps and (recovered or isinstance(error, Transient)):
-                    self._run_without_table(tuple(StepKind))
+                    self._run_without_table(allowed=tuple(StepKind))
                 if recovered is None:
                     raise
                 control = self._run_duty(routine.duties[-1])
@@ -124,6 +124,7 @@ class Loop:
     def _execute(self, actions: Sequence[Action]) -> None:
         """Execute the actions and add their results to the context, stopping at the first
         failure."""
+        # Notifications use the observation if it's already loaded. Don't trigger a read for them.
         observation = self._context.inputs.get(LoopContext.observation.name)
         for action in actions:
             result = self._executor.execute(action, observation)

@@ -6,6 +6,8 @@ before it calls AWS.
 
 A *cache* is the data that an execution carries between polls, including its deployment record. A
 *thorough* poll rereads the task lists, check results and alarms, which other polls may skip.
+The *identity* is the stored cluster ID, members and log position, which reveal a wiped or different
+cluster. A poll's ``rule`` is the one that made it wait.
 """
 
 from __future__ import annotations
@@ -80,7 +82,11 @@ class Observer:
             promotes=ports.dialect.automatic_promotion,
         )
         return LoopContext(
-            settings, self._settings.policy, invocation, invocation.began, invocation.initial_poll
+            settings,
+            self._settings.policy,
+            invocation,
+            now=invocation.began,
+            poll=invocation.initial_poll,
         )
 
     def load_input(self, name: str, context: LoopContext) -> LoopContext:
@@ -96,7 +102,7 @@ class Observer:
     # The table
 
     def stored(self, context: LoopContext) -> GuardState:
-        """Read the state as it is stored. The first read takes in what an older release wrote."""
+        """Read the state as it is stored. The first read imports what an older release wrote."""
         state = self._store.load(migrates=not self._has_migrated)
         self._has_migrated = True
         return state
@@ -131,8 +137,8 @@ class Observer:
         return alerts.read_open_alerts(self._store)
 
     def done_after(self, context: LoopContext) -> str | None:
-        """Read the key of the last deployment ending after which the nodes got the ``done``
-        request."""
+        """Read the ID and status of the last unfinished deployment after which the nodes were sent
+        the ``done`` request, so that it's sent only once."""
         return self._store.named(Journal.DONE).read()
 
     def emptied_at(self, context: LoopContext) -> float | None:
@@ -144,7 +150,7 @@ class Observer:
         return self._store.named(Journal.SIGHTINGS).read()
 
     def backup(self, context: LoopContext) -> Backup:
-        """Read the last daily snapshot."""
+        """Read when the last daily snapshot was saved, and any error since."""
         return self._store.named(Journal.BACKUP).read() or Backup()
 
     def reported_backups(self, context: LoopContext) -> tuple[SentAlert, ...]:
@@ -167,7 +173,7 @@ class Observer:
         return self._ports.sequence(Machine.DEPLOY).last()
 
     def running_deploy(self, context: LoopContext) -> LastExecution:
-        """Read the newest execution of ``deploy`` that runs."""
+        """Read the newest running execution of ``deploy``."""
         return self._ports.sequence(Machine.DEPLOY).last("RUNNING")
 
     def owner(self, context: LoopContext) -> LastExecution:
@@ -184,14 +190,15 @@ class Observer:
         return self._ports.sequence(Machine.REPAIR).last("RUNNING")
 
     def maintenance(self, context: LoopContext) -> tuple[DuePlan, LastExecution]:
-        """Read which nodes AWS is going to stop, and the execution that a restart would follow."""
+        """Plan the replacement of the nodes that AWS is going to stop. Also return the execution
+        after which a restart would be started."""
         observation = context.observation
         return self._ports.maintainer.plan(
             observation.analysis,
             busy=bool(find_unfinished_deployments(observation.services))
             or observation.state.has_open_deployment,
             held=observation.held_record is not None,
-            failing=observation.state.has_failed_late,
+            failing=observation.state.has_failed_late,  # a voter failed soon after a deployment
         )
 
     def urgent_maintenance(self, context: LoopContext) -> str:
@@ -209,7 +216,7 @@ class Observer:
         others."""
         tasks = {}
         errors = []
-        seconds = context.policy.lock_minutes * 60 * RENEW_BELOW
+        seconds = context.policy.lock_minutes * 60 * RENEW_BELOW  # renew if less time is left
         for service in self._settings.ecs_services:
             try:
                 if due := self._ports.protection.list_expiring_locks(service, seconds):
@@ -293,11 +300,12 @@ class Observer:
         )
 
     def _mark_tasks(self, roster: Roster, services: Services, state: GuardState) -> Roster:
-        """Add which tasks are replacements, and how each task's storage is going to change."""
+        """Add which tasks are replacements, and how each task's storage is going to change. Some
+        servers, such as Kafka, need that to decide whether a task is safe to replace."""
         storage = {
             revision: read_storage(self._settings, self._fleet.definition(revision))
             for revision in replacements.list_revisions(services, state)
-            if self._fleet.read_version(revision).settings
+            if self._fleet.read_version(revision).settings  # empty if the revision was deleted
         }
         tasks = replacements.mark_tasks(roster.tasks, services, state, storage)
         return replace(roster, tasks=tasks)
@@ -318,9 +326,8 @@ class Observer:
         )
         is_thorough = pacing.needs_thorough_read(context) or len(cached_arns) < len(services)
         stored, cache, checks = self._read_table(context, is_thorough=is_thorough)
-        if (
-            self._clock.now() - context.now > pacing.MAX_OBSERVATION_AGE_SECONDS
-        ):  # the table took long
+        if self._clock.now() - context.now > pacing.MAX_OBSERVATION_AGE_SECONDS:
+            # DynamoDB was so slow that what we read from ECS is stale.
             services = self._fleet.read_services()
             cached_arns = {}
             is_thorough = True
@@ -365,6 +372,7 @@ class Observer:
         """
         last_poll = context.poll
         cache = last_poll.cache
+        # After a failure, ``read_at`` is the earliest time at which to try the table again.
         if cache and self._clock.now() < cache.read_at and not context.must_read_table:
             return None, cache, ()
         try:
@@ -373,7 +381,8 @@ class Observer:
                 cache = Cache(
                     self._read_record(last_poll.deployment.id), self.identity(context) or Identity()
                 )
-            elif last_poll.rule is Rule.CLUSTER_UNKNOWN:  # the operator may have accepted it
+            elif last_poll.rule is Rule.CLUSTER_UNKNOWN:
+                # The operator may have run ``resume --accept-cluster`` since.
                 cache = replace(cache, identity=self.identity(context) or Identity())
             return (
                 stored,

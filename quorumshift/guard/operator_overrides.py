@@ -57,13 +57,13 @@ class OperatorOverrides:
         """
         fleet = self.deployments.fleet
         services = fleet.with_listed_tasks(fleet.read_services())
-        now = float(int(self.deployments.clock.now()))
+        now = float(int(self.deployments.clock.now()))  # the tags store whole seconds
         unlock = Unlock(
-            now,
-            now + seconds,
-            {} if names else {service.name: () for service in services},
-            by,
-            reason,
+            since=now,
+            until=now + seconds,
+            tasks={} if names else {service.name: () for service in services},
+            by=by,
+            reason=reason,
         )
         for name in names:
             unlock = replace(unlock, tasks=_resolve_node_name(name, services)).merge_with(unlock)
@@ -226,7 +226,8 @@ def _resolve_node_name(name: str, services: Services) -> dict[str, tuple[str, ..
 
 
 def _describe_unlock_risks(unlock: Unlock, services: Services, *, static: bool) -> str:
-    """Say what an unlock means for the tasks, the quorum and the data."""
+    """Say what an unlock means for the tasks, the quorum and the data. ``static`` is whether the
+    cluster has static membership, in which a replacement can reuse the old node's volume."""
     covered = _list_unlocked_tasks(unlock, services)
     size = sum(int(service.described["desiredCount"]) for service in services)
     outdated = sum(task not in service.primary_tasks for service, task in covered)

@@ -3,6 +3,9 @@
 The result is a *change*: JSON with the first service's revisions (``from`` and ``to``). It may also
 have the other services' revisions (``beside``), the revisions that we copied (``copies``), and the
 fingerprints of service settings to restore (``setups``).
+
+``resolve_revision(RegisterVersion(…))`` returns an active revision that runs a version. It
+registers a copy if the original was deregistered, or if an image tag may have moved.
 """
 
 from __future__ import annotations
@@ -46,13 +49,14 @@ class Registrar:
         if data.data.get(FOLLOW):
             return self._prepare_external_change(automatic=is_automatic(data))
         services = self._services
-        self._require_deployable(services, {})
+        self._require_deployable(services, arns={})  # check the services before registering
         request = dict(data.data["request"])
         requested_revision = data.request.task_definition or ""
         if requested_revision == PREVIOUS and (
             earlier := revisions.find_previous_revision(self._state, services)
         ):
             requested_revision = earlier
+            # ``asServed`` selects the digest that the revision ran, even if its tag has moved.
             request |= {"taskDefinition": earlier, "asServed": True}
         change = register(request)
         base = self._definitions.resolve(requested_revision) if requested_revision else ""
@@ -98,7 +102,7 @@ class Registrar:
         """Return the change for a deployment that another tool started.
 
         It's too late to reject it, so an unsuitable one gets ``"unfit"`` and counts as a bad
-        version.
+        version. ``automatic`` means that the reconciler started the execution, not an operator.
         """
         updated = revisions.list_externally_updated(self._state, self._services)
         reasons = self._deployments.list_unmet_requirements(updated, primary_revisions(updated))
@@ -143,5 +147,6 @@ class Registrar:
             raise DeploymentRefused(reasons[0])
 
     def _build_change(self, old: str, new: str) -> Json:
-        """Describe the change from one revision (ARN) to the other."""
+        """Describe the change from one revision (ARN) to the other, for a restart or another tool's
+        deployment. Neither requests a new revision, so ``registered`` is false."""
         return {"from": old, "to": new, "image": self._definitions.image(new), "registered": False}

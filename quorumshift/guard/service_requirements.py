@@ -3,6 +3,9 @@
 Each check returns a ``Finding``. It passes if it has no fix, and is only a warning if it's
 ``unsure``. ``doctor`` shows the findings, and a failed one blocks our deployments before they
 start.
+
+``settings.services`` is ``cluster.services``, which normally lists one service per node. The
+exception is a *pooled* cluster: a declared server or Kafka with several nodes in one service.
 """
 
 from __future__ import annotations
@@ -48,13 +51,13 @@ def build_guard_settings(
     """
     kind = registry.server_kind(settings.dialect)
     return GuardSettings(
-        settings.manages_members,
-        settings.node_minutes * 60,
-        settings.node_bake_seconds,
-        settings.roll_back_others,
-        compares,
-        kind.list_restart_steps(settings),
-        kind.find_irreversible_upgrades(settings),
+        managed=settings.manages_members,
+        node_seconds=settings.node_minutes * 60,
+        bake_seconds=settings.node_bake_seconds,
+        roll_back_others=settings.roll_back_others,
+        can_compare_data=compares,
+        requests=kind.list_restart_steps(settings),
+        irreversible_upgrades=kind.find_irreversible_upgrades(settings),
         recovers=bool(settings.recovery_port),
         promotes_automatically=settings.manages_members and promotes,
         may_scale_to_zero=settings.may_scale_to_zero,
@@ -139,7 +142,7 @@ def _check_host_ports(settings: Settings, service: Json, definition: Json) -> It
             name, f"no container maps port {port}", "add the port mapping, or fix raft.port"
         )
         return
-    if settings.membership == STATIC:
+    if settings.membership == STATIC:  # the remaining problems only affect adding new members
         return
     if remapped_ports := [
         number for number in (port, settings.raft_peer_port) if ports.get(number, number) != number
@@ -212,12 +215,17 @@ def describe_risk_without_guard(settings: Settings, services: Iterable[Json]) ->
 
 
 def _build_percentages(settings: Settings, service: Json, votes_by_itself: bool) -> Percentages:
-    """Collect the inputs for checking ``minimumHealthyPercent`` and ``maximumPercent``."""
+    """Collect the inputs for checking ``minimumHealthyPercent`` and ``maximumPercent``.
+    ``votes_by_itself`` means that a new task becomes a voter without being promoted."""
     desired = int(service["desiredCount"])
     voters = settings.policy.wanted_voters(desired) or desired
     is_single_pool = settings.pooled and len(settings.ecs_services) == 1
     return Percentages(
-        service, voters, settings.membership == STATIC, votes_by_itself, is_single_pool
+        service,
+        voters,
+        static=settings.membership == STATIC,
+        votes_by_itself=votes_by_itself,
+        allows_overlap=is_single_pool,
     )
 
 
@@ -249,7 +257,7 @@ def _check_disk(
     alternative = (
         'cluster.membership = "managed" if each new task waits to be added with a new member ID'
     )
-    if not kind.full_capabilities.removal:
+    if not kind.full_capabilities.removal:  # managed membership needs to remove members
         problem = "there is no persistent volume, so a replaced node rejoins with an empty disk"
         alternative = f"raft.{kind.name}.empty_disk = true if the server officially supports this"
     fix = "store the data on a persistent volume that your server supports"
@@ -275,6 +283,7 @@ def read_storage(settings: Settings, definition: Json) -> Storage:
     return Storage(
         _find_mounts(definition, node),
         registry.server_kind(settings.dialect).find_data_directories(node),
+        # The image's name without its registry, its tag or Docker Hub's implicit ``library/``.
         repository_of(node.get("image", "")).partition("/")[2].removeprefix("library/"),
     )
 
@@ -305,7 +314,8 @@ def _identify_volume(volume: Json) -> str:
 
 
 def _find_writable_volumes(definition: Json, container: Json) -> dict[str, str]:
-    """Map ``instance`` and ``task`` to the container's first writable volume that outlives it."""
+    """Return the name of the container's first writable volume of each lifetime: ``"instance"``
+    if it outlives the EC2 instance, and ``"task"`` if it outlives only the task."""
     mounts = container.get("mountPoints") or ()
     written = {mount.get("sourceVolume") for mount in mounts if not mount.get("readOnly")}
     volumes: dict[str, str] = {}

@@ -1,6 +1,8 @@
 """Implements the Step Functions states that run before a deployment's first poll.
 
-``data`` is always the execution's data.
+``data`` is always the execution's data. A *record* is the stored data of one deployment. It's
+*open* while the deployment or its rollback is in progress, and *orphaned* if its execution has
+ended meanwhile. A *restart* request redeploys one service unchanged, to replace its node.
 """
 
 from __future__ import annotations
@@ -34,10 +36,12 @@ def preempt_open_deployment(deployments: RollingDeployments, data: DeployState) 
     execution or can't roll back is held, and then superseded. Raises ``DeploymentActive`` on
     timeout.
     """
+    # This state (``MakeRoom``) left its previous result under ``room``.
     preemption = data.read_optional_section(Preemption, "room") or Preemption(
         PreemptionDecision.WAIT
     )
     other = deployments.read_newest_record()
+    # Preempt only one deployment, even if yet another has started since.
     if other is None or not other.is_open or preemption.deployment not in ("", other.id):
         return replace(preemption, decision=PreemptionDecision.FREE)
     if preemption.waited >= PREEMPTION_TIMEOUT_SECONDS:
@@ -85,7 +89,7 @@ def save_snapshot(
 ) -> dict[str, Any]:
     """Save a snapshot by ``until`` (epoch seconds), and return its location or error as JSON. The
     location is empty if an earlier deployment's snapshot should be kept instead."""
-    if not data.saved:
+    if not data.saved:  # this is the execution's first attempt
         services = deployments.fleet.read_services_with_tasks()
         if snapshots.keeps_earlier_snapshot(
             data, deployments.read_full_state(services), services, deployments.clock.now()
@@ -102,7 +106,8 @@ def save_snapshot(
 
 
 def record_request(deployments: RollingDeployments, data: DeployState) -> AppliedChange:
-    """Store that the execution's deployment has begun, with the alarms that fire now."""
+    """Store that the execution's deployment has begun, with the alarms that are already firing.
+    If it can't begin, the result's ``refusal`` says why."""
     alarms = cast(NamedAlarms, deployments.executor.ports.alarms)
     firing = {} if data.request.ignore_alarms else alarms.firing_since()
     return deployments.apply(requests.build_requested_event(data, firing))
@@ -145,6 +150,8 @@ def create_deployment(deployments: RollingDeployments, data: DeployState) -> dic
     deployment_id = derive_record_id(data.execution.id)
     newest = deployments.read_newest_record()
     is_retry = newest is not None and newest.id == deployment_id
+    # An open record makes ``record_request`` refuse, so first close one that is orphaned. A restart
+    # may not take over: it would follow the other services' deployments without checking alarms.
     if newest and newest.is_open and not (is_retry or data.request.restart):
         event = _choose_preemption_event(deployments, newest)
         if isinstance(event, Orphaned):
@@ -159,8 +166,10 @@ def create_deployment(deployments: RollingDeployments, data: DeployState) -> dic
     if applied.refusal or not applied.state.record:
         raise DeploymentActive(applied.refusal)
     if not is_retry:
+        # Log each safeguard that the request overrides, such as the bake or a freeze.
         for overrule in requests.list_overrules(data):
             executor.execute(overrule)
+    # When resuming a hold, redeploy the services whose deployment the hold had cancelled.
     for name, version in applied.state.record.withdrawn.items():
         arns[name] = executor.resolve_revision(RegisterVersion(version))
     if planned := revisions.plan_first_deployments(
@@ -176,12 +185,15 @@ def create_deployment(deployments: RollingDeployments, data: DeployState) -> dic
     return {
         "id": deployment_id,
         **({"ignoredAlarms": ignored} if data.request.ignore_firing_alarms else {}),
-        "adopted": is_retry,
-        "scalingSuspended": False,
+        "adopted": is_retry,  # whether an earlier attempt had already created the deployment
+        "scalingSuspended": False,  # all engines return this; only blue/green suspends auto scaling
         **requests.build_start_details(
             record, deployments.build_transition_context(applied.services)
         ),
+        # The execution carries a copy of the record, so that it can continue without DynamoDB.
         **pack_cache(
-            Cache(record, deployments.store.identity.read() or Identity()), data.data, "deployment"
+            Cache(record, deployments.store.identity.read() or Identity()),
+            data.data,
+            result_key="deployment",
         ),
     }

@@ -58,6 +58,7 @@ class BackupLog:
             backups.POSTPONED,
             backups.NO_LEADER,
         )
+        # So report no failure until an alert has actually been sent.
         if is_starting and not any(alert.times for alert in self._read_alerts(last_backup)):
             return ""
         return backups.why_missing(last_backup, self.clock.now())
@@ -70,6 +71,7 @@ class BackupLog:
         if alert := backups.next_alert(
             self._read_alerts(last_backup), format_snapshot_timestamp(last_backup.at), now
         ):
+            # The first entry has ``times=0``, and only starts the wait for another attempt.
             if alert.times:
                 notifier.notify(
                     build_snapshot_failure_notice(service, backups.why_overdue(last_backup))
@@ -77,7 +79,8 @@ class BackupLog:
             self.storage.journal(SentAlert, Journal.NO_BACKUP.value, most=1).write(alert)
 
     def _read_alerts(self, last_backup: Backup) -> list[SentAlert]:
-        """Return the latest alert, unless a snapshot has succeeded since."""
+        """Return the latest alert, unless a snapshot has succeeded since. An alert's ``cause`` is
+        the timestamp of the last successful snapshot before it."""
         alerts = self.storage.journal(SentAlert, Journal.NO_BACKUP.value, most=1)
         latest = next(alerts.newest_first(self.clock.now() - _HISTORY_SECONDS), None)
         return (
@@ -110,6 +113,7 @@ class DailySnapshots:
         if not (is_due or backups.has_series_ended(last_backup, analysis, _ANY_CLUSTER)):
             return
         backup = backups.next_backup(last_backup, analysis, _ANY_CLUSTER)
+        # An error at this point means that the cluster is in no state to be saved.
         if not backup.error:
             try:
                 self.snapshots.save(backups.file_name(backup), now + seconds - self.clock.now())

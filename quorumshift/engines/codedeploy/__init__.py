@@ -37,7 +37,6 @@ class CodeDeploy(BlueGreen):
 
     @property
     def own_keys(self) -> ConfigExtension:
-        """The configuration keys and validation rules of this engine."""
         from quorumshift.engines.codedeploy.config import KEYS
 
         return KEYS
@@ -65,7 +64,9 @@ class CodeDeploy(BlueGreen):
             Need.LIST_ALARMS: ("codedeploy:GetDeploymentGroup",),
             Need.READ_ROUTES: ("elasticloadbalancing:DescribeListeners",),
         }
-        return EngineFunctions(("AfterAllowTestTraffic", POLL), actions, async_hooks=self.hooks)
+        return EngineFunctions(
+            run_checks=("AfterAllowTestTraffic", POLL), actions=actions, async_hooks=self.hooks
+        )
 
     def check_strategy(self, config: str) -> None:
         """Raise ``ValueError`` unless ``config`` is a valid name for a deployment configuration."""
@@ -88,7 +89,7 @@ class CodeDeploy(BlueGreen):
         settings = context.settings
         return CodeDeployDeployments(
             *_get_group_arguments(context),
-            f"{settings.cluster}:{settings.service}",
+            target=f"{settings.cluster}:{settings.service}",
             find_primary=lambda: self.discovery(context).find_primary_deployment(),
         )
 
@@ -147,7 +148,7 @@ class CodeDeploy(BlueGreen):
             listener = TrafficShifts(*_get_group_arguments(context)).find_listener("test")
         rule_groups = context.settings.rule_groups
         reader = ListenerReader(context.client("elbv2"), lambda: listener, rule_groups)
-        return reader.read_routings({})
+        return reader.read_routings(service={})  # only the target groups that the listener has
 
     def hook_answers(self, client: Callable[[str], Client]) -> HookAnswers:
         """Build the adapter that sends hook results to CodeDeploy."""

@@ -1,4 +1,7 @@
-"""Validates the configuration rules that apply to the ``codedeploy`` engine."""
+"""Validates the configuration rules that apply to the ``codedeploy`` engine.
+
+An *adopted* resource is one that the team created, and named in ``[adopt]``.
+"""
 
 from __future__ import annotations
 
@@ -29,6 +32,7 @@ def _validate_configuration(configuration: Configuration, source: ConfigSource) 
     wrong_engine = 'is an ECS deployment strategy, which requires deployment.engine = "ecs"'
     if not re.fullmatch(r"[A-Za-z0-9+=,.@_-]+", config):
         source.refuse(key, wrong_engine)
+    # An old file, which has no ``format`` key, only gets the warning in ``_upgrade_old_format``.
     if config == _ECS_STRATEGY_NAME and (source.has_format or key in source.overridden):
         source.refuse(key, f"{wrong_engine}; {_STRATEGY_ADVICE}")
     if config.startswith("CodeDeployDefault.") and config not in PREDEFINED_CONFIGS:
@@ -69,6 +73,7 @@ def _list_rule_groups(configuration: Configuration) -> tuple[str, ...]:
     if not (adopt.production_listener or adopt.test_listener):
         return ()
     arns = filter(None, (adopt.blue_target_group, adopt.green_target_group))
+    # An ARN ends in ``targetgroup/NAME/ID``.
     adopted = tuple(arn.split("/")[1] for arn in arns)
     return adopted or (configuration.names.blue, configuration.names.green)
 

@@ -80,7 +80,7 @@ class DeploymentFinder:
 
     def list_ours(self, since: str) -> Iterator[tuple[dict[str, Any], DeploymentMetadata]]:
         """List the deployments that quorumshift started after ``since`` (ISO 8601), each with its
-        mark."""
+        metadata."""
         return _filter_ours(self._list_deployments(createTimeRange={"start": since}))
 
     def find(self, execution: str, since: str) -> str | None:
@@ -96,6 +96,7 @@ class DeploymentFinder:
     def _list_deployments(self, **filters: Any) -> Iterator[dict[str, Any]]:
         """List and describe the group's deployments that match these ListDeployments filters."""
         arguments = {**self.group, **filters}
+        # ``optional`` allows an empty page to omit the ``deployments`` key.
         ids = paginate(self._codedeploy.list_deployments, "deployments", optional=True, **arguments)
         return self.describe_all(list(ids))
 
@@ -178,12 +179,14 @@ class CodeDeployDeployments:
             undone_by=rollback_info.get("rollbackDeploymentId") or None,
             undoes=rollback_info.get("rollbackTriggeringDeploymentId") or None,
             revision=metadata.revision if metadata else None,
+            # We also disable CodeDeploy's alarms in those two cases, but our poll still watches
+            # them.
             ignores_alarms=override.get("enabled") is False and not (irreversible or ignored),
             ignored_alarm_ids=ignored,
             allows_degraded=metadata is not None and metadata.allows_degraded,
             irreversible=irreversible,
             approve=metadata.approve if metadata else (),
-            unread=metadata.unread if metadata else (),
+            unread=metadata.unread if metadata else (),  # options that this release doesn't know
         )
 
     def stop(self, deployment: str) -> None:
@@ -203,6 +206,7 @@ class CodeDeployDeployments:
     def find_by_execution(self, execution: str, since: str) -> str | None:
         """Return the ID of the deployment that this execution started, even if it has ended, or
         ``None``."""
+        # Metadata identifies an execution by a hash of its ARN.
         return self._finder.find(build_metadata(execution, _ANY_REVISION).execution, since)
 
     def list_successful(self) -> tuple[SuccessfulDeployment, ...]:

@@ -1,4 +1,9 @@
-"""Checks CodeDeploy's application and deployment group."""
+"""Checks CodeDeploy's application and deployment group.
+
+An *adopted* group or service is the team's own, which our stacks don't create. ``facts[query]`` has
+the query's ``value``, or its error in ``unknown``. While a stack doesn't exist yet,
+``pending.service`` or ``pending.deployment`` holds the reason to skip its resources.
+"""
 
 from __future__ import annotations
 
@@ -120,6 +125,7 @@ def _parse_group(group: Mapping[str, Any], added_alarms: list[str] | None) -> De
     rollback = group.get("autoRollbackConfiguration") or {}
     alarms = parse_alarm_configuration(group, added_alarms)
     ready, termination = get_blue_green_options(group)
+    # With this option, CodeDeploy waits for someone to start the traffic shift.
     manual = ready.get("actionOnTimeout") == "STOP_DEPLOYMENT"
     return DeploymentSetup(
         platform=str(group.get("computePlatform") or ""),
@@ -180,6 +186,7 @@ def check_codedeploy(
     application_name, group_name = expected.names.application, expected.names.deployment_group
     adopted = expected.adopt.deployment_group
     conflicting = facts[read_conflicting_group].value
+    # Until our stack exists, even a group with the expected names belongs to someone else.
     if conflicting and (pending.deployment or conflicting != (application_name, group_name)):
         other_application, other_group = conflicting
         checks.fail(

@@ -77,10 +77,11 @@ def read_appspec_hooks(
         return ()
     if revision.get("revisionType") == "S3":
         return None
-    if not _get_appspec_text(revision):  # only its digest
+    if not _get_appspec_text(revision):  # the group has only the AppSpec's hash
         revision = codedeploy.get_application_revision(
             applicationName=group["applicationName"], revision=revision
         )["revision"]
+    # Strip YAML comments, so that a commented-out hook doesn't count.
     return tuple(_HOOK_PATTERN.findall(re.sub(r"(?m)^\s*#.*", "", _get_appspec_text(revision))))
 
 

@@ -1,7 +1,8 @@
 """Starts CodeDeploy's deployments, each of them once.
 
-CreateDeployment has no idempotency token. So a step that is repeated first searches for what the
-earlier try started.
+CreateDeployment has no idempotency token. So a retry first searches for a deployment that an
+earlier attempt started, and *adopts* it. An *adopted group* is unrelated: it's a deployment group
+that the team created.
 """
 
 from __future__ import annotations
@@ -67,7 +68,9 @@ class CodeDeployStarter:
         ignore_alarms: bool = False,
     ) -> StartedDeployment:
         """Create the deployment, or adopt the one that an earlier try of this execution created.
-        See ``ports.DeploymentStarter``."""
+        ``mark`` is the metadata to append to the description, and ``since`` (ISO 8601) limits the
+        search for an earlier try."""
+        # CodeDeploy would roll back for an alarm even when that's unsafe, so leave it to our poll.
         disable_alarms = ignore_alarms or mark.may_be_unsafe_to_roll_back
         own_id = self._finder.find(mark.execution, since) or self._find_own_or_refuse(
             mark.execution

@@ -33,7 +33,6 @@ class Ecs(BlueGreen):
 
     @property
     def own_keys(self) -> ConfigExtension:
-        """The configuration keys and validation rules of this engine."""
         from quorumshift.engines.ecs.config import KEYS
 
         return KEYS
@@ -69,7 +68,7 @@ class Ecs(BlueGreen):
             Need.READ_ROUTES: ("ecs:DescribeServices", "elasticloadbalancing:DescribeRules"),
         }
         custom_check_hooks = ("AfterAllowTestTraffic", "BeforeAllowTraffic")
-        return EngineFunctions(custom_check_hooks, actions, let_last_hook_poll_handover)
+        return EngineFunctions(custom_check_hooks, actions, specs=let_last_hook_poll_handover)
 
     def check_strategy(self, config: str) -> None:
         """Raise ``ValueError`` unless ``config`` is a valid ECS deployment strategy."""
@@ -103,7 +102,7 @@ class Ecs(BlueGreen):
 
         settings = context.settings
         takeover = None
-        if settings.existing:
+        if settings.existing:  # the roles, target groups and listeners to set on such a service
             takeover = ServiceTakeover(
                 context.client("elbv2"),
                 settings.existing,

@@ -1,4 +1,8 @@
-"""Declares and validates the configuration keys for ECS's own deployments."""
+"""Declares and validates the configuration keys for ECS's own deployments.
+
+An *adopted* service is one that the team created. ``adopted_from_ecs`` means that it was created
+for ECS's blue/green deployments, and not migrated from CodeDeploy.
+"""
 
 from __future__ import annotations
 

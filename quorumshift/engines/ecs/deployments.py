@@ -95,6 +95,7 @@ def parse_deployment(details: Mapping[str, Any], metadata: DeploymentMetadata | 
         message="" if ended_by is EndedBy.NOTHING else _get_end_reason(details),
         undone_by=build_rollback_id(get_deployment_id(details)) if has_rollback(details) else None,
         revision=metadata.revision if metadata else None,
+        # We also disable ECS's alarms in the last two cases, but our poll still watches them.
         ignores_alarms=metadata is not None
         and alarms.get("enable") is False
         and not (irreversible or ignored),
@@ -102,9 +103,9 @@ def parse_deployment(details: Mapping[str, Any], metadata: DeploymentMetadata | 
         allows_degraded=metadata is not None and metadata.allows_degraded,
         irreversible=irreversible,
         approve=metadata.approve if metadata else (),
-        unread=metadata.unread if metadata else (),
+        unread=metadata.unread if metadata else (),  # options that this release doesn't know
         creates_service=not details.get("sourceServiceRevisions"),
-        unstoppable=is_running and stage == CLEAN_UP,
+        unstoppable=is_running and stage == CLEAN_UP,  # ECS is already stopping blue
     )
 
 
@@ -213,6 +214,7 @@ class ServiceDeployments:
         later_ids = [
             get_deployment_id(summary) for summary in later if get_deployment_id(summary) != ecs_id
         ]
+        # The list is newest first, so its last entry came directly after this deployment.
         return replace(parsed, replaced_by=later_ids[-1] if later_ids else None)
 
     def _fill_in_alarms(self, details: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -1,5 +1,10 @@
 """Checks the lifecycle hooks, listener rules and alarms that a service under the ECS controller
-names."""
+names.
+
+An *adopted* service is the team's own, and only gets our hooks and alarms with our first
+deployment. ``pending.deployment`` is the reason to skip a check while our deployment stack doesn't
+exist yet.
+"""
 
 from __future__ import annotations
 
@@ -159,13 +164,13 @@ def check_ecs(checks: Checklist, expected: Expected, facts: Facts, pending: Pend
             "these settings will be added by the deployment that switches the service to the ECS "
             "controller"
         )
-        checks.skip(reason, name, *_REMAINING_CHECKS[:-1])
+        checks.skip(reason, name, *_REMAINING_CHECKS[:-1])  # ``check_active`` does the last one
         _check_target_groups_attached(checks, expected, facts)
         check_active(checks, facts)
         return
     adopted = expected.configuration.adopted_from_ecs
     if adopted and not setup.production:
-        checks.fail(name, "the service has no listener rule or alternate target group", ROLLS)
+        checks.fail(name, "the service has no listener rule or alternate target group", fix=ROLLS)
         checks.skip(because("ECS can't shift the service's traffic"), *_REMAINING_CHECKS)
         return
     _check_hooks(checks, name, expected, setup, pending)

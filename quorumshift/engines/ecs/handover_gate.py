@@ -3,6 +3,9 @@
 ECS invokes its last hook while both colours run, and takes the result from what the hook returns.
 So the hook returns ``IN_PROGRESS`` until the handover has ended. In a rollback it does the same for
 the reverse handover, and never fails: that would abort the rollback.
+
+``PollDeployment`` is the Lambda function with which our execution monitors a deployment. The
+*watchdog* resumes handovers that ended early.
 """
 
 from __future__ import annotations
@@ -63,7 +66,7 @@ class HandoverGate:
         if call.stage in VOTE_RETURN_STAGES:
             return self._wait_for_votes_on_blue(call)
         details = describe_hook_deployment(self.deployments, call.deployment)
-        if details.creates_service:
+        if details.creates_service:  # there are no blue voters to replace
             return HookReply(HookStatus.SUCCEEDED)
         if details.progress is not DeploymentStatus.RUNNING:
             return HookReply(HookStatus.FAILED)  # ECS called late, and ignores the result
@@ -88,6 +91,7 @@ class HandoverGate:
         """
         if not self._has_handover_started(call.deployment) and self._is_alarm_firing(details):
             return call.retry_after(_ALARM_RETRY_SECONDS)
+        # ``RETURNED`` tells the handover to send no result, because this hook returns it to ECS.
         self.handovers.start(call.deployment, RETURNED, Colour.GREEN)
         reply = self._wait_for_result(call, lambda: self._read_handover_result(call.deployment))
         can_roll_back = reply.status is HookStatus.SUCCEEDED and not details.irreversible
@@ -109,12 +113,15 @@ class HandoverGate:
 
         Waiting for any other alarm would only block the hook until ECS times out and rolls back.
         """
+        # ``revision`` comes from our metadata. No execution polls another tool's deployment.
         started_by_us = details.revision is not None
         watches_alarms = started_by_us and not details.ignores_alarms
         is_firing = watches_alarms and any(
             alarm.firing and not details.ignores(alarm.name) for alarm in self.alarms.describe()
         )
         if is_firing and details.allows_degraded:
+            # A degraded cluster may have too few blue tasks left to take the votes back. The poll
+            # then lets the deployment finish despite the alarm.
             return not is_unsafe_to_stop(details, self.observer.observe(details.id))
         return is_firing
 
@@ -133,7 +140,8 @@ class HandoverGate:
         """In a rollback or ECS's reconcile stage, delay ECS until the tasks that it will stop have
         left the cluster. Otherwise, pass at once.
 
-        In a rollback, the traffic is already back on blue at this point.
+        In a rollback, the traffic is already back on blue at this point. The reconcile stage
+        decides which old tasks stay when a deployment starts during another one.
         """
         if call.stage != RECONCILE and not self._is_rolling_back(call):
             return HookReply(HookStatus.SUCCEEDED)
@@ -180,7 +188,9 @@ class HandoverGate:
             return None
         if not list_non_blue_members(observation):
             return True
-        if call.stage == RECONCILE:  # this deployment goes on, and will not stop
+        # ``hand_back`` is for stopped deployments, but this one continues after the reconcile
+        # stage.
+        if call.stage == RECONCILE:
             self.handovers.start(call.deployment, RETURNED, Colour.BLUE)
         else:
             self.handovers.hand_back(call.deployment)

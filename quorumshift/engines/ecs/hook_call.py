@@ -82,7 +82,7 @@ class HookReply:
     """What a hook returns.
 
     ``status``: the result.
-    ``retry_seconds``: after so many seconds of AWS's time ECS invokes it again.
+    ``retry_seconds``: how long ECS should wait before it invokes the hook again.
     ``waited``, ``since``: see :class:`HookCall`.
     """
 

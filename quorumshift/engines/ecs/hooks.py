@@ -31,13 +31,15 @@ def handle_hook_event(hook: Hook, event: Any) -> dict[str, Any]:
     transient error, and after any error while tasks wait for their votes to leave.
     """
     call = HookCall.read(event)
-    if call is None:  # CodeDeploy's, while the service moves to ECS
+    if call is None:  # an event from CodeDeploy, while the service is being migrated to ECS
         return hook.run(HookInvocation.from_event(event))
     try:
         reply = _run_hook(hook, call)
     except Exception as error:  # noqa: BLE001 # ECS takes an exception for a failed hook
         reason = f"{type(error).__name__}: {error}"
         logger.error("The %s hook failed: %s", call.stage, reason)
+        # ECS stops tasks after a rollback (``None`` means that it may be one) or its reconcile
+        # stage.
         guards_votes = call.is_rollback is not False or call.stage == RECONCILE
         if guards_votes or isinstance(error, Transient):
             reply = call.retry_after(_RETRY_SECONDS)
@@ -71,12 +73,12 @@ def _run_hook(hook: Hook, call: HookCall) -> HookReply:
         return HandoverGate(*hook.handover_ports()).answer(call)
     invocation = HookInvocation(
         call.deployment,
-        execution="",
+        execution="",  # only CodeDeploy gives an invocation an ID
         green_percent=call.green_percent,
         request_details=call.request_details,
         allows_degraded=_allows_degraded(hook, call),
     )
     result = hook.run(invocation)
-    if not result["answered"]:
+    if not result["answered"]:  # the checks have no result yet
         return call.retry_after(_RETRY_SECONDS)
     return HookReply(HookStatus.SUCCEEDED if result["passed"] else HookStatus.FAILED)

@@ -187,7 +187,7 @@ class ServiceRevisions:
         deployments = self._reader.list_summaries(**since)
         if deployments:
             serving = self._find_serving_revision(deployments[0]["serviceDeploymentArn"], running)
-        else:  # the last one is long ago
+        else:  # the last deployment is too old for ECS to list
             serving = next((name for name, entry in running.items() if _is_primary(entry)), "")
         deployment_by_id = {
             build_task_set_id(entry["targetServiceRevisionArn"]): entry for entry in deployments
@@ -278,6 +278,7 @@ def _build_task_set(
     task_set_id: str, revision: Mapping[str, Any], deployment: Mapping[str, Any], serving_id: str
 ) -> dict[str, Any]:
     """Describe a service revision in the format of an ECS task set."""
+    # ``revision`` is an entry of either ``deployments`` or ``taskSets``, whose keys differ.
     desired = int(revision.get("desiredCount") or revision.get("computedDesiredCount") or 0)
     running = int(revision.get("runningCount") or 0)
     secondary_status = "ACTIVE" if desired else "DRAINING"

@@ -60,7 +60,9 @@ class Rolling(Engine):
         )
         from quorumshift.function_specs import POLL, EngineFunctions
 
-        return EngineFunctions((POLL,), specs=build_function_specs, unused=find_unused_functions)
+        return EngineFunctions(
+            run_checks=(POLL,), specs=build_function_specs, unused=find_unused_functions
+        )
 
     def check_strategy(self, config: str) -> None:
         if config != "rolling":
@@ -121,7 +123,7 @@ class Rolling(Engine):
                 context.client("ecs"),
                 family,
                 settings.container,
-                lambda: revision,
+                lambda: revision,  # the adapter treats this revision as the live one
                 aliases=settings.other_containers,
             )
 

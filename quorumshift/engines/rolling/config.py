@@ -1,4 +1,8 @@
-"""Declares and validates the configuration keys for rolling deployments."""
+"""Declares and validates the configuration keys for rolling deployments.
+
+``source.refuse`` raises an error about a key. ``adopt.service`` means that the team created the ECS
+services.
+"""
 
 from __future__ import annotations
 
@@ -94,9 +98,12 @@ def _reject_unused_keys(
     for reason, patterns in unused.items():
         for pattern in patterns.split():
             table, key_pattern = pattern.split(".")
+            # ``given_names`` is the ``[names]`` table as written. ``configuration.names`` also has
+            # the generated names, so it can't show which keys the user has set.
             values = getattr(configuration, "given_names" if table == "names" else table)
             for name, key_spec in get_key_fields(values).items():
                 full_key = f"{table}.{name}"
+                # This engine overrides some keys' general defaults.
                 default = _DEFAULTS.get(full_key, key_spec.default)
                 if key_pattern in ("*", name) and getattr(values, name) != default:
                     source.refuse(
@@ -126,7 +133,7 @@ def _check_deployment(configuration: Configuration, source: ConfigSource) -> Non
                 "other deployment tools would skip this step. Run it in your CI pipeline instead"
             )
             source.refuse(f"checks[{number}].when", f"cannot be used {_WITH_ENGINE}: {reason}")
-        if check.holds:
+        if check.holds:  # a condition on metrics
             reason = "this check compares two target groups. Use an alarm in alarms.own instead"
             source.refuse(f"checks[{number}].holds", f"cannot be used {_WITH_ENGINE}: {reason}")
 
@@ -135,6 +142,7 @@ def _check_topic(configuration: Configuration, source: ConfigSource) -> None:
     """Reject settings that conflict with using an existing SNS topic."""
     if topic := configuration.notifications.topic:
         _reject_unused_keys(configuration, source, _UNUSED_WITH_TOPIC, "with notifications.topic")
+    # Without overrides, ``Names`` has the name of the topic that the guard's stack creates.
     if topic == Names(configuration.service.name).topic:
         source.refuse(
             "notifications.topic",
@@ -144,7 +152,11 @@ def _check_topic(configuration: Configuration, source: ConfigSource) -> None:
 
 
 def _check_cluster(configuration: Configuration, source: ConfigSource) -> None:
-    """Check that ``cluster.services`` and the membership mode fit the rest of the configuration."""
+    """Check that ``cluster.services`` and the membership mode fit the rest of the configuration.
+
+    ``counts_votes`` is false for a declared server or Kafka, whose voters we don't track. Such a
+    server is ``pooled`` if one of its services runs several nodes.
+    """
     services, main_service = configuration.cluster.services, configuration.given_names.service
     if services and not configuration.adopt.service:
         source.refuse(

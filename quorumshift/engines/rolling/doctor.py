@@ -1,5 +1,9 @@
 """Checks that each service can be deployed one node at a time, and that its tasks are the
-cluster."""
+cluster.
+
+``facts[query]`` has the query's ``value``, or its error in ``unknown``. A service's or task
+definition's ``described`` is its entry in the ECS API's response.
+"""
 
 from __future__ import annotations
 
@@ -83,7 +87,7 @@ def check_fitness(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
     for finding in check_service_requirements(
         settings, service.described, definition.described if definition else None
     ):
-        if finding.name in (CONTROLLER, NETWORK_MODE):  # the group "service" has these
+        if finding.name in (CONTROLLER, NETWORK_MODE):  # the "service" checks report these
             checks.skip(because(f"the service's {finding.name} is {finding.seen}"), "percentages")
         elif finding.unsure:
             checks.warn(finding.name, finding.seen, finding.fix)
@@ -96,7 +100,7 @@ def check_fitness(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
                 finding.fix,
                 build_service_update_fix(*cluster_and_service, correction)
                 if correction
-                else ((), ()),
+                else ((), ()),  # no AWS CLI command or Terraform lines to suggest
             )
         else:
             fix = f"{finding.fix}. The guard rejects any deployment that doesn't fix this"
@@ -117,6 +121,7 @@ def check_bad_versions(checks: Checklist, expected: Expected, _: Facts, __: Pend
     """Warn about settings that let a bad version reach a majority, or prevent its rollback."""
     deployment = expected.configuration.deployment
     if not deployment.roll_back_others:
+        # The text's last sentence is its advice, which ``doctor`` shows as a clause.
         problem, fix = RISK_OF_HOLDS.rsplit(". ", 1)
         checks.warn("bad versions", problem, fix[0].lower() + fix[1:].rstrip("."))
     if not deployment.node_bake_seconds:
@@ -131,7 +136,11 @@ def check_bad_versions(checks: Checklist, expected: Expected, _: Facts, __: Pend
 def check_circuit_breaker(
     checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks
 ) -> None:
-    """Warn if ECS may roll back an upgrade that has converted a node's volume."""
+    """Warn if ECS may roll back an upgrade that has converted a node's volume.
+
+    That needs data that outlives a task, on a volume or in an external database, and an upgrade
+    that is declared irreversible or converts the data as soon as the new version starts.
+    """
     service, definition = facts[read_service].value, facts[read_definition].value
     if not (service and definition):
         return
@@ -243,6 +252,7 @@ def check_server(checks: Checklist, expected: Expected, facts: Facts, _: Pending
             checks.fail("server", f"no task responded to {kind} requests on port {port}", fix)
     elif definition is not None and expected.configuration.reaches_nodes:
         mapped_ports = {number for container in definition.containers for number in container.ports}
+        # Some nodes, such as a dedicated Kafka controller, don't listen on ``raft.port`` at all.
         uses_peer_port = any(
             registry.server_kind(kind).may_use_only_peer_port(container.environment)
             for container in definition.containers
@@ -298,7 +308,7 @@ def check_members(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
         observation is None
         or not observation.cluster.voters
         or facts[read_active].value
-        or observation.busy
+        or observation.busy  # a deployment is in progress
     ):
         return
     has_extra_voters = len(observation.cluster.voters) > observation.cluster.desired

@@ -5,6 +5,8 @@ execution. It keeps the handover's functions for executions that are still runni
 from 0.2.0.
 
 A ``#suffix`` on an IAM action selects the resource on which the action is granted.
+
+``RECONCILE`` is the reconciler that events trigger, and ``KEEP`` is the periodic one.
 """
 
 from __future__ import annotations
@@ -42,7 +44,8 @@ START_DEPLOY = "states:StartExecution#deploy"
 LIST_DEPLOYS = "states:ListExecutions#deploy"
 """These two are on the state machine ``deploy``. Without ``#deploy``: on ``handover``."""
 STOP_A_DEPLOYMENT = "ecs:StopServiceDeployment#deployment"
-"""Without ``#deployment``: on the services. Apart, so that a policy lists the services once."""
+"""Without ``#deployment``: on the services. The two are separate so that a policy lists the
+services only once."""
 READ_STACK = "cloudformation:DescribeStacks"
 ASK_OBSERVE, ASK_RECONCILE = "lambda:InvokeFunction#observe", "lambda:InvokeFunction#reconcile"
 READ_STATE, WRITE_STATE = "dynamodb:GetItem#guard", "dynamodb:PutItem#guard"
@@ -145,7 +148,13 @@ def build_function_specs(default_specs: Mapping[str, FunctionSpec]) -> dict[str,
     """Return every Lambda function that a guard can have, by applying the guard's roles,
     descriptions and handlers to the default specs."""
     guard_specs = {}
-    repair = FunctionSpec(REPAIR, (), STATES[REPAIR].comment, reaches_nodes=True, **_POLL_RESOURCES)
+    repair = FunctionSpec(
+        REPAIR,
+        actions=(),
+        description=STATES[REPAIR].comment,
+        reaches_nodes=True,
+        **_POLL_RESOURCES,
+    )
     default_specs = {**default_specs, REPAIR: repair}
     for role, (functions, actions) in _ROLES.items():
         for name in functions:
@@ -167,6 +176,7 @@ def find_unused_functions(configuration: Configuration) -> set[str]:
     if not configuration.raft.snapshot_days:
         names |= {SAVE_SNAPSHOT}
     if configuration.membership != MANAGED or configuration.deployment.observe_only:
+        # Such a guard never changes the member list, but commands still need to observe the nodes.
         names |= {*list_function_names(HANDOVER), RECOVER} - {OBSERVE}
     return names
 
@@ -179,7 +189,7 @@ def list_extra_actions(configuration: Configuration) -> dict[str, tuple[str, ...
         extra["PollBuild"] = ("codebuild:BatchGetBuilds", READ_BUILD_LOG)
         verbs = ("BatchGetBuilds", "ListBuildsForProject", "StopBuild")
         extra["NotifyFailed"] = tuple(f"codebuild:{verb}" for verb in verbs)
-    if configuration.adopt.service:  # it may have host or bridge networking
+    if configuration.adopt.service:  # with host or bridge networking, tasks use instance addresses
         for role in _ROLES.values():
             if "ecs:ListTasks" in role.actions and "RegisterTaskDefinition" not in role.functions:
                 for name in role.functions:

@@ -112,7 +112,7 @@ class ActionLog:
         """Try to write the buffered lines to the evidence log. Older guards without a table get
         none."""
         if self._waiting and self.store.has_table:
-            self.store.audit(self._write_buffered_lines)
+            self.store.audit(self._write_buffered_lines)  # ``audit`` only warns about a failure
 
     def _write_buffered_lines(self) -> None:
         lines = list(self._waiting)
@@ -122,7 +122,7 @@ class ActionLog:
     def read_newest(self, limit: int) -> list[LoggedAction]:
         """Read the last lines of all functions and commands, newest first."""
         lines = islice(self.store.stream(LoggedAction, STREAM).newest_first(), limit)
-        return sorted(dict.fromkeys(lines), key=lambda line: -line.at)
+        return sorted(dict.fromkeys(lines), key=lambda line: -line.at)  # without duplicates
 
     def _build_line(self, action: Action, result: Result) -> LoggedAction:
         name, succeeded, detail = summarize_action(action, result)
@@ -144,7 +144,7 @@ def summarize_action(action: Action, result: Result) -> tuple[str, bool, str]:
     if isinstance(action, TakeStep):
         name = action.step.kind.value
     if isinstance(action, Overrule):
-        name = action.how
+        name = action.how  # the command or option with which an operator overrode the guard
     if result.error:
         return name, False, str(result.error)
     value = result.value
@@ -155,7 +155,7 @@ def summarize_action(action: Action, result: Result) -> tuple[str, bool, str]:
             return name, True, " ".join(map(arn_suffix, tasks))
         case Deploy():
             return name, True, arn_suffix(value.revision)
-        case Abandon():
+        case Abandon():  # a request for ECS's own rollback; ``value`` is whether that happened
             return name, value, "" if value else "ECS did not roll back to the old tasks"
         case CheckNode():
             return name, value.passed, ""

@@ -1,6 +1,7 @@
 """Publishes notifications, and tracks the *open* alerts: those not yet reported as resolved.
 
-Open alerts are stored in DynamoDB, or in the evidence log while DynamoDB is unavailable.
+Open alerts are stored in DynamoDB, or in the evidence log while DynamoDB is unavailable. Their
+stored name is ``troubles``. ``store.audit`` runs a call on that log, and only warns if it fails.
 """
 
 from __future__ import annotations
@@ -37,6 +38,7 @@ def send(action: Publish, guard: str, topic: Topic, store: Store) -> None:
     (``all_clear``), the alert is also recorded as open or closed.
     """
     notification = action.notification
+    # A notification that release 0.5.0 or earlier composed has no event.
     kind = get_alert_kind(notification.event or classify_legacy_subject(notification.subject))
     is_resolved = notification.resolved
     can_wait = _has_only_warned(kind, store) if is_resolved else action.can_wait
@@ -67,11 +69,11 @@ def build_gap_for_error(error: Exception, settings: Settings) -> ProtectionGap:
     ``install`` wouldn't restore it.
     """
     gap = build_reconciler_failure_gap(str(error))
-    if settings.observe_only:  # it has no locks
+    if settings.observe_only:  # the usual advice is about locks, which this mode doesn't use
         gap = replace(gap, fix="run `quorumshift doctor`")
     if not isinstance(error, NoTable):
         return gap
-    region = "".join(settings.deploy.split(":")[3:4])
+    region = "".join(settings.deploy.split(":")[3:4])  # from the state machine's ARN
     fix = (
         f"run `aws dynamodb create-table --table-name {guard_table(settings.store)} "
         "--attribute-definitions AttributeName=id,AttributeType=S --key-schema "

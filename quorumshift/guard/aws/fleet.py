@@ -1,4 +1,9 @@
-"""Reads and updates the ECS services of one cluster, and finds members that are listed by name."""
+"""Reads and updates the ECS services of one cluster, and finds members that are listed by name.
+
+A *listing* is a service's raw ECS tasks and their locks. A *roster* is the parsed form that all
+engines share. A task is *current* if its service's primary deployment started it, and otherwise
+*outdated*.
+"""
 
 from __future__ import annotations
 
@@ -241,8 +246,9 @@ class Fleet:
 
     def has_containers_of(self, revision: str, other: Mapping[str, Any]) -> bool:
         """Whether a revision (ARN) still exists, and has the containers of another definition."""
-        if not self.read_version(revision).settings:
+        if not self.read_version(revision).settings:  # the revision was deleted
             return False
+        # Ignore the digests that a rollback has put in place of image tags.
         definition = images.without_pins(self.definition(revision))
         key = "containerDefinitions"
         return bool(definition[key] == images.without_pins(other)[key])
@@ -268,6 +274,8 @@ class Fleet:
         started_at = clock.now() if clock else 0.0
         listings = list_tasks(self._ecs, self._cluster, names, cached_arns, with_locks=with_locks)
         if clock:
+            # Count a ListTasks call for running and one for stopped tasks, less those that were
+            # saved.
             calls = 2 * len(names) - len(cached_arns)
             clock.sleep(max(0.0, started_at + calls / _MAX_LISTINGS_PER_SECOND - clock.now()))
         return listings
@@ -295,7 +303,7 @@ class Fleet:
         listings = listings or self.fetch_listings([service.name for service in services])
         rosters = [
             self._readers[service.name].roster_of(
-                listings[service.name], dict(service.described), None
+                listings[service.name], dict(service.described), deployment=None
             )
             for service in services
         ]
@@ -307,6 +315,7 @@ class Fleet:
                 outdated=frozenset(
                     task.arn for task in roster.tasks if task.colour is not Colour.BLUE
                 ),
+                # Whether ECS can start a task before it stops one. A fixed host port prevents that.
                 surges=service.surges
                 and not any(map(has_static_port, listings[service.name].tasks)),
             )
@@ -329,6 +338,7 @@ class Fleet:
             steady=not outdated
             and all(len(service.tasks) == service.desired for service in service_tasks),
             stopping=tuple(address for roster in rosters for address in roster.stopping),
+            # Any ``quorumshift replace`` in progress, the last scale-in, and unparsable tags.
             replacement=rosters[0].replacement if rosters else None,
             scaled_in=rosters[0].scaled_in if len(rosters) == 1 else None,
             unreadable=tuple(tag for roster in rosters for tag in roster.unreadable),

@@ -100,6 +100,7 @@ def _get_labels(container: Json) -> Json:
 def _parse_image(container: Json) -> Image:
     """Return a container's image, under its original name if we have pinned it."""
     reference = str(container.get("image") or "")
+    # The label reads ``repo:tag@sha256:…``. It's stale if someone has changed the image since.
     name, _, digest = _get_labels(container).get(PIN_LABEL, "").partition("@")
     pinned = bool(digest) and reference == with_digest(name, digest)
     return Image(container["name"], name if pinned else reference, digest_of(reference), pinned)

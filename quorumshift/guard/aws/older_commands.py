@@ -1,7 +1,8 @@
 """Reads requests from the CLI of release 0.3.0 or earlier.
 
 That CLI doesn't know the DynamoDB table. It writes to the evidence log and reports success, so the
-guard has to look there. If the log is unavailable, no request is found.
+guard has to look there. If the log is unavailable, ``store.audit`` swallows the error, and no
+request is found.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ _RECENT_SECONDS = 1500.0
 
 def has_stopped(store: Store, record: DeploymentRecord) -> bool:
     """Return whether an older CLI's ``stop`` has recently asked to roll this deployment back."""
+    # ``targets`` are the record's ECS deployments, which may be older than the record itself.
     started_at = min((target.at for target in record.targets.values()), default=record.began)
     since = max(started_at - ECS_LAG_SECONDS, store.clock.now() - _RECENT_SECONDS)
     lines: list[DeploymentRecord] = []

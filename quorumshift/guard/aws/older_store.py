@@ -21,7 +21,11 @@ from quorumshift.guard.model.state import GuardState
 
 
 class OlderStore:
-    """Has those parts of ``Store`` that the commands use."""
+    """Has those parts of ``Store`` that the commands use.
+
+    The signatures match ``Store``'s, so some parameters are unused. Each *journal* (a short list of
+    values in one DynamoDB item) is a log stream here.
+    """
 
     has_table = False
 
@@ -48,7 +52,8 @@ class OlderStore:
         return legacy_records.build_state(list(self.records(GuardState())))
 
     def save(self, old: GuardState, new: GuardState) -> bool:
-        """Log the record if it has changed. Nothing else of the state is kept."""
+        """Log the record if it has changed. Nothing else of the state is kept. Always returns
+        ``True``, because the log can't detect a conflicting write."""
         line = new.record and legacy_records.as_logged(new.record)
         if line and line != (old.record and legacy_records.as_logged(old.record)):
             self._records.write(line)
@@ -94,7 +99,7 @@ class _EitherStore:
         decides.
         """
         try:
-            return bool(self._store.table.get(STATE).serial)
+            return bool(self._store.table.get(STATE).serial)  # the item's number of writes
         except TableDenied:
             return not self._predates_table()
         except Transient as error:

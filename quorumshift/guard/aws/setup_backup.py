@@ -27,6 +27,7 @@ class SetupBackup:
     @classmethod
     def of(cls, state: GuardState) -> SetupBackup:
         """Collect the settings of every version in the state."""
+        # The last failed version and the earlier good ones, then the deployment's new and old ones.
         stored = [entry.versions for entry in filter(None, (state.rejected, *state.earlier))]
         if state.record:
             stored += [state.record.target_versions, state.record.versions]

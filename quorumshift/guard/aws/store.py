@@ -132,7 +132,7 @@ class Store:
             return
         try:
             operation()
-        except Exception as error:  # noqa: BLE001 # no fault of the log holds a step up
+        except Exception as error:  # noqa: BLE001 # a log failure must never block a step
             self._audits_from = self.clock.now() + _LOG_BACKOFF_SECONDS
             print(
                 one_line(f"quorumshift: failed to write to the evidence log: {error}"),
@@ -153,6 +153,7 @@ class Store:
             if item.text
             else GuardState()
         )
+        # Import if the state was never written, or if old Lambda functions may still be logging.
         if migrates and (state.migration or not state.serial):
             self.save(state, self._migrate(state))
             return self.load()
@@ -186,6 +187,7 @@ class Store:
             self.table.put(_SETUPS, json.dumps(to_json(backup)), over=None)
         if not self.table.put(STATE, json.dumps(to_json(new)), over=old.serial):
             return False
+        # A record without versions is an older release's, and came from the log.
         if record and record.versions and (record != old_record):
             self.audit(lambda: self._records.write(record))
         return True
@@ -219,6 +221,7 @@ class Store:
             return self._import_log(state)
         migration = state.migration
         now = self.clock.now()
+        # Read from one period before the migration began.
         since = migration.until - 2 * _MIGRATION_SECONDS
         try:
             self._import_notices(since)
@@ -236,11 +239,13 @@ class Store:
         records = list(legacy_records.newest_first(self._records.pages()))
         identity = self.stream(Identity, "identity").read()
         notices = self._import_notices(now - NOTICE_RETENTION_SECONDS)
+        # A new guard has logged nothing, and needs no migration period.
         if not (records or identity or notices or self.stream(str, "health").exists()):
             return state
-        for record in legacy_records.link_records(records)[1:]:
+        for record in legacy_records.link_records(records)[1:]:  # the newest goes into the state
             self._archive(record)
         if records and not records[0].is_finished:
+            # Remember whether the nodes were already sent the ``done`` request for this deployment.
             done = tuple(islice(self.stream(str, "done").newest_first(records[0].began), 1))
             self.named(Journal.DONE).change(lambda current: current or done)
         if identity and not self.identity.read():

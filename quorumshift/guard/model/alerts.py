@@ -132,8 +132,14 @@ def get_alert_kind(event: str) -> AlertKind:
 
 
 def classify_legacy_subject(subject: str) -> Event:
-    """Infer the event of an outcome that release 0.5.0 or earlier stored only as text."""
+    """Infer the event of an outcome that release 0.5.0 or earlier stored only as text.
+
+    An *outcome* is an execution's final notification, which one state stores and a later one sends,
+    possibly after an upgrade. Its subject has the form ``SERVICE: TITLE``, such as ``etcd: rolled
+    back (TasksDoNotStart)``.
+    """
     title = subject.partition(": ")[2]
+    # The first match wins, so "deployed in part" is listed before "deployed".
     return next(
         (event for prefix, event in _LEGACY_TITLES.items() if title.startswith(prefix)), Event.OTHER
     )

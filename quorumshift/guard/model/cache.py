@@ -61,6 +61,7 @@ class Cache:
             tasks=tasks,
             counts=counts,
             changed_at=self.changed_at if counts == self.counts else now,
+            # A listing that reused any cached ARNs doesn't count as fresh.
             listed_at=self.listed_at if self.find_reusable_tasks(services, now) else now,
         )
 
@@ -82,6 +83,8 @@ class Cache:
         if not needs_merge:
             return stored
         record = replace(self.record, paused=stored.record.paused, skips=stored.record.skips)
+        # ``lacks_snapshot`` is why the deployment waits for a snapshot of the cluster's data. Keep
+        # the cached reason if it's that the previous snapshot has gone stale.
         if not (stored.record.lacks_snapshot or record.snapshot_is_old):
             record = replace(record, lacks_snapshot="")  # the operator has skipped the snapshot
         return replace(stored, record=record)

@@ -13,7 +13,8 @@ class Journal(StrEnum):
 
     IDENTITY = "identity"
     DONE = "done"
-    """The ID and status of the last unfinished deployment for which ``done`` was sent."""
+    """The ID and status of the last unfinished deployment after which the nodes were sent the
+    ``done`` request."""
     EMPTIED = "emptied"
     """When the cluster was last seen scaled to zero."""
     DUE = "due"

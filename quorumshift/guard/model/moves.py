@@ -64,5 +64,6 @@ class Decision:
             or self.approval_to_request
             or deploys
         )
+        # ``fault`` is set once any poll has found the version to be bad.
         keeps_polling = self.poll.assessment == WAIT and not self.poll.history.fault
         return keeps_polling and not acts and self.state == observation.state

@@ -1,4 +1,9 @@
-"""The inputs to a decision about the nodes: the guard's settings and one observation."""
+"""The inputs to a decision about the nodes: the guard's settings and one observation.
+
+An analysis ``is_plannable`` if the member list is trusted and the leader is known (a declared
+server needs none). A cluster's ``unsupported`` lists the reasons why quorumshift can't work with it
+at all. A node's ``report`` is its reply to the status query.
+"""
 
 from __future__ import annotations
 

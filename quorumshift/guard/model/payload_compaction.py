@@ -1,5 +1,7 @@
 """Keeps an execution's data small, because Step Functions fails an execution at 256 KiB.
 
+A *cache* is the execution's copy of its deployment record and task lists.
+
 Four states store a cache in their results, and no state can change another's result. So each cache
 omits the large fields of the deployment record that are unchanged from the previous cache. In a
 large cluster, a service's version also refers to another service that has the same images.
@@ -25,6 +27,7 @@ _RESULT_PATHS = (("deployment",), ("observation",), ("stop",), ("rollback", "pol
 """The paths of the results that contain a cache, in the order in which their states run."""
 _LARGE_RECORD_KEYS = ("versions", "tried", "targets")
 _VERSION_KEYS = ("versions", "tried", "withdrawn")
+"""The record's JSON keys that map each service to a version: its good, new and cancelled one."""
 _FULL_CACHE_KEY = "cache"
 _PARTIAL_CACHE_KEY = "cacheChanges"
 _OMITTED_KEYS = "asBefore"
@@ -34,7 +37,7 @@ _MAX_SERVICES_WITHOUT_SHARING = 9
 
 def unpack_last_cache(data: Json) -> Cache | None:
     """Return the newest cache in an execution's data."""
-    cache = _unpack_cache_before(data, "")
+    cache = _unpack_cache_before(data, result_key="")
     return from_json(Cache, cache) if cache else None
 
 
@@ -59,7 +62,7 @@ def pack_poll(poll: PollState, data: Json, result_key: str) -> dict[str, Any]:
     """Serialize a poll, with its cache compacted, for the state result at ``data[result_key]``. The
     final poll drops the fields that only another poll would need."""
     cache = poll.cache
-    if poll.assessment != WAIT:
+    if poll.assessment != WAIT:  # this is the final poll
         poll = replace(
             poll, history=replace(poll.history, targets={}, voters=(), voted={}, inherited=())
         )

@@ -134,9 +134,9 @@ class ComparisonHistory:
         return cls(
             result,
             at,
-            list_comparable_tasks(analysis),
-            divergent_ids,
-            previous.odd | previous.odd_before if previous else frozenset(),
+            tasks=list_comparable_tasks(analysis),
+            odd=divergent_ids,
+            odd_before=previous.odd | previous.odd_before if previous else frozenset(),
         )
 
 
@@ -285,13 +285,14 @@ class PollState(NodeByNodeObservation):
 
     @classmethod
     def create_initial(cls, deployment: str, now: float, deadline: int, phase: Phase) -> PollState:
-        """Create the state before the first poll of the deployment with this ID."""
+        """Create the state before the first poll of the deployment with this ID. ``deadline`` is
+        its timeout in seconds."""
         running = Deployment(deployment, DeploymentStatus.RUNNING)
         return cls(
-            now,
-            0,
-            deadline,
-            running,
+            at=now,
+            waited=0,
+            deadline=deadline,
+            deployment=running,
             history=PollHistory(now, steady_since=now, progress_at=now),
             phase=phase,
         )
@@ -299,7 +300,7 @@ class PollState(NodeByNodeObservation):
     @classmethod
     def without_execution(cls, now: float) -> PollState:
         """Create a blank poll state for a reconciler, which has no deployment or deadline."""
-        return cls.create_initial("", now, 0, Phase.ENDED)
+        return cls.create_initial(deployment="", now=now, deadline=0, phase=Phase.ENDED)
 
     def with_more_time(self, seconds: float) -> PollState:
         """Return a copy with the progress timeout extended by ``seconds``, so that a period in

@@ -4,6 +4,10 @@ A record belongs to one execution, and covers one ECS deployment per service: it
 the authority on what's in progress, and the record only on who may act. A service is *heading for*
 the version of its primary deployment. A *change* is what the team wants to deploy, and can span
 several records. ``decisions.change`` updates the record.
+
+A deployment is *withdrawn* from a service if ECS cancels it there and keeps the old tasks. A
+*wanted* task hasn't been told to stop. While a digest is unknown, two versions' ``is_same`` and
+``differs`` can both be false.
 """
 
 from __future__ import annotations
@@ -70,6 +74,7 @@ class DeploymentRecord(KeepsUnknownKeys):
     status: RecordStatus = RecordStatus.RUNNING
     ended_by: EndedBy = EndedBy.NOTHING
     message: str = ""
+    """Why the deployment ended or is held. In a superseded record, it names the successor."""
     primaries_when_held: tuple[str, ...] = field(default=(), metadata=stored_as("heldAt"))
     """The primary deployments' IDs when the hold began. A new deployment ends the hold."""
     frozen: bool = False
@@ -257,6 +262,7 @@ class DeploymentRecord(KeepsUnknownKeys):
     def has_nothing_to_undo(self) -> bool:
         """Whether a plain restart has failed. The cause is then outside the version, such as a
         changed secret, so a rollback can't fix it."""
+        # A failed check or ECS ended the deployment, as opposed to an alarm or an operator.
         has_failed = self.ended_by in (EndedBy.CHECK, EndedBy.ENGINE)
         return has_failed and self.only_restarts and not self.unguardable_reason
 
@@ -282,7 +288,7 @@ class DeploymentRecord(KeepsUnknownKeys):
 
     def explain_hold_options(self, *, twins: bool = False) -> str:
         """Tell the operator how to end the hold. ``twins`` is whether any node has a twin."""
-        one_way = bool(self.converted)
+        one_way = bool(self.converted)  # the old version can't read the data any more
         if self.has_nothing_to_undo and not twins:
             return f"{LOOK_OUTSIDE}. Then deploy a fix with your usual tool"
         if self.overdue and not (twins or one_way or self.restores):
@@ -304,6 +310,7 @@ class DeploymentRecord(KeepsUnknownKeys):
         needs_no_command = (self.frozen or self.has_nothing_to_undo) and not twins
         if self.converted or self.image_gone or needs_no_command:
             return ""
+        # Resuming a rollback leads to the good version, but continuing with twins could lose data.
         return "quorumshift resume" if self.restores and not twins else "quorumshift stop"
 
     # Versions
@@ -313,7 +320,8 @@ class DeploymentRecord(KeepsUnknownKeys):
         return self.versions.get(service) or Version(self.before.get(service, ""))
 
     def hash_edits(self, services: Services) -> dict[str, str]:
-        """Return the hash of the edit that each service has received in this change."""
+        """Return the hash of the edit that each service has received in this change. An *edit* is
+        the settings, other than images, in which the new version differs from the good one."""
         return {
             service.name: service.edit_hash(
                 self.get_good_version(service.name), self.target_versions[service.name]

@@ -1,7 +1,8 @@
 """Describes the ECS services of one cluster, with their deployments and tasks.
 
 A service is *heading for* the version of its primary deployment. Its *setup* is its own settings,
-such as its network configuration, as opposed to those in the task definition.
+such as its network configuration, as opposed to those in the task definition. A ``Version``
+holds only *fingerprints* (hashes) of the two, in ``setup`` and ``settings``.
 """
 
 from __future__ import annotations
@@ -260,6 +261,7 @@ class ServiceState:
     @property
     def spare_tasks(self) -> int:
         """How many tasks ECS may run beyond the desired count. It rounds the limit down."""
+        # 200 is ECS's default.
         percent = (self.described.get("deploymentConfiguration") or {}).get("maximumPercent") or 200
         desired = int(self.described["desiredCount"])
         return desired * int(percent) // 100 - desired

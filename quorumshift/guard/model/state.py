@@ -3,6 +3,9 @@
 A *setup* is a service's own settings, outside its task definition. A *pinned* revision is a copy
 that the guard registered with image digests instead of tags, so that a rollback gets the old
 images. The *watch* monitors the voters for ``WATCH_SECONDS`` after a deployment.
+
+A held deployment is *withdrawn* from a service if ECS cancels it there and keeps the old tasks. A
+*wanted* task hasn't been told to stop.
 """
 
 from __future__ import annotations
@@ -114,7 +117,7 @@ class GuardState(KeepsUnknownKeys):
     @classmethod
     def from_record(cls, record: DeploymentRecord) -> GuardState:
         """Build a state from a record alone, for use when the table can't be read."""
-        return cls(record, record.versions)
+        return cls(record, good=record.versions)
 
     @property
     def has_failed_late(self) -> bool:
@@ -147,8 +150,8 @@ class GuardState(KeepsUnknownKeys):
 
         def has_changed(service: ServiceState) -> bool:
             good = self.good.get(service.name)
-            unproven = good is not None and not good.is_same(service.version)
-            return bool(service.outdated_deployments) or unproven or self.needs_unpinning(service)
+            may_differ = good is not None and not good.is_same(service.version)
+            return bool(service.outdated_deployments) or may_differ or self.needs_unpinning(service)
 
         targets = primary_by_service(filter(has_changed, services))
         record = self.record
@@ -158,6 +161,7 @@ class GuardState(KeepsUnknownKeys):
             and record.status is RecordStatus.SUPERSEDED
             and record.primaries_when_held
         ):
+            # This is the rollback of a hold, which ECS finished before any execution checked it.
             return primary_by_service(select_services(services, record.targets))
         if record and record.withdrawn and record.is_still_held(services):
             targets |= primary_by_service(select_services(services, record.withdrawn))
@@ -192,6 +196,7 @@ class GuardState(KeepsUnknownKeys):
             return False
         good_digests = {image.digest for image in self.good.get(service.name, version).images}
         pinned_digests = {image.digest for image in version.images if image.pinned}
+        # A copy is recognized by its pinned digests, which are still the good version's.
         return primary.revision == pin.revision or pinned_digests <= good_digests
 
     def build_setup_parameters(self, service: ServiceState, setup: str) -> dict[str, Any]:
@@ -258,7 +263,7 @@ class GuardState(KeepsUnknownKeys):
         """
         stored = self.good.get(service.name)
         record = self.record
-        if stored and stored.deployment:
+        if stored and stored.deployment:  # only a fully stored version has its deployment's ID
             return stored
         under_way = record and (
             record.is_open

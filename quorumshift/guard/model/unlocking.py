@@ -135,6 +135,7 @@ def _parse_unlock_tags(service: ServiceState, now: float) -> Unlock | None:
     """Parse a service's unlock tags, or return ``None`` if they're missing or malformed. The tags
     have no start time, so ``now`` is used."""
     tags = tags_of(service)
+    # For example, ``until:1767225600 tasks:1a2b3c4d+5e6f7a8b``.
     fields = read_fields(tags.get(TAG), until=r"\d{1,10}", tasks=r"[\w.:-]+(\+[\w.:-]+)*")
     if not fields:
         return None

@@ -16,6 +16,7 @@ from typing import NamedTuple
 from quorumshift.domain.serialization import KeepsUnknownKeys
 
 _IMAGE_WITH_RELEASE = re.compile(r"(?:.*/)?([^/:]+):v?(\d+)\.(\d+)(?:\.(\d+))?")
+"""Captures the name and release numbers in a reference such as ``quay.io/coreos/etcd:v3.5.21``."""
 MAJOR, MINOR, PATCH = 1, 2, 3
 """How many leading components of a release number to compare."""
 
@@ -86,7 +87,7 @@ class Version(KeepsUnknownKeys):
         """
         if self.setup_differs(other):
             return True
-        if not (self.settings and other.settings):
+        if not (self.settings and other.settings):  # a revision wasn't read, so compare the ARNs
             return self.revision != other.revision
         is_edited = self.revision != other.revision and self.settings != other.settings
         return is_edited or not self.has_images_of(other)
@@ -102,6 +103,7 @@ class Version(KeepsUnknownKeys):
         if not before.setup_differs(self):
             return []
         if not (before.setup_hashes and self.setup_hashes):
+            # An older release stored no hash per setting, so treat all of them as changed.
             return [self.setup]
         pairs = zip(before.setup_hashes.split(","), self.setup_hashes.split(","), strict=False)
         return [",".join("unchanged" if old == new else new for old, new in pairs)]

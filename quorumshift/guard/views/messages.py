@@ -1,4 +1,9 @@
-"""The notifications of a rolling deployment."""
+"""The notifications of a rolling deployment.
+
+``state`` is an execution's data, and is empty for a message that belongs to no execution. Its
+``observation`` is the last poll, and its ``verification`` is the health check before deploying. A
+deployment that ``restores`` is itself the rollback of an unfinished one.
+"""
 
 from __future__ import annotations
 
@@ -82,13 +87,14 @@ _NAMES_FAILED_NODES = (Event.ROLLING_BACK, Event.ROLLED_BACK, Event.HELD)
 def build_sender(settings: Settings, observation: Observation | None = None) -> GuardSender:
     """Build a notification's sender, with the cluster's health and node names if it was
     observed."""
-    region = "".join(settings.deploy.split(":")[3:4])
+    region = "".join(settings.deploy.split(":")[3:4])  # from the state machine's ARN
+    # The dashboard is named after the guard.
     sender = GuardSender(settings.dashboard or settings.service, settings.cluster, region)
     sender = replace(sender, only_observes=bool(settings.observe_only))
     if observation is None:
         return sender
     sender = sender.with_health(to_json(observation.analysis.verdict.evidence), observation.health)
-    return replace(sender, names=names_of(build_labels(observation, {})))
+    return replace(sender, names=names_of(build_labels(observation, before={})))
 
 
 class GuardMessages(Messages):
@@ -99,6 +105,8 @@ class GuardMessages(Messages):
 
     @staticmethod
     def after_approval(pause: ApprovalPoint) -> str:
+        """Return what follows an approval, as a clause. The guard shifts no traffic, so its
+        ``TRAFFIC`` approval comes before the first node instead."""
         return "the first node is replaced" if pause is TRAFFIC else "the other nodes are replaced"
 
     def started(self, state: DeployState) -> Notification:
@@ -122,7 +130,7 @@ class GuardMessages(Messages):
         return self._compose(headline, state, f"Deployment {deployment}: {text}", commands)
 
     def unlocked(self, unlock: Unlock) -> Notification:
-        """Report that the operator has overruled the guard."""
+        """Report that the operator has run ``quorumshift unlock``."""
         text = (
             f"{unlock.text} While unlocked, these nodes can be stopped by ECS at any time, and "
             "the guard will not replace other nodes or roll back."
@@ -145,7 +153,7 @@ class GuardMessages(Messages):
         return self._compose(headline, DeployState(), text, (STATUS,))
 
     def compose_outage(self, text: str, *, leaderless: bool) -> Notification:
-        """Report an outage of static nodes."""
+        """Report an outage of static nodes. ``leaderless``: the quorum is known to be lost."""
         if not leaderless:
             headline = Headline(Event.OUTAGE, "nodes are unreachable or not ready")
             return self._compose(headline, DeployState(), text, (STATUS,))
@@ -156,7 +164,7 @@ class GuardMessages(Messages):
     def compose_resolved(self, action: ResolveAlert) -> Notification:
         """Report that an alert is resolved."""
         title = action.kind.all_clear
-        if self.service.only_observes:
+        if self.service.only_observes:  # the usual title may promise protection
             title = action.kind.all_clear_if_observing or title
         since = datetime.fromtimestamp(action.since, UTC)
         text = (
@@ -194,7 +202,8 @@ class GuardMessages(Messages):
         return changes and not state.restores
 
     def _what_follows(self, state: DeployState, *, replaced: bool) -> tuple[Headline, str]:
-        """Return the headline and the text for a deployment that is being stopped."""
+        """Return the headline and the text for a deployment that is being stopped. ``replaced``
+        means that a later deployment has superseded it."""
         if replaced:
             return _SUPERSEDED, "Nothing will be rolled back, and the voters remain locked"
         if state.stop and state.stop.nothing_to_undo:
@@ -222,7 +231,7 @@ class GuardMessages(Messages):
 
     def _result(self, state: DeployState, expected: str) -> str:
         """Describe what's running now, and which services the user's deployment tool hasn't
-        updated."""
+        updated. Only the blue/green base class uses the ``expected`` revision."""
         summary = (
             f"{state.outcome.serving or 'Could not list the running tasks'}. The voters remain "
             "locked."
@@ -266,7 +275,7 @@ class GuardMessages(Messages):
         failed = _list_failed_nodes(state.data)
         if error and failed and headline.event in _NAMES_FAILED_NODES:
             headline = replace(headline, title=f"{headline.title}: {and_list(failed)} failed")
-        if state.observation.checks is not None:
+        if state.observation.checks is not None:  # the deployment has been polled
             state = replace(state, verification=None)  # nodes have stopped since it was made
         return compose_notification(
             sender, headline, state, text, commands, error, without=("traffic",), lead=lead
@@ -290,7 +299,7 @@ def compose_for_action(
             return notice.build_quorum_lost_notice(build_sender(settings), lost)
         case ResolveAlert():
             return messages.compose_resolved(action)
-        case NotGuarded((gap,)) if is_hold(gap):
+        case NotGuarded((gap,)) if is_hold(gap):  # only a reminder; the voters are still locked
             return messages.still_held(f"{gap.cause}. Next: {gap.fix}.")
         case NotGuarded(gaps):
             return notice.build_not_guarded_notice(sender, (gap.sentence for gap in gaps))
@@ -348,6 +357,7 @@ def describe_what_runs(
     unrestored_note = ""
     if cache := unpack_last_cache(state.data):
         record = cache.record
+        # ``before`` is the revision to roll back to. If it isn't the good one, it's our copy.
         restored_from_copy = (
             name
             for name in record.rollback_deployments
@@ -366,7 +376,7 @@ def describe_what_runs(
 
 def _describe_skipped_services(state: DeployState, services: Services) -> str:
     """List the services that a requested rollback doesn't deploy."""
-    deployed = state.revision.setups
+    deployed = state.revision.setups  # only set in a rollback, for each service that it changes
     names = [service.name for service in services if deployed and service.name not in deployed]
     if not names:
         return ""
@@ -438,7 +448,7 @@ def _describe_start(state: DeployState) -> str:
             "replaced until you run `quorumshift resume`."
         )
     irreversible_note = " You cannot roll back after the last old voter has left the cluster."
-    if deployment.converts:
+    if deployment.converts:  # the new version changes a node's volume as soon as it starts
         return (
             f"{text} This change is irreversible, so once a new node has started, a failed "
             "deployment will be held instead."

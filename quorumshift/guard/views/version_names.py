@@ -30,6 +30,7 @@ def version_names(state: DeployState) -> VersionNames:
         cache = None
     if cache is None or not any(version.images for version in cache.record.versions.values()):
         return name_versions_by_revision(state)
+    # The record's ``versions`` are the old ones, and its ``target_versions`` are the new ones.
     record = cache.record
     changes = (
         _find_changed_image(record.get_good_version(name), new)
@@ -37,6 +38,7 @@ def version_names(state: DeployState) -> VersionNames:
     )
     if pairs := [pair for pair in changes if pair]:
         old, new = map(_format_image_list, zip(*pairs, strict=True))
+        # The new revision has only a digest. Prefer the requested tag, unless it's the old one too.
         if new == short_image(state.revision.image) and requested_image(state) != old:
             new = requested_image(state)
     else:
@@ -49,6 +51,7 @@ def version_names(state: DeployState) -> VersionNames:
     is_known = record.target_versions and all(
         version.images for version in record.target_versions.values()
     )
+    # If the new images are unknown, the name defaults to "the new version".
     return VersionNames(old, new) if pairs or is_known else VersionNames(old)
 
 
