@@ -88,11 +88,17 @@ def read_snapshot_status(service: Service) -> SnapshotStatus | None:
     failure = ""
     # If the cause of a failure can't be read, the snapshot's age is enough.
     with contextlib.suppress(QuorumshiftError), readable_errors(service.names):
-        if service.configuration.layout.has_load_balancer:
+        if service.configuration.layout.has_load_balancer:  # blue/green
             failure = service.backup_log.describe_failure()
         elif last_backup := _get_rolling_deployments(service).store.named(Journal.BACKUP).read():
             failure = why_missing(last_backup, now)
-    return SnapshotStatus(True, newest, age, failure, tuple(find_last_before_losses(snapshots)))
+    return SnapshotStatus(
+        daily=True,
+        newest=newest,
+        age_seconds=age,
+        failure=failure,
+        kept=tuple(find_last_before_losses(snapshots)),
+    )
 
 
 def build_restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[ManualStep, ...]:

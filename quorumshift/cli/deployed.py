@@ -42,6 +42,7 @@ def _read_deployed_configuration(service: Service) -> Configuration | None:
     functions' variables. Return ``None`` if there is neither."""
     stack = None
     with contextlib.suppress(ObservationFailed), readable_errors(service.names):
+        # `read_guard` reads a blue/green stack too, whose configuration is `stored_blue_green`.
         stack = read_guard(service.client("cloudformation", READ_SECONDS), service.names.root)
     if stack and (
         stored := find_stored_configuration(replace(stack, stored=stack.stored_blue_green))
@@ -63,6 +64,7 @@ def _rebuild_from_variables(service: Service, variables: Mapping[str, Any]) -> C
     if not deployed.alarms.own or deployed.layout.brings_hooks:
         return deployed
     with readable_errors(service.names):
+        # `brought_alarms` are those that each deployment adds to the team's own deployment group.
         deployed_alarms = settings.brought_alarms or [
             alarm.name for alarm in service.alarms.describe()
         ]

@@ -67,7 +67,7 @@ def observe_fleet(service: Service) -> FleetState:
     """
     cluster = Cluster(service)
     for _ in range(_MAX_OBSERVATION_ATTEMPTS):
-        state = cluster.look(None)
+        state = cluster.look(None)  # not for a specific deployment
         services = get_guard_reader(service).services()
         tasks = {node.task for node in state.cluster.nodes if node.task}
         if tasks == {task for ecs_service in services for task in ecs_service.tasks}:
@@ -95,6 +95,7 @@ def build_guard_inputs(
     state = deployments.read_full_state(services).with_unlock_tags(services, cluster.at)
     if unlock := state.get_active_unlock(cluster.at):
         service_tasks = unlock.annotate_tasks(service_tasks)
+    # These voters run outside the guarded services. An empty `Identity` expects no known members.
     unguarded_voters = find_unguarded_voters(
         cluster, Identity(), services, managed=settings.manages_members
     )
@@ -111,13 +112,13 @@ def find_table_gap(deployments: RollingDeployments) -> ProtectionGap | None:
     Denied access isn't reported, because the caller's permissions say nothing about the guard's.
     """
     try:
-        deployments.store.table.get(STATE)
+        deployments.store.table.get(STATE)  # only tests whether the table can be read
     except TableDenied:
         return None
     except NoTable as error:
         return build_gap_for_error(error, deployments.settings)
     except Transient as error:
-        if deployments.settings.observe_only:
+        if deployments.settings.observe_only:  # this mode never blocks a deployment
             return build_gap_for_error(error, deployments.settings)
         return replace(
             build_gap_for_error(error, deployments.settings),

@@ -2,6 +2,9 @@
 
 A *gap* is a problem that leaves the quorum unprotected. In the ``status`` document, ``next`` is the
 advice for the operator, and ``nextCommand`` is the command that follows that advice.
+
+A *record* is the guard's stored entry for one deployment. An execution's ``ROLLING_KEY`` holds the
+deployment's progress. In a ``RevisionChoice``, ``base`` is the revision to deploy or copy.
 """
 
 from __future__ import annotations
@@ -101,6 +104,7 @@ class GuardViews(Views):
         return self._deployments.executor.log.read_newest(limit)
 
     def list_snapshots(self) -> Sequence[SavedSnapshot] | None:
+        """Return the snapshots, newest first, or ``None`` if they're off or unreadable."""
         return (
             fetch_snapshots(self.service) if self.service.configuration.raft.snapshot_days else None
         )
@@ -226,6 +230,7 @@ class GuardViews(Views):
         record = self._deployments.read_newest_record()
         status["snapshots"] = to_json(read_snapshot_status(self.service))
         status["paused"] = record.paused_by if record else ""
+        # `describe_health` sets `nextCommand` only for a held deployment.
         execution = status["execution"]
         if (
             execution
@@ -248,7 +253,7 @@ class GuardViews(Views):
             )
         elif status["paused"]:
             status.setdefault("next", "to continue, run `quorumshift resume`")
-        if status["deployment"] and hold:
+        if status["deployment"] and hold:  # a held deployment has no pending approval (`waits`)
             status["deployment"] = {**status["deployment"], "waits": ""}
         if nodes:
             held_services = self._reader.services() if hold and not status["execution"] else ()
@@ -382,6 +387,7 @@ class GuardViews(Views):
                     f"{reason}"
                 ]
             )
+        # `unsupported` lists problems that keep the guard from making or checking any change.
         if is_unhealthy and self.is_repair(request) and not state.cluster.unsupported:
             return DeploymentForecast(waits=[f"an unhealthy node will be replaced first: {reason}"])
         if verdict.decision is Decision.ABORT:

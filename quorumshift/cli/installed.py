@@ -39,7 +39,10 @@ def read_guard_configuration(account: Account, name: str) -> Configuration:
 
 
 def _parse_stored_configuration(guard: InstalledGuard) -> Configuration:
-    """Parse a guard's stored configuration, taking ``names.by_region`` from the stack itself."""
+    """Parse a guard's stored configuration, taking ``names.by_region`` from the stack itself.
+
+    That key isn't stored, because release 0.4.0 would refuse it. ``given_names`` is ``[names]``.
+    """
     stored = from_stored(guard.stored, Names(guard.name).stack)
     return replace(stored, given_names=replace(stored.given_names, by_region=guard.by_region))
 

@@ -40,7 +40,7 @@ class _GuardReader(Wiring):
     def __init__(self, guard: InstalledGuard, client: Callable[..., Client]) -> None:
         super().__init__(Settings.read(guard.variables), client)
         self.names = Names(guard.name, guard.services[0])
-        self._release = StackRelease(guard.release, ())
+        self._release = StackRelease(guard.release, request_keys=())
 
     @property
     def context(self) -> Context:
@@ -57,6 +57,7 @@ class _GuardReader(Wiring):
         if not (active := deployments.active()):
             return {"phase": "idle"}
         record = deployments.read_newest_record()
+        # The guard has closed its record of the deployment, but the deployment is unfinished.
         if record and record.id == active and not record.is_open:
             return {"phase": "held"}
         if record and record.paused_by:
@@ -69,6 +70,7 @@ class _GuardReader(Wiring):
         try:
             alerts = deployments.store.named(Journal.TROUBLES).newest_first()
         except Transient:
+            # A guard from before 0.4.0 has no table, so a missing one isn't a problem.
             gap = None if self._release.predates_table else find_table_gap(deployments)
             return {"trouble": gap.sentence} if gap else {}
         return {"reported": tuple(sorted(alert.event for alert in alerts))}
@@ -76,11 +78,12 @@ class _GuardReader(Wiring):
     def read_health(self) -> dict[str, Any]:
         """Return the node counts, and whether there is a quorum (``None`` if that's unknown)."""
         observer = ObserveFunction(self.client("lambda"), self.deployments, self.names)
-        cluster = observer.observe(None).cluster
+        cluster = observer.observe(None).cluster  # not for a specific deployment
         evidence = assess_health(cluster, self.policy).evidence
         quorum = None
         if find_lost_quorum(cluster) or lacks_quorum(cluster):
             quorum = False
+        # A declared server has no member list, so its quorum can't be confirmed.
         elif evidence.leader and evidence.tolerance is not None and not cluster.declared:
             quorum = evidence.tolerance >= 0
         nodes = max(len(evidence.voters), cluster.desired_voters)

@@ -204,7 +204,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         from importlib.metadata import version  # reading it takes time
 
         print_result(f"quorumshift {version('quorumshift')}")
-        return ExitCode.DEPLOYED
+        return ExitCode.DEPLOYED  # 0, the same as OK
     if command not in COMMANDS and command not in ("-h", "--help"):
         line = one_line(f"quorumshift: {_explain_unknown_command(command)}")
         print(wrap_for_terminal(line, sys.stderr), file=sys.stderr, flush=True)

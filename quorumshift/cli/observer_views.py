@@ -47,6 +47,7 @@ class ObserverViews(GuardViews):
         if command == "recover" and self.service.configuration.raft.snapshot_days:
             return ""  # it only prints the steps
         services = self.service.settings.ecs_services if command == "unlock" else ()
+        # With an infinite time limit, this lists every lock.
         if any(self.service.protection.list_expiring_locks(name, math.inf) for name in services):
             return ""
         return f"nothing was changed: {REFUSAL}"
@@ -90,6 +91,7 @@ class ObserverViews(GuardViews):
             "observeOnly": True,
             "snapshots": to_json(read_snapshot_status(self.service)),
             "observed": report,
+            # The services that are being deployed. `tally` exists only during a deployment.
             "observing": [*state.tally.services] if state and state.tally else [],
             "nodes": status["nodes"] and to_json(nodes),
             "risk": " ".join(f"{risk}." for risk in self._reader.risks()),

@@ -40,6 +40,7 @@ def print_result(text: str, colours: Mapping[str, str] | None = None) -> None:
         # The pipe was closed (EINVAL on Windows). The exit code still reports the result.
         if not isinstance(error, BrokenPipeError) and error.errno != errno.EINVAL:
             raise
+        # Discard further output, so that Python's flush at exit doesn't fail too.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 

@@ -2,7 +2,9 @@
 
 A preview's *refusals* block the deployment, while its *warnings* and *notes* only inform. In a
 ``RevisionChoice``, ``live`` is the revision that is serving, and ``base`` is the revision to deploy
-or copy.
+or copy. ``tag_moved`` means that the live revision is redeployed, but its tag now names another
+image. ``as_served`` (``asServed``) marks a rollback, which selects images by the digests that ran.
+``service.release`` describes the stacks' quorumshift release, and is ``None`` if that's unknown.
 """
 
 from __future__ import annotations
@@ -104,7 +106,9 @@ def build_preview(
         ]
     elif (hold and not hold.frozen) or (
         firing_alarms and views.is_repair(replace(request, as_served=False))
-    ):  # this deployment may be the fix for whatever set off the alarms
+    ):
+        # This deployment may be the fix for whatever set off the alarms. A hold that only a freeze
+        # caused (`frozen`) needs no fix.
         notes += [
             f"alarm {alarm.name} is already firing, so it will be ignored"
             for alarm in firing_alarms
@@ -128,9 +132,10 @@ def build_preview(
         image=choice.image or None,
         changes=differences,
         config=request.deployment_config,
-        steps=(),
+        steps=(),  # for blue/green, `complete_preview` fills in this field and the next
         termination_minutes=0,
         handover=handover,
+        # Redeploying the same version is never irreversible.
         irreversible=request.irreversible and (target_revision != live or choice.tag_moved),
         bake_minutes=service.configuration.deployment.bake_minutes,
         approve=request.approval,
@@ -160,6 +165,7 @@ def report_drift(
     if difference := drift.describe_differences():
         warning = f"{difference}. This deployment uses the stacks' settings"
         preview = replace(preview, warnings=(*preview.warnings, warning))
+    # `changes` is `None` for an image that isn't built yet, which counts as a new version.
     is_new_version = not is_rollback and preview.changes != ()
     # A bare --approval selects the stacks' approval points, which may not be the file's.
     explicit = [key for key, value in request.items() if (key, value) != ("approval", True)]
@@ -197,8 +203,8 @@ def _warn_of_second_rollback(
 def _warn_of_needless_rollback(
     service: Service, request: Request, choice: RevisionChoice
 ) -> list[str]:
-    """Return a warning if the latest release never finished, so that this rollback would undo the
-    version before it."""
+    """Return a warning if the latest deployment never finished, so that this rollback would undo
+    the version before it."""
     if not request.is_rollback or choice.base == choice.live:
         return []
     return warn_of_unfinished_release(_read_recent_states(service), choice.live, choice.base)
@@ -265,6 +271,7 @@ def _resolve_request(
     differences = diff_revisions(
         definitions.contents(choice.live, serving_image), revisions.render(choice, image)
     )
+    # A deregistered revision is deployed as an identical copy. Show why there's a new revision.
     if choice.needs_copy and not differences and not definitions.is_active(choice.live):
         differences = (Change("status", "deregistered", "active"),)
     return choice, differences
@@ -319,6 +326,7 @@ def _resolve_file(
     )
     displayed_contents = set_image(contents, find_containers(contents, PENDING_IMAGE), _NOT_BUILT)
     differences = diff_revisions(definitions.contents(live), displayed_contents)
+    # Refuse a file that lacks the variables that keep a new node from becoming a voter by itself.
     refusal = definitions.why_file_self_promoting(contents, file.path)
     refusals = (refusal,) if refusal else ()
     revisions = RevisionChooser(definitions, images)
@@ -329,13 +337,19 @@ def _resolve_file(
     )
     if request.source:
         choice = RevisionChoice(
-            live, live, "", needs_copy=True, refusals=refusals, warnings=warnings
+            live=live, base=live, image="", needs_copy=True, refusals=refusals, warnings=warnings
         )
         return choice, differences
     if request.image:
         warnings += tuple(warn_of_old_sidecars(contents, image, request.image))
     choice = RevisionChoice(
-        live, live, image, bool(differences), serving_digest, refusals=refusals, warnings=warnings
+        live=live,
+        base=live,
+        image=image,
+        needs_copy=bool(differences),
+        serving_digest=serving_digest,
+        refusals=refusals,
+        warnings=warnings,
     )
     return revisions.check_replaced_image(choice), differences
 
@@ -357,6 +371,7 @@ def _check_busy(
             f"execution {latest.name} is running but has not created a deployment yet. If it "
             "creates one first, your deployment will be refused"
         ]
+    # Only --replace or a rollback takes over from an execution that has reserved the service.
     if not request.replaces_preparation:
         return [describe_busy_owner(latest.name)], []
     note = f"execution {latest.name} is preparing a deployment, and will be cancelled"
@@ -444,6 +459,7 @@ def parse_request_with_defaults(request: dict[str, Any], defaults: Deployment) -
         irreversible=defaults.irreversible,
         approval=defaults.approve,
         check_strategy=registry.engine(defaults.engine).check_strategy,
+        # The time that is available for shifting traffic.
         minutes=defaults.deadline_minutes - defaults.minutes_after_traffic,
     )
 
@@ -467,6 +483,7 @@ def adapt_request_to_stacks(
 def why_stacks_cannot_copy(service: Service, request: dict[str, Any], preview: Preview) -> str:
     """Return why the stacks are too old to copy the requested revision, or an empty string if they
     can copy it or no copy is needed. Copying came in the same release as ``asServed``."""
+    # `after` is set only if an existing revision is deployed without a copy.
     if preview.after and "image" not in request:
         return ""
     release = service.release

@@ -193,7 +193,7 @@ class Views:
         from quorumshift.report.plan import summarize_handover
 
         cluster = Cluster(self.service)
-        state = cluster.look(None)
+        state = cluster.look(None)  # not for a specific deployment
         if state.busy:
             return DeploymentForecast(busy=state.busy)
         observation = state.cluster
@@ -216,6 +216,7 @@ class Views:
         if plan_preview.plan.decision is PlanDecision.BLOCKED and not refusals:
             refusals.append(f"the vote handover is blocked: {plan_preview.plan.sentence}")
         summary = f"{summarize_handover(plan_preview)}; `quorumshift plan` shows each step"
+        # The path's first row is the present, so a path of one row has no steps to summarise.
         forecast = DeploymentForecast(
             summary if len(plan_preview.plan.path) > 1 else "", refusals, waits
         )

@@ -185,7 +185,11 @@ def _wait_for_verdict(
 
 
 def _find_failure(record: Document) -> Outcome | None:
-    """Return the failed outcome if this execution rules out a success, or else ``None``."""
+    """Return the failed outcome if this execution rules out a success, or else ``None``.
+
+    An execution is still running only if the wait has timed out. One that restored the good version
+    succeeded itself, but the tool's version was rolled back.
+    """
     ending = ExecutionResult(record["ending"])
     if ending is ExecutionResult.RUNNING:
         return Outcome(ExitCode.BROKEN, record, (_format_timeout(f"watch {record['execution']}"),))
@@ -221,6 +225,7 @@ def _has_restored_good_version(record: Document) -> bool:
 def _may_have_superseded_itself(record: Document) -> bool:
     """Whether a guard up to 0.5.0 ended this execution as superseded. After a hold, it does that
     when the same tool run reaches its second service."""
+    # Every later guard sets `adoptsLeftovers`.
     is_old_guard = not get_mapping(record, "nodeByNode").get("adoptsLeftovers")
     return is_old_guard and record.get("error") == REPLACED
 
@@ -228,6 +233,7 @@ def _may_have_superseded_itself(record: Document) -> bool:
 def _is_rollback(record: Document) -> bool:
     """Whether this execution was asked to go back to an earlier version."""
     request = get_mapping(record, "request")
+    # `quorumshift rollback` sets `asServed`, which selects the images that ran before.
     return bool(request.get("asServed")) or request.get("taskDefinition") == PREVIOUS
 
 

@@ -81,7 +81,7 @@ def list_restore_cautions(
             f"{len(unlisted_older)} more from before a possible data loss are available. "
             f"The oldest is {_describe_alternative(unlisted_older[-1])}"
         )
-    if not parse_series(chosen):
+    if not parse_series(chosen):  # only daily snapshots show whether they followed a data loss
         text = "If this snapshot was taken after the data loss, it does not contain the lost data."
         if older:
             text += (

@@ -150,6 +150,7 @@ def _report_preparation(document: Document) -> Iterator[Finding]:
         yield Finding("deployment", f"task of {step['name']}", text, dict(step))
     deployment = get_mapping(document, "deployment")
     if deployment.get("id"):
+        # `adopted`: a retry found the deployment, and didn't create another.
         origin = "created by an earlier attempt" if deployment.get("adopted") else "created"
         if request.get("follow"):
             origin = "tracks an ECS deployment"
@@ -185,6 +186,7 @@ def _report_alarms(document: Document) -> Iterator[Finding]:
         status = f"{firing_text}: {alarm.get('reason')}" if alarm["ringing"] else quiet_text
         subject = f"alarm {alarm['name']}"
         text = f"{alarm['name']} {status}"
+        # An alarm that is enabled and not firing is reported only once its state changes.
         unremarkable = not alarm["ringing"] and not alarm.get("off")
         yield Finding("alarm", subject, text, dict(alarm), quiet_at_first=unremarkable)
 
@@ -213,6 +215,7 @@ def _report_cluster(document: Document) -> Iterator[Finding]:
     kind = "nodes" if is_declared(get_mapping(verdict, "evidence")) else "votes"
     yield Finding(kind, "votes", text, dict(counts))
     if evidence := get_mapping(verdict, "evidence"):
+        # A verdict that is normal during a deployment needs no explanation.
         reasons = "" if view.is_expected_verdict(verdict) else f". {join_verdict_reasons(verdict)}"
         data = {"decision": verdict.get("decision"), **evidence}
         yield Finding(

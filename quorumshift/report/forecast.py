@@ -5,6 +5,10 @@ The *path* has one row for the present (without a step) and one for each planned
 which nodes vote, lead and are locked. To predict a failure, we simulate the observation at a row,
 remove one task, and ask the planner what it would do. Future rows assume that all went well until
 then: tasks are ready, and new members have caught up.
+
+A node's ``report`` is the Raft status that it returned. An ``END`` step stops the leader's task,
+for a server that can't transfer leadership. A *limited* node can't remove members or transfer
+leadership.
 """
 
 from __future__ import annotations
@@ -196,6 +200,7 @@ def predict_outcome(observation: ClusterObservation, objective: Objective) -> Pr
     next_plan = objective.plan(observation)
     if _can_proceed(next_plan):
         return PredictedOutcome.GOES_ON
+    # Nothing can be planned without a reliable member list and a leader.
     if (
         list_membership_problems(observation, objective.policy)
         or evaluate_health(observation, objective.policy).leader is None
@@ -204,6 +209,7 @@ def predict_outcome(observation: ClusterObservation, objective: Objective) -> Pr
     if next_plan.path and next_plan.path[0].tolerance < 0:
         return PredictedOutcome.QUORUM_LOST
     waits = next_plan.decision is PlanDecision.WAIT
+    # The wait ends without help if the remaining steps are known, or more tasks are coming.
     if waits and (len(next_plan.path) > 1 or expects_more_tasks(observation, objective)):
         return PredictedOutcome.WAITS
     return _predict_reversal(observation, objective)
@@ -224,7 +230,7 @@ def _predict_losses_at_row(
     for node in observation.nodes:
         if node.task is None:
             continue
-        tolerance = row.without(frozenset({node.address}))
+        tolerance = row.without(frozenset({node.address}))  # negative if the quorum is lost
         leads = node.address == row.leader
         # Nodes that the planner cannot tell apart have the same predicted outcome.
         cache_key = (
@@ -294,8 +300,10 @@ def _predict_reversal(observation: ClusterObservation, objective: Objective) -> 
     fallback = choose_fallback_goal(
         analyse_cluster(observation, objective.dialect, objective.policy), goal
     )
+    # The planner would keep the blocked goal instead of returning to blue.
     if fallback == goal and objective.goal is not Colour.BLUE:
         return PredictedOutcome.STUCK
+    # No blue node could remove the last of the other voters.
     if last_removal_impossible(observation, reverse.choose_goal(observation)):
         return PredictedOutcome.STUCK
     min_voters = reverse.policy.minimum_voters
@@ -316,6 +324,8 @@ def _predict_reversal(observation: ClusterObservation, objective: Objective) -> 
 
 
 def _can_proceed(next_plan: Plan) -> bool:
+    """Whether the plan has a step, is complete, or waits only for the pause that
+    ``raft.bake_before_majority`` requires (``baking``, which isn't the guard's bake)."""
     return next_plan.decision in (PlanDecision.STEP, PlanDecision.DONE) or next_plan.baking
 
 
@@ -498,6 +508,7 @@ def list_deployment_changes(
     rehearsal's calls, for both blue/green engines.
     """
     step_kinds = dict.fromkeys(row.step.kind for row in path if row.step)
+    # `OF_ECS` has the steps that call ECS instead of a node.
     raft_calls = (f"raft:{kind}" for kind in step_kinds if kind not in OF_ECS)
     hook_calls = ["lambda:InvokeFunction"] if engine.has_async_hooks else []
     return (
@@ -655,6 +666,7 @@ def is_safe(next_plan: Plan, observation: ClusterObservation, objective: Objecti
         return next_plan.decision is not PlanDecision.BLOCKED
     if next_plan.path and next_plan.path[0].tolerance < 0:
         return False
+    # An empty path leaves the quorum unknown, which is accepted only while the goal has no tasks.
     can_wait_for_tasks = bool(next_plan.path) or not objective.choose_goal(observation).voters
     return len(next_plan.path) > 1 or (
         can_wait_for_tasks and expects_more_tasks(observation, objective)

@@ -1,6 +1,9 @@
 """Writes a deployment's progress to a GitHub job's log, and formats the job summary.
 
 A *chapter* is a part of the deployment, such as ``Deployment: Install``.
+
+The log uses GitHub's workflow commands, such as ``::error title=TITLE::TEXT``. A title must also
+have ``:`` and ``,`` escaped, because they would end it.
 """
 
 from __future__ import annotations

@@ -105,7 +105,7 @@ def preview_rolling_deployment(
     """
     simulation = _Simulation(observation, services, dialect, policy, managed)
     present = simulation.observation
-    first_move = next_move(simulation.analysis, services, None, managed=managed)
+    first_move = next_move(simulation.analysis, services, gate=None, managed=managed)
     blocked_reason = simulation.run(under_way, bakes=bool(bake_seconds))
     step = first_move.step
     if blocked_reason:
@@ -126,7 +126,7 @@ def preview_rolling_deployment(
         goal=Colour.GREEN,
         safe=not blocked_reason,
         imagined=tuple(node.address for node in simulation.assumed_nodes),
-        plan=Plan(decision, step, reason, "", path, needs_green),
+        plan=Plan(decision, step, reason, advice="", path=path, needs_green=needs_green),
         outlook=PredictedOutcome.WAITS if blocked_reason else PredictedOutcome.GOES_ON,
         forecast=tuple(_predict_losses(row, task_addresses) for row in path),
         ending=None,
@@ -142,8 +142,10 @@ def preview_rolling_deployment(
 def apply_active_gate(preview: PlanPreview, document: Document) -> PlanPreview:
     """Change a safe preview to "wait" if the execution's latest poll was blocked by a slow gate.
 
-    Only the execution's data (``document``) reveals a wait for a bake, a snapshot, an approval or a
-    freeze.
+    A *slow* gate lasts minutes or more: a bake, a pause, an approval, a freeze or a snapshot. The
+    simulation can't see those waits, so they're read from the execution's data (``document``), in
+    which a poll's ``rule`` names what blocked it. An unsafe preview is blocked already, and keeps
+    its own reason.
     """
     poll = get_last_poll(document)
     slow_gates = [rule for rule, gate in GATES.items() if gate.is_slow]
@@ -152,6 +154,7 @@ def apply_active_gate(preview: PlanPreview, document: Document) -> PlanPreview:
     waiting = replace(
         preview.plan, decision=PlanDecision.WAIT, step=None, reason=format_wait_with_rule(poll)
     )
+    # A gate blocks all nodes, so show it as the rule for every node that is due.
     due = tuple(replace(node, rule=Rule(poll["rule"])) for node in preview.due)
     return replace(preview, plan=waiting, due=due)
 
@@ -208,6 +211,7 @@ class _Simulation:
         self.order: list[NodeTurn] = []
         self.assumed_nodes: list[Node] = []
         self._finished_starting: set[str] = set()
+        # The canary's candidates: the new tasks of services that are still being deployed.
         self._new_addresses = {
             node.address
             for service in services
@@ -262,7 +266,7 @@ class _Simulation:
         )
         if (canary := next(new_voters, None)) is None:
             return None
-        return Gate(Rule.BAKING, "", canary.address if can_canary_lead(analysis) else "")
+        return Gate(Rule.BAKING, why="", leader=canary.address if can_canary_lead(analysis) else "")
 
     def _apply_step(self, step: Step) -> None:
         """Apply a step to the nodes, and stop any task that it ends or frees for ECS to stop."""
@@ -290,12 +294,12 @@ class _Simulation:
                 )
             case StepKind.RELEASE:
                 return replace(node, locked_until=node.foreign_until)
-            case StepKind.ADMIT:
+            case StepKind.ADMIT:  # the real Raft ID isn't known yet, so use a placeholder
                 role = RaftRole.LEARNER if self._dialect.learners_at_a_time else RaftRole.VOTER
                 return replace(node, role=role, raft_id=f"?{node.address}")
             case StepKind.PROMOTE:
                 return replace(node, role=RaftRole.VOTER)
-            case StepKind.DRAIN:
+            case StepKind.DRAIN:  # moves away the data that only this node has
                 return replace(node, report=node.report and replace(node.report, sole_copies=()))
             case StepKind.REMOVE:
                 non_member = replace(node, role=RaftRole.NON_MEMBER, raft_id=None, report=None)
@@ -305,6 +309,7 @@ class _Simulation:
     def _simulate_ecs_action(self) -> bool:
         """Start a task if ECS would, or else stop an outdated one. Return whether ECS acted."""
         for service in self._services.values():
+            # A service `surges` if ECS may start a task before it stops one.
             has_room = service.surges or len(service.tasks) < service.desired
             if has_room and len(service.tasks - service.outdated) < service.desired:
                 self._start_task(service)
@@ -335,6 +340,7 @@ class _Simulation:
             ):
                 self._finished_starting.add(node.address)
                 self._unhealthy.discard(node.address)
+                # Add the node again, so that it can take the place of a voter that has no task.
                 self._replace_node(node, None)
                 self._add_node(replace(node, ready=True))
                 self._refresh_reports()
@@ -424,7 +430,7 @@ class _Simulation:
                 healthy_report,
                 raft_id=node.raft_id,
                 sole_copies=sole_copies,
-                needed="",
+                needed="",  # the server no longer objects to stopping this node
                 cannot_leave=cannot_leave,
             )
 
@@ -477,7 +483,7 @@ def summarize_replacement_order(preview: PlanPreview) -> str:
     services = [turn.service for turn in preview.order]
     has_service_per_node = len({*services}) == len(services) > 1
     task_names = build_node_names(
-        {node.address: node.task for node in preview.observation.nodes}, {}
+        {node.address: node.task for node in preview.observation.nodes}, services={}
     )
     names = [
         turn.service if has_service_per_node else task_names[turn.address] for turn in preview.order
@@ -583,7 +589,7 @@ def _format_steps_table(path: Sequence[PathRow], nodes: NodeNames, width: int) -
     rows = [_COLUMNS, *(format_path_cells(index, row, nodes) for index, row in enumerate(path))]
     for omitted in ((), ("learners",), ("learners", "voters")):
         column_indexes = [index for index, name in enumerate(_COLUMNS) if name not in omitted]
-        lines = align_columns([[row[index] for index in column_indexes] for row in rows], 2)
+        lines = align_columns([[row[index] for index in column_indexes] for row in rows], gap=2)
         if max(map(len, lines)) <= width:
             break
     legend = [

@@ -185,6 +185,7 @@ class GuardView(View):
         """
         headings = {colour: word.capitalize() for colour, word in self.get_colour_labels().items()}
         assessment = get_mapping(get_mapping(self.document, "observation"), "meaning")
+        # Any other decision is a failure, which is shown by its error name.
         verdict = {"wait": "", "succeeded": "good"}.get(assessment.get("decision", "wait"))
         extras = {
             "sides": headings,
@@ -288,6 +289,7 @@ def _summarize_progress(execution: Execution, position: Position) -> dict[str, A
         "replaced": node_statuses.count("done"),
         "waitsFor": wait_reason if execution.running else "",
         "restores": state.restores,
+        # False for a guard up to 0.5.0, under which a deployment tool could supersede itself.
         "adoptsLeftovers": state.deployment.adopts_leftovers,
         "superseded": superseded,
         "held": state.outcome.held,
@@ -296,7 +298,7 @@ def _summarize_progress(execution: Execution, position: Position) -> dict[str, A
         ),
         "rule": poll.get("rule"),
         "due": poll.get("due") or [],
-        "unblock": poll.get("unblock", ""),
+        "unblock": poll.get("unblock", ""),  # how to end a wait during which writes are rejected
     }
 
 

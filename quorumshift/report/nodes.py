@@ -48,6 +48,7 @@ class NodeNames:
                 for node in observation.nodes
                 if node.colour is colour and node.task not in named_tasks
             ]
+            # A new task at a named task's address needs a new name. A node without a task doesn't.
             used_addresses = set() if colour is Colour.NONE else set(named_tasks.values())
             unnamed = [
                 address

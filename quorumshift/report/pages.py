@@ -100,7 +100,7 @@ def format_status_page(
     hides_last_deployment = status["deployment"] or status["execution"] or status.get("observeOnly")
     snapshots = status.get("snapshots")
     has_several_services = len({row.service for row in nodes} - {""}) > 1
-    is_rolling = "hold" in status
+    is_rolling = "hold" in status  # only a guard's status has this key, even if nothing is held
     rows = [
         ("service", "" if has_several_services else status["service"]),
         ("revision", _describe_serving_revision(status["serving"])),
@@ -196,6 +196,7 @@ def _describe_deployment(deployment: Mapping[str, Any] | None, *, has_execution:
     if deployment is None:
         return "none right now" if has_execution else "none in progress"
     rollback_note = f", rolling back {deployment['undoes']}" if deployment["undoes"] else ""
+    # `unread` lists the deployment's options that this release doesn't recognize.
     unread_note = describe_unknown_options(deployment.get("unread", ()))
     return f"{deployment['id']} at {deployment['stage'] or 'the start'}{rollback_note}{unread_note}"
 
@@ -243,6 +244,7 @@ def _describe_cluster_health(status: Mapping[str, Any]) -> str:
 
 
 def _describe_pending_approval(deployment: Mapping[str, Any]) -> str:
+    """Describe the approval point that the deployment ``waits`` at, or return an empty string."""
     if not (point := deployment.get("waits")):
         return ""
     return f"waiting for `quorumshift approve` or `quorumshift reject` ({point})"
@@ -373,6 +375,7 @@ def format_preview_page(preview: Preview, rollout_rows: Sequence[tuple[str, str]
 
     A rolling deployment passes ``rollout_rows`` to replace the rows about traffic and the handover.
     """
+    # This is ECS's own bake time after the handover, which an irreversible deployment skips.
     bake_minutes = 0 if preview.irreversible else preview.bake_minutes
     rows = [
         ("account", f"{preview.account} in {preview.region}" if preview.account else ""),
@@ -413,7 +416,7 @@ def _build_change_rows(preview: Preview) -> list[tuple[str, str]]:
     """Build a row for each difference between the revisions, labelling only the first."""
     if preview.changes is None:
         return [("changes", "only the image, which has not been built yet")]
-    if not preview.changes and preview.others:
+    if not preview.changes and preview.others:  # `others`: the effect on the other ECS services
         return [("changes", "none in the first service's revision")]
     if not preview.changes:
         return [("changes", "none: the same revision is deployed again")]

@@ -3,6 +3,8 @@
 The *path* has one row for the present and one for each step. The *loss grid* shows the effect of
 losing each node at each row. In a preview, ``imagined`` lists the green tasks that are assumed but
 don't exist yet, and ``busy`` is a running deployment that the plan doesn't cover.
+
+``bake_minutes`` is how long ECS keeps blue running after the handover, and isn't the guard's bake.
 """
 
 from __future__ import annotations
@@ -164,7 +166,7 @@ def format_loss_grid(
     for index, block in enumerate(_split_into_blocks(node_columns, block_width)):
         if index > 0:
             lines.append("")
-        lines += align_columns(list(zip(*label_columns, *block, strict=True)), 2)
+        lines += align_columns(list(zip(*label_columns, *block, strict=True)), gap=2)
     used_cells = {text for _name, *column in node_columns for text in column}
     return lines + _format_loss_legend(used_cells, meanings, width)
 

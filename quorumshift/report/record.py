@@ -163,6 +163,7 @@ def _build_summary(document: Document, state: DeployState) -> str:
         get_mapping(get_mapping(state.data, "observation"), "meaning").get("error"),
     )
     if state.restores:
+        # `left_out` lists the services that the deployment hasn't reached.
         is_done = result == ExecutionResult.DEPLOYED and not state.outcome.left_out
         return f"{heading}: {'' if is_done else 'unfinished rollback to '}{names.old}"
     ran_to_completion = (
@@ -170,6 +171,8 @@ def _build_summary(document: Document, state: DeployState) -> str:
         or (state.stop and state.stop.unstoppable)
         or get_mapping(state.data, "stop").get("progress") == "succeeded"
     )
+    # Either the blue/green engine started no rollback (`undo` is a rollback's ID), or a rolling
+    # deployment failed in the version that ran before, which leaves nothing to undo.
     stopped_without_rollback = (
         state.stop
         and ((state.stop.no_rollback and not state.rollback.undo) or state.stop.nothing_to_undo)
@@ -246,16 +249,23 @@ def suggest_next_command(execution: Execution, position: Position) -> Command:
 
 
 def describe_record_fields(document: Document) -> dict[str, str]:
-    """Map a label to the display text of each detail in a record, omitting empty ones."""
+    """Map a label to the display text of each detail in a record, omitting empty ones.
+
+    The fields appear below the title (``summary``) and the ``cause``, which is set only if the
+    execution didn't succeed. The ``next`` command is shown only with a cause.
+    """
     request = document["request"]
     revision = get_mapping(document, "revision")
     rolling = get_mapping(document, "nodeByNode")
     override_reason = request.get("overrideFreeze")
     stop = find_stop_request(document)
-    # Up to 0.6.0, executions didn't record whether there was a freeze. Keep an operator's reason.
+    # A request can carry an override even if no freeze applied, and executions up to 0.6.0 didn't
+    # record whether one did. For those, show a reason that an operator typed, but not one that
+    # quorumshift adds automatically (`AUTOMATIC_OVERRIDES`), as it does for a rollback.
     overrode_freeze = document.get("overrodeFreeze", override_reason not in AUTOMATIC_OVERRIDES)
     image = str(revision.get("image") or "")
     is_digest_in_title = shows_digest_of(document.get("summary", ""), image)
+    # After a failure or a restore, don't repeat an image whose digest is already in the title.
     hides_image = is_digest_in_title and (document["cause"] or rolling.get("restores"))
     is_running = document["ending"] == ExecutionResult.RUNNING
     ignored = ", ".join(document.get("ignoredAlarms") or ())
@@ -267,10 +277,11 @@ def describe_record_fields(document: Document) -> dict[str, str]:
         "reason": stop and stop.reason,
         "freeze": f"overridden: {override_reason}" if overrode_freeze and override_reason else "",
         "alarms": f"ignored: {ignored}" if ignored else "",
-        "replaces": document.get("replaces"),
+        "replaces": document.get("replaces"),  # the deployment that was stopped for this one
         "from": arn_suffix(revision.get("from")),
         "to": arn_suffix(revision.get("to")),
         "image": "" if hides_image else image,
+        # The traffic-shifting strategy, which a rolling deployment's view omits.
         "traffic": choose_view(document).get_request_options().get("deploymentConfig"),
         "deployment": document["deployment"],
         "rollback": document["rollback"],
@@ -322,7 +333,7 @@ def build_execution_record(execution: Execution, position: Position, now: float)
 
 def describe_request(request: Document) -> str:
     """Describe briefly what a request deploys. Accepts the raw input or the validated request."""
-    if request.get("follow"):
+    if request.get("follow"):  # tracks a deployment that ECS is already running
         return FOLLOWS
     if request.get("restart"):
         return f"a new task for {request['restart']}"

@@ -117,10 +117,10 @@ def _choose_advice(status: Status, quorum: bool | None) -> str:
         return "run `quorumshift doctor`"
     if quorum is False:
         return RECOVER_ADVICE
-    if get_mapping(status, "misrouted").get("code") == MISROUTED:
+    if get_mapping(status, "misrouted").get("code") == MISROUTED:  # production traffic is affected
         return str(status["misrouted"]["fix"])
     if status.get("hold") and not execution:
-        return str(status["hold"]["ways"])
+        return str(status["hold"]["ways"])  # the options for ending the hold
     if deployment.get("waits"):
         return "run `quorumshift approve` or `quorumshift reject`"
     if status.get("repair") and not status.get("gaps"):
@@ -135,6 +135,6 @@ def _choose_advice(status: Status, quorum: bool | None) -> str:
         return "run `quorumshift verify`, and do not deploy until it passes"
     if status.get("misrouted"):  # only the test listener is wrong
         return str(status["misrouted"]["fix"])
-    if get_mapping(status, "due").get("rule"):
+    if get_mapping(status, "due").get("rule"):  # a rule is blocking their replacement
         return "some nodes must be replaced (see `due` below)"
     return "read `risk` below before you deploy" if status.get("risk") else "nothing"

@@ -178,6 +178,7 @@ def has_reached(document: Document, point: str) -> bool:
     A deployment that has failed or is being stopped never counts, however far it got. Nor does an
     approval that was rejected.
     """
+    # `meaning` holds the latest poll's decision on whether the deployment continues.
     assessment = get_mapping(get_mapping(document, "observation"), "meaning")
     if "stop" in document or assessment.get("decision") not in _HEALTHY_DECISIONS:
         return False
@@ -192,4 +193,5 @@ def has_reached(document: Document, point: str) -> bool:
     ]
     if approval_state.answer:
         return approval_state.answer.passed
+    # Without an answer, the approval is either pending, or the stage that asks for it is over.
     return approval_state.is_open or approval_state.pause.stage in finished_stages

@@ -184,6 +184,7 @@ def _build_panel_rows(
         yield "result", _WrappedText(execution_record["summary"], style="bold")
     yield "deploys", _describe_deployment(execution_record)
     yield "states", _draw_recent_states(scene, now)
+    # Once there is a revision, the build is over.
     if describe_build(document) and not execution_record["revision"]:
         yield "build", describe_build(document)
     if stage_rows := list_stages(document):

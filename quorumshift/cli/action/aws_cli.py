@@ -100,9 +100,8 @@ def invoke_function(function: str, event: dict[str, Any]) -> dict[str, Any]:
     with tempfile.TemporaryDirectory() as folder:
         event_file, result_file = Path(folder, "event.json"), Path(folder, "result.json")
         event_file.write_text(json.dumps(event), encoding="utf-8")
-        payload = (
-            f"fileb://{event_file}"  # version 2 of the AWS CLI would decode plain text as base64
-        )
+        # Version 2 of the AWS CLI would decode plain text as base64.
+        payload = f"fileb://{event_file}"
         response = call_aws(
             "invoke", "lambda", str(result_file), function_name=function, payload=payload
         )
@@ -126,6 +125,7 @@ def register_task_definition(definition: dict[str, Any]) -> str:
         try:
             response = call_aws("register-task-definition", "ecs", cli_input_json=f"file://{file}")
         except CallFailed as error:
+            # A validation error reads "Invalid type for parameter X, value: V, type: <class ...>".
             message = re.sub(r", value: .*?(?=, type: <class)", "", str(error))
             if error.code.startswith("AccessDenied"):
                 message += (

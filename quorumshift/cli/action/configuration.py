@@ -2,6 +2,9 @@
 
 The job's role can only start and read executions. So the request carries the safeguards that the
 state machine must enforce, and the execution's data reports the deployed ones for a warning.
+
+``Asked`` holds the action's inputs. Its ``input`` is the request as JSON, and its ``definition`` is
+the contents of any task definition file.
 """
 
 from __future__ import annotations
@@ -70,6 +73,7 @@ def read_safeguards(inputs: Asked) -> FileSafeguards | None:
     request = json.loads(inputs.input)
     try:
         configuration = load_for_comparison(Path(path))
+        # A safeguard that the request overrides isn't required of the stacks.
         safeguards = safeguards_of_configuration(configuration).without_overrides(request)
     except Exception as error:  # noqa: BLE001 # no mistake in the file may block a rollback
         is_new_version = inputs.definition or request.keys() & {"image", "source", "applySettings"}

@@ -2,6 +2,9 @@
 
 An execution's *record* is the JSON summary of its progress and result. An *attempt* is one try of a
 workflow run: each "Re-run job" increases the attempt number.
+
+``Asked`` holds the action's inputs: the ARNs ``machine`` and ``execution``, the execution's
+``name`` and JSON ``input``, its ``console`` link, and the contents of any task ``definition`` file.
 """
 
 from __future__ import annotations
@@ -94,7 +97,7 @@ class ExecutionFollower:
             revision = self._find_registered_revision(attempt) or register_task_definition(
                 definition
             )
-            self._inputs = self._inputs.naming(revision)
+            self._inputs = self._inputs.naming(revision)  # puts the revision in the request
         try:
             self._call_with_retries(
                 "start-execution",  # idempotent for the same name and input

@@ -103,6 +103,7 @@ def explain_refusal(request: Mapping[str, Any], cause: str, commit: str) -> str:
             "The service's stacks are older than this action, and can't put the new image into "
             f"this task definition; {UPGRADE}."
         )
+    # The requested tag is the commit's SHA, and the error is about that image.
     if request.get("image") == commit and "image: " in cause and commit in cause:
         return f"Push the commit's image before this step. {_HOW_TO_PIN}."
     return ""

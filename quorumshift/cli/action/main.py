@@ -27,7 +27,7 @@ def main() -> int:
     install_traceback_escaping(escape_job_log_line)
     log = JobLog(sys.stdout)
     try:
-        inputs = asked(os.environ)
+        inputs = asked(os.environ)  # parses and validates the action's inputs
         step = wait if inputs.wait else deploy
         return step(inputs, os.environ, log)
     except BadInput as error:

@@ -128,11 +128,12 @@ class _WaitingStep:
 
     def _report_outcome(self, outcome: Outcome) -> None:
         """Write the outcome to the step's outputs, the job's log and its summary."""
+        # `outcome.record` is the JSON summary of the execution that decided the result, if any.
         ending = ExecutionResult.FAILED
         if record := outcome.record:
             ending = ExecutionResult(record["ending"])
             set_output(self._environment, "execution-arn", record["executionArn"])
-            self._followers[record["executionArn"]].report(record, "")
+            self._followers[record["executionArn"]].report(record, footer="")
         elif outcome.unchanged:
             ending = ExecutionResult.SKIPPED
             self._log.notice("quorumshift", UNCHANGED)
@@ -165,6 +166,7 @@ class _WaitingStep:
         return str(self._fetch_activity(at)["givenUp"])
 
     def executions_after(self, last: str) -> list[str]:
+        """Return the ARNs of the executions that started after ``last``, newest first."""
         return list(takewhile(lambda arn: arn != last, self._list_recent_executions()))
 
     def follow(self, execution: str) -> Document:

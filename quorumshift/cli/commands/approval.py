@@ -77,7 +77,7 @@ def _record_decision(service: Service, options: argparse.Namespace, *, approved:
     try:
         approval_point, decision = service.approver.decide(
             active_id,
-            PAUSES.get(options.at),
+            PAUSES.get(options.at),  # `None` selects the most recent approval point
             approved=approved,
             who=options.initiator or somebody(),
             comment=options.comment,

@@ -314,6 +314,7 @@ def _preview_and_launch(
             return exit_code
         # asServed identifies a rollback, which skips pre-deploy steps. Older stacks refuse the key.
         release = service.release if command == "rollback" and "asServed" not in request else None
+        # `preview.as_served`: the image was chosen by the digest that ran, instead of by its tag.
         if preview.as_served or (release and "asServed" in release.request_keys):
             request["asServed"] = True
     if file:
@@ -394,6 +395,7 @@ def _show_preview(
         preview = requests.report_drift(preview, service.drift, request, is_rollback=is_rollback)
     if not preview.refusals:
         _, version_refusal = requests.adapt_request_to_stacks(service, request)
+        # Older stacks accept these keys, but not every combination of them.
         has_only_image = parsed.image and not parsed.task_definition
         may_copy_revision = not (file or parsed.source or has_only_image)
         if not version_refusal and may_copy_revision:
@@ -401,6 +403,7 @@ def _show_preview(
         if not version_refusal and parsed.source and (file or parsed.task_definition):
             version_refusal = requests.check_source_with_definition(service)
         preview = replace(preview, refusals=(version_refusal,) if version_refusal else ())
+    # `steps` are the traffic shifts. The last one is at minute 0 if all traffic moves at once.
     if is_rollback_command and preview.steps and (minutes := preview.steps[-1].minute):
         hint = f"shifting traffic back takes {minutes} min; add --now to shift it all at once"
         preview = replace(preview, notes=(hint, *preview.notes))
@@ -418,7 +421,7 @@ def _confirm_or_report(
     exit_code = _confirm_start(command, preview, options, ignores_alarms=ignores_alarms)
     if exit_code is not None and options.output == "json":
         ending = "refused" if exit_code else "skipped"
-        put("json", {"execution": None, "ending": ending, "preview": to_json(preview)}, str)
+        put("json", {"execution": None, "ending": ending, "preview": to_json(preview)}, as_text=str)
     return exit_code
 
 

@@ -94,6 +94,7 @@ def run_checks(service: Service) -> tuple[Group, ...]:
         capabilities,
         required_environment,
         installed=find_stored_configuration(guard),
+        # Whether the team's own CDK app manages the guard's stack.
         in_own_app=bool(guard and guard.stored and guard.in_own_app),
         installing=getattr(service.options, "verb", "") == "install",
         profile=service.options.profile,

@@ -57,6 +57,7 @@ def _run_list(options: argparse.Namespace) -> int:
     account = Account(names, options.region, options.profile)
     cached_client = functools.cache(lambda service: account.client(service, _READ_TIMEOUT_SECONDS))
 
+    # Callers may pass a read timeout, which is ignored in favour of this command's own.
     def client(service: str, *_: int) -> Client:
         with lock:  # a session cannot create two clients at once
             return cached_client(service)

@@ -114,6 +114,7 @@ def _run_unlock(service: Service, options: argparse.Namespace) -> int:
     tell(risk)
     if not options.yes and not ask_yes_no(f"Unlock {unlock.nodes}? [y/N] "):
         return report_exit("unlock", "cancelled; nothing was changed", ExitCode.REFUSED)
+    # `overrides.unlock` removes the locks, and returns the tasks that it released.
     document = {**to_json(unlock), "released": overrides.unlock(unlock)}
     text = f"{unlock.text} When you are done, run `quorumshift resume`."
     put(options.output, document, lambda: text)

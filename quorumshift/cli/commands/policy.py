@@ -71,7 +71,7 @@ def _print_guard_policy(service: Service, options: argparse.Namespace) -> int:
             'this command requires deployment.engine = "rolling". For blue/green, see '
             "docs/reference/permissions.md"
         )
-    account_arn = service.account.arn("", "")
+    account_arn = service.account.arn("", "")  # has only the partition, region and account ID
     policies = Policies(
         service.configuration, account_arn, _look_up_resources(service, options.kind)
     )

@@ -3,6 +3,8 @@
 A Lambda function plans and performs the recovery. Its plan identifies the method that the operator
 agrees to: the member to restart, the snapshot to restore, or a new, empty cluster. If the function
 has no method, the command prints instructions for a manual restore.
+
+``plan.address`` is the task to restart, and is empty if the plan starts a new, empty cluster.
 """
 
 from __future__ import annotations
@@ -108,10 +110,8 @@ def _plan_and_recover(service: Service, options: argparse.Namespace) -> int:
     result = function.plan()
     if not result.plan.confirmation_key:  # an automatic recovery is unnecessary or impossible
         return _show_manual_recovery(service, result.plan, snapshots or (), options)
-    if options.snapshot not in (
-        "",
-        result.plan.confirmation_key,
-    ):  # the plan doesn't restore that snapshot
+    # If the plan restores a snapshot, its confirmation key is that snapshot's location.
+    if options.snapshot not in ("", result.plan.confirmation_key):
         raise InvalidRequest(
             "cannot use --snapshot, because either a voter still has its data or the installed "
             "guard is too old. Omit --snapshot to see the recovery plan"
@@ -139,10 +139,10 @@ def _plan_manual_recovery(service: Service) -> RecoveryPlan:
     from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision, RecoveryPlan
 
     try:
-        cluster = service.observe_at_once.observe(None).cluster
+        cluster = service.observe_at_once.observe(None).cluster  # not for a specific deployment
     except ObservationFailed as error:
         return RecoveryPlan(RecoveryDecision.BY_HAND, f"Cannot read the cluster's state: {error}.")
-    if cluster.unsupported:
+    if cluster.unsupported:  # the reasons why quorumshift can't work with this cluster
         return RecoveryPlan(RecoveryDecision.BY_HAND, " ".join(cluster.unsupported))
     if cluster.membership_unknown or not evaluate_health(cluster, service.policy).leader:
         return RecoveryPlan(RecoveryDecision.BY_HAND, "Could not reach a quorum of voters.")
@@ -172,7 +172,7 @@ def _show_manual_recovery(
     if snapshots:
         best = choose_snapshot(snapshots, daily=bool(service.configuration.raft.snapshot_daily))
         chosen = next((saved for saved in snapshots if saved.location == options.snapshot), best)
-        restore = ManualRestore(chosen, list_restore_cautions(chosen, snapshots), ())
+        restore = ManualRestore(chosen, list_restore_cautions(chosen, snapshots), steps=())
         if options.snapshot or plan.decision is RecoveryDecision.BY_HAND:
             steps = build_restore_steps(service, chosen)
             restore = ManualRestore(chosen, (*restore.cautions, _LAST_RESORT_WARNING), steps)

@@ -125,7 +125,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         return _skip_rule(service, overrides, Rule(options.skip), options)
     if hold is None:
         return _refuse("no deployment is held. Run `quorumshift status` to see the current state")
-    if hold.twins:
+    if hold.twins:  # continuing would be unsafe; `ways` lists the operator's options
         return _refuse(f"{hold.twins}. Next: {hold.ways}")
     freeze_reason = why_frozen(
         deployment_config.freezes, deployment_config.freeze_time_zone, time.time()
@@ -141,6 +141,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         tell(_describe_skip_risk(Rule(options.skip)))
     if not options.yes and not ask_yes_no("Replace the remaining nodes anyway? [y/N] "):
         return _refuse("cancelled at the prompt")
+    # Check again, because the prompt may have taken a long time.
     if rolling.hold() != hold or ((execution := service.executions.latest()) and execution.running):
         return _refuse(
             "someone else has already acted on the held deployment. Follow it with "

@@ -99,6 +99,7 @@ def _run_selftest(options: argparse.Namespace) -> int:
     """Check the options, and run a self-test or clean up earlier ones. Return the exit code."""
     from quorumshift.adapters.aws.account import Account, readable_errors
 
+    # Only the blue/green engines have safety probes. `names.engine` is empty for the guard.
     is_blue_green = options.engine and registry.engine(options.engine).safety_probes
     names = RunNames.generate(quick=options.quick, engine=options.engine if is_blue_green else "")
     _check_usage(options, names)

@@ -221,6 +221,7 @@ def _build_rollback_request(
     """
     from quorumshift.cli.preview import list_firing_alarms
 
+    # `refusals` maps each option that the engine doesn't support to the reason.
     if options.now and (reason := service.engine.refusals.get("--now")):
         raise InvalidRequest(f"--now: {reason}; remove this option")
     if options.no_bake and not service.node_by_node:
@@ -232,8 +233,10 @@ def _build_rollback_request(
         "approval": options.approval_at or bool(options.approval),
         "skipSnapshot": options.no_snapshot or None,
         "skipBake": options.no_bake or None,
+        # Selects the images by the digests that ran, instead of by their tags.
         "asServed": service.views.rolls_back_as_served,
     }
+    # This lists the pre-deploy steps' Lambda functions, and doesn't run them.
     if service.configuration.check_functions(pre_deploy=True):
         request["asServed"] = True  # identifies a rollback, which skips the pre-deploy steps
     if options.now:

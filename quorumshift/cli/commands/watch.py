@@ -131,7 +131,7 @@ def follow_execution(
         f"the deployment is still running. Follow it with `quorumshift watch {name}`, or stop it "
         f"with `quorumshift stop {name}`"
     )
-    timeout = getattr(options, "timeout", None)
+    timeout = getattr(options, "timeout", None)  # `stop` has no --timeout
     try:
         with _open_view(service, execution, options, from_now) as (timeline, view):
             should_stop = partial(has_reached, point=until) if until else None

@@ -1,7 +1,8 @@
 """Builds a deployment's web page as a single, self-contained HTML file.
 
 In the page's data, ``news`` holds the timeline entries, and ``frames`` holds the changes to the
-deployment's state over time, which the page replays.
+deployment's state over time, which the page replays. *Snapshots* here are those states, and not
+backups of the cluster's data.
 """
 
 from __future__ import annotations
@@ -146,6 +147,7 @@ class PageModel(Timeline):
         self._apply_pending_events()
         frames = self._snapshots.frames
         entries = self.entries
+        # A held rolling deployment also fails its execution, but its result is known.
         is_held = get_mapping(execution_record, "nodeByNode").get("held")
         is_inconclusive = execution_record["ending"] in _INCONCLUSIVE_RESULTS and not is_held
         page_data = {

@@ -2,7 +2,7 @@
 
 ``deploy`` polls everything every half minute, and ``handover`` observes the Raft cluster before
 each step. Each observation becomes a *frame*. A frame holds only what has changed, so that the page
-stays small.
+stays small. A *snapshot* here is such a state, and not a backup. A node's ``standing`` is its role.
 """
 
 from __future__ import annotations
@@ -94,6 +94,7 @@ class SnapshotSeries:
 
     def add_event(self, event: Event) -> None:
         """Add a ``deploy`` event. Entering a state sets the caption, and leaving one adds data."""
+        # An event without data doesn't identify the engine, so default to the previous view's type.
         self._view = choose_view(event.document, type(self._view))
         if event.type is EventType.ENTERED and event.state in STATES:
             if not STATES[event.state].is_hidden_in_reports:
@@ -254,7 +255,7 @@ class SnapshotSeries:
         """
         if state == OBSERVE:
             return self._build_cluster_fields(
-                from_json(ClusterState, document["observation"]).cluster, {}
+                from_json(ClusterState, document["observation"]).cluster, stored_evidence={}
             )
         refusal = ""
         if state == PLAN:
@@ -267,10 +268,11 @@ class SnapshotSeries:
                     *self._goal_changes,
                     {"done": len(self._completed_steps), "goal": goal, "why": why},
                 ]
+            # The path's first row is the present, and has no step.
             self._remaining_steps = [
                 self._serialize_step(row) for row in self._iteration.plan.path[1:]
             ]
-        elif self._iteration is not None:
+        elif self._iteration is not None:  # the act state
             refusal = from_json(StepResult, document["act"]).refused
             if not refusal:
                 self._completed_steps = [*self._completed_steps, *self._remaining_steps[:1]]
@@ -329,6 +331,7 @@ def _serialize_node(
         "address": node.address,
         "colour": node.colour.value,
         "zone": node.zone,
+        # A declared server has no member list, so the page doesn't call its nodes voters.
         "standing": "node" if observation.declared and is_voter else node.role.value,
         "leads": node.address == leader,
         "healthy": node.address in healthy_voters if is_voter else node.ready,
@@ -341,7 +344,12 @@ def _serialize_node(
 
 
 def _are_all_members_blue(document: Document) -> bool:
-    """Whether all members are blue. ECS bakes green in its last stage, before the votes move."""
+    """Whether the last poll found members (voters or learners), and all of them are blue.
+
+    This shows that the handover hasn't begun. Its stage can be running already, because with the
+    ``ecs`` engine that stage includes ``termination_wait_minutes``, while green has all the
+    traffic.
+    """
     members = (
         node for node in list_observed_nodes(document) if node["standing"] in ("voter", "learner")
     )

@@ -107,6 +107,7 @@ def _run_install(service: Service) -> int:
     blue/green layouts have a load balancer."""
     from quorumshift.cli.commands.install import blue_green, guard
 
+    # An adopted service is one that existed already, and that the stacks didn't create.
     if service.options.apply_settings and service.configuration.adopt.service:
         raise InvalidRequest(
             "--apply-settings doesn't apply to an adopted service, because the stacks don't manage "

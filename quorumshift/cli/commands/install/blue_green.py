@@ -1,7 +1,8 @@
 """Creates and updates the stacks of a blue/green service.
 
 The *pipeline* is the stack that runs deployments. An *obstacle* is a reason to refuse the command.
-The installer's S3 bucket holds the stacks' templates and Lambda packages.
+The installer's S3 bucket holds the stacks' templates and Lambda packages. A *working* stack is one
+that was created successfully, and isn't half deleted.
 """
 
 from __future__ import annotations
@@ -110,7 +111,7 @@ class _Installation:
         if self._deployed:
             return []
         groups = doctor.run_checks(self._service)
-        if self._installed.stacks:
+        if self._installed.stacks:  # some stacks exist, but no working pipeline
             groups = tuple(group for group in groups if group.name in _STACK_INDEPENDENT_GROUPS)
         tell(format_problems(groups))
         blockers = list_blue_green_blockers(groups, self._service.options.skip_check or ())

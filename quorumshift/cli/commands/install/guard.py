@@ -3,6 +3,9 @@
 In *observe-only* mode, a guard watches deployments but locks nothing. An *unlock* is an override,
 stored in the ECS services' tags, that keeps the guard from locking nodes for a while. The
 installer's S3 bucket holds the Lambda packages, and ``keep_only(None)`` deletes the whole bucket.
+
+A stack ``works`` if it was created successfully. ``build_overruler`` returns the object that starts
+and ends unlocks.
 """
 
 from __future__ import annotations
@@ -120,6 +123,7 @@ def _find_retained_log_group(installer: GuardInstaller, guard_stack: Existing | 
     stack reuses it. Return an empty string if the group doesn't exist or the stack already owns it.
     """
     resources = installer.stacks.resources(guard_stack) if guard_stack and guard_stack.works else ()
+    # "Evidence" begins the log group's logical ID in the template.
     if any(entry.resource.startswith("Evidence") for entry in resources):
         return ""
     name = installer.service.settings.evidence_group
@@ -198,6 +202,7 @@ def _change_stacks(
             for plan in plans:
                 installer.apply(plan)
         except StackFailed:
+            # CloudFormation deletes a stack whose creation fails, which leaves the bucket unused.
             if not any(installer.stacks.find(stack.name) for stack in stacks):
                 installer.bucket.keep_only(None)
             raise
@@ -284,16 +289,15 @@ def uninstall(service: Service) -> int:
         return installer.print_result(StackEnding.REFUSED, (), refusal)
     if ending := installer.preview_and_ask(changes):
         return installer.print_result(ending, changes, "Nothing was changed.")
-    if (
-        refusal := installer.service.views.why_uninstall_must_wait()
-    ):  # the prompt may have taken a long time
+    # Check again, because the prompt may have taken a long time.
+    if refusal := installer.service.views.why_uninstall_must_wait():
         return installer.print_result(StackEnding.REFUSED, (), refusal)
-    if not installer.observes:
+    if not installer.observes:  # an observe-only guard sets no locks
         tell(build_overruler(installer.service).unlock_for_removal(somebody()))
     tell(SLOW_DELETION_NOTE)
     retained = installer.stacks.delete(guard_stack)
     installer.bucket.keep_only(None)
-    build_overruler(installer.service).remove_unlock_tags()  # removes the unlock tags
+    build_overruler(installer.service).remove_unlock_tags()
     text = "Removed the guard and all its locks. Deployments are no longer protected."
     if retained:
         text += f" Kept: {', '.join(retained)}."

@@ -72,6 +72,7 @@ def find_missing_permissions(service: Service) -> str:
     if CHECK_NAME in (service.options.skip_check or ()):
         return ""
     caller = service.client("sts").get_caller_identity()["Arn"]
+    # This ARN has only the partition, region and account ID.
     policies = Policies(service.configuration, service.account.arn("", ""))
     if not (denied := list_denied_actions(service.client("iam"), caller, policies)):
         return ""

@@ -66,7 +66,7 @@ class Installer:
                 f"stack {name} already exists and wasn't created by quorumshift. Choose a "
                 "different service.name"
             )
-        if stack.bucket not in ("", self.bucket.name):
+        if stack.bucket not in ("", self.bucket.name):  # a stack that the CDK deployed has none
             raise InvalidRequest(
                 f"stack {name} is managed by Terraform. Use Terraform to {self.command} the guard"
             )

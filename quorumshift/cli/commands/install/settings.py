@@ -56,7 +56,7 @@ def _deploy_settings(options: argparse.Namespace) -> int:
     deploy_options = parser.parse_args(["--apply-settings"])
     for name in ("config", "region", "profile", "debug"):
         setattr(deploy_options, name, getattr(options, name))
-    already_confirmed = not options.apply_settings
+    already_confirmed = not options.apply_settings  # `_ask_to_deploy` has prompted
     deploy_options.yes = options.yes or already_confirmed
     with contextlib.redirect_stdout(sys.stderr):  # standard output is for the result of `install`
         return deploy.run(deploy_options)

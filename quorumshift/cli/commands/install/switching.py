@@ -37,8 +37,9 @@ def unlock_during_update(service: Service) -> Iterator[None]:
     the update, so the nodes stay unlocked.
     """
     overrides = build_overruler(service)
+    # Naming no node unlocks all of them.
     unlock, _ = overrides.plan_unlock(
-        (), _UNLOCK_SECONDS, somebody(), "switching to observe-only mode"
+        names=(), seconds=_UNLOCK_SECONDS, by=somebody(), reason="switching to observe-only mode"
     )
     tell(f"Unlocked {len(overrides.unlock(unlock))} tasks. Deployments are no longer guarded.")
     try:

@@ -76,6 +76,6 @@ def wait_for_cluster(
 
 def _read_status(service: Service) -> ClusterStatus:
     """Read the cluster as ``quorumshift status`` does. Its ``trouble`` key holds any read error."""
-    status, nodes, deployment = look_at_cluster(service, None)
+    status, nodes, deployment = look_at_cluster(service, None)  # not for a specific deployment
     healthy = get_mapping(get_mapping(status, "cluster"), "evidence").get("healthy") or ()
-    return ClusterStatus(nodes, healthy, bool(deployment), status["trouble"])
+    return ClusterStatus(nodes, healthy, is_deploying=bool(deployment), error=status["trouble"])
