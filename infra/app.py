@@ -90,6 +90,7 @@ def refuse_conflicts(loaded_files: Sequence[tuple[Path, Configuration]]) -> None
     for path, configuration in loaded_files:
         for key, name, remedy in _list_exclusive_resources(configuration):
             first_path = owners.setdefault((key, name), path)
+            # Compared by identity, so a file that is passed twice conflicts with itself.
             if first_path is not path:
                 raise InvalidConfiguration(
                     f'{path}: {key} "{name}" is also used in {first_path}. {remedy}'
@@ -100,6 +101,7 @@ def _list_exclusive_resources(configuration: Configuration) -> Iterator[tuple[st
     """Yield (label, name, remedy for a conflict) for each resource that two services can't share.
 
     All other AWS names are derived from ``service.name``, so they need no check of their own.
+    ``adopt`` lists the existing resources that the stacks use instead of creating their own.
     """
     names, adopt = configuration.names, configuration.adopt
     rename_remedy = "Rename one of them"
@@ -114,7 +116,7 @@ def _list_exclusive_resources(configuration: Configuration) -> Iterator[tuple[st
         )
     yield "names.family", names.family, rename_remedy
     yield "names.application", names.application, rename_remedy
-    if not configuration.notifications.topic:
+    if not configuration.notifications.topic:  # an existing topic can be shared
         yield "names.topic", names.topic, rename_remedy
     if not adopt.cluster:
         remedy = (
@@ -135,7 +137,8 @@ def _list_exclusive_resources(configuration: Configuration) -> Iterator[tuple[st
         (balancer.test_listener_port, adopt.test_listener),
     ):
         if listener and configuration.created_for_ecs:
-            # The stack only adds a rule to the listener, so services can share the listener itself.
+            # For a new service with the ``ecs`` engine, the stack only adds a rule to the listener,
+            # so services can share the listener itself.
             rule = f"{listener} with priority {balancer.rule_priority}"
             yield "listener rule", rule, "Change load_balancer.rule_priority in one of the files"
             continue

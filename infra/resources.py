@@ -65,6 +65,7 @@ class TargetGroupNames:
 
     @classmethod
     def from_arn(cls, arn: str) -> TargetGroupNames:
+        # arn:aws:elasticloadbalancing:<region>:<account>:targetgroup/<name>/<id>
         full_name = arn.rpartition(":")[2]
         return cls(name=full_name.split("/")[1], full_name=full_name)
 
@@ -199,6 +200,6 @@ def build_stack_properties(
         "stack_name": f"{service.name}-{part}",
         "description": f"Service {service.name}: {description}",
         "tags": build_stack_tags(configuration),
-        "termination_protection": environment.is_kept,
+        "termination_protection": environment.is_kept,  # false for staging, dev and the like
         "suppress_template_indentation": True,
     }

@@ -1,7 +1,8 @@
 """Synthesizes the stacks of each service, in their order: network, service, deployment.
 
-A stack is left out if everything in it is adopted. Importing this module imports the CDK, which
-takes seconds and starts Node. So ``infra/app.py`` checks the configurations first.
+A stack is left out if everything in it is *adopted*: it already exists, and is listed in
+``[adopt]``. Importing this module imports the CDK, which takes seconds and starts Node. So
+``infra/app.py`` checks the configurations first.
 """
 
 from __future__ import annotations
@@ -32,23 +33,25 @@ WORKFLOWS = ROOT / "workflows" / "golden"
 def add_stacks(scope: Construct, configuration: Configuration, artifacts: Artifacts) -> None:
     """Add the stacks of one service to ``scope``."""
     earlier_stacks: list[Stack] = []
-    if is_needed(configuration):
+    if is_needed(configuration):  # the network stack has a VPC, security group or rule to create
         network_stack = NetworkStack(scope, configuration)
         network = network_stack.resources
         earlier_stacks.append(network_stack)
     else:
         network = NetworkResources.adopted(configuration)
     if configuration.adopt.service:
-        traffic = None
+        traffic = None  # a blue/green stack then takes the load balancer from [adopt]
         service = ServiceResources.adopted(configuration)
     else:
         service_stack = ServiceStack(scope, configuration, network)
         traffic, service = service_stack.traffic, service_stack.service
         _deploy_after(service_stack, earlier_stacks)
         earlier_stacks.append(service_stack)
-    stack_type = resources_of(configuration).deployment_stack
+    stack_type = resources_of(configuration).deployment_stack  # depends on the engine
     deployment = stack_type(scope, configuration, network, traffic, service, artifacts)
     _deploy_after(deployment, earlier_stacks)
+    # Let each stack refuse updates that would harm the tasks. The guard of an adopted service needs
+    # no such check, because its stack owns nothing that the tasks depend on.
     if configuration.checks_updates:
         for stack in earlier_stacks:
             UpdateCheck(stack, configuration, artifacts)
@@ -126,7 +129,7 @@ class LambdaPackages:
         if not libraries.needs_libraries(configuration):
             return None
         architecture = configuration.functions.architecture
-        unused = libraries.find_unused(configuration)
+        unused = libraries.find_unused(configuration)  # those that only other servers need
         name = "-without-".join((architecture, *unused))
         if name not in self._layers:
             folder = self._libraries_folder

@@ -125,7 +125,7 @@ def check_module_inputs(loaded_files: Sequence[tuple[Path, Configuration]], fold
         )
     engine = configuration.deployment.engine
     cdk_advice = "or omit --format terraform and deploy with the CDK"
-    if configuration.layout.has_load_balancer:
+    if configuration.layout.has_load_balancer:  # a blue/green engine
         raise InvalidConfiguration(
             f'{file}: deployment.engine = "{engine}" modifies the service and its listeners, and '
             f'Terraform would revert those changes. Use the "rolling" engine, {cdk_advice}'
@@ -153,6 +153,7 @@ def _may_overwrite(folder: Path) -> bool:
 def write_module(assembly: Path, folder: Path) -> None:
     """Write ``main.tf`` and ``assets/`` to ``folder``, from the cloud assembly of a guard's
     stack."""
+    # ``stack.objects`` maps S3 keys to the files to upload. ``stack.key`` is the template's key.
     (stack,) = stacks_of(assembly)
     main = _MAIN.substitute(
         header=_HEADER,
@@ -161,7 +162,7 @@ def write_module(assembly: Path, folder: Path) -> None:
         assets="\n".join(f"    {_quote_hcl(key)}," for key in sorted(stack.objects)),
         name=_quote_hcl(stack.name),
         template=stack.key,
-        bucket=BUCKET,
+        bucket=BUCKET,  # the name of the stack parameter that receives the bucket
         tags=", ".join(
             f"{_quote_hcl(tag)} = {_quote_hcl(text)}" for tag, text in stack.tags.items()
         ),

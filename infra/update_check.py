@@ -1,7 +1,7 @@
 """Lets a stack refuse an update that would harm the running service. See ``quorumshift.updates``.
 
 Each stack has its own copy of the function, because the stacks are upgraded and deleted one at a
-time, and which of them exist depends on what is adopted.
+time, and which of them exist depends on which existing resources ``[adopt]`` lists.
 """
 
 from __future__ import annotations
@@ -43,6 +43,7 @@ class UpdateCheck(Construct):
         part = stack.node.id.rpartition("-")[2]  # network, service or deployment
         super().__init__(stack, f"{part.title()}UpdateCheck")
         self._configuration = configuration
+        # The JSON of only those configuration keys whose edits could harm the tasks.
         self._checked_keys = select_checked_keys(as_stored(configuration))
         digest = _hash_text(self._checked_keys)
         names = configuration.names
@@ -66,7 +67,7 @@ class UpdateCheck(Construct):
         """Add a check of the new connection settings, which runs after the ``Observe`` function has
         been updated. The digest makes it run when only the database's CA certificates change, too.
         """
-        ca_file = self._configuration.registry.certificates
+        ca_file = self._configuration.registry.certificates  # of the database with the Raft IDs
         certificates = read_certificates(Path(ca_file)) if ca_file else ""
         observe = Stack.of(self).node.find_child("Functions").node.find_child(OBSERVE)
         self._add_check("connection", DatabaseCa=_hash_text(certificates)).node.add_dependency(
@@ -74,7 +75,11 @@ class UpdateCheck(Construct):
         )
 
     def _add_check(self, check: str, **properties: str) -> CfnResource:
-        """Add a custom resource that runs the named check whenever its properties change."""
+        """Add a custom resource that runs the named check whenever its properties change.
+
+        ``edit`` compares the old and new configurations. ``connection`` tests the new settings for
+        connecting to the nodes.
+        """
         return CfnResource(
             self,
             check.title(),
@@ -98,7 +103,7 @@ def _list_statements(arns: Arns, configuration: Configuration) -> list[dict[str,
         # The role is updated before the check runs, and the edit may rename the service.
         allow("ecs:DescribeServices", arns.of("ecs", "service", "*")),
         allow("ecs:DescribeTaskDefinition", "*"),
-        allow("lambda:InvokeFunction", arns.function(OBSERVE)),
+        allow("lambda:InvokeFunction", arns.function(OBSERVE)),  # it queries the nodes
     ]
     if configuration.layout.has_load_balancer:
         statements += [allow(f"elasticloadbalancing:{verb}", "*") for verb in _BALANCER_READS]

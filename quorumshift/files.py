@@ -69,6 +69,7 @@ def read_bytes(file: Path | str) -> bytes:
     """Return the content of a file, or of standard input for ``-``. Raises ``BadFile``."""
     try:
         if file == STANDARD_INPUT:
+            # A replaced ``sys.stdin``, such as a StringIO, may have no binary buffer.
             data = getattr(sys.stdin, "buffer", sys.stdin).read(MAX_FILE_BYTES + 1)
             content = data.encode() if isinstance(data, str) else data
         else:
@@ -117,6 +118,7 @@ def parse_json(text: str, file: Path | str) -> Any:
         return json.loads(text, parse_constant=reject_nan_or_infinity)
     except json.JSONDecodeError as error:
         before, rest = text[: error.pos].rstrip(), text[error.pos :]
+        # Some messages lead up to a position, as in "Unterminated string starting at".
         reason = error.msg.removesuffix(" at").removesuffix(" starting")
         if rest.startswith(("//", "/*", "#")):
             reason = "comments are not allowed"
@@ -129,7 +131,7 @@ def parse_json(text: str, file: Path | str) -> Any:
         raise BadFile(
             file, f"not valid JSON: {reason} (column {error.colno})", error.lineno
         ) from None
-    except ValueError:
+    except ValueError:  # Python limits the digits that int() converts
         raise BadFile(file, "has a number with too many digits") from None
 
 
@@ -144,7 +146,7 @@ def read_toml(file: Path | str) -> tuple[str, dict[str, Any]]:
         line = int(match[1]) if match else 0
         advice = _suggest_toml_fix(text.split("\n")[line - 1], str(error)) if line else ""
         raise BadFile(file, f"not valid TOML: {error}{advice}", line) from None
-    except ValueError:
+    except ValueError:  # Python limits the digits that int() converts
         raise BadFile(file, "has a number with too many digits") from None
     _check_values(tables, file)
     return text, tables
@@ -297,6 +299,7 @@ def read_certificates(file: Path) -> str:
         raise _build_error_at(file, open_header, f"a certificate is truncated; {_DOWNLOAD_AGAIN}")
     if not certificates:
         raise BadFile(file, "contains no PEM certificate")
+    # The file was cut off in the middle of a BEGIN line.
     if partial_header := re.search(r"^[ \t]*-----B[A-Z ]*-{0,4}\s*\Z", text, re.M):
         raise _build_error_at(
             file, partial_header, f"a certificate is truncated; {_DOWNLOAD_AGAIN}"

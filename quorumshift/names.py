@@ -106,7 +106,7 @@ class Names:
     @property
     def guard(self) -> str:
         """The guard's name if ``by_guard`` is set, or an empty string. It overrides the ECS
-        service's name in ``storage_name``, because two ECS clusters can have services with the same
+        service's name in ``store``, because two ECS clusters can have services with the same
         name."""
         return self.root if self.by_guard else ""
 

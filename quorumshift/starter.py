@@ -1,7 +1,7 @@
 """Builds the starter files that ``quorumshift init --server`` writes.
 
 They consist of the templates in a server's ``starter`` folder, and its launcher as one executable
-file.
+file. ``insert_team_tables`` adds ``[environment]`` and ``[notifications]`` to a configuration.
 """
 
 from __future__ import annotations
@@ -81,6 +81,7 @@ def build_files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
 
 
 def _get_starter_folder(server: str) -> Path:
+    # ``SERVERS`` maps each name to its package, such as ``quorumshift.servers.etcd``.
     return _SOURCES.joinpath(*registry.SERVERS[server].split("."), "starter")
 
 
@@ -97,7 +98,7 @@ def build_launcher(server: str) -> bytes:
     for folder in (Path("quorumshift", "launcher"), server_launcher_folder):
         for file in sorted((_SOURCES / folder).glob("*.py")):
             sources[(folder / file.name).as_posix()] = file.read_bytes()
-    sources |= _read_library_files("h11")
+    sources |= _read_library_files("h11")  # the launcher's HTTP library
     buffer = io.BytesIO()
     buffer.write(b"#!/usr/bin/env python3\n")
     with zipfile.ZipFile(buffer, "w") as archive:

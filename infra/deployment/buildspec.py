@@ -4,7 +4,8 @@ A tag never moves. An image is tagged with its commit, or with ``<commit>-<finge
 the fingerprint is a hash of the settings that affect the image. If the tag exists already, nothing
 is built. The digest behind the tag is what gets deployed.
 
-Each command is one line, and the commands share only exported variables.
+Each command is one line, and the commands share only exported variables. ``Build`` is the
+``[build]`` table of the configuration.
 """
 
 from __future__ import annotations
@@ -50,6 +51,7 @@ def make_buildspec(
 
     choose_tag = f'export IMAGE="$IMAGE-{fingerprint}"'
     if _prefers_commit_tag(build):
+        # Add the fingerprint only if an image with other settings already has the plain tag.
         choose_tag = f"if {_IMAGE_EXISTS} && ! {image_matches}; then {choose_tag}; fi"
 
     environment: dict[str, Any] = {"exported-variables": ["IMAGE", "IMAGE_DIGEST"]}

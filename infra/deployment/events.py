@@ -2,6 +2,8 @@
 
 ``Reconcile``, ``Watchdog``, ``Wake`` and ``Keep`` (the periodic reconciler) are Lambda functions.
 ``deploy``, ``handover`` and ``pings`` are state machines. ``accept`` suppresses a cdk-nag rule.
+``names.root`` is the prefix of the resources' names. Here, the *canary* isn't a node: it's a
+scheduled redeployment of the current revision.
 """
 
 from __future__ import annotations
@@ -411,12 +413,12 @@ def _schedule_daily_snapshot(
         name=arns.names.backup,
         description="Saves a snapshot if the last one is a day old",
         schedule_expression="rate(1 hour)",  # so a failure is tried again soon
-        flexible_time_window=_build_time_window(0),
+        flexible_time_window=_build_time_window(minutes=0),
         state="ENABLED",
         target=_build_retrying_target(
             arns.function(SAVE_SNAPSHOT),
             role,
-            {DAILY: True},
+            {DAILY: True},  # asks for the daily snapshot, not a pre-deployment one
             dead_letters,
             max_age_seconds=1800,
             max_retries=3,
@@ -433,7 +435,7 @@ def _schedule_pings(scope: Construct, arns: Arns, role: iam.IRole) -> None:
         name=arns.names.pings,
         description="Pings the Lambda functions so that they do not become inactive",
         schedule_expression=_TWICE_A_WEEK,
-        flexible_time_window=_build_time_window(0),
+        flexible_time_window=_build_time_window(minutes=0),
         state="ENABLED",
         target=_Schedule.TargetProperty(arn=pings_arn, role_arn=role.role_arn, input="{}"),
     )
@@ -453,14 +455,14 @@ def _schedule_periodic_reconciler(
         description=f"Reconciles locks, voters, scaling and deployments for {names.service} when "
         "no execution is managing them",
         schedule_expression=f"rate({RECONCILER_INTERVAL_SECONDS // 60} minutes)",
-        flexible_time_window=_build_time_window(0),
+        flexible_time_window=_build_time_window(minutes=0),
         state="ENABLED",
         target=_build_retrying_target(
             keep_function.function_arn,
             role,
-            {},
-            dead_letters,
-            RECONCILER_INTERVAL_SECONDS,
+            payload={},
+            dead_letters=dead_letters,
+            max_age_seconds=RECONCILER_INTERVAL_SECONDS,
             max_retries=3,
         ),
     )
@@ -499,7 +501,7 @@ def _create_scheduler_role(
         scope,
         "Role",
         service="scheduler",
-        source=arns.schedule_group(),
+        source=arns.schedule_group(),  # only for schedules in the default group
         description=description,
         statements=statements,
     )

@@ -49,6 +49,7 @@ class ImageBuild(Construct):
         build = configuration.build
         allowed_repositories = configuration.images.allow
         architecture = configuration.service.architecture
+        # ``build.repository`` is https://github.com/<owner>/<repository>.
         owner, repository = urlsplit(build.repository).path.strip("/").split("/")
         log_group_name = names.build_log_group
         log_group = logs.LogGroup(
@@ -73,7 +74,7 @@ class ImageBuild(Construct):
             ),
             environment=codebuild.BuildEnvironment(
                 build_image=_BUILD_IMAGES[architecture],
-                compute_type=_COMPUTE_TYPES.get(build.size),
+                compute_type=_COMPUTE_TYPES.get(build.size),  # None: the build image's default
                 privileged=True,
             ),
             environment_variables={
@@ -121,6 +122,7 @@ class ImageBuild(Construct):
             )
         ]
         if base_images := arns.allowed_repositories(allowed_repositories):
+            # Merged into one statement, because IAM limits the size of a role's policies.
             statements += joined(allow(action, *base_images) for action in PULL_IMAGES)
         statements.append(allow("ecr:GetAuthorizationToken", "*"))
         statements += [

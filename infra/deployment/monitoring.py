@@ -1,4 +1,8 @@
-"""Creates the topic, the alarms and the dashboard of a service."""
+"""Creates the topic, the alarms and the dashboard of a service.
+
+``names.root`` is the prefix of the resources' names. ``names.store`` identifies the service in
+quorumshift's own metrics and in the evidence log's name.
+"""
 
 from __future__ import annotations
 
@@ -306,6 +310,7 @@ class OperatingAlarms(Construct):
             "raft.lock_minutes after the function stops.",
             cloudwatch.Metric(
                 namespace=NAMESPACE,
+                # Counts the problems that remain after each run of the periodic reconciler.
                 metric_name=GAPS_METRIC,
                 dimensions_map={DIMENSION: names.store},
                 statistic="Maximum",
@@ -414,6 +419,7 @@ class Dashboard(Construct):
         """Return the Markdown above the graphs: useful commands, and links to the log and alarms.
 
         The links are relative to the CloudWatch console, so they work in any AWS partition.
+        ``has_hooks`` is true for blue/green, whose hooks write their results to the evidence log.
         """
         # The console's URL fragments write the % of an escape as $25.
         encoded_group = quote(evidence_group(self._names.store), safe="").replace("%", "$25")

@@ -1,7 +1,8 @@
 """Creates the state machines, and the role with which GitHub Actions starts them.
 
 A definition refers to functions and queues with ``${Name}`` placeholders, which CloudFormation
-fills in from a mapping of substitutions.
+fills in from a mapping of substitutions. ``PINGED`` lists the Lambda functions that may be idle for
+weeks, which is all of them except the periodic reconciler.
 """
 
 from __future__ import annotations
@@ -53,6 +54,7 @@ class StateMachines(Construct):
     ) -> None:
         super().__init__(scope, "Workflows")
         arns = {state: function.function_arn for state, function in functions.items()}
+        # A waiting execution sends its task token to the queue, so that an event can wake it early.
         self._substitutions = {**arns, "Waits": token_queue.queue_url, "SendToken": _SEND_TOKEN}
         self._grants = {state: allow("lambda:InvokeFunction", arn) for state, arn in arns.items()}
         self._grants["Waits"] = allow("sqs:SendMessage", token_queue.queue_arn)
@@ -116,9 +118,11 @@ class GuardMachines(Construct):
         # reach the states of such a function.
         substitutions = {name: arns.function(name) for name in STATES} | function_arns
         pinged_functions = [name for name in PINGED if name in functions]
+        # This also covers every function that ``deploy`` and ``handover`` invoke.
         grant = allow("lambda:InvokeFunction", *(function_arns[name] for name in pinged_functions))
         role = _create_role(self, "Shared", f"State machines for {names.root}", [grant])
         log_group = _create_log_group(self, "Shared", names.root)
+        # A guard's ``handover`` machine repairs the cluster: it replaces dead voters.
         machines = (("Deploy", names.deploy, "guard"), ("Handover", names.handover, "repair"))
         for construct_id, name, file_stem in machines:
             definition = (definitions / f"{file_stem}.asl.json").read_text(encoding="utf-8")
@@ -215,7 +219,7 @@ def _create_role(
         scope,
         f"{construct_id}Role",
         service="states",
-        source=anything_of(scope, "states"),
+        source=anything_of(scope, "states"),  # any state machine in this account and region
         description=description,
         statements=[*grants, *(allow(action, "*") for action in (*LOG_DELIVERY, *SAMPLED_TRACING))],
     )
@@ -260,7 +264,7 @@ class GitHubRole(Construct):
             ],
             description=f"Lets GitHub Actions start and monitor deployments of {names.service}",
             role_name=names.github_role(Stack.of(self).region),
-            longest=Duration.hours(MAX_SESSION_HOURS),
+            longest=Duration.hours(MAX_SESSION_HOURS),  # the maximum session duration
         )
         # The output keeps this name, whatever the constructs around it are called.
         CfnOutput(self, "RoleArn", value=role.role_arn).override_logical_id("GitHubRole")

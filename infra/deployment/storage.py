@@ -1,6 +1,7 @@
 """Creates the evidence log, the DynamoDB tables, and the bucket for snapshots.
 
 ``accept`` suppresses a cdk-nag rule: DDB3 requires point-in-time recovery, and S1 access logs.
+``names.store`` identifies the service in the names of its tables and evidence log.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ def create_evidence_log(
     ``adopted`` means that the stack uses an existing ECS service or deployment group that it would
     otherwise create.
     """
-    retain = configuration.environment.is_kept
+    retain = configuration.environment.is_kept  # a protected environment, such as production
     return logs.LogGroup(
         scope,
         # If somebody adopts the service or the deployment group that this very stack has created,

@@ -1,4 +1,7 @@
-"""Creates CodeDeploy's application, deployment group and role."""
+"""Creates CodeDeploy's application, deployment group and role.
+
+A resource is *adopted* if it already exists and is listed in ``[adopt]``, so no stack creates it.
+"""
 
 from __future__ import annotations
 
@@ -43,14 +46,16 @@ class Resources(BlueGreenResources):
         resources."""
         arns = self.arns
         group = _format_group_arn(arns)
-        application = arns.of("codedeploy", "application", arns.names.application, ":")
+        application = arns.of("codedeploy", "application", arns.names.application, separator=":")
         resources = {
             "codedeploy:BatchGetDeployments": group,
             "codedeploy:CreateDeployment": group,
             "codedeploy:GetApplicationRevision": application,
             "codedeploy:GetDeployment": group,
             # A request may name any configuration.
-            "codedeploy:GetDeploymentConfig": arns.of("codedeploy", "deploymentconfig", "*", ":"),
+            "codedeploy:GetDeploymentConfig": arns.of(
+                "codedeploy", "deploymentconfig", "*", separator=":"
+            ),
             "codedeploy:GetDeploymentGroup": group,
             "codedeploy:ListDeployments": group,
             "codedeploy:RegisterApplicationRevision": application,
@@ -67,10 +72,10 @@ class Resources(BlueGreenResources):
         if self.configuration.layout.rule_groups:  # an adopted listener may route by rules
             rule_readers = [spec.name for spec in SPECS if Need.READ_ROUTES in spec.actions]
             if self.configuration.compares_metrics:
-                rule_readers += COMPARE_METRICS
+                rule_readers += COMPARE_METRICS  # keyed by the functions that run metric checks
             actions |= dict.fromkeys(rule_readers, (_READ_RULES,))
-            # These two functions check the traffic shift. They run outside the VPC, so the VPC
-            # needs no route to the load balancer's API.
+            # The last hook and the handover's planner check the traffic shift. They run outside the
+            # VPC, so the VPC needs no route to the load balancer's API.
             actions |= dict.fromkeys((HANDOVER_STAGE, "Plan"), _CHECK_TRAFFIC_SHIFT)
         return actions
 
@@ -152,7 +157,7 @@ class DeploymentGroup(Construct):
         statements = [
             allow("ecs:DescribeServices", arns.service()),
             allow("ecs:UpdateServicePrimaryTaskSet", arns.service()),
-            allow("ecs:CreateTaskSet", "*"),
+            allow("ecs:CreateTaskSet", "*"),  # a task set has no ID until it is created
             allow(
                 "ecs:DeleteTaskSet",
                 arns.of("ecs", "task-set", f"{names.cluster}/{names.service}/*"),
@@ -183,7 +188,7 @@ class DeploymentGroup(Construct):
 
 def _format_group_arn(arns: Arns) -> str:
     name = f"{arns.names.application}/{arns.names.deployment_group}"
-    return arns.of("codedeploy", "deploymentgroup", name, ":")
+    return arns.of("codedeploy", "deploymentgroup", name, separator=":")
 
 
 def _build_target_group_pair(

@@ -41,6 +41,7 @@ class CannotBuild(Exception):
 def needs_libraries(configuration: Configuration) -> bool:
     """Whether the functions of the service need libraries that are not in Lambda's runtime."""
     kind = server_kind(configuration.raft.dialect)
+    # Behind a gRPC load balancer, the hooks need a gRPC client to test the green tasks.
     return configuration.load_balancer.grpc or kind.needs_libraries(configuration)
 
 
@@ -118,7 +119,7 @@ def _is_excluded(path: Path) -> bool:
     top_folder = path.parts[0]
     stem = path.name.partition(".")[0]
     return (
-        top_folder == "bin"
+        top_folder == "bin"  # the libraries' command-line scripts
         or (top_folder.endswith(".dist-info") and path.name != _METADATA)
         or path.suffix in _EXCLUDED_SUFFIXES
         or bool(_EXCLUDED_NAMES & {*path.parts, stem})

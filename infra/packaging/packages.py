@@ -17,7 +17,7 @@ from quorumshift.files import read_certificates
 DATABASE_CA = "database-ca.pem"
 """The name of the database's certificates in the zip."""
 _EPOCH = (1980, 1, 1, 0, 0, 0)  # the earliest time that a zip file can store
-_REGULAR_FILE = 0o100644 << 16
+_REGULAR_FILE = 0o100644 << 16  # a zip keeps the Unix mode in the upper 16 bits
 _UNIX = 3
 
 

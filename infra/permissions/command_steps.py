@@ -1,4 +1,8 @@
-"""The IAM statements for pre-deploy steps that run as ECS tasks."""
+"""The IAM statements for pre-deploy steps that run as ECS tasks.
+
+A *step* is a user's command, such as a database migration, that runs once before a deployment. Its
+tasks have their own task definition family, and carry that family's name in the tag ``TAG``.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ def allow_step_tasks(arns: Arns) -> list[dict[str, Any]]:
     at_creation = {"StringEquals": {"ecs:CreateAction": ["RegisterTaskDefinition", "RunTask"]}}
     is_step = {"StringEquals": {f"aws:ResourceTag/{TAG}": family}}
     # The task definition chooses the log group, so only the streams' prefix is known here.
-    streams = arns.of("logs", "log-group", f"*:log-stream:{family}/*", ":")
+    streams = arns.of("logs", "log-group", f"*:log-stream:{family}/*", separator=":")
     return [
         allow("ecs:RunTask", definitions) | {"Condition": in_cluster},
         allow("ecs:TagResource", definitions, arns.tasks()) | {"Condition": at_creation},

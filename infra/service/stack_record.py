@@ -28,4 +28,5 @@ def record_revision(scope: Construct, definition: ecs.TaskDefinition) -> None:
         family=name_record_family(definition.family),
         container_definitions=[container],
     )
+    # Suppress cdk-nag's rule that containers must have logging.
     accept(record, "ECS7", "this task definition never runs, so it has no logs")

@@ -1,6 +1,8 @@
 """Declares and checks ``[adopt]``: existing resources that the stacks use instead of creating.
 
 Without these checks, AWS would report a missing resource in the middle of the first deployment.
+``source.refuse`` raises ``InvalidConfiguration``. A key's ``effect`` says whether a stack update
+applies, checks or refuses an edit to the key.
 """
 
 from __future__ import annotations
@@ -224,6 +226,7 @@ class Adopt:
         """The lowest and highest port in ``host_ports``, or an empty tuple if that key isn't
         set."""
         ports = [int(port) for port in self.host_ports.split("-") if port]
+        # The key's pattern accepts any five digits, so cap the range at the highest TCP port.
         return (min(ports), min(max(ports), 65535)) if ports else ()
 
     @property
@@ -249,6 +252,8 @@ def check(configuration: Configuration, source: ConfigSource) -> None:
 def check_with_balancer(configuration: Configuration, source: ConfigSource) -> None:
     """Check the adopted network and load balancer, for a blue/green engine."""
     adopt = configuration.adopt
+    # A new service with the ``ecs`` engine gets its own listener rule, so it can use an existing
+    # listener without adopting target groups.
     _check_required_keys(
         adopt, source, _REQUIRED_KEYS_WITH_RULE if configuration.created_for_ecs else _REQUIRED_KEYS
     )
@@ -354,6 +359,7 @@ def _check_listeners_and_groups(configuration: Configuration, source: ConfigSour
     adopt = configuration.adopt
     for name in ("production_listener", "test_listener"):
         listener = getattr(adopt, name)
+        # …:listener/app/<name>/<id>/<listener id> belongs to …:loadbalancer/app/<name>/<id>.
         balancer_arn = listener.rpartition("/")[0].replace(":listener/", ":loadbalancer/")
         if listener and balancer_arn != adopt.load_balancer:
             source.refuse(f"adopt.{name}", f"must be a listener on {adopt.load_balancer}")

@@ -1,4 +1,7 @@
-"""Declares and validates ``[[checks]]``: the user's custom checks of a new version."""
+"""Declares and validates ``[[checks]]``: the user's custom checks of a new version.
+
+``source.refuse`` raises ``InvalidConfiguration``, so only the first problem is reported.
+"""
 
 from __future__ import annotations
 
@@ -213,6 +216,7 @@ def _check_metrics(entry: OwnCheck, key_path: str, source: ConfigSource) -> None
             namespaces.add(parse_metric(text).namespace)
         except ValueError as error:
             source.refuse(f"{key_path}.metrics.{name}", f"is invalid: {error}")
+    # In a condition, FILL(a, b) means a, or b if a has no data.
     if "FILL" in entry.holds and len(namespaces) > 1:
         why = "Data from another namespace can arrive later, and FILL would treat it as missing"
         source.refuse(

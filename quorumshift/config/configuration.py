@@ -1,7 +1,9 @@
 """Declares the whole of ``quorumshift.toml``, and the values derived from several of its tables.
 
 "The functions" are quorumshift's Lambda functions. A resource is *adopted* if it already exists and
-is listed in ``[adopt]``, so that the stacks don't create it.
+is listed in ``[adopt]``, so that the stacks don't create it. ``choices.kind_rules`` returns what
+is specific to a type of server, and ``choices.engine_keys`` what is specific to an engine.
+``layout.has_load_balancer`` is true for the blue/green engines, and false for the guard.
 """
 
 from __future__ import annotations
@@ -132,12 +134,13 @@ class Configuration:
         only WebSockets can be tested."""
         if self.load_balancer.grpc:
             return self.service.trial_path or GRPC_TRIAL_METHOD
-        return self.service.trial
+        return self.service.trial  # ``trial_path``, or the health path if it's on the client port
 
     @property
     def names(self) -> Names:
         """The names of the service's AWS resources, with the overrides from ``[names]``."""
         overrides = asdict(self.given_names)
+        # The user's existing topic takes the place of the one that the stacks would create.
         overrides["topic"] = self.notifications.topic or overrides["topic"]
         return Names(self.service.name, **overrides)
 
@@ -158,6 +161,7 @@ class Configuration:
     def snapshot_ports(self) -> tuple[int, ...]:
         """The port that the functions call only for a snapshot, if there is one."""
         port = choices.kind_rules(self.raft.dialect).snapshot_port(self)
+        # ``snapshot_days`` is 0 if snapshots are off. The functions call ``raft.port`` anyway.
         return (port,) if self.raft.snapshot_days and port != self.raft.port else ()
 
     @property
@@ -170,7 +174,7 @@ class Configuration:
     def provided_variables(self) -> dict[str, str]:
         """The environment variables that the stacks add to the user's own in the container."""
         variables = {"QUORUMSHIFT_PEERS": self.peers_name} if self.peers_name else {}
-        if self.raft.bootstrap_port:
+        if self.raft.bootstrap_port:  # the image has a bootstrap API, such as the launcher's
             variables |= {
                 "QUORUMSHIFT_SERVICE_PORT": str(self.service.port),
                 "QUORUMSHIFT_RAFT_PORT": str(self.raft.port),

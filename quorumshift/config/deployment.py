@@ -64,12 +64,14 @@ def _read_time_zones() -> frozenset[str]:
     ``localtime``."""
     from importlib.resources import files  # imported late: most services use only UTC
 
+    # "Factory" is the database's placeholder for a machine whose zone hasn't been set.
     return frozenset(files("tzdata").joinpath("zones").read_text("utf-8").split()) - {"Factory"}
 
 
 def _normalize_time_zone(text: str) -> str:
     """Convert a time zone to IANA's spelling, such as ``america/new york`` to
     ``America/New_York``."""
+    # Some systems keep copies of the zones in the folders posix/ and right/.
     name = re.sub("^(posix|right)/", "", text).replace(" ", "_")
     return (
         name

@@ -31,6 +31,7 @@ def list_tables() -> Iterator[tuple[str, type[Any]]]:
         if table not in SELECTORS:  # only the tables that select a server or engine have subtables
             continue
         for name, extension in load_extensions(table).items():
+            # The class of the server's or engine's own subtable, such as [raft.kafka].
             if extension.table:
                 yield f"{table}.{name}", extension.table
 
@@ -78,6 +79,7 @@ def select_checked_keys(stored_json: str) -> str:
 def read_checked_keys(stored_json: str) -> Configuration:
     """Read a stored configuration's checked and fixed keys. All other keys get their defaults."""
     tables = json.loads(select_checked_keys(stored_json))
+    # A later release may have stored the JSON, so unknown keys are ignored.
     source = ConfigSource("the stack's configuration", may_be_newer=True)
     configuration: Configuration = read_tables(Configuration, tables, source)
     return configuration

@@ -199,7 +199,7 @@ def one_of(words: Iterable[str]) -> dict[str, Any]:
 
 def normalize_host(text: str) -> str:
     """Return a DNS name in lower case, without a trailing dot."""
-    return text.lower().removesuffix(".") or text
+    return text.lower().removesuffix(".") or text  # a lone dot mustn't turn into an unset key
 
 
 def check_secret(secret: str) -> None:

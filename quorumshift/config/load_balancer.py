@@ -1,4 +1,8 @@
-"""Declares and checks ``[load_balancer]``: listeners, health checks and the trial's path."""
+"""Declares and checks ``[load_balancer]``: listeners, health checks and the trial's path.
+
+The *trial* is the hooks' test of the green tasks through the test listener. An *adopted* listener
+already exists, and is listed in ``[adopt]``. ``source.refuse`` raises ``InvalidConfiguration``.
+"""
 
 from __future__ import annotations
 
@@ -134,6 +138,7 @@ def _check_paths(configuration: Configuration, source: ConfigSource) -> None:
     """Check that the hooks and the load test have a path to request, and the health path's
     length."""
     service = configuration.service
+    # ``trial_path`` defaults to the health path, but only if that's served on ``service.port``.
     if not configuration.trial_path and not service.websocket_path:
         health_port, _ = service.health
         source.refuse(
@@ -154,6 +159,7 @@ def _check_grpc(configuration: Configuration, source: ConfigSource) -> None:
     """Check the limits in the Elastic Load Balancing User Guide, "Considerations for the gRPC
     protocol version"."""
     balancer, service = configuration.load_balancer, configuration.service
+    # Adopted listeners have their own certificates.
     if balancer.plain_http or not (balancer.certificate or configuration.adopt.test_listener):
         source.refuse(
             "load_balancer.grpc",

@@ -278,6 +278,7 @@ def check(configuration: Configuration, source: ConfigSource) -> None:
 def _check_membership(configuration: Configuration, source: ConfigSource) -> None:
     """Require a guard with static membership if quorumshift can't change the server's members."""
     server = choices.kind_rules(configuration.raft.dialect)
+    # Only the blue/green engines have ``has_load_balancer``.
     is_static_guard = (
         configuration.membership == STATIC and not configuration.layout.has_load_balancer
     )
@@ -286,6 +287,7 @@ def _check_membership(configuration: Configuration, source: ConfigSource) -> Non
         source.refuse(
             "raft.dialect", f'"{server.name}" does not support membership changes. {advice}'
         )
+    # The server has voters, but quorumshift has no way to remove one.
     if not server.full_capabilities.removal and not is_static_guard:
         source.refuse(
             "raft.dialect",
@@ -300,6 +302,7 @@ def _check_snapshots(configuration: Configuration, source: ConfigSource) -> None
     if not raft.snapshot_daily or raft.snapshot_days:
         return
     problem = "requires raft.snapshot_days. Add snapshot_days = 30, or remove this key"
+    # A server that supports snapshots lists the key as ``exclusive``.
     if "raft.snapshot_days" not in choices.kind_rules(raft.dialect).own_keys.exclusive:
         problem = "is not supported for this server. Use the server's own backup tool"
     source.refuse("raft.snapshot_daily", problem)

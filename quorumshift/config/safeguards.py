@@ -30,8 +30,8 @@ def safeguards_of_settings(settings: Settings) -> Safeguards:
         approve=settings.approve,
         irreversible=settings.irreversible,
         freeze=tuple(filter(None, settings.freezes.split("; "))),
-        bake=bool(settings.bake_minutes),
-        trial=bool(settings.trial_requests),
+        bake=bool(settings.bake_minutes),  # keeps blue running after the handover
+        trial=bool(settings.trial_requests),  # the load test of the green tasks
         snapshots=bool(settings.snapshots),
         tolerance=settings.policy.tolerance,
         minimum_voters=settings.policy.minimum_voters,
@@ -40,6 +40,7 @@ def safeguards_of_settings(settings: Settings) -> Safeguards:
 
 def safeguards_of_configuration(configuration: Configuration) -> Safeguards:
     """Return the safeguards that stacks with this configuration would have."""
+    # Settings that are built without a stack have no snapshot bucket, so ``snapshots`` is set here.
     return replace(
         safeguards_of_settings(Settings.unprovisioned(configuration)),
         alarms=configuration.alarms.own,
@@ -50,6 +51,7 @@ def safeguards_of_configuration(configuration: Configuration) -> Safeguards:
 def _hash_check(check: OwnCheck) -> str:
     """Hash a check's definition without its timeout. Defaults are left out too, so that the GitHub
     action and stacks from different releases still agree after a key is added."""
-    defaults = to_json(OwnCheck("", seconds=check.seconds))
+    # Using the check's own timeout as the default drops it from ``values``.
+    defaults = to_json(OwnCheck(name="", seconds=check.seconds))
     values = {key: value for key, value in to_json(check).items() if value != defaults[key]}
     return hashlib.sha256(json.dumps(values, sort_keys=True).encode()).hexdigest()[:12]

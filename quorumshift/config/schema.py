@@ -56,7 +56,7 @@ class ConfigSource:
     def refuse(self, key_path: str, problem: str) -> NoReturn:
         """Raise ``InvalidConfiguration`` for a key or table, with its file and line. If an option
         set the key or any part of the table, the message says so instead."""
-        paths = {key_path, key_path.partition("[")[0]}
+        paths = {key_path, key_path.partition("[")[0]}  # checks[2].name also counts as checks
         if any(key in paths or key.startswith(f"{key_path}.") for key in self.overridden):
             raise InvalidConfiguration(f"{key_path} (set by an option) {problem}")
         name = key_path if len(key_path) <= 200 else key_path[:197] + "..."
@@ -158,6 +158,7 @@ def get_sections(root_class: type[Any]) -> Mapping[str, tuple[str, Any]]:
     """Map each table's name to its field's name and type. An array of tables has a tuple type."""
     hints = typing.get_type_hints(root_class)
     return {
+        # The metadata names a table that differs from its field: [names] is ``given_names``.
         field.metadata.get("table", field.name): (field.name, hints[field.name])
         for field in dataclasses.fields(root_class)
     }
@@ -228,11 +229,13 @@ def _read_value(
         return _read_list(rule, value, key_path, source)
     if typing.get_origin(value_type) is not None:  # Mapping is the only other generic type
         return _read_mapping(typing.get_args(value_type)[1], rule, value, key_path, source)
+    # A declared server's checks: one per line, written as a list or a multi-line string.
     if rule.lines and isinstance(value, list | str):
         lines = value.strip().splitlines() if isinstance(value, str) else value
         return "\n".join(
             _read_list(rule._replace(allowed="a single-line check"), lines, key_path, source)
         )
+    # ``rule.numbers`` lets a string key accept an integer, as in ``voters = 3``.
     if type(value) is int and (value_type is float or rule.numbers):
         value = value_type(value)
     if type(value) is not value_type:
@@ -255,7 +258,7 @@ def _read_value(
 def _read_list(rule: KeyRule, value: Any, key_path: str, source: ConfigSource) -> tuple[str, ...]:
     """Read a list of strings. The rule applies to each of them."""
     requirement = f"Each item must be {rule.allowed or rule.pattern}"
-    if rule.dates:
+    if rule.dates:  # also accept TOML dates, and a single item without a list
         raw_items = value if isinstance(value, list) else [value]
         value = [str(item) if type(item) is datetime.date else item for item in raw_items]
     if not isinstance(value, list):
@@ -296,11 +299,13 @@ def _normalize_text(rule: KeyRule, text: str, key_path: str, source: ConfigSourc
     # Only commands have ``repeats``, and their own pattern rejects NUL.
     if not rule.repeats and (match := re.search(control_pattern, text)):
         source.refuse(key_path, f"must not contain the control character U+{ord(match[0]):04X}")
-    if "${Token[" in text and source.text:  # only a file has ``source.text``
+    # This is the CDK's placeholder for a deploy-time value. It's rejected only in a file: a
+    # configuration that a CDK app builds in Python has no ``source.text``.
+    if "${Token[" in text and source.text:
         source.refuse(key_path, "must not contain ${Token[, which is reserved by the CDK")
     if rule.verbatim:
         return text
-    if rule.any_spaces:
+    if rule.any_spaces:  # as in a file name: trim the ends, but keep unusual spaces inside
         return text.strip().strip("\u200b\ufeff")
     text = normalize_spaces(text).strip()
     if rule.clean:
@@ -325,6 +330,7 @@ def _read_mapping(
             source.refuse(
                 f"{key_path}.{name}", f"is not a valid name. Names must match {rule.names}"
             )
+    # ``names`` is the pattern for this table's own names, which were checked above.
     item_rule = rule._replace(names=None)
     return types.MappingProxyType(
         {

@@ -1,4 +1,8 @@
-"""Declares and checks the tables that say what is deployed: the service, its tasks and names."""
+"""Declares and checks the tables that say what is deployed: the service, its tasks and names.
+
+``adopt.service`` means that the ECS service already exists, so the stacks create neither its task
+definition nor its secrets. ``source.refuse`` raises ``InvalidConfiguration``.
+"""
 
 from __future__ import annotations
 
@@ -194,9 +198,9 @@ class Service:
         """The service's capacity provider strategy."""
         weights = dict(self.capacity_providers)
         if self.on_demand_base:
-            weights.setdefault(ON_DEMAND, 0)
+            weights.setdefault(ON_DEMAND, 0)  # the base needs an entry, even without a weight
         return tuple(
-            Capacity(name, weight, self.on_demand_base if name == ON_DEMAND else 0)
+            Capacity(name, weight, base=self.on_demand_base if name == ON_DEMAND else 0)
             for name, weight in sorted(weights.items())
         )
 
@@ -315,6 +319,7 @@ class Environment:
     def is_kept(self) -> bool:
         """Whether the stacks are protected from deletion."""
         words = set(re.findall(r"[a-z]+", self.name.lower()))
+        # An unfamiliar name is protected, and so is a mixed one such as "prod-test".
         return bool(words & _PRODUCTION) or not words & _DISPOSABLE
 
 
@@ -525,6 +530,7 @@ def _check_commands(configuration: Configuration, source: ConfigSource) -> None:
     ):
         if command and not command[0].strip():
             source.refuse(name, "must start with a program name, not an empty string")
+    # These are the prefixes of ECS's own health check syntax, and not programs.
     if health and health[0] in {"CMD", "CMD-SHELL"}:
         source.refuse(
             "service.health_command",
@@ -536,7 +542,7 @@ def _check_commands(configuration: Configuration, source: ConfigSource) -> None:
 def _check_variables(configuration: Configuration, source: ConfigSource) -> None:
     """Check that no environment variable is set twice, and that no secret is in plain text."""
     service = configuration.service
-    provided = configuration.provided_variables
+    provided = configuration.provided_variables  # those that the stacks set themselves
     tables_by_variable: dict[str, str] = {}
     if service.kms_key_variable:
         provided = {**provided, service.kms_key_variable: "the ARN of service.kms_key_variable"}

@@ -240,6 +240,7 @@ def _resolve_type(setting: Field[Any], parsed_values: Mapping[str, Any]) -> Any:
     """Return the type to decode a setting as, without any ``| None``.
 
     The options' types depend on the dialect and engine, which are already in ``parsed_values``.
+    Each is the dataclass of a subtable, such as ``[raft.kafka]``.
     """
     if setting.name == "existing":  # imported late, because only one function has this setting
         from quorumshift.domain.deployment.existing_service import ExistingService
@@ -248,6 +249,7 @@ def _resolve_type(setting: Field[Any], parsed_values: Mapping[str, Any]) -> Any:
     if setting.name == "raft_options":
         return choices.kind_rules(parsed_values["dialect"]).own_keys.table
     if setting.name == "engine_options":
+        # The variable is omitted for the default engine, which is the first.
         return choices.engine_keys(parsed_values.get("engine", next(iter(choices.ENGINES)))).table
     return get_args(setting.type)[0] if isinstance(setting.type, UnionType) else setting.type
 
