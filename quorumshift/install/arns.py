@@ -24,6 +24,9 @@ class GuardArns:
     """Builds the ARNs for each kind of resource that a guard has.
 
     ``prefix`` is any ARN in the guard's account and region, such as one from ``Account.arn``.
+
+    In ``Names``, ``root`` is ``service.name``, and ``store`` is the name from which the DynamoDB
+    tables and the evidence log are named.
     """
 
     def __init__(self, configuration: Configuration, prefix: str) -> None:
@@ -60,7 +63,10 @@ class GuardArns:
 
     def layer_and_versions(self) -> list[str]:
         """Return the ARNs of the Lambda layer, its versions, and the versions of the functions that
-        have settings for asynchronous invocation."""
+        have settings for asynchronous invocation.
+
+        ``KEEP`` is the periodic reconciler.
+        """
         (layer,) = self.build("lambda", "layer:{}-libraries", self._names.root)
         event_handlers = self.functions(
             *(name for name in (RECONCILE, KEEP, SLACK) if name in self._specs)
@@ -89,7 +95,11 @@ class GuardArns:
         return self.build("events", "rule/{}", *(f"{self._names.root}-{rule}" for rule in _RULES))
 
     def schedules(self) -> list[str]:
-        """Return the ARNs of the EventBridge Scheduler schedules."""
+        """Return the ARNs of the EventBridge Scheduler schedules.
+
+        ``pings`` keeps idle Lambda functions active. ``canary`` redeploys the current revision, and
+        is unrelated to the canary node of a bake.
+        """
         names = [self._names.reconciler, self._names.pings]
         if self._configuration.schedule.enabled:
             names.append(self._names.canary)

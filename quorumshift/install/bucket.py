@@ -36,10 +36,14 @@ class PackageBucket:
 
     def list_keys(self) -> set[str] | None:
         """Return the keys of all objects, or ``None`` if the bucket doesn't exist."""
-        tokens = ("NextContinuationToken", "ContinuationToken")
         try:
             objects = paginate(
-                self._s3.list_objects_v2, "Contents", *tokens, True, **self._bucket_and_owner
+                self._s3.list_objects_v2,
+                "Contents",
+                token="NextContinuationToken",
+                sent_as="ContinuationToken",
+                optional=True,  # an empty bucket's listing has no Contents
+                **self._bucket_and_owner,
             )
             return {item["Key"] for item in objects}
         except ClientError as error:

@@ -1,4 +1,7 @@
-"""Deals with what a failed or removed installation left behind, before stacks are created."""
+"""Deals with what a failed or removed installation left behind, before stacks are created.
+
+A stack *works* (``summary.works``) if its creation has ever succeeded.
+"""
 
 from __future__ import annotations
 

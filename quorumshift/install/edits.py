@@ -28,6 +28,7 @@ def check_edit(installed: ServiceStacks, client: Callable[..., Any]) -> list[Obs
 
     These are the checks that the stacks themselves run during an update.
     """
+    # Reduce the local configuration to the keys that an update checks, as the stacks do.
     new = read_checked_keys(as_stored(installed.written))
     refusals = []
     try:
@@ -45,7 +46,9 @@ def _list_old_configurations(
     """Return the configurations that ``new`` replaces. An interrupted update can leave several."""
     configurations: list[Configuration] = []
     for stack in installed.stacks:
+        # Skip a stack whose creation failed.
         if stack.summary.works:
+            # A stack that predates the update check has no `checked_keys`.
             old = stack.checked_keys or read_configuration_before_upgrade(cloudformation, new)
             if old not in (new, *configurations):
                 configurations.append(old)

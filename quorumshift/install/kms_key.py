@@ -66,6 +66,7 @@ def with_statements(stack: Stack, statements: list[Json]) -> Stack:
     template = copy.deepcopy(stack.template)
     _get_key_statements(template).extend(statements)
     template_key, text = packed(template)
+    # `stack.key` is the old template's S3 key, which is a hash of its content.
     packages = {name: content for name, content in stack.objects.items() if name != stack.key}
     return replace(
         stack, template=template, key=template_key, objects={**packages, template_key: text}

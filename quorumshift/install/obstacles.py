@@ -19,7 +19,8 @@ def find_guard_conflicts(
     """Yield a message for each conflict between the configuration and the installed ``guards``.
 
     ``existing`` is the guard that would be updated. A guard's ``store`` is the name from which its
-    DynamoDB table and log group are named.
+    DynamoDB table and log group are named: the guard's own name (``names.root``) if ``by_guard`` is
+    set, or else the ECS service's.
     """
     names = configuration.names
     if existing and existing.by_guard != names.by_guard and existing.store != names.store:

@@ -46,7 +46,7 @@ def _is_denied(iam: Any, principal: str, creation: ResourcePermissions, region: 
     """Simulate creating one resource, with ``x`` in place of each wildcard in its ARN.
 
     A denial doesn't count if the simulation lacked context values, or if AWS Organizations caused
-    it.
+    it. In both cases, it may come from a condition that the simulator couldn't evaluate.
     """
     region_key = {"ContextKeyName": "aws:RequestedRegion", "ContextKeyType": "string"}
     results = iam.simulate_principal_policy(

@@ -70,6 +70,7 @@ class Policies:
         names, arns = self._names, self._arns
         logs = [group + suffix for group in arns.log_groups() for suffix in (":*", "")]
         # Always our own topic, never an adopted one: the update that adopts one must delete ours.
+        # So use `given_names`, the [names] table as written. `Names` fills in the default.
         guard_topic = Names(names.root, topic=self.configuration.given_names.topic).topic
         topic = arns.build("sns", "{}", guard_topic, f"{guard_topic}:*")
         return [
@@ -131,6 +132,7 @@ class Policies:
         AmazonECS_FullAccess policy relies on that tag too.
         """
         adopt, arns = self.configuration.adopt, self._arns
+        # No group is created if the team supplies one, or if no Lambda function calls the tasks.
         if adopt.service and (
             adopt.functions_security_group or not self.configuration.reaches_nodes
         ):
@@ -163,7 +165,7 @@ class Policies:
         if role := self.configuration.environment.cloudformation_role:
             yield _allow_passing_roles([role], "cloudformation")
             yield allow("cloudwatch:GetDashboard", arns.dashboard())
-            yield from self._allow_using_guard(KEEP)
+            yield from self._allow_using_guard(KEEP)  # `install` invokes the periodic reconciler
         else:
             yield from self._allow_managing_stack()
         yield from self._allow_upload_key("kms:GenerateDataKey Decrypt")
@@ -207,12 +209,13 @@ class Policies:
         if not adopt.service:
             roles = arns.generated_roles(f"{names.root}-service")
         yield _allow_passing_roles(roles, "ecs-tasks")
-        if not self.configuration.cluster.services:
+        if not self.configuration.cluster.services:  # one service runs all nodes
             yield from self._allow_suspending_scaling()
 
     def _allow_suspending_scaling(self) -> Iterator[Json]:
         """Allow ``quorumshift replace`` to suspend auto scaling of a service that runs all
         nodes."""
+        # A scalable target's ARN doesn't include its service, so these apply to any resource.
         only_ecs = {"StringEquals": {"application-autoscaling:service-namespace": "ecs"}}
         yield allow("application-autoscaling:RegisterScalableTarget", _ANY, only_ecs)
         tagging = "application-autoscaling:TagResource UntagResource ListTagsForResource"
@@ -234,6 +237,7 @@ class Policies:
             "servicequotas:GetServiceQuota elasticloadbalancing:Describe*",
             _ANY,
         )
+        # The CLI discovers other guards through their Observe functions.
         functions = arns.build("lambda", "function:{}", "*-observe")
         for name in self.configuration.functions_of_checks:
             functions += (

@@ -67,7 +67,7 @@ def _check_traffic_role(
     Stacks up to 0.7.0 would delete the role with which ECS registers the service's tasks. Changing
     the service's role instead would start a deployment.
     """
-    if installed.owns_service:
+    if installed.owns_service:  # the service is deleted too
         return
     service = installed.describe_ecs_service(ecs) or {}
     for balancer in service.get("loadBalancers", ()):

@@ -1,4 +1,8 @@
-"""Describes the stacks of a blue/green service that exist in the account."""
+"""Describes the stacks of a blue/green service that exist in the account.
+
+The *pipeline* is the deployment stack. ``parse_guard_template`` reads it as it does a guard's
+stack, and returns ``None`` for the other stacks.
+"""
 
 from __future__ import annotations
 
@@ -121,6 +125,7 @@ class ServiceStacks:
         """Describe the ECS service, or return ``None`` if there is no active one."""
         names = self.names
         try:
+            # `whole` includes the fields that the installed AWS SDK doesn't know.
             return ecs_service.find(ecs, names.cluster, names.service, whole=True)
         except ClientError as error:
             if aws_error_code(error) == "ClusterNotFoundException":

@@ -36,7 +36,7 @@ class Teardown:
         """Delete the stacks, and return the resources that they kept. Raises ``StackFailed``."""
         retained = []
         for stack in reversed(self._installed.stacks):
-            if stack.summary.name == self._names.stack:
+            if stack.summary.name == self._names.stack:  # the deployment stack
                 retained += self._delete_pipeline(stack)
                 continue
             if self._installed.owns_service:
@@ -53,7 +53,7 @@ class Teardown:
         with self._silence_alerts(stack):
             if not self._installed.owns_service:
                 self._detach_adopted_service()
-            elif self._installed.pipeline:
+            elif self._installed.pipeline:  # the deployment stack is complete
                 self._stop_handovers()
             self._release_locks()
             deletion = self._stacks.start_deletion(stack.summary)
@@ -97,6 +97,7 @@ class Teardown:
         current = service.get("deploymentConfiguration", {})
         if (detached := remove_hooks_and_alarms(current, self._names)) != current:
             target = {"cluster": self._names.cluster, "service": self._names.service}
+            # RAW sends the JSON as it is, including fields that the AWS SDK doesn't know.
             ecs.update_service(**target, **{RAW: {**target, "deploymentConfiguration": detached}})
         if deployment := self._wiring.scaling.suspended_for():
             self._wiring.scaling.resume(deployment)

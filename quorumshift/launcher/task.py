@@ -242,16 +242,8 @@ async def issue_certificate(
     ca_key_file.write_text(environment[CA_KEY])
     try:
         await run_tool(
-            *(
-                "openssl",
-                "req",
-                "-x509",
-                "-noenc",
-                "-days",
-                str(_CERTIFICATE_DAYS),
-                "-config",
-                os.devnull,
-            ),
+            *("openssl", "req", "-x509", "-noenc"),
+            *("-days", str(_CERTIFICATE_DAYS), "-config", os.devnull),
             *("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"),
             *("-CA", str(files.authority), "-CAkey", str(ca_key_file)),
             *("-keyout", str(files.key), "-out", str(files.certificate)),

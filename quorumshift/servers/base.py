@@ -90,7 +90,11 @@ class ServerKind:
 
     def checks_replacements(self, settings: Settings) -> bool:
         """Whether the client needs the guard to fill in ``Task.unproven`` and
-        ``Task.storage_change``, to decide whether a task is safe to replace."""
+        ``Task.storage_change``, to decide whether a task is safe to replace.
+
+        ``unproven`` marks a task that an unfinished deployment started. ``storage_change``
+        describes a task's storage and its replacement's.
+        """
         return False
 
     def find_data_directories(self, container: Mapping[str, Any]) -> tuple[str, ...]:

@@ -1,6 +1,9 @@
 """Sends a membership change over HTTP to one node after another, until one gives a definite answer.
 
 After a lost reply the change may have been made, so the cluster is observed before any error.
+
+``via`` has the addresses of the nodes to query. A view's ``unknown`` has sentences that say why its
+member list isn't confirmed.
 """
 
 from __future__ import annotations

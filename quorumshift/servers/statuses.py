@@ -138,16 +138,28 @@ def view_if_unqueryable(
     """
     if not addresses:
         return RaftView(
-            (), MemberListSource.UNKNOWN, {}, ("There are no node addresses to query.",)
+            (),
+            MemberListSource.UNKNOWN,
+            reports={},
+            unknown=("There are no node addresses to query.",),
         )
     try:
         refresh(_OBSERVATION_SECONDS)
     except Transient as error:
-        return RaftView((), MemberListSource.UNKNOWN, {}, (f"Could not query the nodes: {error}.",))
+        return RaftView(
+            (),
+            MemberListSource.UNKNOWN,
+            reports={},
+            unknown=(f"Could not query the nodes: {error}.",),
+        )
     except MissingResource as error:
         unsupported = (f"{error}.",)
         return RaftView(
-            (), MemberListSource.UNKNOWN, {}, ("Could not query the nodes.",), unsupported
+            (),
+            MemberListSource.UNKNOWN,
+            reports={},
+            unknown=("Could not query the nodes.",),
+            unsupported=unsupported,
         )
     return None
 
@@ -162,13 +174,21 @@ def build_unconfirmed_view(
     if not candidates:
         text = f"No voter returned the member list ({reason})."
         return RaftView(
-            (), MemberListSource.UNKNOWN, index_reports_by_address(statuses), (text,), unsupported
+            (),
+            MemberListSource.UNKNOWN,
+            index_reports_by_address(statuses),
+            unknown=(text,),
+            unsupported=unsupported,
         )
     freshest = max(candidates, key=lambda status: (status.report.applied_index, status.report.term))
     members, warnings = resolve_member_addresses(freshest.members or (), statuses)
     warnings = (describe_unconfirmed_list(freshest.address, reason), *warnings)
     return RaftView(
-        members, MemberListSource.LOCAL, index_reports_by_address(statuses), warnings, unsupported
+        members,
+        MemberListSource.LOCAL,
+        index_reports_by_address(statuses),
+        unknown=warnings,
+        unsupported=unsupported,
     )
 
 

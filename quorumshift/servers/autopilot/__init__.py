@@ -82,6 +82,7 @@ class AutopilotKind(ServerKind):
 
     @property
     def own_keys(self) -> ConfigExtension:
+        # This dialect accepts these keys. Each text is the error for a dialect that doesn't.
         exclusive = {
             "raft.without": "the other dialects have fixed capabilities",
             "raft.snapshot_days": "this dialect does not support snapshots",
@@ -123,7 +124,7 @@ class AutopilotKind(ServerKind):
 
         capabilities = self.capabilities(options.without or self.defaults.get("raft.without", ()))
         client = AutopilotRaft(self, nodes.port, access, capabilities)
-        return client, NodeApi(self.manual, self.manual, blue_green=False)
+        return client, NodeApi(self.manual, fields=self.manual, blue_green=False)
 
     def check_container(
         self, container: Mapping[str, Any], serving: Mapping[str, Any]

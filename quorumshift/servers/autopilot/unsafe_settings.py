@@ -2,6 +2,8 @@
 
 Both allow an upgrade by at most two releases, such as from 1.9 to 1.11 (Consul, "Upgrade
 instructions"; Nomad's upgrade guide). Nomad supports no downgrade, and Consul is held to the same.
+
+A ``Finding`` with a fix blocks the deployment, unless it's marked ``unsure``.
 """
 
 from __future__ import annotations
@@ -117,6 +119,7 @@ def find_agent_warnings(kind: AutopilotKind, agents: Sequence[Agent]) -> dict[st
     """Map each risky setting of the running servers to its fix. These problems don't block a
     deployment, because only a deployment can fix them."""
     fixes = {}
+    # `agent.expects` is the server's bootstrap_expect: 1 with bootstrap, and 0 with neither.
     min_expect = max(_MIN_BOOTSTRAP_EXPECT, len(agents) / 2)
     if low_expect := [agent.address for agent in agents if 0 < agent.expects < min_expect]:
         problem = (

@@ -111,7 +111,7 @@ class Declared(ServerKind):
         """Check that each declared container has a health check, and that the preset is up to date.
 
         An outdated preset, or an absent ``spare`` or ``leader`` container, is only reported as
-        ``unsure``.
+        ``unsure``, which doesn't block a deployment.
         """
         from quorumshift.servers.declared.upgrades import why_outdated
 

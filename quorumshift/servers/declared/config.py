@@ -147,6 +147,7 @@ def _validate_key_syntax(name: str, text: str, *, has_id: bool) -> None:
 
 KEYS = ConfigExtension(
     Declaration,
+    # This dialect accepts these keys. Each text is the error for a dialect that doesn't.
     exclusive={
         "raft.tls": "this dialect does not support TLS",
         "raft.secret": "this dialect does not use credentials",

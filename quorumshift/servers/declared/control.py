@@ -2,6 +2,8 @@
 
 A *check*, such as ``ready`` or ``spare`` (safe to stop), passes or fails. A *query* (``id`` or
 ``members``) returns a value. A *request* (``handover``, ``drain`` or ``done``) changes the server.
+
+``Colour.BLUE`` marks an old task, even in a rolling deployment.
 """
 
 from __future__ import annotations
@@ -100,7 +102,10 @@ class DeclaredNodes:
     def observe(self, addresses: Sequence[str]) -> RaftView:
         """Check the nodes without any data from ECS, so no container counts as healthy."""
         return self._build_view(
-            {address: Task("", address, Colour.BLUE, ready=True) for address in addresses}
+            {
+                address: Task(arn="", address=address, colour=Colour.BLUE, ready=True)
+                for address in addresses
+            }
         )
 
     def _build_view(self, tasks: Mapping[str, Task]) -> RaftView:
@@ -109,7 +114,7 @@ class DeclaredNodes:
 
         A node that appears to be outside the cluster is reported as unhealthy.
         """
-        if self.table.calls:
+        if self.table.calls:  # container health checks alone need no credentials
             self.access.refresh()
         # Only old nodes are released, so only they need the safe-to-stop checks. Once none is left,
         # all nodes are checked, because the results are needed to finish the deployment.
@@ -127,7 +132,9 @@ class DeclaredNodes:
             result.report.raft_id: result for result in results if isinstance(result, _NodeResult)
         }
         if tasks and not responding:
-            return RaftView((), MemberListSource.UNKNOWN, {}, tuple(map(str, results)))
+            return RaftView(
+                (), MemberListSource.UNKNOWN, reports={}, unknown=tuple(map(str, results))
+            )
         reports = {address: result.report for address, result in responding.items()}
         member_lists = {
             address: result.members
@@ -141,7 +148,9 @@ class DeclaredNodes:
                 [address for address in reports if reports[address].leader], locked
             )
         for address, reason in stray_nodes.items():
-            reports[address] = MemberStatus(address, 0, None, 0, 0, unhealthy_reason=reason)
+            reports[address] = MemberStatus(
+                address, term=0, leader=None, last_index=0, applied_index=0, unhealthy_reason=reason
+            )
         members = tuple(RaftMember(address, address, RaftRole.VOTER) for address in tasks)
         return RaftView(members, MemberListSource.DECLARED, reports)
 
@@ -162,17 +171,27 @@ class DeclaredNodes:
             ready = _find_container_failure(table.ready_container, task) or ready
         elif not task.ready:
             ready = CallResult(False, "ECS does not report the task as healthy")
+        # `caught_up` is only for replacements: old, locked nodes can fail it during an upgrade.
         if ready.passed and not task.locked_until:
             ready = self.run_checks("caught_up", address)
         if ready.passed and table.members:
             ready = self.run_query("members", address)
         if not ready.passed:
             return _NodeResult(
-                MemberStatus(address, 0, None, 0, 0, unhealthy_reason=f"is not ready: {ready.text}")
+                MemberStatus(
+                    address,
+                    term=0,
+                    leader=None,
+                    last_index=0,
+                    applied_index=0,
+                    unhealthy_reason=f"is not ready: {ready.text}",
+                )
             )
         leader = self.run_checks("leader", address)
         is_leader = leader.passed if table.leader else table.leader_container in task.healthy
-        report = MemberStatus(address, 0, address if is_leader else None, 0, 0)
+        report = MemberStatus(
+            address, term=0, leader=address if is_leader else None, last_index=0, applied_index=0
+        )
         if may_stop:
             report = self._add_release_blockers(report, task, all_tasks)
         if table.handover and not leader.responded:  # it would be stopped without a handover

@@ -81,7 +81,7 @@ def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: Pen
         problem = f"the {name} container is outdated: {defect}"
         action = "replace it in each task definition, and deploy"
     recipe = load_sidecar_recipe(raft.options.server)
-    server = definition.find_server_container([raft.port], "") or deployed
+    server = definition.find_server_container([raft.port], fallback_name="") or deployed
     sidecars = Sidecars(recipe, raft, expected.service.desired_count, definition, server)
     fix = [action, recipe.note]
     if any(getattr(recipe, check_name) == PLACEHOLDER_COMMAND for check_name in missing):
@@ -207,12 +207,13 @@ def check_declaration_on_nodes(
         if declaration.members
     }
     stray_nodes = find_stray_nodes(
-        {address: result.value for address, result in member_results.items() if result.passed}, ()
+        {address: result.value for address, result in member_results.items() if result.passed},
+        locked=(),
     )
     if declaration.server in SINGLE_LEADER and declaration.leader:
         stray_nodes |= find_rival_leaders(
             [address for address in nodes.addresses if client.run_checks("leader", address).passed],
-            (),
+            locked=(),
         )
     groups = [
         _check_node(client, address, member_results.get(address), stray_nodes.get(address, ""))
@@ -264,6 +265,7 @@ def _check_node(
     fix = "`quorumshift status` shows the nodes' health once the guard is installed"
     for check_name, name in client.table.containers.items():
         detail = f"not tested, because only ECS can report the {name} container's health"
+        # Without an HTTP `ready` check, nothing has tested readiness, so a warning isn't enough.
         if check_name == "ready" and not client.table.ready:
             checks.fail(
                 "ready_container", detail, f"run the health check command inside a task. {fix}"

@@ -84,7 +84,7 @@ class HttpCheck(NamedTuple):
         """
         if self.pointer:
             value = resolve_pointer(key, self.pointer, document)
-            if value in (None, "") and not self.values:
+            if value in (None, "") and not self.values:  # only a query has no expected values
                 raise ValueError(f"the field that {key} selects is empty")
             return value
         import jmespath

@@ -31,6 +31,7 @@ def find_stray_nodes(answers: Mapping[str, Any], locked: Collection[str]) -> dic
         address: len(names[address]) if address in names else answer
         for address, answer in answers.items()
     }
+    # A string is a cluster ID, which says nothing about the cluster's size.
     reasons = {
         address: ALONE
         for address, size in sizes.items()

@@ -21,7 +21,10 @@ HAS_NO_ONLY_COPY = (
 
 
 def keeps_shards_in_place(declaration: Declaration) -> bool:
-    """Whether the guard can find a node's shards, and doesn't move them away before it restarts."""
+    """Whether the guard can find a node's shards, and doesn't move them away before it restarts.
+
+    Finding them requires the ``id`` query. A ``drained`` check waits for the shards to move away.
+    """
     return (
         declaration.server in ("opensearch", "elasticsearch")
         and bool(declaration.id)

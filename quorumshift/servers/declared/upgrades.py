@@ -80,6 +80,7 @@ _OLD_SCRIPTS = {
 def why_outdated(declaration: Declaration) -> str:
     """Return the risk of keeping this copy of an earlier preset, or an empty string if it's
     current."""
+    # Patroni's earlier presets are recognized by the text of their `spare` checks.
     if declaration.server == "patroni" and "pause" not in declaration.spare:
         return (
             "the guard would replace a node while the cluster is paused, and the new node "

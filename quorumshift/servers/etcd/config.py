@@ -44,6 +44,7 @@ def _check_launcher(configuration: Configuration, source: ConfigSource) -> None:
 
 
 KEYS = ConfigExtension(
+    # This dialect accepts these keys. Each text is the error for a dialect that doesn't.
     exclusive={
         "raft.launcher": "the launcher only supports etcd and ZooKeeper",
         "raft.snapshot_days": "this dialect does not support snapshots",

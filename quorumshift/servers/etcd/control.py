@@ -215,6 +215,7 @@ def is_change_confirmed(
     if response.ok:
         return _has_member_list(response)
     message = response.message
+    # An error from outside etcd's server, or from a learner, isn't the cluster's decision.
     if not message.startswith("etcdserver: ") or _LEARNER_ERROR in message:
         return False
     failure = f"Cannot {action}: {address} returned {response}"

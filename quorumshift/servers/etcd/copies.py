@@ -10,6 +10,8 @@ a learner, all members also count their keys.
 
 A hash depends on the last compaction, so hashes are compared only if that is the same. Leases,
 users and roles aren't hashed.
+
+In this module, a *revision* is etcd's counter of writes, not a task definition's.
 """
 
 from __future__ import annotations
@@ -244,5 +246,6 @@ def _compare_summaries(revision: int, summaries: Mapping[str, _CopySummary | str
         summary.lacks_revision and address not in result.odd for address, summary in copies.items()
     ):
         # The outlier has writes that the majority lacks, and may be their only copy.
+        # So mark all members as differing (`odd`), and none as safe to replace first (`spare`).
         return replace(result, majority=False, odd=result.members, spare=())
     return result

@@ -54,6 +54,7 @@ def post(
         message = grpc.call(address, port, *_encode_request(path, body), seconds, security)
     except grpc.Declined as error:
         return JsonResponse(_HTTP_STATUS_BY_GRPC_CODE.get(error.code, 500), {"message": str(error)})
+    # Report a response that can't be decoded as `NoReply`.
     with awaiting_reply(endpoint(address, port)[1], seconds, DecodeError):
         return JsonResponse(200, _decode_response(path, message))
 

@@ -11,6 +11,9 @@ How etcd's server behaves, and what this adapter makes of it:
   change needs a user. So does a serializable read of one key, which costs no quorum and changes
   nothing; that is how we test. A change also needs the role root, which only a quorum can test.
 - A listener that only speaks TLS closes the connection without an answer.
+
+A status's ``refusal`` is the error with which the node rejected our user. It's empty if the node
+accepted the user, and ``None`` if the test got no response. ``report.learns`` marks a learner.
 """
 
 from __future__ import annotations
@@ -93,6 +96,7 @@ class EtcdNodes:
         unique_addresses = tuple(dict.fromkeys(addresses))
         if (view := view_if_unqueryable(unique_addresses, self._client.refresh)) is not None:
             return view
+        # Use a copy whose client reuses TLS connections until this observation ends.
         with self._client.for_one_observation() as reader:
             nodes = copy.copy(self)
             nodes._client = reader
@@ -111,7 +115,7 @@ class EtcdNodes:
         if len({node.cluster for node in statuses}) > 1:
             warning = describe_split_clusters(statuses, _JOIN_HINT)
             return RaftView(
-                (), MemberListSource.UNKNOWN, index_reports_by_address(statuses), (warning,)
+                (), MemberListSource.UNKNOWN, index_reports_by_address(statuses), unknown=(warning,)
             )
         statuses, refusing = _split_off_rejecting_nodes(statuses)
         unreachable += refusing
@@ -136,9 +140,9 @@ class EtcdNodes:
             members,
             MemberListSource.CONFIRMED,
             index_reports_by_address(statuses),
-            warnings,
-            limitations,
-            lone_nodes,
+            unknown=warnings,
+            unsupported=limitations,
+            other_cluster=lone_nodes,
         )
 
     def _check_change_permission(self, status: EtcdStatus) -> EtcdStatus:
@@ -168,7 +172,9 @@ class EtcdNodes:
                 return UnreachableReason(f"{address} returned {status}", denied=denied)
             is_learner = bool(status.body.get("isLearner"))
             members = (
-                None if is_learner else self._fetch_members(address, deadline.remaining(), False)
+                None
+                if is_learner
+                else self._fetch_members(address, deadline.remaining(), linearizable=False)
             )
             refusal = "" if is_learner else self._client.refusal(address, deadline.remaining())
             return parse_status(address, status.body, members, refusal=refusal)
@@ -227,7 +233,8 @@ class EtcdNodes:
         pool = ThreadPoolExecutor(max_workers=len(voters))
         try:
             futures = [
-                pool.submit(self._fetch_members, voter, self._timeout, True) for voter in voters
+                pool.submit(self._fetch_members, voter, self._timeout, linearizable=True)
+                for voter in voters
             ]
             for future in as_completed(futures):
                 if (members := future.result()) is not None:

@@ -33,7 +33,7 @@ def steps(target: RestoreTarget) -> list[ManualStep]:
     With managed membership, one node is restored and the others join it. With static membership,
     all nodes are stopped, and each gets a new data directory.
     """
-    if not target.containers:
+    if not target.containers:  # managed membership
         text = (
             "In one new task, download the snapshot and run this command, then start etcd as the "
             "only member. The other tasks will join it."
@@ -54,7 +54,10 @@ def steps(target: RestoreTarget) -> list[ManualStep]:
 
 def _build_restore_commands(container: Mapping[str, Any], stamp: str) -> tuple[str, ...]:
     """Return one chain of commands, which moves nothing unless the restore has worked. The data
-    directory itself stays, because it may be the mount point."""
+    directory itself stays, because it may be the mount point.
+
+    ``stamp`` makes the names of new directories unique.
+    """
     options = _read_etcd_options(container)
     if urls := _find_own_peer_urls(options):
         options[_URLS] = urls

@@ -51,7 +51,9 @@ class Http(ServerKind):
         from quorumshift.servers.http.config import AdminApi
         from quorumshift.servers.http.mapped import MappedRaft
 
-        api = AdminApi(settings.raft_http, settings.raft_without, settings.membership == STATIC)
+        api = AdminApi(
+            settings.raft_http, settings.raft_without, static=settings.membership == STATIC
+        )
         return MappedRaft(api, settings.raft_port, access, dialect=capabilities)
 
     # Doctor, probe and adoption
@@ -99,7 +101,7 @@ class Http(ServerKind):
             f"add the missing keys to [raft.http] if your API provides them. Otherwise, see {PAGE}"
         )
         client = MappedRaft(api, nodes.port, access, dialect=self.capabilities(api.without))
-        return client, NodeApi(PAGE, PAGE, api.list_handover_risks(), remedy)
+        return client, NodeApi(PAGE, fields=PAGE, gaps=api.list_handover_risks(), remedy=remedy)
 
 
 KIND = Http()

@@ -98,7 +98,7 @@ class AdminApi:
                 if not PLACEHOLDER.search(text):
                     yield name, "must identify the node with {id} or {address}"
                 try:
-                    self.request(name, "1", "10.0.0.1")
+                    self.request(name, raft_id="1", address="10.0.0.1")  # sample values
                 except ValueError:
                     yield name, "has a request body that is not valid JSON"
 
@@ -157,7 +157,7 @@ def _validate_handover(configuration: Configuration, source: ConfigSource) -> No
     # Without a spare vote, every deployment would move all users to green and then roll back.
     task_count = configuration.service.desired_count
     voters = raft.policy.wanted_voters(task_count) or task_count
-    min_voters = 2 * raft.tolerance + 2
+    min_voters = 2 * raft.tolerance + 2  # one more than the tolerance normally needs
     if raft.without and voters < min_voters and configuration.membership != STATIC:
         source.refuse(
             "raft.without",
@@ -172,7 +172,7 @@ def _check_admin_api(configuration: Configuration, source: ConfigSource) -> None
     declaring so, or doesn't fit in Lambda's environment variables."""
     raft = configuration.raft
     if risks := AdminApi(
-        raft.http, raft.without, configuration.membership == STATIC
+        raft.http, raft.without, static=configuration.membership == STATIC
     ).list_handover_risks():
         source.refuse(
             "raft.http",
@@ -195,6 +195,7 @@ def _check_admin_api(configuration: Configuration, source: ConfigSource) -> None
 
 
 KEYS = ConfigExtension(
+    # This dialect accepts these keys. Each text is the error for a dialect that doesn't.
     exclusive={
         "raft.without": "the other dialects have fixed capabilities",
         "raft.tls": "this dialect does not support TLS",

@@ -131,7 +131,7 @@ class MappedRaft(HttpRaft):
             return
         if status in STRANGERS:  # 401 or 403
             raise ChangeRefused(f"Cannot {action}: {outcome}. {TOKEN}")
-        if status in UNKNOWN_CALLS:
+        if status in UNKNOWN_CALLS:  # such as 404 or 405
             raise ChangeRefused(f"Cannot {action}: {outcome}. Fix raft.http.{kind}")
         if self._api.is_permanent_rejection(status):
             raise ChangeRefused(f"Cannot {action}: {outcome}. {CHECK_LOG_ADVICE}")
@@ -196,7 +196,7 @@ class MappedRaft(HttpRaft):
         for path in dict.fromkeys(paths.values()):
             response = self._call("GET", address, path, {}, deadline.remaining())
             if not response.ok:
-                refused = response.status if response.status in STRANGERS else 0
+                refused = response.status if response.status in STRANGERS else 0  # 401 or 403
                 return UnreachableReason(
                     f"{address} returned {response} for GET {path}", refused=refused
                 )

@@ -81,6 +81,8 @@ class KafkaClient:
         try:
             return self._probe_listener(address, endpoint(address, self.broker_port)[1])
         except NotSent as broker_error:
+            # A certificate error means that a listener was found. An explicit port is the only one
+            # to try.
             if isinstance(broker_error, Untrusted) or has_port(address):
                 raise
             try:
@@ -96,12 +98,18 @@ class KafkaClient:
             if DescribeQuorumRequest.API_KEY not in apis:
                 raise Unusable("it isn't running Kafka 3.3 or later in KRaft mode")
             if MetadataRequest.API_KEY not in apis:
-                return Contact(address, port, False, quorum=_read_quorum(connection))
+                return Contact(address, port, serves_clients=False, quorum=_read_quorum(connection))
             cluster_id = _describe_topics(connection, ()).cluster_id
             try:
-                return Contact(address, port, True, cluster_id, _read_quorum(connection))
+                return Contact(
+                    address,
+                    port,
+                    serves_clients=True,
+                    cluster=cluster_id,
+                    quorum=_read_quorum(connection),
+                )
             except TimedOut:  # a broker holds the request until it finds an active controller
-                return Contact(address, port, True, cluster_id)
+                return Contact(address, port, serves_clients=True, cluster=cluster_id)
 
     def read_server(self, contact: Contact, guesses: Iterable[Collection[int]]) -> Server:
         """Read a node's ID and settings.
@@ -120,7 +128,7 @@ class KafkaClient:
     def read_metadata(self, contact: Contact, stored_topics: frozenset[str]) -> Metadata:
         """Read all partitions from a broker. ``stored_topics`` are those on the brokers' disks."""
         with self.open(contact.address, contact.port, _LISTING_SECONDS) as connection:
-            response = _describe_topics(connection, None)
+            response = _describe_topics(connection, names=None)
             topics = list(response.topics)
             # Kafka silently omits the topics that we can't describe, unless we ask by name.
             if unlisted := stored_topics - {topic.name for topic in topics}:
@@ -212,13 +220,13 @@ def _read_quorum(connection: Connection) -> Quorum | None:
     observers = sorted(log.observers, key=lambda replica: replica.last_caught_up_timestamp)
     replicas = (*observers, *log.current_voters)
     caught_up_at = {replica.replica_id: replica.last_caught_up_timestamp for replica in replicas}
-    if (now := caught_up_at.get(log.leader_id, -1)) < 0:
+    if (now := caught_up_at.get(log.leader_id, -1)) < 0:  # the leader's entry is the current time
         return None
     return Quorum(
-        log.leader_id,
-        log.leader_epoch,
-        frozenset(voter.replica_id for voter in log.current_voters),
-        {
+        leader=log.leader_id,
+        epoch=log.leader_epoch,
+        voters=frozenset(voter.replica_id for voter in log.current_voters),
+        lag_ms={
             node_id: now - timestamp if timestamp >= 0 else math.inf
             for node_id, timestamp in caught_up_at.items()
         },
@@ -235,12 +243,12 @@ def _describe_server(connection: Connection, contact: Contact, result: Any) -> S
     may_hide_topics = is_broker and settings.get(_AUTHORIZER) != ""
     directories = settings.get("log.dirs") or settings.get("log.dir", "")
     return Server(
-        int(result.resource_name),
-        is_broker,
-        split_paths(directories),
-        int(settings.get(_FETCH_TIMEOUT) or FETCH_TIMEOUT_MS),
-        _read_stored_topics(connection) if may_hide_topics else frozenset(),
-        settings.get(_METADATA_DIR, ""),
+        node_id=int(result.resource_name),
+        is_broker=is_broker,
+        log_dirs=split_paths(directories),
+        fetch_timeout_ms=int(settings.get(_FETCH_TIMEOUT) or FETCH_TIMEOUT_MS),
+        stored_topics=_read_stored_topics(connection) if may_hide_topics else frozenset(),
+        metadata_dir=settings.get(_METADATA_DIR, ""),
     )
 
 

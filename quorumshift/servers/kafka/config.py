@@ -41,7 +41,7 @@ class KafkaOptions:
 
 
 def _check_service_per_node(configuration: Configuration, source: ConfigSource) -> None:
-    if configuration.pooled:
+    if configuration.pooled:  # an ECS service runs several nodes
         source.refuse(
             "cluster.services",
             "must list one ECS service for each Kafka node, because every node needs its own "
@@ -51,6 +51,7 @@ def _check_service_per_node(configuration: Configuration, source: ConfigSource) 
 
 KEYS = ConfigExtension(
     KafkaOptions,
+    # This dialect accepts these keys. Each text is the error for a dialect that doesn't.
     exclusive={
         "raft.tls": "this dialect does not support TLS",
         "raft.secret": "this dialect does not use credentials",

@@ -59,6 +59,7 @@ class KafkaNodes:
         which says nothing about the new version.
         """
         advertised = cluster.metadata.advertised if cluster.metadata else {}
+        # An `unproven` task is one that an unfinished deployment started.
         servers = (cluster.servers.get(task.address) for task in tasks if task.unproven)
         replacement_ids = {server.node_id for server in servers if server} & advertised.keys()
         if not replacement_ids:
@@ -73,7 +74,7 @@ class KafkaNodes:
     def observe(self, addresses: Sequence[str]) -> RaftView:
         """Observe the nodes without task details from ECS, so none is known to have a volume."""
         return self.observe_tasks(
-            [Task("", address, Colour.BLUE, ready=True) for address in addresses]
+            [Task(arn="", address=address, colour=Colour.BLUE, ready=True) for address in addresses]
         )
 
     def read_cluster(self, addresses: Sequence[str], locked: Collection[str] = ()) -> Cluster:
@@ -110,9 +111,8 @@ class KafkaNodes:
             return self._client.read_metadata(contacts[address], stored_topics)
 
         responses = _query_nodes(read_metadata, sources[:_METADATA_SOURCE_COUNT], failures)
-        if (
-            len(responses) < _METADATA_SOURCE_COUNT
-        ):  # one broken broker must not block its own replacement
+        # Try one more source, because one broken broker must not block its own replacement.
+        if len(responses) < _METADATA_SOURCE_COUNT:
             responses |= _query_nodes(
                 read_metadata,
                 sources[_METADATA_SOURCE_COUNT : _METADATA_SOURCE_COUNT + 1],
@@ -140,7 +140,9 @@ def _query_nodes(
             why = f'{str(error).rstrip(".")}. Check raft.tls_name, and "ca" in raft.secret'
             return Failure(why, denied=True)
         except CallFailed as error:
-            return Failure(str(error), isinstance(error, Unusable), isinstance(error, Denied))
+            return Failure(
+                str(error), responded=isinstance(error, Unusable), denied=isinstance(error, Denied)
+            )
 
     results = {}
     for address, result in zip(addresses, in_parallel(attempt, addresses), strict=True):
@@ -194,7 +196,10 @@ def _rank_metadata_sources(
 
 
 def _merge_metadata(first: Metadata, second: Metadata) -> Metadata:
-    """Combine two brokers' metadata, keeping the more cautious value wherever they differ."""
+    """Combine two brokers' metadata, keeping the more cautious value wherever they differ.
+
+    A replica is ``disputed`` if only one of the brokers lists it as in sync.
+    """
     merged = {(partition.topic, partition.number): partition for partition in first.partitions}
     for partition in second.partitions:
         key = partition.topic, partition.number

@@ -28,7 +28,7 @@ def check_nodes(
     if options.change:
         raise InvalidRequest("--change is not supported for Kafka, because the guard only reads")
     kafka_options, controller_port = KafkaOptions(), CONTROLLER_PORT
-    if options.api:
+    if options.api:  # the path of a configuration file
         raft = load_raft(options.api)
         if not isinstance(raft.options, KafkaOptions):
             raise InvalidRequest(f'--api: set raft.dialect = "kafka" in {options.api} ({PAGE})')
@@ -74,7 +74,7 @@ def _check_cluster(cluster: Cluster, rules: Rules) -> Group:
             "is the active controller",
             "check the logs of the other controllers",
         )
-    for problem, fix in rules.find_warnings(()):
+    for problem, fix in rules.find_warnings(tasks=()):
         checks.warn("server settings", problem, fix)
     checks.skip("only ECS knows the tasks' volumes, so run `quorumshift doctor`", "storage")
     return checks.group()

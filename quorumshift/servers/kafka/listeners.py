@@ -14,7 +14,10 @@ _LOOPBACK = ("localhost", "127.0.0.1", "[::1]")
 
 def find_ports(environments: Iterable[Mapping[str, str]]) -> dict[str, int]:
     """Return ``port`` and ``peer_port``. A client listener is preferred to the inter-broker one,
-    because the guard tests the advertised address of the listener that it uses."""
+    because the guard tests the advertised address of the listener that it uses.
+
+    ``LISTENERS`` looks like ``CLIENT://:9092,CONTROLLER://:9093``.
+    """
     brokers, controllers = [], []
     for settings in map(read_settings, environments):
         ports = {

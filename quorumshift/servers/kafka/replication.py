@@ -20,6 +20,7 @@ def find_unreachable_leaders(metadata: Metadata) -> frozenset[int]:
     for partition in metadata.partitions:
         leader = partition.leader
         followers[leader].update(partition.replicas)
+        # `disputed` replicas are in sync according to only one of the two brokers that we asked.
         if {*partition.in_sync, *partition.disputed} != {leader}:
             reachable_leaders.add(leader)
         if leader != NO_LEADER:

@@ -1,4 +1,7 @@
-"""Checks the Kafka settings in a container's environment, before the node ever runs."""
+"""Checks the Kafka settings in a container's environment, before the node ever runs.
+
+A ``Finding`` with a fix blocks the deployment, unless it's marked ``unsure``.
+"""
 
 from __future__ import annotations
 
@@ -91,6 +94,7 @@ def _check_listener(kafka_settings: Mapping[str, str], settings: Settings) -> It
             yield Finding(name, problem, f"set {key} to the listener's port", unsure=True)
         return
     mapping = kafka_settings.get("LISTENER_SECURITY_PROTOCOL_MAP", "")
+    # The map looks like "CLIENT:SASL_SSL,...". An unmapped listener is named after its protocol.
     protocol = dict(re.findall(r"([\w-]+):(\w+)", mapping)).get(listener[1]) or listener[1]
     missing = []
     if protocol in ("SSL", "SASL_SSL") and settings.raft_tls == TLS_OFF:

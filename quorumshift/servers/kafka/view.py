@@ -35,7 +35,7 @@ _NO_VOLUME = "its log.dirs isn't on a persistent volume"
 def build_view(cluster: Cluster, tasks: Sequence[Task]) -> RaftView:
     """Return a report for each task. As with a declared server, a node's ID is its address."""
     if tasks and (reasons := _explain_unreadable(cluster)):
-        return RaftView((), MemberListSource.UNKNOWN, {}, reasons)
+        return RaftView((), MemberListSource.UNKNOWN, reports={}, unknown=reasons)
     rules = Rules(cluster, tasks)
     reports = {task.address: report for task in tasks if (report := rules.build_status(task))}
     members = tuple(RaftMember(task.address, task.address, RaftRole.VOTER) for task in tasks)
@@ -49,6 +49,7 @@ def _explain_unreadable(cluster: Cluster) -> tuple[str, ...]:
     state. Nodes with the same error share a sentence. Return an empty tuple if it's readable."""
     failures = cluster.failures
     denied = {address: failure for address, failure in failures.items() if failure.denied}
+    # If other nodes are readable, a single denial is treated as that node's own problem.
     if denied and cluster.metadata is None and (len(denied) > 1 or not cluster.servers):
         failures = denied
     elif cluster.servers or any(failure.responded for failure in failures.values()):
@@ -128,7 +129,10 @@ class Rules:
             for partition in self._hosted[server.node_id]
             if len(partition.replicas) == 1
         )
-        return add_data_locations(report, task, NodeData(server.log_dirs, next(unreplicated, "")))
+        # Record where the data is, so that the guard notices if the replacement looks elsewhere.
+        return add_data_locations(
+            report, task, NodeData(server.log_dirs, only_copy=next(unreplicated, ""))
+        )
 
     def explain_unready(self, server: Server) -> str:
         """Return why a node isn't ready, or an empty string."""
@@ -153,6 +157,7 @@ class Rules:
                 f"no follower can replicate from broker {node_id}. Check its advertised "
                 "inter-broker address, certificate and security group"
             )
+        # Don't blame a follower for a leader that no broker can replicate from.
         hosted = (
             partition
             for partition in self._hosted[node_id]
@@ -213,6 +218,7 @@ class Rules:
     def _explain_quorum_loss(self, node_id: int) -> str:
         """Return why the KRaft quorum can't spare this node, or an empty string."""
         quorum = self._quorum
+        # A voter that has already fallen behind adds nothing to the quorum, so it may stop.
         if not (quorum and node_id in quorum.voters and quorum.is_following(node_id)):
             return ""
         others = sum(map(quorum.is_caught_up, quorum.voters - {node_id}))
@@ -226,13 +232,17 @@ class Rules:
 
     def _explain_write_loss(self, node_id: int) -> str:
         """Describe the partitions that would be below ``min.insync.replicas`` without this broker,
-        or return an empty string."""
+        or return an empty string.
+
+        Skip partitions that have no leader, or never have a replica to spare. A ``disputed``
+        replica, which only one of two brokers lists as in sync, may be needed but isn't relied on.
+        """
         at_risk = [
             partition.name
             for partition in self._hosted[node_id]
             if partition.tolerates_restart and partition.leader != NO_LEADER
-            if partition.leader
-            not in self._unreachable  # only that leader's replacement can fix it
+            # An unreachable leader's partitions can be fixed only by replacing that leader.
+            if partition.leader not in self._unreachable
             if node_id in (*partition.in_sync, *partition.disputed)
             if len({*partition.in_sync} - {node_id}) < partition.minimum
         ]

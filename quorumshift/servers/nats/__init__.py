@@ -51,6 +51,7 @@ class Nats(ServerKind):
         return NatsRaft(client, settings.policy.trailing_entries, managed=settings.manages_members)
 
     def checks_replacements(self, settings: Settings) -> bool:
+        """Only with static membership, where a replacement must find the old task's files."""
         return not settings.manages_members
 
     def find_data_directories(self, container: Mapping[str, Any]) -> tuple[str, ...]:
@@ -92,7 +93,7 @@ class Nats(ServerKind):
         client = NatsClient(nodes.port, access)
         trailing = Policy().trailing_entries
         raft = NatsRaft(client, trailing, managed=True, known=nodes.addresses)
-        return raft, NodeApi(self.manual, self.manual, blue_green=False)
+        return raft, NodeApi(self.manual, fields=self.manual, blue_green=False)
 
     def check_container(
         self, container: Mapping[str, Any], serving: Mapping[str, Any]

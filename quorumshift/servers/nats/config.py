@@ -28,6 +28,7 @@ def _check_configuration(configuration: Configuration, source: ConfigSource) -> 
 
 
 KEYS = ConfigExtension(
+    # This dialect accepts these keys. Each text is the error for a dialect that doesn't.
     exclusive={
         "raft.tls": "this dialect does not support TLS",
         "raft.secret": "this dialect does not use credentials",

@@ -12,6 +12,8 @@ A lagging replica fails the check if it makes no progress for three seconds even
 it as up to date.
 
 A *group* is a stream or consumer, identified by its title. An *odd* copy differs from the majority.
+A ``Reading`` is one group's result. A replica's ``peers`` omit itself, so a group with at least as
+many peers as its configured replica count (``wanted``) has an extra copy, and is being moved.
 """
 
 from __future__ import annotations
@@ -207,14 +209,18 @@ def _build_sample(
     describes the stream's messages at each replica."""
     leads = replica.leader == server_name
     messages = replica.messages
-    if progress := replica.progress:
+    if progress := replica.progress:  # a durable consumer
         # Only the leader skips over messages that the stream has dropped.
         dropped = max(other.first for other in all_messages) - 1
         acknowledged = max(progress.acknowledged, dropped)
         delivered = max(progress.delivered, dropped)
         text = f"acknowledged up to {acknowledged:,}, delivered up to {delivered:,}"
         return _ReplicaSample(
-            (delivered, acknowledged), (delivered, acknowledged), text, leads, unsettled
+            counters=(delivered, acknowledged),
+            content=(delivered, acknowledged),
+            text=text,
+            leads=leads,
+            unsettled=unsettled,
         )
     # A new replica may keep messages that the others have removed as acknowledged. Nothing is lost.
     overdue = messages.overdue or (
@@ -225,7 +231,11 @@ def _build_sample(
     removed = None if overdue else messages.last - messages.count
     text = f"{messages.count:,} messages up to sequence {messages.last:,}"
     return _ReplicaSample(
-        (messages.last, count, removed), (messages.last, messages.count), text, leads, unsettled
+        counters=(messages.last, count, removed),
+        content=(messages.last, messages.count),
+        text=text,
+        leads=leads,
+        unsettled=unsettled,
     )
 
 
@@ -277,7 +287,7 @@ def _compare_histories(
     for index in range(len(first[0].counters)):
         ranges = [[copy.counters[index] for copy in side] for side in (first, second)]
         comparable = [[value for value in side if value is not None] for side in ranges]
-        if comparable != ranges:
+        if comparable != ranges:  # a sample has None, so this counter may legitimately differ
             continue
         low, high = sorted(comparable, key=min)
         if max(low) >= min(high):

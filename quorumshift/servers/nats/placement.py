@@ -6,6 +6,9 @@ beforehand, and no stream moves unless all of them can.
 
 When it chooses the next server to replace in a single service, the guard prefers one whose streams
 aren't tied to it by placement tags or zones.
+
+A replica's ``wanted`` is its configured replica count, and only durable consumers have
+``progress``. A server is ``temporary`` if it has no ``store_dir``, so its files aren't on a volume.
 """
 
 from __future__ import annotations
@@ -133,6 +136,7 @@ class _MovePlan:
         self._source = source
         self._oldest_version = min(server.version for server in (source, *members))
         self._others = [server for server in members if server.name != source.name]
+        # The meta group's leader places the streams, so its setting is the one that applies.
         self._unique_tag = next(
             (server.unique_tag for server in members if server.leader == server.name), ""
         )
@@ -211,6 +215,7 @@ class _MovePlan:
                 why,
                 "start a server with matching server_tags, or change the stream's placement",
             )
+        # NATS ignores unique_tag for a stream whose placement tags already choose a zone.
         if not self._unique_tag or any(tag.startswith(self._unique_tag) for tag in stream.tags):
             return candidates
         used_zones = {self._find_zone(server) for server in self._others if server.name in holders}

@@ -239,6 +239,8 @@ def _parse_messages(stream: Json, consumers: Sequence[Json], now: str) -> Messag
     if count and max_age:
         age = datetime.fromisoformat(now) - datetime.fromisoformat(state["first_ts"])
         overdue = age.total_seconds() > max_age
+    # "interest" and "workqueue" streams remove acknowledged messages. An "interest" stream without
+    # consumers keeps none.
     if retention != "limits":
         floors = (int(consumer["ack_floor"]["stream_seq"]) for consumer in consumers)
         consumed = max(floors, default=last if retention == "interest" else 0)
@@ -276,7 +278,7 @@ def _parse_peers(group: Json) -> tuple[Peer, ...]:
             name=str(peer["name"]),
             current=bool(peer["current"]),
             offline=bool(peer.get("offline")),
-            silent=peer["active"] / 1e9,
+            silent=peer["active"] / 1e9,  # from nanoseconds
             lag=int(peer.get("lag", 0)),
         )
         for peer in group.get("replicas") or ()

@@ -1,4 +1,7 @@
-"""Checks which versions of nats-server are supported, and which can run in the same cluster."""
+"""Checks which versions of nats-server are supported, and which can run in the same cluster.
+
+A ``Finding`` with a fix blocks the deployment, unless it's marked ``unsure``.
+"""
 
 from __future__ import annotations
 
@@ -81,7 +84,7 @@ def _check_version_change(old: Version, new: Version, *, on_volume: bool) -> Fin
         if old == new
         else f"from {format_version(old)} to {format_version(new)}"
     )
-    if intermediate := find_intermediate_version(new, old):
+    if intermediate := find_intermediate_version(older=new, newer=old):  # a downgrade
         fix = (
             f"this version cannot read data written by {format_version(old)}. "
             "Do not downgrade below "

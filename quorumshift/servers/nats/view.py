@@ -9,6 +9,9 @@ those that it runs. But each server's health check fails while the meta group as
 consumer that it does not run, or that is catching up. So if every member answers and passes its
 check, the reported groups are all that exist, and no list from an earlier poll is needed. Such a
 list could not tell a lost group from a deleted one.
+
+A server's ``size`` is the size of its meta group, or 0 if it isn't in one. A replica's ``wanted``
+is its configured replica count, and ``peers`` never includes the reporting server.
 """
 
 from __future__ import annotations
@@ -82,7 +85,9 @@ def build_view(
             or "all nodes responded to the status request"
         )
         text = f"Cannot read the member list: the JetStream meta group has no leader ({cause})."
-        return RaftView((), MemberListSource.UNKNOWN, reports, (text,), unsupported)
+        return RaftView(
+            (), MemberListSource.UNKNOWN, reports, unknown=(text,), unsupported=unsupported
+        )
     address_by_id = {server.raft_id: server.address for server in answering}
     peer_addresses = {
         peer: address_by_id.get(peer.raft_id) or _guess_address(peer) for peer in leader.peers
@@ -99,7 +104,9 @@ def build_view(
     ]
     if doubt := _explain_unconfirmed(leader, listed):
         warning = describe_unconfirmed_list(leader.address, doubt)
-        return RaftView(members, MemberListSource.LOCAL, reports, (warning,), unsupported)
+        return RaftView(
+            members, MemberListSource.LOCAL, reports, unknown=(warning,), unsupported=unsupported
+        )
     absent = {
         peer: address
         for peer, address in peer_addresses.items()
@@ -117,10 +124,12 @@ def build_view(
 def _describe_data(server: Server) -> NodeData:
     """Return a server's data directory, and an example of a group that is stored only there. Ignore
     the groups that the guard moves to another server before every restart."""
+    # managed=True lists every unreplicated group, and False only those that no volume would keep.
     unreplicated = {replica.title for replica in find_sole_copies(server, managed=True)}
     moved = {replica.title for replica in find_sole_copies(server, managed=False)}
     return NodeData(
-        (server.store_dir,) if server.store_dir else (), min(unreplicated - moved, default="")
+        (server.store_dir,) if server.store_dir else (),
+        only_copy=min(unreplicated - moved, default=""),
     )
 
 
@@ -254,6 +263,7 @@ def _explain_group_problem(copies: Mapping[str, Replica], max_lag: int) -> str:
 def _find_warnings(members: Sequence[Server], managed: bool) -> dict[str, str]:
     """Warn about unreplicated groups and streams that can't move. Map each problem to its fix."""
     warnings = {}
+    # managed=True lists every unreplicated group, whatever the actual membership.
     unreplicated = {
         replica.title for server in members for replica in find_sole_copies(server, managed=True)
     }

@@ -41,6 +41,7 @@ def _validate_database_settings(configuration: Configuration, source: ConfigSour
 
 
 KEYS = ConfigExtension(
+    # This dialect accepts these keys. Each text is the error for a dialect that doesn't.
     exclusive={
         "discovery.kind": '"postgres" discovery reads SnakeTron\'s servers table',
         "database.reader_secret": "the Lambda functions only read a database for SnakeTron",

@@ -180,7 +180,7 @@ class SnaketronRaft:
         if raft_id in voters_of(view.members):
             if report is None:
                 _require_reachable(nodes, target_address, action)
-            if leader.capabilities is NodeCapabilities.LIMITED:
+            if leader.capabilities is NodeCapabilities.LIMITED:  # the first contract
                 recipient = target_address
         change = _Change(
             action, relay.build_transfer_call(raft_id), lambda view: leader_of(view) == raft_id

@@ -113,7 +113,7 @@ class Session:
                 password=credentials.password,
                 database=credentials.dbname,
                 sock=self._wire,
-                ssl_context=False,
+                ssl_context=False,  # _connect has already set up any TLS
                 application_name=APPLICATION,
             )
         except BaseException:

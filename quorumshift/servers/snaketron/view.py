@@ -246,7 +246,7 @@ def build_view(poll: StatusPoll) -> RaftView:
         *_describe_duplicate_ids(poll),
         *_describe_unlisted_leaders(poll, members),
     )
-    return RaftView(members, membership, _index_reports_by_address(poll, members), warnings)
+    return RaftView(members, membership, _index_reports_by_address(poll, members), unknown=warnings)
 
 
 def _choose_member_list(
@@ -394,8 +394,8 @@ class SnaketronNodes:
             return RaftView(
                 (),
                 MemberListSource.UNKNOWN,
-                {},
-                (*self.table.warnings, "There are no node addresses to query."),
+                reports={},
+                unknown=(*self.table.warnings, "There are no node addresses to query."),
             )
         results = in_parallel(self.fetch_status, addresses)
         statuses = [result for result in results if isinstance(result, NodeStatus)]

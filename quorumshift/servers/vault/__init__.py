@@ -81,8 +81,11 @@ class Vault(ServerKind):
 
         client = VaultClient(nodes.port, access)
         addresses = (*nodes.addresses, *filter(None, [nodes.spare]))
+        # Only --change needs the permissions and setup for managed membership.
         raft = VaultRaft(client, self.full_capabilities, managed=options.change, known=addresses)
-        return raft, NodeApi(self.manual, self.manual, blue_green=False, aimed_transfer=False)
+        return raft, NodeApi(
+            self.manual, fields=self.manual, blue_green=False, aimed_transfer=False
+        )
 
     def check_container(
         self, container: Mapping[str, Any], serving: Mapping[str, Any]

@@ -89,7 +89,7 @@ class VaultClient:
     ) -> Reply:
         """Send a GET, or a POST if there's a body. No token is sent, so this is safe for a node
         that hasn't been identified yet. Raises ``CallFailed``."""
-        with self._open_request(address, path, body, seconds, "") as response:
+        with self._open_request(address, path, body, seconds, token="") as response:
             return _parse_reply(response)
 
     def call_with_token(
@@ -172,6 +172,7 @@ class VaultClient:
         other error status.
         """
         security = self.access.security
+        # `security` already carries the token from raft.secret, and the previous one as a fallback.
         if token != self.access.known.token:
             security = replace(security, token=f"Bearer {token}" if token else "", old_token="")
         with request(
@@ -220,6 +221,7 @@ def _read_error_text(response: HTTPResponse, *tokens: str) -> str:
         text = " ".join(json.loads(response.read(MOST_BYTES))["errors"])
     except (ValueError, KeyError, TypeError):
         return "the response is not in Vault's error format"
+    # Strip the heading and bullets from a list such as "1 error occurred: * permission denied".
     text = text.rpartition(" occurred:")[2].replace("\t* ", "")
     for token in filter(None, tokens):
         text = text.replace(token, "***")

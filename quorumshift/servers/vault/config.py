@@ -50,6 +50,7 @@ def _check_login(raft: Raft, source: ConfigSource) -> None:
 
 KEYS = ConfigExtension(
     Login,
+    # This dialect accepts these keys. Each text is the error for a dialect that doesn't.
     exclusive={
         "raft.snapshot_days": "this dialect does not support snapshots",
         "raft.tls": "this dialect does not support TLS",

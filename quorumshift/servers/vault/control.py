@@ -6,6 +6,9 @@ node stays active: that write follows the list's entry in the same log. The writ
 token's cubbyhole, which nobody else sees.
 
 In a change, ``via`` has the addresses to query, and ``action`` describes the change for errors.
+
+The *active* node is Vault's leader. A status's ``follows`` is the active node's ``cluster_addr`` as
+that node reports it, and ``active_since`` is empty on a standby.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 The configuration is visible only if it's in ``VAULT_LOCAL_CONFIG``, and the version only in an
 official image's tag. Problems that aren't visible here are left to ``control``, once the node runs.
+
+A ``Finding`` with a fix blocks the deployment, unless it's marked ``unsure``.
 """
 
 from __future__ import annotations
@@ -38,6 +40,7 @@ def check_container(container: Json, serving: Json) -> Iterator[Finding]:
         )
         yield Finding("version", f"Vault {version} would replace {old_version}", fix)
     command = container.get("command") or ()
+    # The official image, the only one with a known version, runs a dev server by default.
     if "-dev" in command or (version and not command and not container.get("entryPoint")):
         problem = "the container starts a dev server, which keeps its data only in memory"
         yield Finding("command", problem, 'set the command to ["server"]')

@@ -7,6 +7,9 @@ On each poll, the guard writes to its token's cubbyhole, and considers a standby
 applies that write within one second. A standby that reports the active node's address isn't
 necessarily replicating: a restarted standby reads that address from disk, but receives no updates
 until its own DNS name points to the new task.
+
+An unreachable node's ``refused`` is the HTTP error status that it returned, or 0. Its ``denied`` is
+(address, error) if it denied us access, or else two empty strings.
 """
 
 from __future__ import annotations
@@ -132,7 +135,9 @@ def build_view(survey: Survey, *, managed: bool) -> RaftView:
     }
     # Autopilot may give a non-voter its vote at any moment, even a dead one.
     listed = [RaftMember(peer.node_id, peer.host, RaftRole.VOTER) for peer in survey.peers]
-    located = [NodeStatus(address, cluster, report, None) for address, report in reports.items()]
+    located = [
+        NodeStatus(address, cluster, report, members=None) for address, report in reports.items()
+    ]
     members, warnings = resolve_member_addresses(listed, located)
     if survey.confirmed:
         membership, unknown = MemberListSource.CONFIRMED, warnings
@@ -141,7 +146,15 @@ def build_view(survey: Survey, *, managed: bool) -> RaftView:
         unknown = (survey.unconfirmed or _explain_missing_member_list(survey), *warnings)
     unsupported = _list_unsupported_reasons(survey, managed)
     risks = _find_warnings(survey, cluster)
-    return RaftView(members, membership, reports, unknown, unsupported, foreign, warnings=risks)
+    return RaftView(
+        members,
+        membership,
+        reports,
+        unknown=unknown,
+        unsupported=unsupported,
+        other_cluster=foreign,
+        warnings=risks,
+    )
 
 
 def _find_warnings(survey: Survey, cluster: str) -> dict[str, str]:

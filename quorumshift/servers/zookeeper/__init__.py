@@ -86,13 +86,15 @@ class ZooKeeper(ServerKind):
     ) -> tuple[CheckedRaft, NodeApi]:
         from quorumshift.adapters.connection import has_port
 
+        # An address includes a port only if nodes share an IP address.
         if has_port(nodes.spare):
             raise InvalidRequest(
                 "the spare ZooKeeper node needs its own IP address, because it uses the same "
                 "ports as the other nodes"
             )
+        # Only --change requires an ensemble that allows reconfiguration.
         raft = _build_client(nodes.port, access, managed=options.change)
-        return raft, NodeApi(self.manual, self.manual, blue_green=False)
+        return raft, NodeApi(self.manual, fields=self.manual, blue_green=False)
 
 
 def _build_client(port: int, access: Access, *, managed: bool) -> CheckedRaft:

@@ -43,7 +43,16 @@ class Session:
         self._xid = 0
         self.zxid = 0
         self._awaited: deque[int] = deque()
-        self._write_frames(Connect(0, 0, _SESSION_MILLISECONDS, 0, bytes(16), False).serialize())
+        self._write_frames(
+            Connect(
+                protocol_version=0,
+                last_zxid_seen=0,
+                time_out=_SESSION_MILLISECONDS,
+                session_id=0,
+                passwd=bytes(16),
+                read_only=False,
+            ).serialize()
+        )
         accepted, _ = Connect.deserialize(self._read_frame(), 0)
         self.server_byte: int = accepted.session_id >> 56 & 0xFF
         """The last byte of the server's id (``SessionTrackerImpl.initializeNextSessionId``). The
@@ -127,6 +136,7 @@ class ZooKeeperClient:
     def _connect(self, address: str, deadline: Deadline) -> Iterator[socket.socket]:
         host, port = endpoint(address, self.port)
         connection = connect(host, port, deadline.remaining(), self.access.security)
+        # Report socket errors and malformed replies as `NoReply`.
         with connection, awaiting_reply(port, deadline.seconds, struct.error, IndexError):
             yield connection
 

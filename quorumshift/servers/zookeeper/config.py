@@ -66,6 +66,7 @@ def _check_configuration(configuration: Configuration, source: ConfigSource) -> 
 
 KEYS = ConfigExtension(
     Admin,
+    # This dialect accepts these keys. Each text is the error for a dialect that doesn't.
     exclusive={
         "raft.snapshot_days": "this dialect does not support snapshots",
         "raft.launcher": "the launcher only supports etcd and ZooKeeper",

@@ -32,8 +32,8 @@ _IDS = range(1, 255)
 
 
 class ZooKeeperRaft:
-    """An ensemble (implements :class:`~quorumshift.ports.raft.RaftControl`). ``timeout`` and
-    ``managed``: see :class:`Nodes`."""
+    """An ensemble (implements :class:`~quorumshift.ports.raft.RaftControl`). ``timeout`` limits the
+    calls to one server. With ``managed`` membership, the ensemble must allow ``reconfig``."""
 
     dialect = KIND.full_capabilities
 
@@ -78,7 +78,13 @@ class ZooKeeperRaft:
         template = ensemble.servers[min(ensemble.voters)]
         client = f";{url_host(address)}:{template.client.rpartition(':')[2]}"
         line = _format_server_line(raft_id, Server(address, template.ports, client, votes=False))
-        self._reconfigure(action, leader, line, "", lambda updated: raft_id in updated.servers)
+        self._reconfigure(
+            action,
+            leader,
+            line,
+            leaving_id="",
+            is_applied=lambda updated: raft_id in updated.servers,
+        )
 
     def promote(self, raft_id: str, via: Sequence[str]) -> None:
         """Make an observer a participant. It drops its clients, and follows again at once."""
@@ -89,13 +95,19 @@ class ZooKeeperRaft:
             raise ChangeRefused(f"Cannot {action}: member not found. Check the current member list")
         if server.votes:
             return
-        if locate_member(raft_id, view)[0] is None:
+        if locate_member(raft_id, view)[0] is None:  # it reported no status
             raise Transient(
                 f"Cannot {action}: the member has not started, or is not in sync. {RETRY_ADVICE}"
             )
         _require_quorum(action, leader.ensemble.voters | {raft_id}, view)
         line = _format_server_line(raft_id, replace(server, votes=True))
-        self._reconfigure(action, leader, line, "", lambda updated: raft_id in updated.voters)
+        self._reconfigure(
+            action,
+            leader,
+            line,
+            leaving_id="",
+            is_applied=lambda updated: raft_id in updated.voters,
+        )
 
     def transfer(self, raft_id: str, via: Sequence[str]) -> None:
         """Raise: ZooKeeper has no call for it."""
@@ -114,7 +126,11 @@ class ZooKeeperRaft:
             refuse_if_leader(action, raft_id, view)
             _require_quorum(action, leader.ensemble.voters - {raft_id}, view)
             self._reconfigure(
-                action, leader, "", raft_id, lambda updated: raft_id not in updated.servers
+                action,
+                leader,
+                joining_line="",
+                leaving_id=raft_id,
+                is_applied=lambda updated: raft_id not in updated.servers,
             )
 
     def _require_leader(self, action: str, via: Sequence[str]) -> tuple[RaftView, Status]:
@@ -143,7 +159,14 @@ class ZooKeeperRaft:
         address = leader.address
         try:
             with self._client.session(address, Deadline(self._timeout)) as session:
-                session.call(Reconfig(joining_line, leaving_id, None, leader.ensemble.version))
+                session.call(
+                    Reconfig(
+                        joining=joining_line,
+                        leaving=leaving_id,
+                        new_members=None,
+                        config_id=leader.ensemble.version,
+                    )
+                )
         except NoAuthError:
             raise ChangeRefused(
                 f"Cannot {action}: {address} denied permission. {NEEDS_RIGHTS}"
@@ -163,6 +186,7 @@ class ZooKeeperRaft:
 
 
 def _format_server_line(raft_id: str, server: Server) -> str:
+    """Return a line such as ``server.4=10.0.0.4:2888:3888:observer;10.0.0.4:2181``."""
     role = "participant" if server.votes else "observer"
     return f"server.{raft_id}={url_host(server.host)}{server.ports}:{role}{server.client}"
 

@@ -35,7 +35,7 @@ from quorumshift.servers.zookeeper.nodes import CONFIG
 _DIGEST_INTERVAL_ZXIDS = 128
 _READS_AT_ONCE = 50
 """Reads are sent in batches, because a batch sees consecutive zxids at any write rate."""
-_NO_CHANGE = Transaction([CheckVersion(CONFIG, -1)])
+_NO_CHANGE = Transaction([CheckVersion(CONFIG, -1)])  # -1 matches any version
 _ALLOW_HASH = 'add "hash" to 4lw.commands.whitelist'
 _REMEDY = (
     "Replace that node first with `quorumshift replace`. If it has a volume, stop the node and "
@@ -108,6 +108,7 @@ class ZooKeeperCopies:
         def read_hashes(address: str) -> str:
             return self._client.run_command(address, "hash", deadline)
 
+        # A server answers a disabled command with "... is not in the whitelist".
         if not (
             hash_enabled := [
                 address for address in sessions if "whitelist" not in read_hashes(address)

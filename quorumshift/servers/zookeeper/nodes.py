@@ -122,7 +122,8 @@ class Standalone(UnreachableReason):
 
 
 def parse_ensemble(text: str) -> Ensemble:
-    """Parse ``/zookeeper/config``. Raises ``ValueError``."""
+    """Parse ``/zookeeper/config``, which has a hexadecimal ``version=`` line, and lines such as
+    ``server.1=10.0.0.1:2888:3888:participant;0.0.0.0:2181``. Raises ``ValueError``."""
     servers, version = {}, None
     for line in text.split():
         if match := _SERVER.fullmatch(line):
@@ -163,6 +164,7 @@ class Nodes:
         unqueried = {
             member.address for member in view.members if member.raft_id not in responding_ids
         } - answers.keys()
+        # Skip that if the nodes have their own ports, since an IP address then identifies none.
         if extra_targets := [
             address for address in unqueried if normalize_ip(address) and not has_port(targets[0])
         ]:
@@ -221,7 +223,7 @@ class Nodes:
         """
         fields = dict(re.findall(r"^(\w+): (\w+)", srvr_output, re.M))
         with self._client.session(address, deadline) as session:
-            _commit(session, CheckVersion(CONFIG, -1))
+            _commit(session, CheckVersion(CONFIG, -1))  # -1 matches any version
             config_data, _ = session.call(GetData(CONFIG, None))
             zxid, mode = session.zxid, fields["Mode"]
             obstacle = (
@@ -278,7 +280,9 @@ def _explain_reconfig_refusal(session: Session) -> str:
     checks the version before the permissions, so ``setData`` is needed to test those.
     """
     try:
-        session.call(Reconfig(None, None, None, _IMPOSSIBLE_VERSION))
+        session.call(
+            Reconfig(joining=None, leaving=None, new_members=None, config_id=_IMPOSSIBLE_VERSION)
+        )
     except ZookeeperError as error:
         if error.args == (RECONFIG_DISABLED,):
             return f"Dynamic reconfiguration is disabled in the ensemble. {NEEDS_RECONFIG}"
@@ -299,6 +303,7 @@ def combine_answers(
     failed = [node for node in answers.values() if isinstance(node, UnreachableReason)]
     statuses = [node for node in answers.values() if isinstance(node, Status)]
     standalone = [address for address, node in answers.items() if isinstance(node, Standalone)]
+    # If any server has peers, a server that lists only itself is outside the ensemble.
     if clustered := [node for node in statuses if len(node.ensemble.servers) > 1]:
         standalone += [node.address for node in statuses if node not in clustered]
         statuses = clustered
@@ -319,7 +324,14 @@ def combine_answers(
                 " A leader with leaderServes=no also responds this way, and that setting is not "
                 "supported."
             )
-        return RaftView((), MemberListSource.UNKNOWN, {}, (why,), unsupported, outsiders), None
+        return RaftView(
+            (),
+            MemberListSource.UNKNOWN,
+            reports={},
+            unknown=(why,),
+            unsupported=unsupported,
+            other_cluster=outsiders,
+        ), None
     leaders = [node for node in statuses if node.mode == "leader"]
     source = max(statuses, key=lambda node: (node.epoch, node in leaders, node.zxid))
     reports = {node.address: _build_member_status(node, leaders) for node in statuses}
@@ -345,7 +357,12 @@ def combine_answers(
         if node.address not in reports and not normalize_ip(node.address)
     ]
     view = RaftView(
-        members, MemberListSource.CONFIRMED, reports, tuple(unknown), unsupported, outsiders
+        members,
+        MemberListSource.CONFIRMED,
+        reports,
+        unknown=tuple(unknown),
+        unsupported=unsupported,
+        other_cluster=outsiders,
     )
     return view, source
 

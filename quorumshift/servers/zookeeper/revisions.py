@@ -1,4 +1,7 @@
-"""Finds unsafe settings in a container definition that uses ZooKeeper's official image."""
+"""Finds unsafe settings in a container definition that uses ZooKeeper's official image.
+
+A ``Finding`` with a fix blocks the deployment, unless it's marked ``unsure``.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ def check_container(container: Container, serving: Container) -> Iterator[Findin
     ``serving`` is the container definition that it replaces."""
     yield from _check_minor_version(_parse_minor_version(container), _parse_minor_version(serving))
     new, old = _read_variables(container), _read_variables(serving)
-    if old.get("ZOO_MY_ID") not in (None, new.get("ZOO_MY_ID", "1")):
+    if old.get("ZOO_MY_ID") not in (None, new.get("ZOO_MY_ID", "1")):  # the image defaults to 1
         problem = f"ZOO_MY_ID was {old['ZOO_MY_ID']} and is now {new.get('ZOO_MY_ID', 'not set')}"
         yield Finding(
             "server id",

@@ -314,6 +314,7 @@ class Membership:
             self._start = None
             failures = 0 if exit_code is None else failures + 1
             # Only a join is retried: etcd exits if the peer that it asks has a stale member list.
+            # Only a new cluster has a token.
             if exit_code is not None and (start.token or failures == _MAX_CONSECUTIVE_FAILURES):
                 raise LaunchError(
                     f"etcd {describe_exit(exit_code)} during startup. See its log above"
@@ -381,14 +382,14 @@ class Membership:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_QUERY_TIMEOUT_SECONDS):
                 while True:
-                    if leader := await self._view.find_leader(None):
+                    if leader := await self._view.find_leader(seconds=None):
                         try:
                             response = await self._gateway.members(
                                 leader.address, _QUERY_TIMEOUT_SECONDS, confirmed=True
                             )
                             return response.members
                         except NoAnswer:
-                            self._view.doubt(leader)
+                            self._view.doubt(leader)  # look up the leader again first
         return None
 
     def bootstrap(self, record: Bootstrap) -> None:
@@ -480,6 +481,7 @@ async def _run_launcher(task: Task, options: Sequence[str], health_socket: str) 
     if task.service_port != task.raft_port:  # else users connect to etcd itself
         await proxy.listen()
     await ControlPort(task, membership).listen()
+    # The container's health check only tests that this socket accepts a connection.
     await asyncio.start_unix_server(lambda _, writer: writer.close(), health_socket)
     log.info("using etcd %s, client endpoint %s:%d", version, task.address, task.service_port)
 

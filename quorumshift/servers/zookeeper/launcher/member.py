@@ -100,6 +100,7 @@ def read_options(arguments: Sequence[str], environment: Mapping[str, str]) -> di
             raise LaunchError(
                 f"{key} is managed by the launcher. Remove it from the container's settings"
             )
+    # quorumshift reads the status with srvr, the members with conf, and the digests with hash.
     options["4lw.commands.whitelist"] += ",srvr,conf,hash"
     return options
 
@@ -163,6 +164,7 @@ class Member:
             log.info("waiting to be added to the cluster or selected as a bootstrap node")
             while not self.has_data:
                 members = await self._fetch_list_from_peers()
+                # Check has_data again, because a bootstrap request may have arrived meanwhile.
                 if members and members.admits(self._task.address) and not self.has_data:
                     self._write_config(members)
                 else:
@@ -308,6 +310,7 @@ async def _run(task: Task, options: Mapping[str, str], health_socket: str) -> No
     for signal_number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(signal_number, member_task.cancel)
     await ControlPort(task, member).listen()
+    # The container's health check only tests that this socket accepts a connection.
     await asyncio.start_unix_server(lambda _, writer: writer.close(), health_socket)
     with contextlib.suppress(asyncio.CancelledError):
         await member_task
