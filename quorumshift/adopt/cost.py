@@ -23,6 +23,7 @@ def estimate_costs(configuration: Configuration) -> dict[str, float]:
     already exist, so they add nothing."""
     service = configuration.service
     gateways = configuration.environment.gateways(_ZONES)
+    # ``cpu`` is in 1/1024 of a vCPU, and ``memory`` is in MiB.
     task_price = (service.cpu * _VCPU_PRICE + service.memory * _GIB_PRICE) / 1024
     costs = {}
     if not configuration.adopt.vpc:
@@ -36,7 +37,7 @@ def estimate_costs(configuration: Configuration) -> dict[str, float]:
         costs["load balancer"] = (
             _LOAD_BALANCER_PRICE + addresses * _PUBLIC_IP_PRICE
         ) * _HOURS_PER_MONTH
-    if configuration.layout.has_load_balancer:
+    if configuration.layout.has_load_balancer:  # blue/green
         costs["monitoring"] = _MONITORING_DOLLARS
     return costs
 

@@ -12,6 +12,12 @@ which ``doctor`` reports. Most ``_draft_…`` functions yield the lines of one T
 ``groups``, ``production``, ``test``: the target groups and the two listeners.
 ``has_group``: the service is adopted with its CodeDeploy deployment group.
 ``our_stack``: an existing quorumshift stack with the name that this service's would have.
+``health_elsewhere``: the health check uses a different port from the clients' traffic.
+``secured``: the lifecycle hooks must use HTTPS.
+``raft_keys``: the values to draft in ``[raft]``. ``server_kind`` is empty for an unknown server.
+``safeguards``: the service's current deployment settings.
+
+To *adopt* a resource is to use the existing one, instead of creating one in quorumshift's stacks.
 """
 
 from __future__ import annotations
@@ -56,6 +62,7 @@ def draft_new_service(name: str) -> str:
 
 def draft_running_service(running: RunningService) -> str:
     """Draft the configuration of a running service, leaving out empty tables."""
+    # Blue/green limits the number of the team's own alarms. A to-do lists any that are left out.
     alarms = running.own_alarms if running.rolls else running.own_alarms[:MAX_OWN_ALARMS]
     sections = [  # (table name, lines), with None where no table header is needed
         (None, _draft_header(running)),
@@ -103,6 +110,7 @@ def _draft_service(running: RunningService) -> Iterator[str]:
         yield _format_key("health_path", running.health_path)
     if running.health_elsewhere:
         yield _format_key("health_port", running.health_port)
+        # The hooks then need a path to test on the traffic port, which only the operator knows.
         yield '# trial_path = "/"'
     yield _format_key("desired_count", running.nodes)
     if running.cpu and running.memory and not (running.rolls and running.foreign_capacity):
@@ -111,6 +119,7 @@ def _draft_service(running: RunningService) -> Iterator[str]:
     if running.architecture == ARM64:
         yield _format_key("architecture", ARM64)
     if running.app is not None and running.app.stop_seconds:
+        # A leader needs DEPARTURE_SECONDS to leave the cluster.
         stop_seconds = max(running.app.stop_seconds, DEPARTURE_SECONDS)
         yield _format_key("stop_timeout_seconds", min(stop_seconds, _MAX_STOP_SECONDS))
     if running.grace_seconds:
@@ -202,6 +211,7 @@ def _draft_adopt(running: RunningService) -> Iterator[str]:
         }
         if other_roles := sibling_roles - {"", running.task_role, running.execution_role}:
             yield _format_key("other_roles", tuple(sorted(other_roles)))
+        # The roles with which ECS invokes the service's existing lifecycle hooks.
         if hook_roles := {role for _, role in running.safeguards.hook_roles}:
             yield _format_key("hook_roles", tuple(sorted(hook_roles)))
 
@@ -210,9 +220,11 @@ def _format_host_port_range(running: RunningService) -> str:
     """Return the EC2 host ports that map to the server's port, as ``PORT`` or ``FIRST-LAST``.
     Return an empty string if none differs from the server's port."""
     port = running.raft_keys.get("port", Raft().port)
-    host_ports = {node.host_ports[port] for node in running.services if port in node.host_ports} - {
-        port
-    }
+    host_ports = {
+        node.host_ports[port]  # keyed by container port
+        for node in running.services
+        if port in node.host_ports
+    } - {port}
     if 0 in host_ports:  # ECS picks a port from the dynamic range
         host_ports = host_ports - {0} | {FIRST_DYNAMIC, LAST_DYNAMIC}
     return "-".join(map(str, sorted({min(host_ports), max(host_ports)}))) if host_ports else ""
@@ -276,12 +288,14 @@ def _draft_raft(running: RunningService) -> tuple[str, list[str]]:
     """
     port_hint = [] if running.server_kind else [f"# port = {Raft().port}"]
     extension = registry.server_kind(running.dialect).own_keys
+    # Without siblings, one service runs all nodes, which may need keys for managed membership.
     templates = (*extension.drafted, *(() if running.siblings else extension.drafted_if_managed))
     required_lines = (template.replace("NAME", running.name) for template in templates)
     server_lines = _draft_server_keys(running.dialect, running.raft_keys)
     keys = [*server_lines, *required_lines, *port_hint]
     if running.is_guessed:
         keys.append(_GUESSED_LINE)
+    # ``exclusive`` lists the keys that this server accepts and some others don't.
     if running.rolls and "raft.snapshot_days" in extension.exclusive:
         keys += _BACKUP_HINT_LINES
     return "raft", keys
@@ -342,6 +356,7 @@ def _draft_deployment(running: RunningService) -> Iterator[str]:
     uses_ecs_engine = running.controller == "ECS" and len(running.groups) == 2
     if uses_ecs_engine:
         yield _format_key("engine", "ecs")
+    # ECS's traffic shifting settings carry over only to the ``ecs`` engine, not to CodeDeploy.
     if current.config and (uses_ecs_engine or running.controller != "ECS"):
         yield _format_key("config", current.config)
     blue_minutes = (
@@ -353,6 +368,7 @@ def _draft_deployment(running: RunningService) -> Iterator[str]:
         yield _format_key("termination_wait_minutes", wait_minutes)
     if wait_minutes < blue_minutes:
         yield _format_key("bake_minutes", blue_minutes - wait_minutes)
+    # ``manual_minutes`` is how long CodeDeploy waits for the operator before it shifts traffic.
     needed_minutes = (
         current.manual_minutes + current.traffic_minutes + blue_minutes + _SPARE_MINUTES
     )

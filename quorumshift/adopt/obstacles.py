@@ -14,6 +14,14 @@ must end up either in the draft or in that list.
 ``groups``, ``production``, ``test``: the target groups and the two listeners.
 ``has_group``, ``without_group``: whether the service has a CodeDeploy deployment group.
 ``secured``: the lifecycle hooks must use HTTPS.
+``chosen``: the value of ``--server``.
+``counts_votes``: quorumshift tracks this server's voters, and not only each node's readiness.
+``targets``: the number of target groups that each task is in.
+``our_stack``, ``namesake``: an existing stack, ours or someone else's, with the name that we'd use.
+``neighbour``: other ECS services whose guard already has that name.
+``raft_keys``: the drafted ``[raft]`` table, with ``[raft.declared]`` under ``registry.ANY_SERVER``.
+
+To *adopt* a service is to manage the existing one, instead of creating one in quorumshift's stacks.
 """
 
 from __future__ import annotations
@@ -185,7 +193,11 @@ def _review_percentages(running: RunningService) -> Iterator[str]:
     min_nodes = 2 if is_shared_preset else 1
     findings = {
         node.service: Percentages(
-            node.described, node.desired, is_static, promotes_automatically, is_shared_preset
+            service=node.described,
+            voters=node.desired,
+            static=is_static,
+            votes_by_itself=promotes_automatically,
+            allows_overlap=is_shared_preset,
         ).check_safety()
         for node in running.services
         if node.rolls and running.nodes >= min_nodes
@@ -338,10 +350,10 @@ def _review_preset(running: RunningService) -> Iterator[str]:
         return
     raft = running.raft_keys
     settings = PresetSettings(
-        running.preset,
-        raft["port"],
-        raft["peer_port"],
-        str(raft[registry.ANY_SERVER].get("ready", "")),
+        server=running.preset,
+        port=raft["port"],
+        peer_port=raft["peer_port"],
+        ready=str(raft[registry.ANY_SERVER].get("ready", "")),
         stabilisation_seconds=raft.get("stabilisation_seconds", 0),
         members=str(raft[registry.ANY_SERVER].get("members", "")),
     )
@@ -363,7 +375,7 @@ def _review_containers(running: RunningService) -> Iterator[str]:
             "assumes your own Raft implementation. Configure how to query the nodes "
             f"({OWN_RAFT_PAGE}), or set the correct server type"
         )
-    elif running.has_unsupported_mode:
+    elif running.has_unsupported_mode:  # Redis or Valkey in cluster mode
         yield f"raft.guessed: {CLUSTER_MODE.problem}; {CLUSTER_MODE.fix}"
     elif running.is_guessed and running.preset == presets.OTHER:
         yield (
@@ -393,6 +405,7 @@ def _review_containers(running: RunningService) -> Iterator[str]:
     )
     if reason:
         yield f"cluster.membership: {reason}; {membership.FIX}"
+    # Even a sidecar is a candidate if it receives the load balancer's traffic (``port``).
     other_candidates = [
         container.name
         for container in running.containers
@@ -411,7 +424,7 @@ def _review_containers(running: RunningService) -> Iterator[str]:
         )
     if (
         running.is_ours_to_deploy
-        and running.family
+        and running.family  # empty if the task definition couldn't be read
         and not (running.execution_role or running.rolls)
     ):
         yield (

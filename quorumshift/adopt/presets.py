@@ -60,6 +60,7 @@ def read_signs(server: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the names of a server's images and programs, and the prefixes of its environment
     variables."""
     first_line, _, _ = _read_preset(server)
+    # For example, "# images: redis redis-server; variables: REDIS_REPLICATION_MODE".
     images, variables = (part.partition(":")[2].split() for part in first_line.split(";"))
     return tuple(images), tuple(variables)
 

@@ -147,6 +147,7 @@ class _ServerSigns(NamedTuple):
             (4, any(program in self.programs for program in executables)),
             (3, has_variable),
             (2, is_in_image_name and bool(ports)),
+            # A port counts on its own only if it's a distinctive client port.
             (len(ports), self.port in distinctive_ports or len(ports) > 1),
         )
         return sum(weight for weight, is_present in signs if is_present)
@@ -185,7 +186,7 @@ def _list_preset_signs() -> tuple[_ServerSigns, ...]:
     """Return the signs of each preset except the generic one."""
     signs = []
     for name in presets.list_names():
-        raft = tomllib.loads(presets.render_tables(name, name))["raft"]
+        raft = tomllib.loads(presets.render_tables(server=name, name=name))["raft"]
         if name != presets.OTHER:
             signs.append(
                 _ServerSigns(name, *presets.read_signs(name), raft["port"], raft["peer_port"])

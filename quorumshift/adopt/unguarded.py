@@ -60,7 +60,12 @@ def find_unguarded(ecs: Any, guards: Sequence[InstalledGuard]) -> list[Unguarded
         group_name = name if desired > 1 else ""  # single-task services share a group
         groups[cluster, servers[service["taskDefinition"]], group_name][name] = desired
     unguarded = (
-        Unguarded(cluster, tuple(sorted(task_counts)), kind, sum(task_counts.values()))
+        Unguarded(
+            cluster,
+            services=tuple(sorted(task_counts)),
+            server=kind,
+            nodes=sum(task_counts.values()),
+        )
         for (cluster, kind, _), task_counts in groups.items()
         if kind and sum(task_counts.values()) >= _MIN_NODES
     )

@@ -2,6 +2,16 @@
 
 ``expected.in_place`` means that quorumshift only guards the service, which its owner deploys.
 ``expected.per_node`` means that each node has its own ECS service.
+
+In a query, ``aws("ecs")`` returns a client, and ``aws[query]`` another query's result, as
+``facts[query]`` does in a check. A result has a ``value``, is ``absent``, or has the reason why
+it's ``unknown``. ``look_up(read, *codes)`` builds a result, treating those AWS error codes as
+absent.
+
+``pending.service`` and ``pending.deployment`` hold a reason to skip a check if that CloudFormation
+stack doesn't exist yet. ``checks.require_value`` returns a result's value, or else records a FAIL
+(a SKIP if the result is unknown or there is a reason to skip) and returns ``None``.
+``expected.before_update`` is what the installed configuration expects.
 """
 
 from __future__ import annotations
@@ -62,7 +72,10 @@ def read_github(aws: Aws) -> str | None:
 
 @query_each("secretsmanager:DescribeSecret")
 def read_secrets(aws: Aws) -> Mapping[str, QueryResult[bool]]:
-    """Read whether each secret is usable, and not scheduled for deletion. No value is read."""
+    """Read whether each secret is usable, and not scheduled for deletion. No value is read.
+
+    The stacks create the *generated* secrets, and the operator creates the *given* ones.
+    """
     return aws.each(
         fetch_secret_usability, (*aws.expected.generated_secrets, *aws.expected.given_secrets)
     )
@@ -112,7 +125,7 @@ def check_configuration(
     checks.ok("file", expected.file)
     if adopted := expected.adopt.looked_for:
         checks.ok("[adopt]", f"{join_sorted(adopted)}: checked below")
-    if expected.drift is None:
+    if expected.drift is None:  # there are no blue/green stacks to compare with
         return
     if missing := expected.drift.describe_missing_safeguards():
         checks.fail("deployed stacks", missing, UPDATE_STACKS)
@@ -132,6 +145,8 @@ def check_account(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
     checks.ok("region", identity.region)
     fix = f"npx aws-cdk bootstrap aws://{identity.account}/{identity.region}"
     missing = "this account and region are not bootstrapped"
+    # Only the CDK needs its bootstrap stack, so a missing one is a SKIP. The note names the tools
+    # that work without it.
     other_tools_note = expected.engine.without_cdk
     skip_reason = (
         f"no CDK bootstrap stack was found. `cdk deploy` needs one, but {other_tools_note}"
@@ -202,6 +217,7 @@ def check_limits(checks: Checklist, expected: Expected, facts: Facts, _: Pending
     """
     service = facts[read_service].value
     desired = expected.service.desired_count
+    # Prefer the live count, unless this service runs only one of the nodes.
     if service and not expected.per_node:
         desired = service.desired
     needed_vcpus = 2 * desired * expected.service.cpu / CPU_UNITS_PER_VCPU
@@ -229,7 +245,10 @@ def check_limits(checks: Checklist, expected: Expected, facts: Facts, _: Pending
 
 def _check_concurrency(checks: Checklist, expected: Expected, facts: Facts) -> None:
     """Check that the account keeps Lambda's minimum of unreserved concurrency once our functions
-    have reserved theirs. If the functions exist, their share is already deducted."""
+    have reserved theirs. If the functions exist, their share is already deducted.
+
+    ``expected.reserved`` is the total concurrency that our functions reserve.
+    """
     name = "concurrent executions"
     unreserved = facts[read_unreserved]
     if not expected.reserved and expected.configuration.functions.reserve:

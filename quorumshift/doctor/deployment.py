@@ -1,6 +1,17 @@
 """Checks the Lambda functions and the state machines.
 
 Also provides the checks of the alarms and the active deployment, which the engines share.
+
+In a query, ``aws("ecs")`` returns a client, and ``aws[query]`` another query's result, as
+``facts[query]`` does in a check. A result has a ``value``, is ``absent``, or has the reason why
+it's ``unknown``. ``look_up(read, *codes)`` builds a result, treating those AWS error codes as
+absent.
+
+``pending.service`` and ``pending.deployment`` hold a reason to skip a check if that CloudFormation
+stack doesn't exist yet. ``checks.require_value`` returns a result's value, or else records a FAIL
+(a SKIP if the result is unknown or there is a reason to skip) and returns ``None``.
+``expected.before_update`` is what the installed configuration expects. ``pending.upgrades`` means
+that ``install`` is replacing another release of quorumshift, which may have different resources.
 """
 
 from __future__ import annotations
@@ -89,7 +100,10 @@ def read_setup(aws: Aws) -> DeploymentSetup | None:
 
 @query()
 def read_active(aws: Aws) -> str | None:
-    """Read the ID of the active deployment, or an empty string if there is none."""
+    """Read the ID of the active deployment, or an empty string if there is none.
+
+    ``not_deployable`` lists the error codes that mean that no deployment can exist yet.
+    """
     return look_up(
         lambda: aws.observe.under_way() or "", *aws.expected.engine.not_deployable
     ).unwrap()
@@ -168,7 +182,8 @@ def _fetch_machine_status(aws: Aws, machine: str) -> QueryResult[str]:
 def check_alarms(checks: Checklist, facts: Facts, setup: DeploymentSetup) -> None:
     """Check that the setup's alarms exist and are enabled, and that none is in ALARM.
 
-    A setup with lifecycle hooks may have its alarms disabled until quorumshift's next deployment.
+    Disabled alarms pass if the setup has lifecycle hooks (the ``ecs`` engine), because options such
+    as ``--allow-degraded`` turn them off there until quorumshift's next ordinary deployment.
     """
     if not setup.alarms:
         checks.fail("alarms", "no alarms are configured for deployments", checks.redeploy)

@@ -80,6 +80,7 @@ def diagnose(expected: Expected, facts: Facts) -> tuple[Group, ...]:
     merged.
     """
     pending = find_pending_stacks(expected, facts)
+    # The load balancer's checks (``traffic``) run only for the engines that ask for them.
     names = [name for name in GROUPS if name != "traffic" or traffic in expected.engine.subjects]
     if not facts.services:
         return tuple(diagnose_group(name, expected, facts, pending) for name in names)
@@ -134,14 +135,15 @@ def find_pending_stacks(expected: Expected, facts: Facts) -> PendingStacks:
     """Find which of the deployment and service stacks have no resources yet, and whether
     ``install`` is replacing another release.
 
-    Adopted resources belong to no stack. The service stack counts as pending only if the deployment
-    stack does too.
+    Each stack gets the reason to skip its checks, or an empty string if it exists. Resources in
+    ``[adopt]`` belong to no stack. The service stack is pending only if the deployment stack is.
     """
     deployment_resources: list[QueryResult[Any]] = [
         *facts[deployment.read_functions].values(),
         *facts[deployment.read_machines].values(),
     ]
     # The deployment setup is evidence of our stack only if nobody else could have created it.
+    # With ``brings_hooks``, deployments attach the hooks to the service, and no stack does.
     if not (expected.configuration.layout.brings_hooks or expected.adopt.service):
         deployment_resources += [
             facts[query] for query in (deployment.read_setup, *expected.engine.stack_resources)
@@ -154,10 +156,13 @@ def find_pending_stacks(expected: Expected, facts: Facts) -> PendingStacks:
         is_other_release = bool(
             observation and observation.release and observation.release.version != VERSION
         )
-        return PendingStacks("", "", upgrades=expected.installing and is_other_release)
+        return PendingStacks(
+            service="", deployment="", upgrades=expected.installing and is_other_release
+        )
     pending_reason = expected.engine.not_yet
     return PendingStacks(
-        pending_reason if _are_all_absent(service_resources) else "", pending_reason
+        service=pending_reason if _are_all_absent(service_resources) else "",
+        deployment=pending_reason,
     )
 
 

@@ -3,6 +3,19 @@
 The *first image* is the one that a new service starts with (``service.image_tag``), and the *live
 image* is the one that the service runs now. ``expected.in_place`` means that quorumshift only
 guards the service, which its owner deploys. Several failures are then only warnings.
+
+An *adopted* service existed before quorumshift's stacks. The *scheduled canary* periodically
+redeploys the current revision. ``build.repository`` is the source code that CodeBuild builds.
+
+In a query, ``aws("ecs")`` returns a client, and ``aws[query]`` another query's result, as
+``facts[query]`` does in a check. A result has a ``value``, is ``absent``, or has the reason why
+it's ``unknown``.
+
+``pending.service`` and ``pending.deployment`` hold a reason to skip a check if that CloudFormation
+stack doesn't exist yet. ``checks.require_value`` returns a result's value, or else records a FAIL
+(a SKIP if the result is unknown or there is a reason to skip) and returns ``None``.
+``expected.why_new(setting)`` returns a reason to skip if the next stack update changes that
+setting.
 """
 
 from __future__ import annotations
@@ -150,7 +163,7 @@ def check_images(checks: Checklist, expected: Expected, facts: Facts, _: Pending
         checks.not_applicable(
             "images come from the repositories in [images] allow", "repository", "tags"
         )
-        _check_live_image(checks, expected, facts, "")
+        _check_live_image(checks, expected, facts, own_repository_uri="")
         return
     if facts[read_repository].absent and (
         source_repository := _get_adopted_repository(expected, facts)
@@ -160,6 +173,7 @@ def check_images(checks: Checklist, expected: Expected, facts: Facts, _: Pending
             f"the running image comes from {source_repository}. Either {allow_advice}, or run "
             f"`{fix}`"
         )
+        # Guarding the owner's deployments needs no repository, unless CodeBuild pushes to it.
         if expected.in_place and not expected.configuration.build.repository:
             checks.warn(
                 "repository",
@@ -236,6 +250,7 @@ def _check_tag_immutability(
             if is_in_own_repository and not digest_of(image)
             else ""
         )
+    # Assume an immutable repository here, to test only whether the tag matches an exception.
     is_tag_excepted = bool(tag) and is_mutable(
         tag, "IMMUTABLE_WITH_EXCLUSION", own_repository.excepted
     )
@@ -268,7 +283,9 @@ def _is_own_repository_optional(expected: Expected, facts: Facts) -> bool:
         return False
     # Only the repository matters, so the tag is a placeholder.
     return is_allowed(
-        parse_container_image(f"{source_repository}:any"), "", configuration.images.allow
+        parse_container_image(f"{source_repository}:any"),
+        own_uri="",
+        allow=configuration.images.allow,
     )
 
 
@@ -384,6 +401,7 @@ def check_architecture(
     configured_arch = expected.service.architecture
     project = facts[read_project].value
     is_changing = expected.why_new(lambda config: config.service.architecture)
+    # If the stack has yet to create or update the project, check what it will build then.
     build_arch = project.architecture if project and not is_changing else configured_arch
     if not task_arch:
         finding = (

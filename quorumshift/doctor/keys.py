@@ -1,4 +1,10 @@
-"""Checks that the Lambda functions can decrypt secrets that use a customer managed KMS key."""
+"""Checks that the Lambda functions can decrypt secrets that use a customer managed KMS key.
+
+In a query, ``aws("ecs")`` returns a client, and ``aws[query]`` another query's result, as
+``facts[query]`` does in a check. A result has a ``value``, is ``absent``, or has the reason why
+it's ``unknown``. ``look_up(read, *codes)`` builds a result, treating those AWS error codes as
+absent. ``pending.deployment`` is non-empty until the functions' stack exists.
+"""
 
 from __future__ import annotations
 

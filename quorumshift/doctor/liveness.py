@@ -28,6 +28,7 @@ def is_liveness_path(path: str) -> bool:
 def is_liveness_command(command: str) -> bool:
     """Whether a container's health check consists only of liveness checks. An empty command doesn't
     count."""
+    # Strip the wrapper from a command such as "CMD-SHELL redis-cli ping || exit 1".
     script = re.sub(r"^CMD(-SHELL)? +((/bin/)?(ba)?sh -c +)?", "", command)
     parts = [part.strip(" '\"") for part in re.split(r"&&|\|\||[;\n]", script)]
     return any(parts) and all(_is_liveness_step(part) for part in parts if part)

@@ -24,6 +24,7 @@ def why_static(dialect: str, variables: Mapping[str, str], command: str) -> str:
     A command-line option overrides a variable. A value that a shell computes doesn't count, because
     it may differ for each task.
     """
+    # Each setting is a variable or an option, such as ZOO_MY_ID or -node-id.
     for setting in registry.server_kind(dialect).static_settings:
         option = re.search(rf"(?<!\S){re.escape(setting)}[= ]+(\S+)", command)
         value = option[1] if option else variables.get(setting, "")

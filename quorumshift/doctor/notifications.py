@@ -3,6 +3,12 @@ up.
 
 ``expected.why_new(setting)`` returns a reason to skip a check if the next stack update changes that
 setting, and otherwise an empty string.
+
+``pending.service`` and ``pending.deployment`` hold a reason to skip a check if that CloudFormation
+stack doesn't exist yet. ``checks.require_value`` returns a result's value, or else records a FAIL
+(a SKIP if the result is unknown or there is a reason to skip) and returns ``None``.
+
+Here, the *canary* is a scheduled redeployment of the current revision, not the first new node.
 """
 
 from __future__ import annotations
@@ -80,7 +86,7 @@ def check_notifications(
     """
     missing = f"SNS topic {expected.names.topic} not found"
     pending_reason = ""
-    if expected.configuration.notifications.topic:
+    if expected.configuration.notifications.topic:  # the team's own topic, which no stack creates
         fix = "create the topic in this account and region, or correct notifications.topic"
         topic = checks.require_value(facts[read_topic], "topic", missing, fix)
     else:
@@ -88,6 +94,7 @@ def check_notifications(
         topic = checks.require_value(
             facts[read_topic], "topic", missing, checks.redeploy, pending_reason
         )
+    # The topic doesn't exist yet, but the configuration already shows that nobody will subscribe.
     if pending_reason and facts[read_topic].absent and _lacks_recipient(expected, pending_reason):
         checks.warn("subscriptions", _NO_RECIPIENT_WARNING, _ADD_RECIPIENT)
         return

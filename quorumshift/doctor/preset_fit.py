@@ -2,6 +2,9 @@
 
 Only commands and variables are visible. The server may also read a configuration file in its image,
 so a mismatch is a warning rather than a failure.
+
+The *ready* and *spare* containers are sidecars. Their health checks report whether a node has
+caught up, and whether the cluster can do without it.
 """
 
 from __future__ import annotations
@@ -41,7 +44,11 @@ class Container(Protocol):
 
 
 class PresetSettings(NamedTuple):
-    """The relevant keys of ``[raft]`` and ``[raft.declared]``."""
+    """The relevant keys of ``[raft]`` and ``[raft.declared]``.
+
+    ``ready``: the readiness check's HTTP path, such as ``/health/ready``.
+    ``members``: where a node reports the cluster's size, such as ``/metrics#vendor_cluster_size``.
+    """
 
     server: str
     port: int
@@ -196,6 +203,8 @@ def _find_kafka_mismatches(
             "the preset checks the KRaft quorum, but this broker uses ZooKeeper",
             "leave the kafka-metadata-quorum step out of the spare container's health check",
         )
+    # The map looks like "CLIENT:SSL,…", and the listeners like "CLIENT://:9092,…". A listener that
+    # isn't in the map is named after its protocol.
     protocols = dict(
         re.findall(r"([\w-]+):(\w+)", options.get("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", ""))
     )

@@ -6,6 +6,19 @@ whether its quorum survives a zone outage, Fargate Spot interruptions, rebalanci
 *Observe* is the Lambda function that queries the nodes. ``expected.per_node`` means that each node
 has its own ECS service. ``expected.in_place`` means that quorumshift only guards the service, which
 its owner deploys.
+
+In a query, ``aws("ecs")`` returns a client, and ``aws[query]`` another query's result, as
+``facts[query]`` does in a check. A result has a ``value``, is ``absent``, or has the reason why
+it's ``unknown``.
+
+``pending.service`` and ``pending.deployment`` hold a reason to skip a check if that CloudFormation
+stack doesn't exist yet. ``checks.require_value`` returns a result's value, or else records a FAIL
+(a SKIP if the result is unknown or there is a reason to skip) and returns ``None``.
+``expected.why_new(setting)`` returns a reason to skip if the next stack update changes that
+setting.
+
+``read_active`` and ``state.busy`` give the ID of a deployment in progress. ``cluster.declared`` is
+set for a declared server. A *snapshot* is a backup of the cluster's data.
 """
 
 from __future__ import annotations
@@ -159,7 +172,7 @@ def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: Pen
         new_bucket_reason = expected.why_new(lambda config: bool(config.raft.snapshot_days))
         _check_snapshot_bucket(checks, facts, pending.deployment or new_bucket_reason)
     state = facts[read_observation].value
-    engine_check_names = expected.engine.judged
+    engine_check_names = expected.engine.judged  # the checks that ``judge_cluster`` adds
     if failure := facts[read_failure].value:
         checks.fail(
             "look",
@@ -200,7 +213,11 @@ def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: Pen
 
 def _check_protection_gaps(checks: Checklist, state: ClusterState, policy: Policy) -> None:
     """Add a FAIL for each gap in the quorum's protection, except those that the member list check
-    already reports."""
+    already reports.
+
+    The locks are assessed against the duration that the deployed Lambda functions use.
+    ``state.unguarded`` is the ID of a deployment that runs without our hooks, if there is one.
+    """
     for gap in find_gaps(
         state.cluster, apply_deployed_lock_minutes(policy, state), state.unguarded
     ):
@@ -216,9 +233,7 @@ def _check_snapshot_bucket(checks: Checklist, facts: Facts, pending_reason: str)
         facts[read_snapshots], name, missing, checks.redeploy, pending_reason
     )
     if is_private is not None:
-        finding = (
-            ("public access is blocked") if is_private else "public access is not fully blocked"
-        )
+        finding = "public access is blocked" if is_private else "public access is not fully blocked"
         checks.require(
             is_private,
             name,
@@ -274,6 +289,7 @@ def check_healthy(
     checks: Checklist, cluster: ClusterObservation, dialect: Capabilities, policy: Policy
 ) -> None:
     """Check that the cluster is healthy enough for a deployment to start."""
+    # ``limited_contract`` supplies the wording for nodes with limited capabilities.
     verdict = assess_health(cluster, policy, dialect.limited_contract)
     fix = (
         "resolve the problem above. If an election is in progress, run `quorumshift verify` to "
@@ -294,7 +310,7 @@ def check_health_and_handover(
     planned. With ``list_steps``, the result includes the handover's steps."""
     check_healthy(checks, cluster, dialect, policy)
     cluster_with_green, _ = assume_green_tasks(cluster, Colour.GREEN)
-    plan = Objective(Colour.GREEN, dialect, policy).plan(cluster_with_green)
+    plan = Objective(goal=Colour.GREEN, dialect=dialect, policy=policy).plan(cluster_with_green)
     min_tolerance = min((row.tolerance for row in plan.path), default=None)
     step_count = len(plan.path) - 1  # the first row is the starting state
     possible = plan.decision is not PlanDecision.BLOCKED and step_count > 0
@@ -385,7 +401,7 @@ def _check_spot(checks: Checklist, expected: Expected, service: ServiceFacts) ->
         checks.ok(_SPOT_CHECK, "no tasks run on Fargate Spot")
         return
     base = service.primary.on_demand_base if service.primary else 0
-    configured_voters = expected.raft.policy.wanted_voters(service.desired)
+    configured_voters = expected.raft.policy.wanted_voters(service.desired)  # None if all vote
     voters = service.desired if configured_voters is None else configured_voters
     fix = (
         f"set the FARGATE base to {voters} in the service's capacity provider strategy"

@@ -131,6 +131,7 @@ def _summarise_checks(checks: Sequence[Check]) -> str:
     passed = f"{len(checks) - len(reasons)} OK"
     if not reasons:
         return passed
+    # A denied query's reason is "not allowed: missing IAM permission …".
     reasons.sort(key=lambda reason: not reason.startswith("not allowed"))
     explanation = "; ".join(dict.fromkeys(reasons))
     return (

@@ -64,7 +64,9 @@ def classify_failures(
 def list_blue_green_blockers(groups: Sequence[Group], skipped: Collection[str]) -> list[str]:
     """Return the titles of the failed checks that stop a first blue/green installation.
 
-    An adopted cluster's own problems don't count, because fixing them often takes a deployment.
+    An existing cluster's own problems, including its current image, don't count, because fixing
+    them often takes a deployment. Nor does the CDK's bootstrap stack, which ``install`` doesn't
+    need, or any check that the operator passed to ``--skip-check`` (``skipped``).
     """
     ignored = {*map(title_of, skipped), "CDK bootstrap", title_of("image that serves")}
     titles = (

@@ -3,6 +3,16 @@
 Roles are identified by *kind*: ``task`` and ``execution`` are the task definition's roles,
 ``deployment`` is the role that the engine deploys with, ``hook`` invokes the lifecycle hooks, and
 ``register`` belongs to the Lambda function that registers task definitions.
+
+In a query, ``aws("ecs")`` returns a client, and ``aws[query]`` another query's result, as
+``facts[query]`` does in a check. A result has a ``value``, is ``absent``, or has the reason why
+it's ``unknown``. ``look_up(read, *codes)`` builds a result, treating those AWS error codes as
+absent.
+
+``pending.service`` and ``pending.deployment`` hold a reason to skip a check if that CloudFormation
+stack doesn't exist yet. ``checks.require_value`` returns a result's value, or else records a FAIL
+(a SKIP if the result is unknown or there is a reason to skip) and returns ``None``. An *adopted*
+role or service existed before the stacks.
 """
 
 from __future__ import annotations
@@ -197,6 +207,7 @@ def _fetch_denials(aws: Aws, arn: str, permission: Permission) -> list[str]:
                 "simulator doesn't report whether the denial is real or comes from a policy "
                 "condition that it couldn't evaluate"
             )
+        # Without per-resource results, use the decision for the action as a whole.
         resource_results = result.get("ResourceSpecificResults") or [
             {
                 "EvalResourceName": result.get("EvalResourceName", "*"),
@@ -221,7 +232,7 @@ def list_execution_permissions(
     """List the permissions that the execution role needs to pull the images and read the
     containers' secrets."""
     repositories = {identity.arn_of("ecr", f"repository/{expected.names.repository}")}
-    if expected.adopt.service:
+    if expected.adopt.service:  # its images may come from any repository
         repositories = {
             arn
             for container in definition.containers
@@ -316,6 +327,7 @@ def check_roles(
             "the guard is in observe-only mode", simulation_checks.pop("register")
         )
     elif expected.before_update.configuration.deployment.observe_only:
+        # The installed guard is still observe-only, until the next stack update.
         checks.skip(NOT_CREATED, simulation_checks.pop("register"))
     for kind, name in (simulation_checks | hook_checks).items():
         _check_simulation(checks, name, facts[read_denied].get(kind), pending)

@@ -6,6 +6,14 @@ quorumshift only guards the service, which its owner deploys, so several failure
 
 The blue/green requirements are from the Amazon ECS Developer Guide, "CodeDeploy blue/green
 deployments for Amazon ECS".
+
+In a query, ``aws("ecs")`` returns a client, and ``aws[query]`` another query's result, as
+``facts[query]`` does in a check. A result has a ``value``, is ``absent``, or has the reason why
+it's ``unknown``.
+
+``pending.service`` and ``pending.deployment`` hold a reason to skip a check if that CloudFormation
+stack doesn't exist yet. ``checks.require_value`` returns a result's value, or else records a FAIL
+(a SKIP if the result is unknown or there is a reason to skip) and returns ``None``.
 """
 
 from __future__ import annotations
@@ -253,6 +261,7 @@ def read_definition(aws: Aws) -> Definition | None:
 
 
 def _parse_service(service: Mapping[str, Any]) -> ServiceFacts:
+    # While `quorumshift replace` runs, the service's tags record the desired count to restore.
     replacement = record_of_replacement(service)
     return ServiceFacts(
         status=str(service["status"]),
@@ -281,6 +290,7 @@ def _parse_task_set(
     return TaskSet(
         id=str(task_set["id"]),
         status=str(task_set["status"]),
+        # Only task sets have a stabilityStatus. A deployment is steady if no task is pending.
         steady=task_set.get("stabilityStatus", _STEADY) == _STEADY
         and not task_set.get("pendingCount"),
         definition=str(task_set["taskDefinition"]),
@@ -376,6 +386,7 @@ def check_service(
             "correct cluster.services or names.cluster. All services must be in the same ECS "
             "cluster"
         )
+    # With the ``ecs`` engine, it's the deployment stack that creates the service.
     service_pending_reason = (
         pending.deployment if expected.configuration.created_for_ecs else pending.service
     )
@@ -416,6 +427,7 @@ def _check_service_settings(
         + (f"{next_step} to switch the controller to {controller}" if will_switch else ""),
         expected.engine.controller_fix(expected, service.controller),
     )
+    # The count's rules apply only if this service runs all nodes, and quorumshift tracks voters.
     if not expected.per_node and expected.configuration.counts_votes:
         _check_desired_count(checks, expected, service)
     if not will_switch and service.controller != controller:
@@ -441,7 +453,7 @@ def _check_desired_count(checks: Checklist, expected: Expected, service: Service
     During a node replacement, check the count that will be restored."""
     restored_count = service.desired_later
     tasks = service.desired if restored_count is None else restored_count
-    voters = expected.raft.policy.wanted_voters(tasks) or tasks
+    voters = expected.raft.policy.wanted_voters(tasks) or tasks  # None means that all vote
     checks.require(
         tasks >= 3 and (tasks % 2 == 1 or voters % 2 == 1),
         "desired count",
@@ -529,7 +541,7 @@ def _format_strategy(providers: Mapping[str, int], base: int) -> str:
     3``."""
     weights = ((name, weight) for name, weight in sorted(providers.items()) if weight)
     text = ", ".join(f"{name} {weight}" for name, weight in weights)
-    return (f"{text}, with an on-demand base of {base}") if base else text
+    return f"{text}, with an on-demand base of {base}" if base else text
 
 
 def _supports_json_secret_keys(platform: str) -> bool:
@@ -676,6 +688,7 @@ def _check_stop_timeout(
     timeout = (
         DEFAULT_STOP_TIMEOUT_SECONDS if container.stop_timeout is None else container.stop_timeout
     )
+    # An adopted service need not match ``[service]``, so it only needs a leader's time to leave.
     min_timeout = (
         DEPARTURE_SECONDS if expected.adopt.service else expected.service.stop_timeout_seconds
     )
@@ -693,7 +706,10 @@ def _check_stop_timeout(
 def _check_plain_text_secrets(
     checks: Checklist, expected: Expected, definition: Definition, container: Container
 ) -> None:
-    """Check that no container has a plain-text variable that looks like a secret."""
+    """Check that no container has a plain-text variable that looks like a secret.
+
+    ``container`` is the deployed one. A passing result reports how many secrets it references.
+    """
     exposed_names = [
         name
         for task_container in definition.containers

@@ -85,9 +85,8 @@ class Sidecars:
             **{key: server_definition.get(key) for key in _INHERITED_KEYS},
         }
         if (optional_keys["logConfiguration"] or {}).get("logDriver") != "awslogs":
-            del optional_keys[
-                "logConfiguration"
-            ]  # the options of other drivers may hold an API key
+            # The options of other drivers may hold an API key.
+            del optional_keys["logConfiguration"]
         check = self._render_script(recipe.check, question, name)
         return {
             "name": name,
@@ -129,7 +128,10 @@ class Sidecars:
         bridge mode, a task's containers don't share an address, so these are container names."""
         if self.definition.network_mode in ("awsvpc", "host"):
             return {"host": "localhost", "peer_host": "localhost"}
-        peer = self.definition.find_server_container([self.raft.peer_port], "") or self.server
+        peer = (
+            self.definition.find_server_container([self.raft.peer_port], fallback_name="")
+            or self.server
+        )
         return {"host": self.server.name, "peer_host": peer.name}
 
     def _render_script(self, template: str, question: str, name: str) -> str:
@@ -138,9 +140,10 @@ class Sidecars:
         values = {
             **self._hosts,
             "name": name,
-            "server": self.raft.options.server,
+            "server": self.raft.options.server,  # the preset's name, as in "{server}-cli"
             "port": self.raft.port,
             "peer_port": self.raft.peer_port,
+            # How many healthy replicas the Sentinel recipe's ``spare`` script requires.
             "replicas": min(self.nodes - 1, 2),
         }
         template = template.replace("{question}", getattr(self.recipe, question))

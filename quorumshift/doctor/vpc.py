@@ -2,6 +2,10 @@
 
 A resource is *adopted* if ``[adopt]`` lists it, and *in use* if the tasks, the load balancer or the
 Observe Lambda function use it.
+
+``aws("ec2")`` returns a client, and ``aws[query]`` another query's result. ``aws.services`` has a
+view of ``aws`` for each ECS service. A query's resource counts as missing if the query returns
+``None``, or if AWS returns an error code in ``absent``.
 """
 
 from __future__ import annotations
@@ -160,7 +164,7 @@ def read_surroundings(aws: Aws) -> VpcLayout | None:
         if association["CidrBlockState"]["State"] == "associated"
     }
     subnet_descriptions = _describe_by_filter(aws, "describe_subnets", "Subnets", "vpc-id", vpc_ids)
-    subnets = (_parse_subnet(subnet, routes, {}) for subnet in subnet_descriptions)
+    subnets = (_parse_subnet(subnet, routes, public_addresses={}) for subnet in subnet_descriptions)
     nat_subnet_by_zone = {
         subnet.zone: subnet.id
         for subnet in subnets

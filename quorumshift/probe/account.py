@@ -6,6 +6,10 @@ Each ``_probe_*`` method runs one experiment. It returns one of the answers list
 The sandbox has one task and a lifecycle hook. The hook stays pending at the stages passed to
 ``deploy`` until ``release_hook`` lets it succeed. In a deployment's ``state``, *old* tasks predate
 the deployment, and *new* tasks were started after it began.
+
+``HANDOVER`` is the stage after all traffic has shifted, and ``BAKE_TIME`` is the later stage in
+which the old tasks are kept for a rollback (not the guard's bake). ``ROLLBACK_SHIFT`` matches any
+traffic shift during a rollback, and ``ROLLBACK_TEST_SHIFT`` only that of the test traffic.
 """
 
 from __future__ import annotations
@@ -236,7 +240,7 @@ class AccountProbes:
         answer = "false" if state.is_aborted else ""
         self._sandbox.release_hook()
         self._record("letting the hook succeed")
-        if not answer:
+        if not answer:  # ECS was waiting for the hook only if it rolls back now
             state = self._poll_until(
                 deployment, lambda state: state.is_aborted or state.has_ended, ALARM_SECONDS
             )

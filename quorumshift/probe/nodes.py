@@ -49,6 +49,7 @@ def parse_nodes(urls: Sequence[str], spare: str) -> Nodes:
     scheme = parsed_urls[0].scheme
     _, port = endpoints[0]
     if spare:
+        # The spare node may be a bare IP address, and IPv6 needs brackets in a URL.
         parsed_urls.append(_parse_url(url_host(spare) if normalize_ip(spare) else spare, scheme))
         # A member is added by its address alone, so the default port must be the spare node's.
         port = parsed_urls[-1].port or port

@@ -92,7 +92,7 @@ class RollingProbes(AccountProbes):
 
     def _probe_stops_released(self) -> str:
         """Test whether a waiting deployment stops an old task promptly once it's unprotected."""
-        (old_task, *_), deployment, _ = self._start_blocked_deployment(1)
+        (old_task, *_), deployment, _ = self._start_blocked_deployment(count=1)
         # ECS stops the other old task once the new ones are healthy.
         self._wait_until(deployment, lambda state: state.old_count <= 1)
         survived_while_protected = self._poll_until(
@@ -125,8 +125,9 @@ class RollingProbes(AccountProbes):
         self._sandbox.set_drain_seconds(5)  # restore the sandbox's usual delay
         self._release(other_task, new_task)
         self._wait_for_end(deployment)
-        if refusal == BLOCKED:
+        if refusal == BLOCKED:  # the service is at its limit of protected tasks
             return "true"
+        # Success proves nothing if the old task had already stopped.
         return "false" if still_stopping and not refusal else ""
 
     def _probe_rolling_hooks(self) -> str:
@@ -149,7 +150,7 @@ class RollingProbes(AccountProbes):
     def _probe_superseded(self) -> str:
         """Test what a second deployment does with a protected task from the first: stop it
         (``end``), finish with it still running (``leave``), or ``wait`` for it."""
-        (original_task, *_), _, superseded_task = self._start_blocked_deployment(1)
+        (original_task, *_), _, superseded_task = self._start_blocked_deployment(count=1)
         self._protect(superseded_task)
         earlier_tasks = self._sandbox.tasks()
         deployment = self._sandbox.deploy()
@@ -158,6 +159,7 @@ class RollingProbes(AccountProbes):
         self._wait_until(
             deployment, lambda _: len(self._list_running_except(earlier_tasks)) >= TASK_COUNT
         )
+        # Wait until ECS has stopped the unprotected old tasks.
         self._wait_until(deployment, lambda state: state.old_count <= 1)
         state = self._poll_until(
             deployment,

@@ -4,6 +4,9 @@ Each node is an ECS service with one task. ``before`` and ``after`` are the obse
 start and end of a step, and include stopped tasks. A ``refusal`` says why an ECS operation failed,
 and is empty on success. A step is *disturbed*, and so inconclusive, if something other than a
 deployment stopped a task.
+
+The *good version* and *bad version* are versions of the test program: one works, and the other
+exits on startup.
 """
 
 from __future__ import annotations
@@ -62,6 +65,8 @@ def grade_lock(while_locked: Observation, task_arn: str, stop_seconds: float | N
         )
     seconds = while_locked.at - service.deployed_at
     observed = f"The deployment left the locked task running for the whole {seconds:.0f} s."
+    # Credit the lock only if an ECS event mentions it, or if ECS stopped the unlocked task in less
+    # time than it had left the locked task running.
     if service.waits_for_lock or (stop_seconds is not None and stop_seconds < seconds):
         return StepResult("lock", Grade.OK, observed)
     observed += (
@@ -128,7 +133,10 @@ def has_failed_and_recovered(statuses: Iterable[str]) -> bool:
 
 
 def grade_readiness(task: Task, statuses: Sequence[str]) -> StepResult:
-    """Grade what ECS reported for a non-essential container whose health check alternates."""
+    """Grade what ECS reported for a non-essential container whose health check alternates.
+
+    A problem is only a warning, because it affects only the presets that rely on such a container.
+    """
     if disturbance := _find_disturbance("ready", [task]):
         return disturbance
     if not task.is_running:

@@ -34,7 +34,7 @@ class BlueGreenSteps:
         The engine lists its probes in groups, and is safe if at least one in each group passes.
         """
         probe_groups = registry.engine(self.sandbox.names.engine).safety_probes
-        first_probe = probe_groups[0][0]
+        first_probe = probe_groups[0][0]  # an engine's probes all need the same kind of service
         service = self.sandbox.build_blue_green(choose_sandbox_class(first_probe), network, image)
         probes = AccountProbes(service, self.clock, self._record_progress, timestamps=False)
         answers: dict[str, str] = {}
@@ -47,6 +47,7 @@ class BlueGreenSteps:
             after = self.observer.observe()  # raises if the time limit has scaled the service in
             step = safeguards.grade_probe(name, answers, probe_groups)
             if step.grade is not Grade.OK:
+                # The result is inconclusive if something other than a deployment stopped a task.
                 step = assertions.discount_if_disturbed(step, before, after)
             yield step
 

@@ -113,7 +113,7 @@ class Diagnostics:
 
     def _read_stopped_tasks(self) -> Iterator[Line]:
         """Yield the revision and stop reasons of each task that has begun to stop."""
-        for task in describe_tasks(self._account.client("ecs"), self._names.root, set()):
+        for task in describe_tasks(self._account.client("ecs"), self._names.root, extra_arns=set()):
             if stop_time := task.get("stoppingAt") or task.get("stoppedAt"):
                 revision = arn_suffix(task["taskDefinitionArn"])
                 reasons = (container.get("reason") for container in task.get("containers", ()))

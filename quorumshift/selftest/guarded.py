@@ -1,5 +1,8 @@
 """The self-test steps that install a real guard on three services, and deploy with and without
-it."""
+it.
+
+A ``Version`` is a version of the test program. ``BAD`` exits on startup, and the others all work.
+"""
 
 from __future__ import annotations
 
@@ -149,6 +152,8 @@ class GuardSteps:
                 observation.is_steady_on(working_version)
                 for working_version in {*Version} - {Version.BAD}
             )
+            # The services are also steady before the deployment begins, so require that a task has
+            # run the new version.
             has_ended = is_steady and bool(observation.find_services_that_ran(version))
             return has_ended or assertions.count_max_nodes_down(before, observation) > 1
 

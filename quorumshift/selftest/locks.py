@@ -58,7 +58,7 @@ class LockSteps:
         renewed_lock = self.nodes.lock(task, MAX_PROTECTION_MINUTES)
         while_locked = self.observer.poll_until(is_stopping, WATCH_SECONDS)
         if is_stopping(while_locked):
-            yield assertions.grade_lock(while_locked, task, None)
+            yield assertions.grade_lock(while_locked, task, stop_seconds=None)
             return
         self.report_progress("unlocking the task")
         released_at = self.nodes.release(task)
@@ -93,9 +93,8 @@ class LockSteps:
         final_task = self.observer.poll_until(record_health_until_conclusive, HEALTH_SECONDS).task(
             task.arn
         )
-        if (
-            not final_task.is_running
-        ):  # ECS would also stop its replacements, and disturb the later steps
+        if not final_task.is_running:
+            # ECS would also stop the task's replacements, and disturb the later steps.
             self._reset_service()
         return assertions.grade_readiness(final_task, statuses)
 
@@ -142,9 +141,8 @@ class LockSteps:
         yield assertions.grade_rollback(
             after_release.task(task), refusal, seconds, deregistered=deregistered
         )
-        if (
-            refusal or not after_release.task(task).is_running
-        ):  # ECS may be unable to start that revision
+        if refusal or not after_release.task(task).is_running:
+            # ECS may be unable to start a task from the old revision.
             self._reset_service()
 
     def check_deletion(self) -> Iterator[StepResult]:

@@ -83,11 +83,9 @@ class Observation:
     tasks: tuple[Task, ...]
 
     def service(self, name: str) -> Service:
-        """Return the service of this name."""
         return next(service for service in self.services if service.name == name)
 
     def task(self, arn: str) -> Task:
-        """Return the task with this ARN."""
         return next(task for task in self.tasks if task.arn == arn)
 
     def list_running_tasks(self, service: str) -> list[Task]:

@@ -110,4 +110,5 @@ def _build_example_config() -> Configuration:
         "raft": {"dialect": registry.ANY_SERVER, registry.ANY_SERVER: {"ready_container": "node"}},
         "deployment": {"engine": "rolling"},
     }
+    # Parse the tables as if the guard's stack had stored them.
     return from_stored(json.dumps(tables), names.guard.stack)

@@ -177,6 +177,7 @@ class Remover:
             else:
                 leftovers[layer] = removals.delete_all()
         return tuple(
+            # A probe's resources come with AWS CLI commands, but our one command retries them all.
             replace(resource, command=self._command)
             for resources in leftovers.values()
             for resource in resources
@@ -228,11 +229,12 @@ class Remover:
 
     def _delete_guard(self) -> None:
         """Delete the guard's stack, its package bucket and its Lambda log groups."""
+        # The environment sets only tags and encryption, which don't matter for a deletion.
         bucket = PackageBucket(self._account, self.names.root, Environment())
         stacks = Stacks(self.client("cloudformation"), bucket, self._clock, self._report_progress)
         if stack := stacks.find(self.names.guard.stack):
             stacks.delete(stack)
-        bucket.keep_only(None)
+        bucket.keep_only(None)  # deletes every object, and then the bucket
         # A function's final log lines can recreate its log group after the stack has deleted it.
         logs = self.client("logs")
         prefix = f"/aws/lambda/{self.names.root}-"
@@ -245,7 +247,7 @@ class Remover:
         retries."""
         ecs = self.client("ecs")
         cluster = self.names.root
-        tasks = describe_tasks(ecs, cluster, set())
+        tasks = describe_tasks(ecs, cluster, extra_arns=set())
         for task in tasks:
             if task["desiredStatus"] != "STOPPED":
                 ecs.stop_task(cluster=cluster, task=task["taskArn"])

@@ -1,4 +1,8 @@
-"""Renders a self-test's confirmation prompt, its terminal summary and its Markdown report."""
+"""Renders a self-test's confirmation prompt, its terminal summary and its Markdown report.
+
+``result.left`` lists the resources that cleanup couldn't delete, and ``step.follows`` holds a
+step's consequences and advice.
+"""
 
 from __future__ import annotations
 

@@ -40,7 +40,11 @@ _AWS_HOST_SUFFIXES = (".amazonaws.com", ".amazonaws.com.cn", ".amazonaws.eu", ".
 
 @dataclass(frozen=True, slots=True)
 class Selftest:
-    """One self-test run. ``policy_command`` is the command that prints the required permissions."""
+    """One self-test run. ``policy_command`` is the command that prints the required permissions.
+
+    ``remover`` tracks and deletes the run's resources. In its ``names``, ``engine`` is set only for
+    a blue/green test, and ``quick`` means that locks are tested without a guard.
+    """
 
     account: Account
     remover: Remover

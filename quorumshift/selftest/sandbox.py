@@ -58,7 +58,11 @@ class Sandbox:
         """
         self._create_cluster()
         security_group = self._create_security_group(network.vpc)
-        program = Program(image, self.ends_at + EXIT_SECONDS, self._create_execution_role(image))
+        program = Program(
+            image,
+            exits_at=self.ends_at + EXIT_SECONDS,
+            execution_role=self._create_execution_role(image),
+        )
         self._create_time_limit()
         nodes = Nodes(self._client("ecs"), self.names.root, program, self._clock)
         self._remover.track(self._remover.tasks_resource())
@@ -82,7 +86,9 @@ class Sandbox:
             names.services[0],
             self._remover.probe_removals,
             self._clock,
-            workload=Workload(image, role, network.public, ((TAG, names.kind),)),
+            workload=Workload(
+                image, execution_role=role, public=network.public, group_tags=((TAG, names.kind),)
+            ),
         )
         service.build(network.subnets)
         return service
@@ -135,7 +141,8 @@ class Sandbox:
         security_group = str(
             self._remover.create(self._remover.security_group_resource(), create)["GroupId"]
         )
-        if not self.names.quick:  # `doctor` expects that nodes can reach each other
+        # A full test installs a guard, and `doctor` then expects that nodes can reach each other.
+        if not self.names.quick:
             within_group = {"IpProtocol": "-1", "UserIdGroupPairs": [{"GroupId": security_group}]}
             authorize_ingress = self._client("ec2").authorize_security_group_ingress
             authorize_ingress(GroupId=security_group, IpPermissions=[within_group])

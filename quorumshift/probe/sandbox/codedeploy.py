@@ -50,8 +50,9 @@ class CodeDeploySandbox(EcsSandbox):
         """Create the service and its supporting resources, wait for its task, and create the
         deployment group. Raises ``ObservationFailed`` if the task doesn't start."""
         builder = self._builder()
+        # CodeDeploy needs listeners that forward directly, without listener rules.
         self._around = builder.build(subnets, rules=False)
-        self._create(builder, {}, deploymentController={"type": "CODE_DEPLOY"})
+        self._create(builder, routes={}, deploymentController={"type": "CODE_DEPLOY"})
         deadline = self._clock.now() + START_SECONDS
         while not self._is_steady():
             if self._clock.now() > deadline:
@@ -67,7 +68,9 @@ class CodeDeploySandbox(EcsSandbox):
         self._old = self._tasks()
         self._idle = self._without_traffic()
         spec = build_app_spec(
-            self._around.definition, Blueprint(CONTAINER, PORT, None, None, ()), {}
+            self._around.definition,
+            Blueprint(CONTAINER, PORT, platform_version=None, network=None, capacity=()),
+            hooks={},
         )
         del spec["Hooks"]
         response = self._ask("codedeploy").create_deployment(

@@ -410,9 +410,8 @@ class Builder:
         subnet_details = self._get_client("ec2").describe_subnets(SubnetIds=list(subnets))[
             "Subnets"
         ]
-        by_zone = {
-            subnet["AvailabilityZone"]: subnet for subnet in subnet_details
-        }  # one subnet per zone
+        # A load balancer takes one subnet per zone.
+        by_zone = {subnet["AvailabilityZone"]: subnet for subnet in subnet_details}
         if len(by_zone) < 2:
             raise InvalidRequest(
                 "the probe's load balancer needs subnets in two Availability Zones"
@@ -628,7 +627,6 @@ def delete_load_balancer(elb: Any, name: str) -> None:
 
 
 def delete_target_group(elb: Any, name: str) -> None:
-    """Delete a target group by name."""
     for group in elb.describe_target_groups(Names=[name])["TargetGroups"]:
         elb.delete_target_group(TargetGroupArn=group["TargetGroupArn"])
 

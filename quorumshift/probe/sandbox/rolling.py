@@ -82,14 +82,14 @@ class RollingSandbox(EcsSandbox):
         """Create everything, and wait until the service is steady. Raises ``ObservationFailed``."""
         builder = self._builder()
         self._around = builder.build(subnets)
-        configuration = self._configuration(0, alarmed=False)
+        configuration = self._configuration(bake_minutes=0, alarmed=False)
         if self._instance_arn:
             # Draining respects the deployment percentages, so let it stop every task.
             configuration |= {"minimumHealthyPercent": 0, "maximumPercent": 100}
             self._around.network.pop("assignPublicIp")  # tasks on EC2 can't have public IPs
         self._create(
             builder,
-            {},
+            routes={},
             desiredCount=TASK_COUNT,
             deploymentConfiguration=configuration,
             **self._launch_options,
