@@ -363,6 +363,7 @@ class RevisionChooser:
             self.images.check(image)
             return replace(choice, image=image, needs_copy=True, as_served=True)
         if self._still_points_to(choice.image, served_digest):
+            # No copy is needed. Choosing the live revision again is only a redeployment.
             return replace(choice, as_served=choice.base != choice.live)
         try:
             image = self.images.resolve(with_digest(choice.image, served_digest))

@@ -133,7 +133,8 @@ class Watchdog:
         since = datetime.fromtimestamp(ended.started, UTC).isoformat()
         if ended.status == _FAILED:
             deployment = self.deployments.find_by_execution(ended.arn, since)
-            if not finalizer.left_behind(deployment):
+            needs_cleanup = finalizer.left_behind(deployment)
+            if not needs_cleanup:
                 return {"touched": False, "cause": "the execution has already ended and cleaned up"}
         else:
             # An interrupted execution's function may still be creating a deployment, so this waits.
@@ -146,7 +147,8 @@ class Watchdog:
         still_running = result.runs_on and progress is DeploymentStatus.RUNNING
         if deployment and not still_running and finalizer.needs_votes_back(deployment, progress):
             self.handovers.hand_back(deployment)  # which also releases the locks
-        status_text = meter.complete(result)  # describes the cleanup and the serving revision
+        # The meter adds which revision is serving traffic to the description of the cleanup.
+        status_text = meter.complete(result)
         if ended.status == _FAILED:  # its last state has already reported the cause
             self.notifier.notify(
                 build_watchdog_cleanup_notice(self.settings.service, ended.arn, status_text)

@@ -351,8 +351,12 @@ def describe_nodes(state: DeployState, services: Services) -> str:
 def describe_what_runs(
     state: DeployState, services: Services, healthy: Collection[str] | None
 ) -> str:
-    """Describe the versions that are serving when an execution ends, the revisions that quorumshift
-    copied, and anything that a rollback left out."""
+    """Describe the versions that are serving when an execution ends, and anything that a rollback
+    left out.
+
+    The text also lists the revisions that quorumshift registered as copies, for example to pin an
+    image's digest, because the user's own tool doesn't know them.
+    """
     copies = {*state.revision.copies}
     unrestored_note = ""
     if cache := unpack_last_cache(state.data):

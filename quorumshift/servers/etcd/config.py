@@ -21,6 +21,7 @@ def _check_launcher(configuration: Configuration, source: ConfigSource) -> None:
     key = "raft.launcher"
     if not raft.launcher:
         return
+    # An adopted ECS service (``adopt.service``) already exists, with its own service discovery.
     if not configuration.discovery.cloud_map and not configuration.adopt.service:
         source.refuse(
             key,

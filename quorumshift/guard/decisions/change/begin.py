@@ -107,8 +107,12 @@ def _why_refused(
 def _build_record(
     state: GuardState, event: Requested, context: TransitionContext
 ) -> DeploymentRecord:
-    """Build a record from the request alone, without carrying over an earlier execution's
-    progress."""
+    """Build a record from the request alone, without carrying over an earlier execution's progress.
+
+    The metadata has room for one revision, so it describes the first service. Its ``irreversible``
+    means that this deployment is known to make an irreversible change, while the record's only
+    stores what was requested. ``after`` links the record to the previous one.
+    """
     request = event.request
     first_service = context.services[0]
     good = {service.name: state.good[service.name] for service in context.services}

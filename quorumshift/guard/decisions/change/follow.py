@@ -95,13 +95,17 @@ def _may_follow(record: DeploymentRecord, service: ServiceState) -> bool:
 def _has_replaced_leftover(
     record: DeploymentRecord, service: ServiceState, target: EcsDeploymentRef
 ) -> bool:
-    """Whether ``target`` is a leftover that was replaced by the same tool run that started this
-    execution. The execution then adopts the replacement instead of being superseded."""
+    """Whether this execution should follow the ECS deployment that replaced ``target``, instead of
+    being superseded by it.
+
+    A tool that updates the services in turn also replaces targets that came from an earlier
+    execution. Such a target is *inherited* if it had finished, and a *leftover* if it hadn't.
+    """
     if target.id in record.inherited:
         # That service had finished. Sending it back to the good version undoes the whole change.
         return record.only_restarts or not record.is_on_good_version(service)
     leftovers = record.leftovers
-    # An execution that began with only leftovers reports their revision, so it can't adopt another.
+    # If the execution began with only leftovers, its result would name the wrong revision.
     has_own_target = any(
         other.id not in leftovers and other.at <= record.began for other in record.targets.values()
     )

@@ -97,7 +97,8 @@ def end_hold(context: LoopContext) -> DutyResult | None:
             notes = replace(context.notes, hold_ends_because=why)
             return DutyResult(context.with_notes(notes), change=FailureDetected(record.id, why))
     event = _find_event_ending_hold(record, context)
-    # Only an explicit ``roll_back_others = false`` forbids this. If unset, it's None.
+    # ``roll_back_others`` says whether the guard may roll back other tools' deployments. Only an
+    # explicit ``false`` forbids it here. If unset, it's None.
     if event is None or context.settings.roll_back_others is False:
         return None
     if record.rolls_back:  # a held rollback only needs a new execution
@@ -246,6 +247,7 @@ def start_following(context: LoopContext) -> DutyResult | None:
     if not changed or (_has_followed(last_execution, record, services) and not may_repeat):
         return None
     why = f"ECS is deploying {and_list([*changed])}."
+    # The new name is derived from the last one, so concurrent reconcilers start only one execution.
     return DutyResult(
         context,
         [StartExecution(Machine.DEPLOY, last_execution.name, FOLLOW, _FOLLOW_REQUEST, why=why)],
