@@ -25,6 +25,7 @@ CANARY = {
     "whenBusy": "skip",
     "approval": False,
 }
+"""The request of a scheduled deployment, which redeploys the serving revision."""
 
 
 @dataclass

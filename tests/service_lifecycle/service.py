@@ -229,7 +229,7 @@ class LiveService(TerminalRehearsal):
 
     def read_nodes(self) -> list[Node]:
         members = self.observer.snapshot().members
-        voters = {one.address for one in members if one.standing is RaftRole.VOTER}
+        voters = {member.address for member in members if member.standing is RaftRole.VOTER}
         targets = self._list_production_targets()
         nodes = []
         for task in self.ecs.tasks():
@@ -241,11 +241,11 @@ class LiveService(TerminalRehearsal):
 
     def list_resources(self) -> dict[str, list[str]]:
         """Return the names of the account's resources, by kind. Omit the kinds that have none."""
-        found = {
+        resources = {
             kind: jmespath.search(query, getattr(self.world.client(api), operation)())
             for kind, (api, operation, query) in INVENTORY.items()
         }
-        return {kind: sorted(names) for kind, names in found.items() if names}
+        return {kind: sorted(names) for kind, names in resources.items() if names}
 
     def is_idle(self) -> bool:
         machines = self.names.deploy, self.names.handover
@@ -309,7 +309,7 @@ class LiveService(TerminalRehearsal):
         elb = self.world.client("elbv2")
         (balancer,) = elb.describe_load_balancers()["LoadBalancers"]
         listeners = elb.describe_listeners(LoadBalancerArn=balancer["LoadBalancerArn"])["Listeners"]
-        (listener,) = (one for one in listeners if one["Port"] == self._port)
+        (listener,) = (candidate for candidate in listeners if candidate["Port"] == self._port)
         rules = elb.describe_rules(ListenerArn=listener["ListenerArn"])["Rules"]
         (action,) = min(rules, key=lambda rule: rule["IsDefault"])["Actions"]
         addresses = set()

@@ -73,7 +73,7 @@ class SimulatedService(Scripted):
             return StackSettings(definitions, definitions.live()).describe_pending()
 
     def start(self, **request: object) -> Execution:
-        count = sum(one.machine == DEPLOY for one in self.machines.all.values())
+        count = sum(execution.machine == DEPLOY for execution in self.machines.all.values())
         name = f"release-{count + 1}" if count else FIRST
         return self.machines.start(DEPLOY, name, json.dumps(request))
 

@@ -1,4 +1,4 @@
-"""One blue/green service from its creation to its removal, with real etcd under load.
+"""Tests one blue/green service from its creation to its removal, with real etcd under load.
 
 The operator uses only commands from the manual. The test runs this module as a program, because a
 process can hold only one simulated AWS. Pass ``-s`` to pytest to follow the transcript.

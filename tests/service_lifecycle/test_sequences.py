@@ -1,4 +1,8 @@
-"""Seeded sequences of operations on one simulated service, and bugs that they must detect."""
+"""Tests random sequences of operations, such as deployments and rollbacks, on one service.
+
+After each operation, ``run_sequence`` asserts that the simulated service's image, setting,
+migrations and pending settings match a simple model.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""A small interpreter for the parts of Amazon States Language that our two workflows use.
+"""A small interpreter for the parts of Amazon States Language that the workflows use.
 
-It makes hundreds of executions cheap; rehearsals use a complete interpreter. Anything that it does
-not know is an error.
+It's fast enough to run hundreds of executions. Rehearsals use a complete interpreter instead.
+Unsupported features raise an error.
 """
 
 from __future__ import annotations
@@ -23,13 +23,12 @@ MOST_STATES = 20_000
 
 @dataclass
 class Ended:
-    """How an execution ended.
+    """The result of an execution.
 
-    ``at``: the last state.
-    ``state``: the execution's data.
-    ``error``: of a failed execution.
-    ``cause``: of a failed execution.
-    ``states``: every state that it entered, in order.
+    ``at``: the name of the last state.
+    ``state``: the execution's final data.
+    ``error``, ``cause``: set if the execution failed.
+    ``states``: every state that the execution entered, in order.
     """
 
     at: str
@@ -44,13 +43,13 @@ class _Uncaught(Exception):
 
 
 def through_json(data: Any) -> Any:
-    """``data`` as the next state gets it."""
+    """Copy ``data`` by serializing it, as Step Functions does between states."""
     return json.loads(json.dumps(data))
 
 
 def run(
     definition: dict[str, Any],
-    given: Any,
+    execution_input: Any,
     call: Call,
     context: dict[str, Any],
     sleep: Sleep = lambda seconds: None,
@@ -61,58 +60,69 @@ def run(
 ) -> Ended:
     """Run an execution to its end.
 
-    ``call(name, payload)`` runs the function of a task. What it raises is retried and caught by the
-    name of its class. ``sleep`` gets the seconds of each pause; with jitter, the average.
-    ``begin``: the first state, for a redrive. ``told``: called with each state and its input.
-    ``copied``: turns data into what the next state gets. ``listen(seconds)``: waits for a task
-    token, and returns what came with it, or ``None``; by default nothing comes.
+    ``call(name, payload)``: runs a Task's function. Retry and Catch match its exceptions by class
+    name.
+    ``sleep(seconds)``: called for each pause. A pause with jitter takes its average length.
+    ``begin``: the state to start at, for a redrive.
+    ``told(name, input)``: called on entering each state.
+    ``copied(data)``: copies data as it passes between states.
+    ``listen(seconds)``: waits for a task token, and returns its output, or ``None`` after a
+    timeout. By default, every wait times out.
     """
-    name, state, entered = begin or definition["StartAt"], given, []
+    name, state, entered = begin or definition["StartAt"], execution_input, []
     for _ in range(MOST_STATES):
         entered.append(name)
         told(name, state)
-        here = definition["States"][name]
-        kind = here["Type"]
+        fields = definition["States"][name]
+        kind = fields["Type"]
         if kind == "Succeed":
             return Ended(name, state, states=entered)
         if kind == "Fail":
-            error, cause = read(state, here["ErrorPath"]), read(state, here["CausePath"])
+            error, cause = read(state, fields["ErrorPath"]), read(state, fields["CausePath"])
             assert isinstance(error, str)
             assert isinstance(cause, str)
             return Ended(name, state, error, cause, entered)
         if kind == "Choice":
-            name = _choose(here, state)
+            name = _choose_next_state(fields, state)
             continue
         if kind == "Wait":
-            seconds = here["Seconds"] if "Seconds" in here else read(state, here["SecondsPath"])
+            seconds = (
+                fields["Seconds"] if "Seconds" in fields else read(state, fields["SecondsPath"])
+            )
             assert isinstance(seconds, int)
             sleep(seconds)
         elif kind == "Pass":
-            taken = read(state, here.get("InputPath", "$"))
-            made = _fill(here["Parameters"], taken, context) if "Parameters" in here else taken
-            state = place(state, here.get("ResultPath", "$"), made)
-        elif waits_for_token(here):
-            name, state = _task(name, here, state, _waiting(here, listen or sleep), sleep, copied)
+            state_input = read(state, fields.get("InputPath", "$"))
+            output = (
+                _fill_parameters(fields["Parameters"], state_input, context)
+                if "Parameters" in fields
+                else state_input
+            )
+            state = place(state, fields.get("ResultPath", "$"), output)
+        elif waits_for_token(fields):
+            name, state = _task(
+                name, fields, state, _make_token_waiter(fields, listen or sleep), sleep, copied
+            )
             continue
         elif kind == "Task":
             try:
-                name, state = _task(name, here, state, call, sleep, copied)
+                name, state = _task(name, fields, state, call, sleep, copied)
             except _Uncaught as error:
                 return Ended(name, state, *error.args, entered)
             continue
         else:
             raise NotImplementedError(kind)
-        name = here["Next"]
+        name = fields["Next"]
     raise AssertionError(f"no end after {MOST_STATES} states: {entered[-12:]}")
 
 
 def waits_for_token(state: dict[str, Any]) -> bool:
-    """Whether it is a Task that runs no function."""
+    """Whether the state is a Task that waits for a task token instead of running a function."""
     return state.get("Resource") == "${SendToken}"
 
 
 def type_of(state: dict[str, Any]) -> str:
-    """As ``quorumshift/states.py`` has it."""
+    """Return the type as ``quorumshift/states.py`` lists it, where a token wait is a Wait."""
     return "Wait" if waits_for_token(state) else str(state["Type"])
 
 
@@ -120,9 +130,9 @@ class _TimedOut(Exception):
     asl = "States.Timeout"
 
 
-def _waiting(here: dict[str, Any], listen: Listen) -> Call:
+def _make_token_waiter(fields: dict[str, Any], listen: Listen) -> Call:
     def wait(name: str, state: dict[str, Any]) -> Any:
-        if (output := listen(read(state, here["TimeoutSecondsPath"]))) is None:
+        if (output := listen(read(state, fields["TimeoutSecondsPath"]))) is None:
             raise _TimedOut
         return output
 
@@ -130,71 +140,74 @@ def _waiting(here: dict[str, Any], listen: Listen) -> Call:
 
 
 def _task(
-    name: str, here: dict[str, Any], state: Any, call: Call, sleep: Sleep, copied: Copied
+    name: str, fields: dict[str, Any], state: Any, call: Call, sleep: Sleep, copied: Copied
 ) -> tuple[str, Any]:
-    """The next state, and the data as the task or a Catch has left it."""
-    tried: Counter[int] = Counter()
+    """Run a Task with its Retry and Catch rules. Return the next state's name and input."""
+    attempts: Counter[int] = Counter()
     while True:
         try:
-            result = call(here["Resource"].strip("${}"), copied(state))
+            result = call(fields["Resource"].strip("${}"), copied(state))
         except Exception as error:  # as Lambda, which reports whatever it was
             kind = getattr(error, "asl", type(error).__name__)
-            retries = here.get("Retry", ())
-            which = next((i for i, one in enumerate(retries) if _is_for(one, kind)), None)
-            if which is not None and tried[which] < retries[which]["MaxAttempts"]:
-                one = retries[which]
-                pause = one["IntervalSeconds"] * one["BackoffRate"] ** min(tried[which], 30)
-                sleep(min(pause, one["MaxDelaySeconds"]) / 2)
-                tried[which] += 1
+            retries = fields.get("Retry", ())
+            index = next(
+                (i for i, retry in enumerate(retries) if _matches_error(retry, kind)), None
+            )
+            if index is not None and attempts[index] < retries[index]["MaxAttempts"]:
+                retry = retries[index]
+                pause = retry["IntervalSeconds"] * retry["BackoffRate"] ** min(attempts[index], 30)
+                sleep(min(pause, retry["MaxDelaySeconds"]) / 2)
+                attempts[index] += 1
                 continue
-            if "Catch" not in here:
+            if "Catch" not in fields:
                 raise _Uncaught(kind, str(error)) from error
-            catch = next(one for one in here["Catch"] if _is_for(one, kind))
+            catch = next(rule for rule in fields["Catch"] if _matches_error(rule, kind))
             wrapped = {"errorMessage": str(error), "errorType": kind}
             caught = {"Error": kind, "Cause": json.dumps(wrapped)}
             return catch["Next"], place(state, catch["ResultPath"], caught)
-        return here["Next"], place(state, here["ResultPath"], copied(result))
+        return fields["Next"], place(state, fields["ResultPath"], copied(result))
 
 
-def _is_for(retry_or_catch: dict[str, Any], kind: str) -> bool:
+def _matches_error(retry_or_catch: dict[str, Any], kind: str) -> bool:
     return bool({kind, "States.ALL"} & set(retry_or_catch["ErrorEquals"]))
 
 
 def read(state: Any, path: str) -> Any:
-    """The value at ``$.a.b``. Raises ``KeyError`` as Step Functions fails the execution."""
+    """Return the value at a path like ``$.a.b``. Raise ``KeyError`` if it's missing, because Step
+    Functions would fail the execution."""
     for key in path.removeprefix("$").split(".")[1:]:
         state = state[key]
     return state
 
 
 def place(state: Any, path: str, value: Any) -> Any:
-    """``state`` with ``value`` at ``$`` or ``$.a``."""
+    """Return a copy of ``state`` with ``value`` at a path like ``$`` or ``$.a``."""
     if path == "$":
         return value
     _, key = path.split(".")
     return {**state, key: value}
 
 
-def _fill(template: Any, state: Any, context: dict[str, Any]) -> Any:
+def _fill_parameters(template: Any, state: Any, context: dict[str, Any]) -> Any:
     filled = {}
     for key, value in template.items():
         if key.endswith(".$"):
-            filled[key[:-2]] = _value(value, state, context)
+            filled[key[:-2]] = _evaluate_expression(value, state, context)
         else:
-            filled[key] = _fill(value, state, context)
+            filled[key] = _fill_parameters(value, state, context)
     return filled
 
 
-def _value(text: str, state: Any, context: dict[str, Any]) -> Any:
-    """What a path or ``States.MathAdd($.a, 1)`` stands for."""
+def _evaluate_expression(text: str, state: Any, context: dict[str, Any]) -> Any:
+    """Evaluate a path, or a call like ``States.MathAdd($.a, 1)``."""
     if added := re.fullmatch(r"States\.MathAdd\((\$[\w.]+), (\d+)\)", text):
         return read(state, added[1]) + int(added[2])
     assert text.startswith("$"), text
     return read(context if text.startswith("$$") else state, text.replace("$$", "$"))
 
 
-def _choose(here: dict[str, Any], state: Any) -> str:
-    for rule in here["Choices"]:
+def _choose_next_state(fields: dict[str, Any], state: Any) -> str:
+    for rule in fields["Choices"]:
         try:
             value = read(state, rule["Variable"])
         except KeyError:
@@ -208,4 +221,4 @@ def _choose(here: dict[str, Any], state: Any) -> str:
             or ("NumericLessThanPath" in rule and value < read(state, rule["NumericLessThanPath"]))
         ):
             return str(rule["Next"])
-    return str(here["Default"])
+    return str(fields["Default"])

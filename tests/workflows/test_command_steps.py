@@ -1,4 +1,8 @@
-"""Pre-deploy steps that run as ECS tasks, through the rendered state machine and real handlers."""
+"""Tests pre-deploy steps that run as ECS tasks, with the real state machine and handlers.
+
+``run_executions`` returns each execution's error or final state. Here, a *release* is a deployment
+of a new image.
+"""
 
 import io
 import math
@@ -123,7 +127,7 @@ def test_an_ecs_outage_does_not_fail_a_running_migration():
     "faults",
     [outage("ecs", at_second=40, duration=1000), outage("lambda", at_second=40, duration=40)],
 )
-def test_an_execution_that_loses_track_of_its_task_says_how_to_stop_it(faults):
+def test_notification_has_the_stop_task_command_if_an_outage_hides_a_running_step(faults):
     """The task never exits."""
     world, _ = start_release_with_steps(faults=faults, task_seconds=math.inf)
     world.run_executions(for_seconds=1500)

@@ -32,7 +32,10 @@ ALARMS = {"blue-hosts": "blue", "green-hosts": "green"}
 
 
 def make_degraded_cluster(engine, condition="gone", size=3):
-    """Return a cluster with no spare voter, whose deployment request sets ``allowDegraded``."""
+    """Return a cluster with no spare voter, whose deployment request sets ``allowDegraded``.
+
+    ``condition`` is what's wrong with the failed blue nodes, such as "gone", "hung" or "crashing".
+    """
     return DegradedWorld(size=size, engine=f"{engine}:{condition}", strict=True)
 
 

@@ -1,6 +1,8 @@
-"""Complete simulated deployments, for paths and results that the crash matrix doesn't check.
+"""Tests complete blue/green deployments, for paths and results that the crash matrix doesn't check.
 
 A fault is written ``kind@start+duration``, in seconds. ``tests/crash/faults.py`` lists the kinds.
+``world.end`` is the execution's final state and error. Revision 11 is the old version, and 12 the
+new.
 """
 
 from __future__ import annotations
@@ -191,7 +193,7 @@ def test_each_kind_of_failure_ends_the_execution_with_its_own_error(faults, sett
     assert run_deployment(faults, **settings).end == end
 
 
-def test_a_poll_that_may_not_read_the_alarms_rolls_the_deployment_back():
+def test_deployment_rolls_back_if_a_poll_is_denied_access_to_the_alarms():
     world = run_deployment(
         before=before_first_call(
             "PollDeployment",

@@ -169,9 +169,9 @@ def test_the_worst_build_rollout_and_rollback_fit_into_one_history(
 
 
 def test_the_poll_interval_grows_as_soon_as_the_history_budget_is_exceeded() -> None:
-    """``pace`` takes the configured interval, and each loop's seconds and events per poll. Polling
-    every 7 seconds fills the budget exactly, including the 2 polls that follow the loops'
-    deadlines."""
+    """``choose_poll_seconds`` takes the configured interval, and each loop's seconds and events per
+    poll. Polling every 7 seconds fills the budget exactly, including the 2 polls that follow the
+    loops' deadlines."""
     reserved_events = (
         MAX_FAILED_POLLS * sum(EVENTS_BY_FAILED_LOOP.values())
         + 2 * MAX_EARLY_POLLS * EVENTS_PER_POLL

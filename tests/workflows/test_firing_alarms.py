@@ -1,4 +1,4 @@
-"""``ignoreFiringAlarms``: deploying a fix while the serving version has an alarm firing."""
+"""Tests ``ignoreFiringAlarms``, which deploys a fix while an alarm is already firing."""
 
 from __future__ import annotations
 
@@ -76,9 +76,9 @@ def test_for_a_new_version_both_ignore_keys_only_ignore_alarms_that_already_fire
     assert request.is_explicit_rollback is False
 
 
-def test_the_longest_mark_fits_into_a_codedeploy_description():
-    """The *mark* is the metadata that quorumshift appends to the user's description."""
-    mark = build_metadata(
+def test_the_longest_metadata_fits_into_a_codedeploy_description():
+    """quorumshift appends its metadata to the user's description of the deployment."""
+    metadata = build_metadata(
         "execution",
         "app:1000000",
         "app:999999",
@@ -88,6 +88,6 @@ def test_the_longest_mark_fits_into_a_codedeploy_description():
         previous_digest=f"sha256:{'a' * 64}",
         ignored_alarms=[str(number) * 255 for number in range(10)],
     )
-    text = append_metadata("x" * 200, mark)
+    text = append_metadata("x" * 200, metadata)
     assert len(text) <= MAX_CODEDEPLOY_DESCRIPTION_LENGTH
-    assert parse_metadata(text) == mark
+    assert parse_metadata(text) == metadata

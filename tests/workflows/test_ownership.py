@@ -1,4 +1,8 @@
-"""Only one execution owns a blue/green service, even while it builds or runs pre-deploy steps."""
+"""Only one execution owns a blue/green service, even while it builds or runs pre-deploy steps.
+
+``run_executions`` returns each execution's error or final state. Here, a *release* is a deployment
+of a new image, and a *scheduled canary* is a scheduled redeployment of the serving revision.
+"""
 
 import pytest
 
@@ -66,7 +70,7 @@ def test_replace_wins_while_the_other_deployment_is_being_created(delay_seconds)
     assert world.run_executions() == {"bad": "StoppedForAnother", "fix": "Deployed"}
 
 
-def test_the_latest_of_several_replacements_wins():
+def test_only_the_latest_of_several_replace_requests_is_deployed():
     world = OverlappingReleases()
     world.add_migration()
     world.start("bad", {"image": IMAGE}, at_second=0)

@@ -1,4 +1,4 @@
-"""Pre-deploy steps, through the rendered state machine and the real handlers."""
+"""Tests pre-deploy steps, such as migrations, with the real state machine and handlers."""
 
 from __future__ import annotations
 

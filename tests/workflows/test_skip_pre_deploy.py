@@ -24,6 +24,7 @@ def service(request):
 
 @pytest.fixture
 def account(monkeypatch):
+    """A mocked AWS account. ``old`` is its initial image, and ``runs`` is the serving image."""
     with mock_aws():
         created = Account()
         monkeypatch.setattr(register_task_definition, "wiring", lambda: created)
@@ -71,7 +72,7 @@ def test_skipping_is_neither_suggested_nor_allowed_for_a_new_image(service):
 
 @pytest.mark.extended
 @pytest.mark.parametrize("target", [{}, {"image": "old"}, {"image": "latest"}])
-def test_the_serving_image_is_recognised_under_any_name(account, target):
+def test_skip_pre_deploy_accepts_the_serving_image_under_any_of_its_tags(account, target):
     account.deploy(skipPreDeploy=True, **target)
     assert account.runs == account.old
 
@@ -85,7 +86,7 @@ def test_a_moved_tag_or_another_revisions_image_cannot_skip_the_steps(account):
 
 
 @pytest.mark.extended
-def test_the_option_does_not_block_a_rollback(account):
+def test_skip_pre_deploy_does_not_block_a_rollback_to_another_image(account):
     account.release("new")
     account.deploy(taskDefinition="previous", skipPreDeploy=True)
     assert account.runs == account.old

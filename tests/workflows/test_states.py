@@ -30,7 +30,7 @@ OTHER_MEANINGS = {
     *("CreateDeployment", "RegisterTaskDefinition", "Failed", "Skipped", "Baking"),  # words of AWS
     *("Deployed", "RolledBack", "Plan", "Held", "Superseded"),  # outcomes, a class
 }
-"""Names of states that mean something else as well, so that others may quote them."""
+"""State names that also have another meaning, so any module may use them as string literals."""
 LONGEST_DESCRIPTION = 256
 """Characters (AWS Lambda API Reference, CreateFunction, Description)."""
 

@@ -1,7 +1,7 @@
-"""The simulated cluster behind a declaration, through the real client.
+"""Presents the simulated cluster as a declared server, which the real client queries.
 
-It is as strict as OpenSearch: after a drain, a restarted node gets its replicas back only with
-``done``. And it is as exact as RabbitMQ: a node can be spared if the others are a quorum.
+As in OpenSearch, a node that restarts after a ``drain`` request only gets its replicas back after
+the ``done`` request. As in RabbitMQ, the ``spare`` check passes if the other nodes form a quorum.
 """
 
 from __future__ import annotations
@@ -24,16 +24,22 @@ DECLARATION = Declaration(
     done="POST /done",
 )
 TRAILING = 250
+"""The number of log entries by which a ready node may lag."""
 
 
 class Server:
-    """``early``: a node says "ready" as soon as its task runs. ``lone``: so does one that has not
-    joined, but it sees only itself. ``wide``: none is ready while one is missing. ``drained``: the
-    tasks that ran at the drain; ``None``: nothing is switched off."""
+    """The server's HTTP API. Three engine options make its readiness check misleading:
+
+    - ``early``: a node reports ready as soon as its task runs.
+    - ``lone``: a node that hasn't joined reports ready, but counts only itself as a member.
+    - ``wide``: readiness is cluster-wide, so no node is ready while any node is missing.
+
+    ``drained`` holds the tasks that were running at the ``drain`` request, until ``done`` is sent.
+    """
 
     def __init__(self, world, how):
         self.world, self.drained = world, None
-        self.early, self.lone, self.wide = (one in how for one in ("early", "lone", "wide"))
+        self.early, self.lone, self.wide = (option in how for option in ("early", "lone", "wide"))
 
     def drain(self, whom, via):
         self.drained = self.drained or {*self.world.service.tasks}
@@ -42,32 +48,42 @@ class Server:
         self.drained = None
 
     def state(self, address, reports):
-        """``reports``: of the nodes that Raft could be asked about."""
+        """Return a node's response to ``GET /state``, or ``None`` if it doesn't respond.
+
+        ``reports`` holds the Raft status of each reachable member, by address.
+        """
         world = self.world
         if address in world.unreachable:
             return None
-        runs = any(one.running and one.address == address for one in world.service.tasks)
+        is_running = any(task.running and task.address == address for task in world.service.tasks)
         node = world.cluster.at(address)
-        runs = runs and not (node and not node.up)  # one that hangs says nothing
-        if address not in reports and not (runs and (self.early or self.lone) and reports):
+        is_running = is_running and not (node and not node.up)  # a hung node doesn't respond
+        if address not in reports and not (is_running and (self.early or self.lone) and reports):
             return None
-        last = len(world.cluster.log)
-        up = (one for one in world.cluster.voters() if one.up and last - one.applied <= TRAILING)
-        whole = {one.address for one in up}
+        log_length = len(world.cluster.log)
+        up = (
+            voter
+            for voter in world.cluster.voters()
+            if voter.up and log_length - voter.applied <= TRAILING
+        )
+        healthy = {voter.address for voter in up}
         replicated = self.drained is None or self.drained >= {*world.service.tasks}
         report = reports.get(address)
-        ready = address in whole and bool(report) and report.leader is not None
-        alone, lacks = self.lone and not report, len(whole) < min(world.size, world.service.desired)
+        ready = address in healthy and bool(report) and report.leader is not None
+        alone, lacks_node = (
+            self.lone and not report,
+            len(healthy) < min(world.size, world.service.desired),
+        )
         return {
-            "ready": self.early or alone or (ready and not (self.wide and lacks)),
+            "ready": self.early or alone or (ready and not (self.wide and lacks_node)),
             "members": 1 if alone else world.size,
-            "spare": replicated and len(whole - {address}) >= quorum(len(world.cluster.voters())),
+            "spare": replicated and len(healthy - {address}) >= quorum(len(world.cluster.voters())),
             "leads": bool(report) and report.leader == report.raft_id,
         }
 
 
 class Nodes(DeclaredNodes):
-    """Each observation and each request is one call of ``raft``, which the faults strike."""
+    """The real client. Each observation and POST is one ``raft`` call, so faults can hit it."""
 
     def __init__(self, server, raft):
         super().__init__(server.world.settings.raft_options, 0, Access(), KIND.full_capabilities)
@@ -87,4 +103,5 @@ class Nodes(DeclaredNodes):
         return CallResult(False, f"GET {path} answered 200"), 200, json.dumps(state).encode()
 
 
-IN_TURN = {"quorumshift.servers.declared.control.in_parallel": lambda f, some: [*map(f, some)]}
+IN_TURN = {"quorumshift.servers.declared.control.in_parallel": lambda f, items: [*map(f, items)]}
+"""A patch that makes the client query the nodes sequentially."""

@@ -1,4 +1,4 @@
-"""Answers ECS's API from the rolling scheduler."""
+"""Implements the ECS API on top of the simulated rolling scheduler."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ SERVICES = f"arn:aws:ecs:us-east-1:{ACCOUNT}:service/{SETTINGS.cluster}"
 
 
 class RollingAws(Aws):
-    """AWS around services that have the strategy ``ROLLING``."""
+    """The simulated AWS APIs for services that use the ``ROLLING`` strategy."""
 
     _service: Scheduler
 
@@ -58,7 +58,7 @@ class RollingAws(Aws):
 
     def _instances(self, containerInstances: list[str], **_: Any) -> dict[str, Any]:
         evicted = self._service.evicted
-        drained = {_instance(task) for task in evicted if evicted[task] == DRAINED}
+        drained = {_get_instance_arn(task) for task in evicted if evicted[task] == DRAINED}
         return {
             "containerInstances": [
                 {"containerInstanceArn": arn, "status": "DRAINING" if arn in drained else "ACTIVE"}
@@ -67,39 +67,50 @@ class RollingAws(Aws):
         }
 
     def _running(self, service: str, **_: Any) -> dict[str, Any]:
-        """A service's name stands for the ARN of its deployment."""
+        """List a service's active deployment, using the service's name as the deployment's ARN."""
         scheduler, primary = self._service, self._service.primaries[service]
-        runs = primary is not scheduler.completed[service] and primary not in scheduler.by_ecs
-        return {"serviceDeployments": [{"serviceDeploymentArn": service}] * runs}
+        is_in_progress = (
+            primary is not scheduler.completed[service] and primary not in scheduler.by_ecs
+        )
+        return {"serviceDeployments": [{"serviceDeploymentArn": service}] * is_in_progress}
 
-    def _definition(self, **given: Any) -> dict[str, Any]:
-        """A static node keeps its data on EFS."""
-        found = self.source.ecs["describe_task_definition"](**given)
+    def _definition(self, **request: Any) -> dict[str, Any]:
+        """Describe a task definition. With static membership, it has an EFS data volume."""
+        response = self.source.ecs["describe_task_definition"](**request)
         if self._service.shape.static:
-            definition = found["taskDefinition"]
+            definition = response["taskDefinition"]
             definition["volumes"] = [{"name": "data", "efsVolumeConfiguration": {}}]
             definition["containerDefinitions"][0]["mountPoints"] = [
                 {"sourceVolume": "data", "containerPath": "/data"}
             ]
-        return found
+        return response
 
-    def _update(self, service: str, taskDefinition: str = "", **more: Any) -> dict[str, Any]:
+    def _update(self, service: str, taskDefinition: str = "", **request: Any) -> dict[str, Any]:
         if not taskDefinition:
-            self._service.scale(more["desiredCount"])
+            self._service.scale(request["desiredCount"])
             return {"service": self._described(service)}
         if self._service.is_full(service):
-            said = "5 active deployments exist, unable to create new deployment."
-            raise ClientError({"Error": {"Code": "InvalidParameterException", "Message": said}}, "")
-        if given := more.get("deploymentConfiguration"):
-            self._service.percent[service] = given["minimumHealthyPercent"], given["maximumPercent"]
-        network = more.get("networkConfiguration", {}).get("awsvpcConfiguration", {})
+            message = "5 active deployments exist, unable to create new deployment."
+            raise ClientError(
+                {"Error": {"Code": "InvalidParameterException", "Message": message}}, ""
+            )
+        if limits := request.get("deploymentConfiguration"):
+            self._service.percent[service] = (
+                limits["minimumHealthyPercent"],
+                limits["maximumPercent"],
+            )
+        network = request.get("networkConfiguration", {}).get("awsvpcConfiguration", {})
         self._service.update(service, taskDefinition, *network.get("securityGroups", ()))
         return {"service": self._described(service)}
 
     def _described(self, name: str) -> dict[str, Any]:
         scheduler = self._service
         primary = scheduler.primaries[name]
-        older = [one for one in scheduler.sets if one.group == name and one is not primary]
+        older = [
+            deployment
+            for deployment in scheduler.sets
+            if deployment.group == name and deployment is not primary
+        ]
         breaker = dict.fromkeys(("enable", "rollback"), scheduler.breaker)
         return {
             "serviceArn": f"{SERVICES}/{name}",
@@ -117,39 +128,46 @@ class RollingAws(Aws):
             },
             "events": [
                 {
-                    "message": f"(service {name}) (deployment {one.id}) deployment failed: {WHY}",
-                    "createdAt": when(scheduler.broken[one]),
+                    "message": f"(service {name}) (deployment {failed.id}) "
+                    f"deployment failed: {WHY}",
+                    "createdAt": when(scheduler.broken[failed]),
                 }
-                for one in scheduler.made
-                if one in scheduler.broken and one.group == name
+                for failed in scheduler.made
+                if failed in scheduler.broken and failed.group == name
             ],
-            "deployments": [self._deployment(one) for one in (primary, *reversed(older))],
+            "deployments": [
+                self._deployment(deployment) for deployment in (primary, *reversed(older))
+            ],
         }
 
-    def _deployment(self, one: TaskSet) -> dict[str, Any]:
+    def _deployment(self, deployment: TaskSet) -> dict[str, Any]:
         scheduler = self._service
-        primary = one is scheduler.primaries[one.group]
-        alone = sum(other.group == one.group for other in scheduler.sets) == 1
-        done = one is scheduler.completed[one.group] and (alone or not primary)
-        failed = one in scheduler.broken or (primary and not done and scheduler.has_tripped(one))
+        primary = deployment is scheduler.primaries[deployment.group]
+        alone = sum(other.group == deployment.group for other in scheduler.sets) == 1
+        done = deployment is scheduler.completed[deployment.group] and (alone or not primary)
+        failed = deployment in scheduler.broken or (
+            primary and not done and scheduler.has_tripped(deployment)
+        )
         state = "FAILED" if failed else "COMPLETED" if done else "IN_PROGRESS"
         return {
-            "id": one.id,
+            "id": deployment.id,
             "status": "PRIMARY" if primary else "ACTIVE",
-            "taskDefinition": one.revision,
-            "desiredCount": scheduler.counts[one.group] if primary else len(one.tasks),
-            "runningCount": sum(task.running for task in one.tasks),
-            "pendingCount": sum(not task.running for task in one.tasks),
+            "taskDefinition": deployment.revision,
+            "desiredCount": scheduler.counts[deployment.group]
+            if primary
+            else len(deployment.tasks),
+            "runningCount": sum(task.running for task in deployment.tasks),
+            "pendingCount": sum(not task.running for task in deployment.tasks),
             "networkConfiguration": {
                 "awsvpcConfiguration": {
                     "subnets": ["subnet-0a"],
-                    "securityGroups": [scheduler.security_groups[one]],
+                    "securityGroups": [scheduler.security_groups[deployment]],
                 }
             },
-            "failedTasks": scheduler.failed[one],
-            "createdAt": when(one.made),
+            "failedTasks": scheduler.failed[deployment],
+            "createdAt": when(deployment.made),
             "rolloutState": state,
-            "rolloutStateReason": f"ECS deployment {one.id} is {state}.",
+            "rolloutStateReason": f"ECS deployment {deployment.id} is {state}.",
         }
 
     def _list_tasks(self, serviceName: str, desiredStatus: str, **_: Any) -> dict[str, Any]:
@@ -159,22 +177,24 @@ class RollingAws(Aws):
         return {"taskArns": [task.arn for task in tasks if task.set.group == serviceName]}
 
     def _task(self, task: Task) -> dict[str, Any]:
-        told = {**super()._task(task), "group": f"service:{task.set.group}"}
+        description = {**super()._task(task), "group": f"service:{task.set.group}"}
         has_pulled = (
             task in self._service.flaws or task.running or not task.arn.startswith("arn:10.1.")
         )
         image = self._service.digest(task.set).partition("+")[0]
         digest = {"imageDigest": image} if has_pulled else {}
-        told["containers"] = [
+        description["containers"] = [
             {"name": "app", "image": self.source.revisions[task.set.revision], **digest}
         ]
-        told["createdAt"] = when(self._service.created[task])
-        told |= {"containerInstanceArn": _instance(task)} if self._service.on_ec2 else {}
+        description["createdAt"] = when(self._service.created[task])
+        description |= (
+            {"containerInstanceArn": _get_instance_arn(task)} if self._service.on_ec2 else {}
+        )
         if (since := self._service.stopping.get(task)) is None:
-            return {**told, "desiredStatus": "RUNNING"}
-        last = "STOPPING" if task.running else "PENDING"
+            return {**description, "desiredStatus": "RUNNING"}
+        last_status = "STOPPING" if task.running else "PENDING"
         reason = self._service.evicted.get(task, SCALED)
-        return {**told, **self._ending(since, reason), "lastStatus": last}
+        return {**description, **self._ending(since, reason), "lastStatus": last_status}
 
     def _ending(self, at: float, reason: str) -> dict[str, Any]:
         codes = {CRASHED: "EssentialContainerExited", CANNOT_PULL: "TaskFailedToStart"}
@@ -184,5 +204,5 @@ class RollingAws(Aws):
         )
 
 
-def _instance(task: Task) -> str:
+def _get_instance_arn(task: Task) -> str:
     return f"instance/{task.arn}"

@@ -1,24 +1,28 @@
-"""What an ordinary team has besides a new image for all services at once.
+"""Scenario options and faults for routine changes, such as restarts and serial deployments.
 
-These kinds say how a day is set up, wherever they stand in its schedule:
+They are written ``kind@AT+SECONDS#N``, like any fault. These options configure the whole scenario,
+wherever they appear in its schedule:
 
-- ``chain``: the tool updates one service, waits until it is stable and so many seconds more, and
-  goes on. It ends after ``#`` services, if that is given, or when one takes twenty minutes.
-- ``pace``: ECS needs so many seconds to replace a task.
-- ``regroup``: the first deployment changes the security group, and not the image.
-- ``restart``: it changes nothing. ``idle``: there is none.
-- ``earlier``: its version has been good before.
-- ``revive``: an old task that is lost during a deployment comes back in its own revision.
-- ``expire``: locks last an hour, and ECS renews none of an outdated task.
-- ``save``: snapshots are on, as in the starters. The server refuses them for so many seconds.
+- ``chain``: a serial deployment. The team's script updates one service, waits until it's stable,
+  pauses for SECONDS, and continues. It stops after N services, if N is set, or when a service takes
+  twenty minutes.
+- ``pace``: ECS takes SECONDS to replace a task.
+- ``regroup``: the first deployment changes the security group instead of the image.
+- ``restart``: the first deployment changes nothing.
+- ``idle``: there is no first deployment.
+- ``earlier``: the first deployment is a downgrade to an earlier good version.
+- ``revive``: an old task that is lost during a deployment is replaced with the old revision.
+- ``expire``: locks last an hour, and ECS refuses to renew an outdated task's lock.
+- ``save``: snapshots are enabled, as in the starters. They fail for the first SECONDS.
 - ``steady``: ``stabilisation_seconds`` is 60, as in some presets.
-- ``asleep``: nobody reads the messages.
+- ``asleep``: the operator doesn't read notifications.
 
-And these strike at their time:
+These faults happen at second AT:
 
-- ``secret``: each task that starts in so many seconds has the flaw ``#`` of ``OF_A_SECRET``.
-- ``zone``: voter ``#`` is lost, and for so many seconds ECS places no task of its service.
-- ``notice``: AWS announces that it retires all tasks in a week.
+- ``secret``: a secret is broken for SECONDS. Any task that starts in that time crashes (``#0``),
+  never joins (``#1``), or becomes a voter and then crashes (``#2``) or hangs (``#3``).
+- ``zone``: voter N is lost, and ECS can't place its service's tasks for SECONDS.
+- ``notice``: AWS announces that it will retire every task in a week.
 """
 
 from __future__ import annotations
@@ -47,33 +51,34 @@ _TOOL_SECONDS, _POLL_SECONDS = 1200, 10
 
 
 def ordinary_day(seed: int, engine: str) -> Schedule:
-    """What a seed adds to a day. A file that forbids rollbacks lets the locks run out."""
-    dice = random.Random(f"ordinary {seed}")
+    """Generate a seed's options and faults. ``expire`` is never combined with ``hold``, because a
+    guard that may not roll back lets the locks expire."""
+    rng = random.Random(f"ordinary {seed}")
 
     def maybe(chance: float, fault: Fault) -> list[Fault]:
-        return [fault] * (dice.random() < chance)
+        return [fault] * (rng.random() < chance)
 
-    def moment() -> float:
-        return dice.choice((0, 0, round(dice.uniform(0, 600), 1)))
+    def choose_time() -> float:
+        return rng.choice((0, 0, round(rng.uniform(0, 600), 1)))
 
-    change = dice.choice(("", "", "", REGROUP, RESTART, IDLE, EARLIER))
-    secret = Fault(SECRET, moment(), dice.choice((300, 1200)), dice.randrange(len(OF_A_SECRET)))
+    change = rng.choice(("", "", "", REGROUP, RESTART, IDLE, EARLIER))
+    secret = Fault(SECRET, choose_time(), rng.choice((300, 1200)), rng.randrange(len(OF_A_SECRET)))
     return (
         *[Fault(change, 0)] * bool(change),
         *maybe(0.5 if change in (RESTART, IDLE) else 0.08, secret),
-        *maybe(1 if change == IDLE else 0.05, Fault(NOTICE, moment())),
-        *maybe(0.4, Fault(CHAIN, 0, dice.choice((5, 20, 400)), dice.choice((0, 0, 0, 1, 2)))),
-        *maybe(0.3, Fault(PACE, 0, dice.choice((60, 120, 180)))),
-        *maybe(0.1, Fault(ZONE, moment(), dice.choice((300, 1200)), dice.randrange(3))),
+        *maybe(1 if change == IDLE else 0.05, Fault(NOTICE, choose_time())),
+        *maybe(0.4, Fault(CHAIN, 0, rng.choice((5, 20, 400)), rng.choice((0, 0, 0, 1, 2)))),
+        *maybe(0.3, Fault(PACE, 0, rng.choice((60, 120, 180)))),
+        *maybe(0.1, Fault(ZONE, choose_time(), rng.choice((300, 1200)), rng.randrange(3))),
         *maybe(0.5, Fault(REVIVE, 0)),
         *maybe(0.2 * (",hold" not in engine), Fault(EXPIRE, 0)),
-        *maybe(0.4 * ("declared" not in engine), Fault(SAVE, 0, dice.choice((0, 0, 0, 600)))),
+        *maybe(0.4 * ("declared" not in engine), Fault(SAVE, 0, rng.choice((0, 0, 0, 600)))),
         *maybe(0.15 * ("declared" in engine), Fault(STEADY, 0)),
     )
 
 
 def paced(seconds: float) -> dict[str, float]:
-    """Return the constants to patch: a task takes a quarter to stop, and half to start."""
+    """Return the constants to patch so that replacing a task takes this long."""
     return {
         "tests.crash.rolling.scheduler.STOPS_SECONDS": seconds / 4,
         "tests.crash.service.STARTS_SECONDS": seconds / 2,
@@ -82,22 +87,24 @@ def paced(seconds: float) -> dict[str, float]:
 
 
 def in_turn(world: RollingWorld, update, chain: Fault) -> Iterator[float]:
-    """A script with ``aws ecs wait services-stable``. Yields the seconds that it sleeps."""
+    """Update each service and wait, like ``aws ecs wait services-stable``. Yield the pauses."""
     service = world.service
     for number, name in enumerate([*service.counts][: chain.which or None]):
         yield chain.seconds * bool(number)
         update(name)
-        until = world.hub.now + _TOOL_SECONDS
+        deadline = world.hub.now + _TOOL_SECONDS
         while not service.is_stable(name):
-            if world.hub.now >= until:
+            if world.hub.now >= deadline:
                 world.has_given_up = True
                 return
             yield _POLL_SECONDS
 
 
 class Bucket:
-    """Stands for the bucket, and for the server's stream. ``saved``: for each snapshot, how many
-    voters had started since the day began."""
+    """Fakes both the S3 bucket and the server's snapshot stream.
+
+    ``saved``: for each snapshot, the number of new tasks that were already voting.
+    """
 
     def __init__(self, world: RollingWorld, refuses_until: float) -> None:
         self._world, self.refuses_until, self.saved = world, refuses_until, []

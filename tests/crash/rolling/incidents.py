@@ -26,31 +26,31 @@ OLD_VERSION_FLAWS = (CRASHES, NEVER_JOINS, CRASHES_AS_VOTER, HANGS_AS_VOTER)
 GOOD_VALUE, OTHER_VALUE = "2g", "8g"
 
 
-def incident(dice: random.Random, size: int, engine: str) -> Schedule:
+def incident(rng: random.Random, size: int, engine: str) -> Schedule:
     """Generate an incident. The team deploys to all services at once, or to one at a time."""
-    seconds = dice.choice((60, 200, 240))
-    tool = dice.choice(((), (Fault("chain", 0, 20),)))
-    pace = Fault("pace", 0, dice.choice((60, 120)))
-    decayed = Fault(DECAYED, 0, seconds, dice.randrange(len(OLD_VERSION_FLAWS)))
-    values = Fault(VALUES, 0, which=dice.randrange(1, size))
-    bad = Fault(dice.choice(OLD_VERSION_FLAWS), 0, seconds)
+    seconds = rng.choice((60, 200, 240))
+    tool = rng.choice(((), (Fault("chain", 0, 20),)))
+    pace = Fault("pace", 0, rng.choice((60, 120)))
+    decayed = Fault(DECAYED, 0, seconds, rng.randrange(len(OLD_VERSION_FLAWS)))
+    values = Fault(VALUES, 0, which=rng.randrange(1, size))
+    bad = Fault(rng.choice(OLD_VERSION_FLAWS), 0, seconds)
     # Only static members can recover from a lost quorum.
-    most = size - 1 if ":static" in engine else (size - 1) // 2
-    down = Fault("hang", 0, which=dice.randint((size - 1) // 2, most))
-    faults = dice.choice(
+    max_failures = size - 1 if ":static" in engine else (size - 1) // 2
+    down = Fault("hang", 0, which=rng.randint((size - 1) // 2, max_failures))
+    faults = rng.choice(
         ((decayed, down), (decayed, down), (decayed, bad), (values, bad), (decayed, values, bad))
     )
     return (*faults, *tool, pace)
 
 
-def unreachable_node(dice: random.Random, size: int) -> Schedule:
+def unreachable_node(rng: random.Random, size: int) -> Schedule:
     """Generate a deployment of a good or bad version while the guard can't reach a healthy node."""
-    at = dice.choice((0, 0, round(dice.uniform(0, 600), 1)))
-    node = dice.choice((0, dice.randrange(size)))
-    unreachable = Fault(UNREACHABLE, at, dice.choice((600, 1800)), node)
-    server = dice.choice(((), (Fault(ANONYMOUS, 0),)))
-    version = dice.choice(((), (Fault(dice.choice(OLD_VERSION_FLAWS), 0, 200),)))
-    tool = dice.choice(((), (Fault("chain", 0, 20),)))
-    leader = Fault(LEADER, 0, which=dice.randrange(size))
-    pace = Fault("pace", 0, dice.choice((60, 120)))
+    at = rng.choice((0, 0, round(rng.uniform(0, 600), 1)))
+    node = rng.choice((0, rng.randrange(size)))
+    unreachable = Fault(UNREACHABLE, at, rng.choice((600, 1800)), node)
+    server = rng.choice(((), (Fault(ANONYMOUS, 0),)))
+    version = rng.choice(((), (Fault(rng.choice(OLD_VERSION_FLAWS), 0, 200),)))
+    tool = rng.choice(((), (Fault("chain", 0, 20),)))
+    leader = Fault(LEADER, 0, which=rng.randrange(size))
+    pace = Fault("pace", 0, rng.choice((60, 120)))
     return (leader, unreachable, *server, *version, *tool, pace)

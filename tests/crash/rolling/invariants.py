@@ -1,4 +1,17 @@
-"""Judges a rolling deployment: at every moment, after each step of ours, and at the end."""
+"""Checks a rolling deployment's invariants: continuously, after each guard step, and at the end.
+
+Tests refer to a violation by its kind. The main kinds are:
+
+- ``quorum``: the quorum was lost.
+- ``second``: a voter was released while another voter was missing.
+- ``exposed``: fewer than a quorum of voters were left locked.
+- ``unbaked``, ``unchecked``: a node was released before the bake or the custom checks had passed.
+- ``frozen``: a node was released during a freeze.
+- ``bad``: a node was released after the new version had visibly failed.
+- ``converted``: the old version was given a volume that the new version had converted.
+- ``astray``: the run ended with something left to clean up.
+- ``again``: an execution reported a deployment that had finished before it started.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +48,8 @@ if TYPE_CHECKING:
     from tests.crash.rolling.world import RollingWorld
 
 FINAL = ("deployed", "restored", "rolled back", "failed", "held", "superseded")
-"""How messages begin that report an end."""
+"""The title prefixes of an execution's final notification."""
+# The known exceptions: accepted reasons for a lost quorum or an ignored alarm.
 BEYOND_TOLERANCE = "a bad version and more failures than are tolerated beside it"
 CAME_BACK_BAD = "ECS replaced a lost voter with the bad version"
 UNLOCKED = "ECS stopped a voter that it had no slot or no time to protect, beside a failure"
@@ -45,19 +59,25 @@ IGNORED_ALARM = "a node was replaced under an alarm that was firing before the d
 INHERITED_ALARM = "a fix ignored an alarm that fired before the guard began to track the fix"
 FAIL_AS_VOTERS = (CRASHES_AS_VOTER, HANGS_AS_VOTER)
 RETRY_SECONDS = 60.0
-"""From the end of an outage until Lambda or Step Functions tries again."""
+"""The time from the end of an outage until Lambda or Step Functions retries."""
 OLD = f"{DEFINITION}11"
 URGENT_SECONDS = 48 * 3600
-"""From then on a node that AWS is going to stop is replaced in a freeze too."""
+"""A node that AWS will stop within this time is replaced even during a freeze."""
 HURRIED_SECONDS = 1200
-"""So shortly before the date of a retirement, its bake may be left out."""
+"""The bake may be skipped if a retirement is due within this time."""
 STEP_SECONDS = 1.5
-"""From the first call of an observation until the step that follows from it."""
+"""The time from an observation's first call until the step that is based on it."""
 
 
 class RollingWatcher(Watcher):
-    """``settled``: from when to when only current tasks ran and voted, and their digests.
-    ``bad_since``: since when an alarm fires or a task of a bad version has failed."""
+    """Checks the invariants while a scenario runs.
+
+    ``settled``: the start, end and digests of each period in which only current tasks ran and
+    voted.
+    ``bad_since``: when an alarm or a failed task first showed that the version is bad.
+    ``is_lost``: whether the quorum has been lost.
+    ``forced``, ``ignored_alarm``: the known exception for that loss, or for an ignored alarm.
+    """
 
     world: RollingWorld
 
@@ -74,7 +94,7 @@ class RollingWatcher(Watcher):
         self._refused: set[TaskSet] = set()
         self._given_up_in_freeze = 0
         self.failures: list[Task] = []
-        """The voters that have failed for no fault of a version since the cluster was whole."""
+        """The voters lost to external faults since the cluster was last fully healthy."""
         self.is_lost = False
         self.forced = self.ignored_alarm = ""
         self._flaws: list[float] = []
@@ -86,7 +106,7 @@ class RollingWatcher(Watcher):
         """The tasks that have crashed, or have stopped answering."""
 
     def was_checked(self, task: Task, *, passed: bool) -> None:
-        """The task has answered the team's check."""
+        """Record the result of a custom check on this task."""
         if passed:
             self._passed.add(task)
         else:
@@ -95,7 +115,7 @@ class RollingWatcher(Watcher):
 
     def voting(self) -> list[Task]:
         """The tasks whose nodes vote and are up."""
-        up = {one.address for one in self.world.cluster.voters() if one.up}
+        up = {voter.address for voter in self.world.cluster.voters() if voter.up}
         return [task for task in self.world.service.tasks if task.running and task.address in up]
 
     def kept(self) -> set[Task]:
@@ -110,23 +130,25 @@ class RollingWatcher(Watcher):
         return {task for task in self.kept() if task.locked(self.world.hub.now)}
 
     def tolerates(self, addresses: set[str]) -> bool:
-        """See there. A voter that was released has spent the tolerance like one that failed."""
+        """Whether the quorum survives losing these nodes. Released voters count as already lost."""
         doomed = set(self.voting()) - self.kept()
         return super().tolerates(addresses | {task.address for task in doomed})
 
     def flaw_strikes(self, task: Task) -> None:
-        """A bad version takes this task down now."""
+        """Record that a bad version is taking this task down."""
         self._failed.add(task)
         if task in self.voting():
             self._flaws.append(self.world.hub.now)
 
     def _why_forced(self) -> str:
-        """Why no guard could have kept the quorum; empty: it is ours to answer for. Each of these
-        is in docs/reference/guarantees.md. A step of ours is judged by itself, whatever this
-        says."""
+        """Explain why no guard could have kept the quorum, or return an empty string.
+
+        docs/reference/guarantees.md lists each exception. The guard's own steps are checked
+        separately, and no exception applies to them.
+        """
         world, service = self.world, self.world.service
         tolerance = (world.size - 1) // 2
-        down = {one.address for one in world.cluster.voters() if not one.up}
+        down = {voter.address for voter in world.cluster.voters() if not voter.up}
         failures = sum(task.address in down for task in self.failures)
         removed = sum(not world.cluster.at(task.address) for task in self.failures)
         unfilled = min(removed, max(0, world.size - len(world.cluster.voters())))
@@ -136,8 +158,8 @@ class RollingWatcher(Watcher):
             return CAME_BACK_BAD
         flawed = sum(task.address in down for task in self._failed if service.flaws.get(task))
         votes_unasked = service.shape.joins or service.shape.pooled
-        most = sum(n * service.percent[name][1] // 100 for name, n in service.counts.items())
-        added = most - world.size if service.desired > world.size else 0
+        max_tasks = sum(n * service.percent[name][1] // 100 for name, n in service.counts.items())
+        added = max_tasks - world.size if service.desired > world.size else 0
         if votes_unasked and 1 < flawed == len(down) <= added:
             return SCALED_OUT
         retired = {at for _, at, why in service.ended if why == RETIRED} & down
@@ -168,12 +190,16 @@ class RollingWatcher(Watcher):
         volume to the old version."""
         service = self.world.service
         names = {task.set.group for task in service.unread}
-        tripped = {one.group for one in service.broken if service.has_tripped(one)}
+        tripped = {
+            deployment.group for deployment in service.broken if service.has_tripped(deployment)
+        }
         return len(names) == 1 and names <= tripped
 
     def _replaced_by_bad(self, down: set[str]) -> int:
-        """How many failed voters ECS has brought back in a flawed version, which has failed too.
-        Only with static members does the successor vote without our doing."""
+        """Count the failed voters that ECS replaced with a bad version, which then failed too.
+
+        This only applies if a replacement gets its vote without the guard's help.
+        """
         service = self.world.service
         if not (service.shape.static or service.shape.joins):
             return 0
@@ -182,38 +208,39 @@ class RollingWatcher(Watcher):
         return sum(t.address not in down and t.set.group in groups for t in self.failures)
 
     def _is_out(self) -> bool:
+        """Whether Lambda, ECS or the network path to the nodes is down."""
         return any(map(self.world.calls.out, ("lambda", "ecs", "raft")))
 
     def _could_lock(self, task: Task) -> bool:
-        """Whether a function could have locked a task that took its vote by itself."""
+        """Whether the guard had a chance to lock a task that became a voter automatically."""
         return task in self._ever_locked or self._could_act_since(self._voted[task])
 
     def _could_act_since(self, at: float) -> bool:
-        """Whether a function knew of the deployment, and reached ECS and the nodes."""
+        """Whether the guard knew of the deployment, and could reach ECS and the nodes."""
         world = self.world
-        called = (one.by for one in world.calls.made if one.at > at and one.api == "raft")
+        callers = (call.by for call in world.calls.made if call.at > at and call.api == "raft")
         needed = ("all", "lambda", "ecs", "raft")
-        outages = (one for one in world.schedule if one.api in needed)
-        out = any(
-            one.at <= world.hub.now - world.began
-            and at - world.began <= one.at + one.seconds + RETRY_SECONDS
-            for one in outages
+        outages = (fault for fault in world.schedule if fault.api in needed)
+        had_outage = any(
+            outage.at <= world.hub.now - world.began
+            and at - world.began <= outage.at + outage.seconds + RETRY_SECONDS
+            for outage in outages
         )
-        return not out and (not world.is_deaf or any(by != "Keep" for by in called))
+        return not had_outage and (not world.is_deaf or any(caller != "Keep" for caller in callers))
 
     def has_failures(self) -> bool:
-        """See there. A voter that we had ECS stop is no failure."""
+        """Whether a voter is down, other than one that the guard let ECS stop."""
         lost = self._just_lost(float("inf"), "ecs")
-        down = (one for one in self.world.cluster.voters() if not one.up)
-        return any(one.address in lost or self._is_frozen(one) for one in down)
+        down = (voter for voter in self.world.cluster.voters() if not voter.up)
+        return any(voter.address in lost or self._is_frozen(voter) for voter in down)
 
     def look(self) -> None:
-        """After each thing that happened."""
+        """Update the history and check the invariants. Called after every simulated event."""
         world, service = self.world, self.world.service
-        seen = (service.version, len(world.cluster.log))
-        if seen == self._seen and self._alarmed == bool(world.aws.alarms):
+        state = (service.version, len(world.cluster.log))
+        if state == self._seen and self._alarmed == bool(world.aws.alarms):
             return
-        self._seen = seen
+        self._seen = state
         voting = self.voting()
         self._voted = {
             task: self._voted.get(task, world.hub.now) for task in (*self._voted, *voting)
@@ -226,22 +253,22 @@ class RollingWatcher(Watcher):
         self._voting = voting
         self._ever_locked |= self.locked()
         # A voter whose version is going to take it down spends the tolerance already.
-        sound = {t for t in self.kept() if service.flaws.get(t) not in (CRASHES, *FAIL_AS_VOTERS)}
-        if len(voting) == len(world.cluster.voters()) >= world.size and sound >= {*voting}:
+        healthy = {t for t in self.kept() if service.flaws.get(t) not in (CRASHES, *FAIL_AS_VOTERS)}
+        if len(voting) == len(world.cluster.voters()) >= world.size and healthy >= {*voting}:
             self.failures, self._flaws = [], []
         if not world.cluster.has_quorum() and not self.is_lost:
             self.is_lost, self.forced = True, self._why_forced()
             if not self.forced:
                 self.say("quorum", "the cluster has lost its quorum")
-        failed = (self._has_failed(one) for one in service.primaries.values())
-        shows = (world.aws.alarms and not self._why_alarm_is_ignored()) or any(failed)
-        self.bad_since = (self.bad_since or world.hub.now) if shows else None
+        failed = (self._has_failed(deployment) for deployment in service.primaries.values())
+        looks_bad = (world.aws.alarms and not self._why_alarm_is_ignored()) or any(failed)
+        self.bad_since = (self.bad_since or world.hub.now) if looks_bad else None
         self._alarmed = bool(world.aws.alarms)
         settled = all(map(service.is_current, service.staying)) and not self._misplaced()
-        was = bool(self.settled) and self.settled[-1][1] > world.hub.now
-        if was and not settled:
+        was_settled = bool(self.settled) and self.settled[-1][1] > world.hub.now
+        if was_settled and not settled:
             self.settled[-1] = (self.settled[-1][0], world.hub.now, self.settled[-1][2])
-        if settled and not was:
+        if settled and not was_settled:
             digests = frozenset(service.digest(task.set) for task in service.staying)
             self.settled.append((world.hub.now, float("inf"), digests))
         if service.unread and not self.world.deeds.reverted:
@@ -255,13 +282,17 @@ class RollingWatcher(Watcher):
         If the tool deployed while the alarm fired, ECS ignores that alarm for the whole deployment,
         and so does the guard: it may be the reason for a fix."""
         world = self.world
-        alarms = [one for one in world.schedule if one.kind == "alarm"]
-        made = min(one.made for one in world.service.primaries.values()) - world.began
-        if not any(one.kind == "update" and abs(one.at - made) < 1 for one in world.schedule):
+        alarms = [fault for fault in world.schedule if fault.kind == "alarm"]
+        deployed_at = (
+            min(deployment.made for deployment in world.service.primaries.values()) - world.began
+        )
+        if not any(
+            fault.kind == "update" and abs(fault.at - deployed_at) < 1 for fault in world.schedule
+        ):
             return ""
-        if any(one.at < made < one.at + one.seconds for one in alarms):
+        if any(alarm.at < deployed_at < alarm.at + alarm.seconds for alarm in alarms):
             return IGNORED_ALARM
-        return INHERITED_ALARM if self._inherits_alarm(world.began + made) else ""
+        return INHERITED_ALARM if self._inherits_alarm(world.began + deployed_at) else ""
 
     def _inherits_alarm(self, deployed_at: float) -> bool:
         """Whether the alarm was firing when the guard began to track a deployment that interrupted
@@ -288,14 +319,15 @@ class RollingWatcher(Watcher):
         )
         return was_firing and was_rolling_back
 
-    def _has_failed(self, one: TaskSet) -> bool:
-        """Up to two tasks that no poll has seen vote are forgiven once their secret is mended."""
+    def _has_failed(self, deployment: TaskSet) -> bool:
+        """Whether a deployment has visibly failed. Once a broken secret is fixed, up to two failed
+        tasks are ignored if no poll saw them vote."""
         service = self.world.service
-        flaws = {flaw for task, flaw in service.flaws.items() if task.set is one}
+        flaws = {flaw for task, flaw in service.flaws.items() if task.set is deployment}
         is_missed = self.world.is_deaf or not service.votes_for
         unseen = {CRASHES, CRASHES_AS_VOTER} if is_missed else {CRASHES}
-        is_mended = bool(flaws & unseen) and not service.flaw_of(one)
-        return service.failed[one] > 2 * is_mended or one in self._refused
+        is_fixed = bool(flaws & unseen) and not service.flaw_of(deployment)
+        return service.failed[deployment] > 2 * is_fixed or deployment in self._refused
 
     def before_step(self) -> None:
         """Remember what ``stepped`` compares with."""
@@ -303,8 +335,8 @@ class RollingWatcher(Watcher):
         self._locked_quorum = len(self._locked) >= self._lockable_quorum()
 
     def _lockable_quorum(self) -> int:
-        """In a pool, ECS has a slot for the task that is one more only after a release. So a
-        pool of two cannot keep both locked."""
+        """Return how many voters must stay locked. In a pool, ECS can only protect the extra task
+        after a release, so a pool of two can't keep both voters locked."""
         world, voters = self.world, len(self.world.cluster.voters())
         slots = min(world.size, max(3, world.service.desired))
         if not world.service.shape.pooled:
@@ -312,7 +344,7 @@ class RollingWatcher(Watcher):
         return min(quorum(min(voters, slots)), max(1, world.service.desired - 1))
 
     def stepped(self, step: str, before: int, stood: bool, died: int) -> None:
-        """See there."""
+        """Check that a guard step was safe. ``Watcher.stepped`` describes the arguments."""
         world, service = self.world, self.world.service
         if stood and not world.cluster.has_quorum():
             self.say("quorum", f"{step} lost the quorum")
@@ -328,57 +360,70 @@ class RollingWatcher(Watcher):
         # An unreachable voter looks hung, so it may be removed before its replacement joins.
         looks_hung = {task.address for task in given_up} <= world.unreachable
         stops_first = service.shape.stops_first or has_no_room or looks_hung
-        least = min(world.size, service.desired) - stops_first
+        min_voters = min(world.size, service.desired) - stops_first
         # A rollback between the observation and the step dooms the one voter without a lock.
         doomed = len(self.voting()) > len(kept) and world.hub.now - service.turned_at < STEP_SECONDS
-        if given_up and len(kept) + unseen + doomed < least:
+        if given_up and len(kept) + unseen + doomed < min_voters:
             self.say("second", f"{step} left {len(kept)} voters, while another one is missing")
         if self._locked_quorum and len(locked) + unseen < self._lockable_quorum():
             self.say("exposed", f"{step} left only {len(locked)} voters locked")
-        shown = self.bad_since is not None and world.hub.now - self.bad_since > MEASURED_SECONDS
+        looks_bad = self.bad_since is not None and world.hub.now - self.bad_since > MEASURED_SECONDS
         scaled_in = len(self._locked) > service.desired
         for task in () if scaled_in else self._locked - locked:
             forward = service.primaries[task.set.group] not in service.rollbacks
-            did = f"{step} gave up {task.address}"
+            action = f"{step} gave up {task.address}"
             if not (service.is_current(task) or self._may_leave_unbaked(task, forward)):
-                self._judge_bake(did, service.digest(service.primaries[task.set.group]))
+                self._judge_bake(action, service.digest(service.primaries[task.set.group]))
             if forward and not service.is_current(task):
-                if shown and not (self._repairs(task) or self._is_due(task)):
-                    self.say("bad", f"{did} after the version had shown as bad")
+                if looks_bad and not (self._repairs(task) or self._is_due(task)):
+                    self.say("bad", f"{action} after the version had shown as bad")
                 if world.aws.alarms and (exception := self._why_alarm_is_ignored()):
                     self.ignored_alarm = exception
-                self._judge_gates(did, task)
+                self._judge_gates(action, task)
 
     def _may_leave_unbaked(self, task: Task, forward: bool) -> bool:
-        """Whether it has started for a change that is rolled back, or that has had a failure."""
+        """Whether the task belongs to a change that has failed or is being rolled back."""
         world, service = self.world, self.world.service
         if service.created[task] < world.began:
             return False
-        polls = (one.by for one in reversed(world.calls.made) if one.by.startswith("Poll"))
-        failed = any(service.digest(one.set) == service.digest(task.set) for one in self._failed)
+        polls = (call.by for call in reversed(world.calls.made) if call.by.startswith("Poll"))
+        failed = any(
+            service.digest(other.set) == service.digest(task.set) for other in self._failed
+        )
         return failed or not forward or next(polls, "") == "PollRollback"
 
-    def _judge_bake(self, did: str, digest: str) -> None:
-        """That a version has served before counts for nothing. ``digest``: of the successor."""
+    def _judge_bake(self, action: str, digest: str) -> None:
+        """Check that the incoming version, ``digest``, has baked, even if it has served before."""
         world, service, now = self.world, self.world.service, self.world.hub.now
-        running = (one for one in world.machines.all.values() if one.status == "RUNNING")
-        is_skipped = any('"skipBake": true' in one.given for one in running)
+        running = (
+            execution for execution in world.machines.all.values() if execution.status == "RUNNING"
+        )
+        is_skipped = any('"skipBake": true' in execution.given for execution in running)
         dates = world.deeds.deadlines.values()
         if is_skipped and min(dates, default=now) - now < HURRIED_SECONDS:
             return
         if digest in self._baked:
             return
-        new = (t for t in self.kept() if service.is_current(t) and t.set.made >= world.began)
-        tenures = [now - self._voted.get(t, now) for t in new if service.digest(t.set) == digest]
+        new = (
+            task
+            for task in self.kept()
+            if service.is_current(task) and task.set.made >= world.began
+        )
+        tenures = [
+            now - self._voted.get(task, now) for task in new if service.digest(task.set) == digest
+        ]
         scaled_in = service.desired < world.size  # then the new voter is one too many
         early = (not service.shape.stops_first or scaled_in) and not service.shape.joins
         if len(tenures) > early and max(tenures) < world.settings.node_bake_seconds:
-            self.say("unbaked", f"{did} when the new version had voted for {max(tenures):.0f} s")
+            self.say("unbaked", f"{action} when the new version had voted for {max(tenures):.0f} s")
 
-    def _judge_gates(self, did: str, task: Task) -> None:
-        """A swap that has begun is finished first, and its new voter is checked after that."""
+    def _judge_gates(self, action: str, task: Task) -> None:
+        """Check that a release respects freezes and custom checks.
+
+        A replacement that has already started may finish, and its new voter is checked afterwards.
+        """
         world, service = self.world, self.world.service
-        polls = (one.by for one in reversed(world.calls.made) if one.by.startswith("Poll"))
+        polls = (call.by for call in reversed(world.calls.made) if call.by.startswith("Poll"))
         if next(polls, "") == "PollRollback":
             return  # no gate holds up a rollback, which the revision alone does not always show
         primaries = {*service.primaries.values()}
@@ -388,32 +433,41 @@ class RollingWatcher(Watcher):
         begun = not service.shape.stops_first
         primary = service.primaries[task.set.group]
         same = service.digest(task.set) == service.digest(primary)
-        left = world.deeds.deadlines.get(task.set.group, math.inf) - world.hub.now
+        seconds_left = world.deeds.deadlines.get(task.set.group, math.inf) - world.hub.now
         # As documented, a freeze only delays the start of a replacement for AWS maintenance.
-        decided = primary.made if same and left < math.inf else world.hub.now
-        frozen = any(a + MEASURED_SECONDS < decided < b for a, b in world.freezes)
-        self._given_up_in_freeze += frozen and not (same and left <= URGENT_SECONDS)
+        decided = primary.made if same and seconds_left < math.inf else world.hub.now
+        frozen = any(start + MEASURED_SECONDS < decided < end for start, end in world.freezes)
+        self._given_up_in_freeze += frozen and not (same and seconds_left <= URGENT_SECONDS)
         if self._given_up_in_freeze > begun:
-            self.say("frozen", f"{did} during a freeze")
+            self.say("frozen", f"{action} during a freeze")
         new = [
-            one for one in self.kept() if service.is_current(one) and one.set.made >= world.began
+            voter
+            for voter in self.kept()
+            if service.is_current(voter) and voter.set.made >= world.began
         ]
-        forward = (one for one in new if one.set not in service.rollbacks)
+        forward = (voter for voter in new if voter.set not in service.rollbacks)
         # ECS may have replaced a lost node, in the first version, before this deployment began.
-        made, first = service.primaries[task.set.group].made, service.digest(service.made[0])
-        own = (t for t in forward if service.created[t] >= made or service.digest(t.set) != first)
-        unchecked = [one.address for one in own if one not in self._passed]
+        deployed_at, old_digest = (
+            service.primaries[task.set.group].made,
+            service.digest(service.made[0]),
+        )
+        own = (
+            voter
+            for voter in forward
+            if service.created[voter] >= deployed_at or service.digest(voter.set) != old_digest
+        )
+        unchecked = [voter.address for voter in own if voter not in self._passed]
         if world.settings.checks and len(unchecked) > begun and not self._is_due(task):
-            self.say("unchecked", f"{did} before {unchecked} had passed the checks")
+            self.say("unchecked", f"{action} before {unchecked} had passed the checks")
 
     def _is_due(self, task: Task) -> bool:
-        """Whether AWS is going to stop it, whatever fires, and its successor is no new version."""
+        """Whether AWS will stop the task regardless of alarms, and its version isn't changing."""
         group, service = task.set.group, self.world.service
         same = service.digest(task.set) == service.digest(service.primaries[group])
         return same and group in self.world.deeds.deadlines
 
     def _repairs(self, task: Task) -> bool:
-        """Whether the task gives way to a later deployment than the one that made it go wrong."""
+        """Whether the task is being replaced by a later deployment than the one that failed."""
         service = self.world.service
         primary = service.primaries[task.set.group]
         has_run = any(service.digest(t.set) == service.digest(primary) for t in service.flaws)
@@ -423,17 +477,20 @@ class RollingWatcher(Watcher):
         return bool(is_no_worse) and primary.made > (self.bad_since or 0)
 
     def _failed_unseen(self) -> int:
-        """How many voters have failed so recently that no observation has to show it."""
+        """Count the voters that failed too recently for the guard to be sure to have noticed."""
         since = self.world.hub.now - MEASURED_SECONDS
         return sum(at > since for at in (*self.world.deeds.struck, *self._flaws))
 
     def _misplaced(self) -> str:
+        """Describe any mismatch between the members, the voters and the tasks."""
         world = self.world
-        members = sorted(world.cluster.nodes[one].address for one in world.cluster.config())
-        # ECS starts a task beside one that it drains. That one needs no vote yet.
+        members = sorted(world.cluster.nodes[raft_id].address for raft_id in world.cluster.config())
+        # ECS starts a replacement alongside a draining task. The replacement needs no vote yet.
         staying = world.service.staying
         drains = {task.set.group for task in staying if task in world.service.evicted}
-        needed = (one for one in staying if one.address in members or one.set.group not in drains)
+        needed = (
+            task for task in staying if task.address in members or task.set.group not in drains
+        )
         tasks = sorted(task.address for task in needed)
         if members == tasks == sorted(task.address for task in self.voting()):
             return ""
@@ -441,19 +498,26 @@ class RollingWatcher(Watcher):
         return f"the members are {members}, of which {voting} vote, and the tasks are {tasks}"
 
     def may_run(self, one: Execution) -> bool:
-        """The repair loop runs for as long as a version that votes by itself is held, or ECS
-        starts tasks that cannot join. The watch matters only for a bad version."""
+        """Whether this execution may still be running when the scenario ends.
+
+        The repair loop runs while a version whose nodes vote automatically is held, or while ECS
+        starts tasks that can't join. A ``watch-`` execution only has to finish for a bad version.
+        """
         service = self.world.service
         if one.name.startswith("watch-"):
             return not any(service.flaws.get(task) in FAIL_AS_VOTERS for task in self.voting())
         return (self.world.service.shape.joins and self.is_held()) or self._cannot_be_whole()
 
     def _cannot_be_whole(self) -> bool:
-        """Whether a version has turned bad after it was deployed, or the team has put the old one
-        on a converted volume, and the operator was told that a voter is missing."""
+        """Whether a voter can't be restored, and the operator has been notified. Either the version
+        broke after it was deployed, or the team put the old version on a converted volume."""
         service = self.world.service
-        flawed = (one for one in service.completed.values() if one in service.primaries.values())
-        fails = any(service.flaw_of(one) in (CRASHES, NEVER_JOINS) for one in flawed)
+        flawed = (
+            deployment
+            for deployment in service.completed.values()
+            if deployment in service.primaries.values()
+        )
+        fails = any(service.flaw_of(deployment) in (CRASHES, NEVER_JOINS) for deployment in flawed)
         reverted = service.unread and self.world.deeds.reverted
         last = self.world.aws.messages[-1:] if fails or reverted else ()
         return any(
@@ -462,17 +526,23 @@ class RollingWatcher(Watcher):
         )
 
     def _executes(self) -> bool:
-        running = (one for one in self.world.machines.all.values() if one.status == "RUNNING")
-        return any(one.machine == DEPLOY or not self.may_run(one) for one in running)
+        running = (
+            execution
+            for execution in self.world.machines.all.values()
+            if execution.status == "RUNNING"
+        )
+        return any(
+            execution.machine == DEPLOY or not self.may_run(execution) for execution in running
+        )
 
     def is_held(self) -> bool:
-        """Whether the operator was told of a hold, and no service was deployed since."""
+        """Whether a hold has been reported, and no service has been deployed since."""
         world = self.world
-        deployed = max(one.made for one in world.service.primaries.values())
+        deployed = max(deployment.made for deployment in world.service.primaries.values())
         return any(at >= deployed and " is held" in text for at, _, text in world.aws.messages)
 
     def astray(self) -> str:
-        """What a deployment has left, in words."""
+        """Describe what is left to clean up, or return an empty string."""
         service, now = self.world.service, self.world.hub.now
         if not (self.is_held() or self._cannot_be_whole()):
             if not all(map(service.is_current, service.tasks)):
@@ -492,90 +562,116 @@ class RollingWatcher(Watcher):
 
 
 def judge(world: RollingWorld) -> Iterator[Wrong]:
-    """Everything that is wrong in the end."""
+    """Yield the violations that can only be detected once the scenario has ended."""
     yield from unfinished(world)
-    for one in world.machines.all.values():
-        if one.machine == DEPLOY and one.status != "RUNNING":
-            yield from _told(world, one)
-    ours = [name for by, name in world.updates if by == "CreateDeployment"]
-    asked = sum(
-        "follow" not in one.given for one in world.machines.all.values() if one.machine == DEPLOY
+    for execution in world.machines.all.values():
+        if execution.machine == DEPLOY and execution.status != "RUNNING":
+            yield from _told(world, execution)
+    updated = [name for by, name in world.updates if by == "CreateDeployment"]
+    request_count = sum(
+        "follow" not in execution.given
+        for execution in world.machines.all.values()
+        if execution.machine == DEPLOY
     )
-    if any(ours.count(name) > asked for name in ours):
+    if any(updated.count(name) > request_count for name in updated):
         yield "twice", "a service was deployed twice for one execution"
-    ran = [digests for _, _, digests in world.watcher.settled]
-    another = any(one.name in ("second", "skip") for one in world.machines.all.values())
+    served = [digests for _, _, digests in world.watcher.settled]
+    has_later_request = any(
+        execution.name in ("second", "skip") for execution in world.machines.all.values()
+    )
     registered = (world.first.data or {}).get("revision") if world.deploys_itself else None
     new = registered["to"] if registered else world.new  # a doubled call registers two
     if must_deploy(world) and not any(
-        _digests(world, new) >= one for one in (ran if another else ran[-1:])
+        _collect_digests(world, new) >= digests
+        for digests in (served if has_later_request else served[-1:])
     ):
         yield "deployed", "the new version does not run"
 
 
-def _told(world: RollingWorld, one: Execution) -> Iterator[Wrong]:
-    """One last message, and a true one."""
-    last = {each: text for each, text in messages_about(world, one) if each.startswith(FINAL)}
-    quiet = one.ended is None or one.ended.at == "Skipped"
-    if len(last) > 1 or not (last or quiet or never_ran(world, one, TELL_AN_END)):
-        yield f"told {one.name}", f"the last messages about {one.name} were {sorted(last)}"
+def _told(world: RollingWorld, execution: Execution) -> Iterator[Wrong]:
+    """Check that the execution sent exactly one final notification, and that it was true."""
+    final_messages = {
+        title: text for title, text in messages_about(world, execution) if title.startswith(FINAL)
+    }
+    quiet = execution.ended is None or execution.ended.at == "Skipped"
+    if len(final_messages) > 1 or not (
+        final_messages or quiet or never_ran(world, execution, TELL_AN_END)
+    ):
+        yield (
+            f"told {execution.name}",
+            f"the last messages about {execution.name} were {sorted(final_messages)}",
+        )
     meanwhile = {
         digests
         for begin, end, digests in world.watcher.settled
-        if one.started < end and begin <= (one.stopped or 0)
+        if execution.started < end and begin <= (execution.stopped or 0)
     }
-    earlier = [each for each in world.machines.all.values() if each.started < one.started]
-    idle = all(made.made < one.started for made in world.service.made) and any(
-        begin <= (each.stopped or 0) and (one.stopped or 0) <= end
+    earlier = [other for other in world.machines.all.values() if other.started < execution.started]
+    idle = all(deployment.made < execution.started for deployment in world.service.made) and any(
+        begin <= (other.stopped or 0) and (execution.stopped or 0) <= end
         for begin, end, _ in world.watcher.settled
-        for each in earlier
-        if each.machine == DEPLOY and each.ended and each.ended.at in ("Deployed", "RolledBack")
+        for other in earlier
+        if other.machine == DEPLOY and other.ended and other.ended.at in ("Deployed", "RolledBack")
     )
-    succeeded = last.keys() & {"deployed", "deployed in part", "restored"}
+    succeeded = final_messages.keys() & {"deployed", "deployed in part", "restored"}
     if idle and succeeded:
-        yield "again", f"{one.name} reported a deployment that was over before it started"
+        yield "again", f"{execution.name} reported a deployment that was over before it started"
     outage = any(fault.api and fault.seconds > 600 for fault in world.schedule)
     if (
-        one.states.count("WaitForRoom") * world.settings.poll_seconds >= PREEMPTION_TIMEOUT_SECONDS
+        execution.states.count("WaitForRoom") * world.settings.poll_seconds
+        >= PREEMPTION_TIMEOUT_SECONDS
         and not outage
     ):
-        yield "stalled", f"{one.name} waited for a rollback that nobody made"
-    verdict = (one.data or {}).get("verification") or {"decision": "proceed"}
-    passed = any(re.search("Raft cluster +pass", text) for text in last.values())
+        yield "stalled", f"{execution.name} waited for a rollback that nobody made"
+    verdict = (execution.data or {}).get("verification") or {"decision": "proceed"}
+    passed = any(re.search("Raft cluster +pass", text) for text in final_messages.values())
     if passed and verdict["decision"] != "proceed":
-        yield "evidence", f"the messages of {one.name} say that an unhealthy cluster has passed"
-    revision = (one.data or {}).get("revision") or {}
+        yield (
+            "evidence",
+            f"the messages of {execution.name} say that an unhealthy cluster has passed",
+        )
+    revision = (execution.data or {}).get("revision") or {}
     # Somebody else may deploy only some of the services. We register a revision for each.
-    some = "follow" in one.given or one.name.startswith("due-")
-    wanted = _digests(world, revision.get("to", ""))
-    if succeeded and not any(each & wanted if some else each <= wanted for each in meanwhile):
-        yield f"true {one.name}", f"{one.name} has not deployed, and it was said"
-    back = any(each <= _served(world, one) for each in meanwhile)
-    if any(each.startswith("rolled back") for each in last) and not back:
-        yield f"true {one.name}", f"{one.name} was not rolled back, and it was said"
-    if any(each.startswith("superseded") for each in last):
-        later = sum(made.made >= one.started for made in world.service.made)
+    may_be_partial = "follow" in execution.given or execution.name.startswith("due-")
+    wanted = _collect_digests(world, revision.get("to", ""))
+    if succeeded and not any(
+        digests & wanted if may_be_partial else digests <= wanted for digests in meanwhile
+    ):
+        yield f"true {execution.name}", f"{execution.name} has not deployed, and it was said"
+    was_restored = any(digests <= _find_rollback_digests(world, execution) for digests in meanwhile)
+    if any(title.startswith("rolled back") for title in final_messages) and not was_restored:
+        yield f"true {execution.name}", f"{execution.name} was not rolled back, and it was said"
+    if any(title.startswith("superseded") for title in final_messages):
+        later = sum(deployment.made >= execution.started for deployment in world.service.made)
         # Whoever stops a rollback makes the deployment from before it primary again.
-        stopped = (made for made, at in world.service.broken.items() if at >= one.started)
-        later += sum(made in world.service.rollbacks for made in stopped)
-        if later <= (0 if "follow" in one.given else len(world.service.counts)):
-            yield f"true {one.name}", f"{one.name} was not superseded, and it was said"
+        stopped = (
+            deployment for deployment, at in world.service.broken.items() if at >= execution.started
+        )
+        later += sum(deployment in world.service.rollbacks for deployment in stopped)
+        if later <= (0 if "follow" in execution.given else len(world.service.counts)):
+            yield f"true {execution.name}", f"{execution.name} was not superseded, and it was said"
 
 
-def _digests(world: RollingWorld, revision: str) -> set[str]:
-    """What the deployments of a revision, or of a copy of it, have run."""
+def _collect_digests(world: RollingWorld, revision: str) -> set[str]:
+    """Return the digests that deployments of this revision, or of a copy of it, have run."""
     service, images = world.service, world.aws.source.revisions
-    its = (one for one in service.made if images[one.revision] == images.get(revision))
-    return {service.digest(one) for one in its}
+    deployments = (
+        deployment
+        for deployment in service.made
+        if images[deployment.revision] == images.get(revision)
+    )
+    return {service.digest(deployment) for deployment in deployments}
 
 
-def _served(world: RollingWorld, one: Execution) -> set[str]:
-    """The digests that a rollback of this execution may end with: those of the first version, or of
-    the last one that an earlier execution has deployed."""
+def _find_rollback_digests(world: RollingWorld, execution: Execution) -> set[str]:
+    """Return the digests that this execution may roll back to: those of the last version that an
+    earlier execution deployed, or else those of the initial version."""
     ends = [
-        each.stopped
-        for each in world.machines.all.values()
-        if each.machine == DEPLOY and "VerifyOutcome" in each.states and each.started < one.started
+        other.stopped
+        for other in world.machines.all.values()
+        if other.machine == DEPLOY
+        and "VerifyOutcome" in other.states
+        and other.started < execution.started
     ]
     last = max(filter(None, ends), default=0)
     settled = [digests for begin, _, digests in world.watcher.settled if begin <= last]

@@ -1,6 +1,7 @@
-"""Plays a day with a guard that only observes: ``ObservedWorld(schedule, engine=ENGINE).run()``.
+"""Runs a scenario with an observe-only guard: ``ObservedWorld(schedule, engine=ENGINE).run()``.
 
-The engine is any with ``outside``. The team deploys at second 60, or at that of a fault ``late``.
+The engine string must have the ``outside`` option. The team deploys at second 60, unless a ``late``
+fault sets a later time.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ _AFTER_SECONDS = 2400.0
 
 
 class ObservedWorld(_Day):
-    """It is wrong if a function changes ECS or a node, or if a report overstates the outage."""
+    """Reports a violation if the guard changes ECS or a node, or overstates an outage."""
 
     def __init__(self, schedule=(), size=3, *, engine, **more):
         super().__init__((Fault(LATE, 60), *schedule), size, engine=f"{engine},observes", **more)
@@ -29,7 +30,7 @@ class ObservedWorld(_Day):
 
     @property
     def claimed_seconds(self):
-        """For how long there was no quorum, by those."""
+        """The total time without a quorum, according to ``reports``."""
         return sum(map(int, re.findall(r"NO QUORUM for at least (\d+) s", " ".join(self.reports))))
 
     def _is_over(self):
@@ -40,5 +41,5 @@ class ObservedWorld(_Day):
         for call in self.calls.made:
             if call.api in ("ecs", "raft") and not call.operation.startswith(_READS):
                 yield "changed", f"{call.by} has called {call.operation}"
-        if self.claimed_seconds > (true := self.watcher.down_seconds):
-            yield "overstated", f"{self.claimed_seconds} s without a quorum, and not {true:.0f}"
+        if self.claimed_seconds > (actual := self.watcher.down_seconds):
+            yield "overstated", f"{self.claimed_seconds} s without a quorum, and not {actual:.0f}"

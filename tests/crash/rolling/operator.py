@@ -1,4 +1,4 @@
-"""An operator who types what ``status`` says to type, a minute after a message."""
+"""A simulated operator who, a minute after an alert, runs the command that ``status`` suggests."""
 
 from __future__ import annotations
 
@@ -14,10 +14,11 @@ if TYPE_CHECKING:
     from tests.engines.rolling.terminal import Terminal
 
 REACTS_SECONDS = 60.0
-_WAITS_SECONDS = 300.0
-"""Until the next look, if there was nothing to do and the cluster is not well."""
-_SHOWS_SECONDS = 5.0
-"""A deployment that begins so shortly before a command may have replaced its node."""
+_RECHECK_SECONDS = 300.0
+"""The pause before the next ``status``, if the cluster is unhealthy and there was nothing to do."""
+_RACE_SECONDS = 5.0
+"""A deployment that starts this soon before a command may have replaced the node in that
+command."""
 GOOD_NEWS = ("started", "deployed", "takes long")
 _DEPLOY_AGAIN = (
     "(DeploymentActive)",
@@ -25,7 +26,7 @@ _DEPLOY_AGAIN = (
     "failed (ClusterUnsettled)",
     "failed (SnapshotFailed)",
 )
-"""The subjects of the messages that advise it."""
+"""The subject suffixes of the notifications that advise deploying again."""
 _OPTIONS = {
     "unlock": "--yes",
     "resume": "--yes --no-wait",
@@ -33,11 +34,15 @@ _OPTIONS = {
     "rollback": "--yes --no-wait",
     "stop": "--no-wait",
 }
-"""The commands that change something, with the answers to their questions."""
+"""The commands that change something, and the options that stop them from prompting or waiting."""
 
 
 class Operator:
-    """``typed``: the commands so far. ``last``: the last advice."""
+    """Follows the guard's advice, and reports a violation if the advice is inconsistent or fails.
+
+    ``typed``: the commands run so far, other than ``status``.
+    ``last``: the most recent advice from ``status``.
+    """
 
     def __init__(self, world: AttendedWorld, terminal: Terminal) -> None:
         self._world, self._terminal = world, terminal
@@ -49,16 +54,16 @@ class Operator:
         self._told: tuple[object, str | None] = (None, None)
         publish = world.aws.operations["sns"]["publish"]
 
-        def paged(**given: Any) -> Any:
-            is_good = given["Subject"].partition(": ")[2].startswith(GOOD_NEWS)
+        def publish_and_page(**request: Any) -> Any:
+            is_good = request["Subject"].partition(": ")[2].startswith(GOOD_NEWS)
             if not (is_good or ASLEEP in world.setup):
-                self._told = self._state(), _advised(given["Message"])
+                self._told = self._state(), _extract_advised_command(request["Message"])
                 self._told_at = world.hub.now
-                self._was_refused |= given["Subject"].endswith(_DEPLOY_AGAIN)
+                self._was_refused |= request["Subject"].endswith(_DEPLOY_AGAIN)
                 self._look_after(REACTS_SECONDS)
-            return publish(**given)
+            return publish(**request)
 
-        world.aws.operations["sns"]["publish"] = paged
+        world.aws.operations["sns"]["publish"] = publish_and_page
 
     @property
     def is_busy(self) -> bool:
@@ -72,7 +77,10 @@ class Operator:
         hub = self._world.hub
         if not self._next_look or hub.now + seconds < self._next_look:
             at = self._next_look = hub.now + seconds
-            hub.after(seconds, lambda: self._next_look == at and hub.spawn(self._look, _raise))
+            hub.after(
+                seconds,
+                lambda: self._next_look == at and hub.spawn(self._look, _raise_process_error),
+            )
 
     def _look(self) -> None:
         self._next_look = 0.0
@@ -85,28 +93,28 @@ class Operator:
         finally:  # a fault may kill the command too
             self._is_typing = False
             if acted or not self._world.is_whole():
-                self._look_after(REACTS_SECONDS if acted else _WAITS_SECONDS)
+                self._look_after(REACTS_SECONDS if acted else _RECHECK_SECONDS)
 
     def _act(self) -> bool:
-        """Returns whether to look again soon."""
+        """Run ``status`` and follow its advice. Return whether to check again soon."""
         world = self._world
         self._deployments = len(world.service.made)
-        state, told = self._told  # a message that arrives while status runs may know more than it
-        if (shown := self._type("status --output json")) is None:
+        state, advised = self._told  # a message that arrives during status may be more recent
+        if (output := self._type("status --output json")) is None:
             return True
-        status = json.loads(shown)
+        status = json.loads(output)
         self.last, command = status["next"], status["nextCommand"]
         is_same = state == self._state() and not (world.is_flaky or self._was_out(self._told_at))
         may_end_hold = status["hold"] and status["execution"]  # somebody's request is under way
-        if _changes(told) and is_same and not may_end_hold and command != told:
-            world.watcher.say("views", f"the message says `{told}`, and status: {self.last}")
-        if _changes(command):
+        if _is_mutating_command(advised) and is_same and not may_end_hold and command != advised:
+            world.watcher.say("views", f"the message says `{advised}`, and status: {self.last}")
+        if _is_mutating_command(command):
             line = command.removeprefix("quorumshift ")
             self.typed.append(line)
             world.watcher.note_command(line)
             self._type(f"{line} {_OPTIONS[line.split()[0]]}")
             return True
-        is_needed = status["hold"] or not world.is_whole()  # the nodes' logs tell
+        is_needed = status["hold"] or not world.is_whole()  # the nodes' logs would show this
         again = self._was_refused and not status["execution"]  # "wait, then deploy again"
         if again or (is_needed and re.search("deploy a (fix|good version)", self.last)):
             self._was_refused = False
@@ -116,29 +124,37 @@ class Operator:
         return self._was_refused
 
     def _was_out(self, since: float) -> bool:
-        """Whether a part of AWS, or the way to the nodes, was down since then."""
+        """Whether an AWS API, or the network path to the nodes, has been down since this time."""
         world = self._world
         first, last = since - world.began, world.hub.now - world.began
-        return any(f.api and f.at <= last and first <= f.at + f.seconds for f in world.schedule)
+        return any(
+            fault.api and fault.at <= last and first <= fault.at + fault.seconds
+            for fault in world.schedule
+        )
 
     def _type(self, line: str) -> str | None:
-        """Returns its output; ``None``: it has failed. That takes a fault of AWS, or a deployment
-        that somebody else has begun since ``status`` was typed."""
+        """Run a command, and return its output, or ``None`` if it fails.
+
+        A failure is a violation, unless AWS had a fault or another deployment has started since
+        ``status`` ran.
+        """
         world = self._world
-        began, first = world.hub.now, len(world.calls.made)
+        began, first_call = world.hub.now, len(world.calls.made)
         code, out, err = self._terminal.typed(line)
-        struck = any(call.fault for call in world.calls.made[first:]) or self._was_out(began)
+        had_fault = any(call.fault for call in world.calls.made[first_call:]) or self._was_out(
+            began
+        )
         is_busy = bool(re.search(r"(?<!election )is (still )?in progress", err))
         overtaken = is_busy and len(world.service.made) > self._deployments
         is_unknown = bool(re.search(r"unknown node |node \S+ not found", err))
-        overtaken |= is_unknown and began - world.service.turned_at < _SHOWS_SECONDS
-        if code and not (struck or overtaken):
+        overtaken |= is_unknown and began - world.service.turned_at < _RACE_SECONDS
+        if code and not (had_fault or overtaken):
             world.watcher.say("refused", f"`{line}` has ended with {code}: {err[-400:]}")
         return None if code else out
 
 
-def _advised(message: str) -> str | None:
-    """The command of a message, as ``status`` would give it."""
+def _extract_advised_command(message: str) -> str | None:
+    """Return the command that a notification suggests, in the form that ``status`` prints."""
     advice = re.search(r"Next: (.*?)\.(\s|$)", " ".join(message.split()))
     command = advice and "deploy a fix" not in advice[1] and find_first_command(advice[1])
     if not command:
@@ -147,10 +163,10 @@ def _advised(message: str) -> str | None:
     return command.partition(" --guard ")[0]
 
 
-def _changes(command: str | None) -> bool:
+def _is_mutating_command(command: str | None) -> bool:
     return bool(command) and command.split()[1] in _OPTIONS
 
 
-def _raise(process: Any) -> None:
+def _raise_process_error(process: Any) -> None:
     if process.error:
         raise process.error

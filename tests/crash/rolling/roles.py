@@ -1,4 +1,4 @@
-"""What each function of a guard may call, by the lists from which its stack is made."""
+"""Checks the guard's AWS calls against the IAM actions that its stack grants each function."""
 
 import functools
 from collections import defaultdict
@@ -18,22 +18,23 @@ _NOT_OF_AWS = ("raft", "probe")
 
 
 def lacking(settings, function, api, operation):
-    """Return the action of a call if the function's role lacks it. A command has no role."""
+    """Return the call's IAM action if the function's role lacks it. CLI commands aren't checked."""
     roles = _granted(bool(settings.services), settings.manages_members, bool(settings.observe_only))
     granted = roles.get(function)
     if granted is None or api in _NOT_OF_AWS:
         return ""
-    action = _action(api, operation)
+    action = _format_iam_action(api, operation)
     return "" if action in granted else action
 
 
 @functools.cache
-def _action(api, operation):
+def _format_iam_action(api, operation):
     return f"{_PREFIXES.get(api, api)}:{operation.title().replace('_', '')}"
 
 
 @functools.cache
 def _granted(per_node, managed, observes):
+    """Return the IAM actions that each Lambda function may call."""
     keys = {
         "cluster.membership": "managed" if managed else "static",
         "deployment.observe_only": observes,

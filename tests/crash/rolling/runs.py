@@ -1,4 +1,4 @@
-"""TODO"""
+"""Runs a rolling scenario from an engine string and a fault schedule (see ``world.py``)."""
 
 from __future__ import annotations
 
@@ -9,12 +9,16 @@ from tests.crash.rolling.world import KINDS
 
 
 def day(engine, faults, size=3):
+    """Run a scenario with an operator (see ``attended.py``). Return the world and the result."""
     world = AttendedWorld(read(faults, KINDS), size, engine=f"rolling:{engine},attended")
     return world, world.run()
 
 
 def ends(engine: str, faults: str = "", size: int = 3) -> list[str]:
-    """How the executions of ``deploy`` end in a run in which nothing is wrong."""
-    ran = run(read(faults, KINDS), size, engine=f"rolling:{engine.removeprefix('rolling:')}")
-    assert (ran.wrong, ran.forced) == ((), "")
-    return [end for name, end in ran.ends.items() if name.startswith("deploy/")]
+    """Run a scenario, and return the final state of each ``deploy`` execution.
+
+    Fail if an invariant is violated, or if the run needs a known exception.
+    """
+    result = run(read(faults, KINDS), size, engine=f"rolling:{engine.removeprefix('rolling:')}")
+    assert (result.wrong, result.forced) == ((), "")
+    return [end for name, end in result.ends.items() if name.startswith("deploy/")]

@@ -1,4 +1,10 @@
-"""The containers that answer for a declared server are added under the guard."""
+"""Tests guarded deployments that add *check containers* to a declared server.
+
+A check container is a sidecar whose ECS health status reports one check, such as readiness.
+``world.py`` explains the service layouts (``static``, ``pool``) and faults (``bad:joins@0``: new
+nodes never join). ``run().wrong`` lists the invariant violations, and ``service.ended`` the stopped
+tasks.
+"""
 
 import pytest
 
@@ -10,23 +16,25 @@ from tests.engines.rolling import terminal
 pytestmark = pytest.mark.extended
 
 FIELDS = {"ready": "ready", "spare": "spare", "leader": "leads"}
-"""Container → what it asks the server."""
+"""The field of the server's state that each check container reports."""
 
 
 class Aws(world.RollingWorld.aws_kind):
-    def _definition(self, **given):
-        found = super()._definition(**given)
-        definition = found["taskDefinition"]
+    """Adds the check containers to ECS's descriptions of task definitions and tasks."""
+
+    def _definition(self, **request):
+        response = super()._definition(**request)
+        definition = response["taskDefinition"]
         if self._service.world.has_containers(definition["taskDefinitionArn"]):
             check = {"image": f"check@sha256:{'0' * 64}", "essential": False}
             check["healthCheck"] = {"command": ["CMD", "check"]}
             definition["containerDefinitions"][1:] = [{"name": name, **check} for name in FIELDS]
-        return found
+        return response
 
     def _task(self, task):
-        described, played = super()._task(task), self._service.world
-        if played.has_containers(task.set.revision):
-            state = played.state_of(task.address)
+        described, scenario = super()._task(task), self._service.world
+        if scenario.has_containers(task.set.revision):
+            state = scenario.state_of(task.address)
             described["containers"] += [
                 {"name": name, "healthStatus": "HEALTHY" if state.get(field) else "UNHEALTHY"}
                 for name, field in FIELDS.items()
@@ -35,6 +43,8 @@ class Aws(world.RollingWorld.aws_kind):
 
 
 class Adding(world.RollingWorld):
+    """``old`` and ``new`` set whether the old and new revisions have the check containers."""
+
     aws_kind = Aws
 
     def __init__(self, faults, shape, *, old, new):
@@ -50,6 +60,7 @@ class Adding(world.RollingWorld):
 
 @pytest.fixture(autouse=True)
 def by_containers(monkeypatch):
+    """Configure the guard to read the check containers instead of making HTTP requests."""
     keys = {f"{name}_container": name for name in FIELDS}
     monkeypatch.setattr(world, "DECLARATION", Declaration(**keys))
 
@@ -64,40 +75,41 @@ def by_containers(monkeypatch):
     ],
 )
 def test_check_containers_are_added_one_node_at_a_time_without_advice_to_unlock(shape, faults, end):
-    played = Adding(faults, shape, old=False, new=True)
-    assert (played.run().wrong, played.first.ended.at) == ((), end)
-    assert [text for _, _, text in played.aws.messages if "quorumshift unlock" in text] == []
+    scenario = Adding(faults, shape, old=False, new=True)
+    assert (scenario.run().wrong, scenario.first.ended.at) == ((), end)
+    assert [text for _, _, text in scenario.aws.messages if "quorumshift unlock" in text] == []
 
 
-def test_a_revision_without_them_gets_no_node():
-    played = Adding("", "static", old=False, new=False)
-    played.run()
-    assert played.service.ended == []
+def test_no_node_is_replaced_if_the_new_revision_lacks_the_check_containers():
+    scenario = Adding("", "static", old=False, new=False)
+    scenario.run()
+    assert scenario.service.ended == []
     assert any(
         "the ready container is missing" in " ".join(text.split())
-        for *_, text in played.aws.messages
+        for *_, text in scenario.aws.messages
     )
 
 
-def test_the_leader_goes_last():
-    played = Adding("", "static", old=True, new=True)
-    leader = played.cluster.nodes[played.cluster.leader].address
-    assert played.run().wrong == ()
-    assert [address for _, address, _ in played.service.ended].index(leader) == 2
+def test_leader_reported_by_a_check_container_is_replaced_last():
+    scenario = Adding("", "static", old=True, new=True)
+    leader = scenario.cluster.nodes[scenario.cluster.leader].address
+    assert scenario.run().wrong == ()
+    assert [address for _, address, _ in scenario.service.ended].index(leader) == 2
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("by", ["rollback", "the team's tool"])
-def test_the_deployment_that_added_them_can_be_undone(by, tmp_path, monkeypatch):
-    played = Adding("", "static,unbaked", old=False, new=True)
-    monkeypatch.setattr(terminal, "RollingWorld", lambda **_: played)
-    with terminal.terminal("static", tmp_path) as at:
-        at.somebody_deploys()
-        at.until_ended()
+def test_deployment_that_added_the_check_containers_can_be_rolled_back(by, tmp_path, monkeypatch):
+    """Revision 11 is the original, which has no check containers."""
+    scenario = Adding("", "static,unbaked", old=False, new=True)
+    monkeypatch.setattr(terminal, "RollingWorld", lambda **_: scenario)
+    with terminal.terminal("static", tmp_path) as cli:
+        cli.somebody_deploys()
+        cli.until_ended()
         if by == "rollback":
-            at.run(0, "rollback --yes")
+            cli.run(0, "rollback --yes")
         else:
-            played.update_all(played.revert())
-            at.wait(30)
-            at.until_ended()
-        assert at.revisions() == ["11"] * 3
+            scenario.update_all(scenario.revert())
+            cli.wait(30)
+            cli.until_ended()
+        assert cli.revisions() == ["11"] * 3

@@ -1,4 +1,15 @@
-"""Never worse than no guard. ``make soak ARGS='--engine attended'`` runs more of these days."""
+"""Tests that a guarded cluster ends no worse than an unguarded one, if the operator follows advice.
+
+``day(engine, faults)`` runs a scenario with a simulated operator, repeats it without a guard, and
+returns the world and the result. ``result.wrong`` lists the invariant violations, ``kinds`` their
+names, and ``forced`` is the known exception that the run needed, if any.
+
+``world.py`` explains the notation. For example, ``static,outside`` is a cluster with static
+membership that another tool deploys. In ``late@60 hang@0#2``, two old voters hang at second 0, and
+the deployment starts at second 60.
+
+``make soak ARGS='--engine attended'`` runs more scenarios.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +30,7 @@ pytestmark = pytest.mark.extended
 
 PARTS, SEEDS = 2, 30
 EXCUSED = {15: NO_EVENTS, 35: SPOKEN_AGAINST, 47: SPOKEN_AGAINST}
-"""The seeds that are worse than their day without a guard by an exception, and why."""
+"""The seeds that end worse than without a guard, and the accepted reason for each."""
 
 
 @pytest.mark.parametrize(
@@ -33,9 +44,10 @@ EXCUSED = {15: NO_EVENTS, 35: SPOKEN_AGAINST, 47: SPOKEN_AGAINST}
         ("static", "late@60 hang@0#3", ["unlock node-1 node-2 node-3", "resume"]),
     ],
 )
-def test_a_fix_gets_in(engine, faults, typed):
-    world, ran = day(engine, faults)
-    assert (ran.wrong, ran.forced, world.operator.typed) == ((), "", typed)
+def test_fix_is_deployed_after_hung_voters_have_lost_the_quorum(engine, faults, typed):
+    """``typed`` lists the operator's commands, which are only needed if all three voters hang."""
+    world, result = day(engine, faults)
+    assert (result.wrong, result.forced, world.operator.typed) == ((), "", typed)
     assert world.has_good_version()
 
 
@@ -116,22 +128,27 @@ BAD_DAYS = {
     ),
     "two voters are cut off": ("one-more,outside", 5, "cut@379#2 skip@25.5 outage:ecs@26.5+120"),
 }
+"""Each scenario's engine string, cluster size and faults."""
 
 
 @pytest.mark.parametrize("name", BAD_DAYS)
-def test_a_bad_day_ends_no_worse_than_without_a_guard(name):
+def test_failure_scenario_ends_no_worse_than_without_a_guard(name):
     engine, size, faults = BAD_DAYS[name]
-    _, ran = day(engine, faults, size)
-    assert (ran.wrong, ran.forced) == ((), "")
+    _, result = day(engine, faults, size)
+    assert (result.wrong, result.forced) == ((), "")
 
 
 @pytest.mark.parametrize(
     ("aborted", "function"), [("", "PollRollback"), ("stop:deploy@90", "PollDeployment")]
 )
-def test_each_function_may_stop_the_hung_task_that_a_rollback_takes_back(aborted, function):
-    world, ran = day("joining,outside", f"late@60 hang@0#1 stop:deployment@83 asleep@0 {aborted}")
+def test_either_poll_function_can_stop_a_hung_old_task_after_an_ecs_rollback(aborted, function):
+    """ECS rolls back at second 83, so it no longer intends to replace the hung old task. The
+    operator does nothing. In the second case, the execution is also aborted at second 90."""
+    world, result = day(
+        "joining,outside", f"late@60 hang@0#1 stop:deployment@83 asleep@0 {aborted}"
+    )
     assert [call.by for call in world.calls.made if call.operation == "stop_task"] == [function]
-    assert (ran.wrong, world.is_whole()) == ((), True)
+    assert (result.wrong, world.is_whole()) == ((), True)
 
 
 @pytest.mark.slow
@@ -163,22 +180,23 @@ def test_a_scenario_that_once_exposed_a_bug_passes_every_invariant_check(engine,
 
 
 @pytest.mark.slow
-def test_a_rollback_that_is_held_without_a_quorum_says_so_and_so_does_its_reminder():
-    world, ran = day(
+def test_hold_notification_and_reminder_warn_of_an_outage_if_the_quorum_is_lost():
+    """An old voter and a new voter both hang, so the rollback is held."""
+    world, result = day(
         "one-more,outside,forced", "hang@267.8#1 bad:hangs@0+180 chain@0+400 pace@0+180"
     )
     texts = [" ".join(text.split()) for _, subject, text in world.aws.messages if "held" in subject]
-    assert (ran.wrong, len(texts)) == ((), 2)
+    assert (result.wrong, len(texts)) == ((), 2)
     assert all("may be DOWN" in text and "eave all tasks running" in text for text in texts)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("part", range(PARTS))
-def test_sick_days_end_no_worse_than_without_a_guard(part):
+def test_random_failure_scenarios_end_no_worse_than_without_a_guard(part):
     seeds = range(part * SEEDS, (part + 1) * SEEDS)
-    found = tally_of_seeds(seeds, ATTENDED_ENGINES)
-    assert not found.wrong, "\n".join(found.wrong)
-    assert dict(found.forced) == {seed: why for seed, why in EXCUSED.items() if seed in seeds}
+    tally = tally_of_seeds(seeds, ATTENDED_ENGINES)
+    assert not tally.wrong, "\n".join(tally.wrong)
+    assert dict(tally.forced) == {seed: why for seed, why in EXCUSED.items() if seed in seeds}
 
 
 @pytest.mark.slow
@@ -190,15 +208,18 @@ def test_sick_days_end_no_worse_than_without_a_guard(part):
     ],
     ids=["its node hangs", "its node never joins"],
 )
-def test_the_advice_leads_out_of_a_managed_rollback_to_a_broken_version(engine, faults):
-    _, ran = day(engine, f"shift@0 {faults} chain@0+20 pace@0+120")
-    assert (ran.wrong, ran.forced) == ((), "")
+def test_advice_recovers_a_managed_cluster_from_a_rollback_to_a_broken_version(engine, faults):
+    """A serial deployment gives some services a bad setting (``values``), and newly started tasks
+    of the old version fail too (``decayed``)."""
+    _, result = day(engine, f"shift@0 {faults} chain@0+20 pace@0+120")
+    assert (result.wrong, result.forced) == ((), "")
 
 
 @pytest.mark.slow
-def test_old_nodes_that_a_serial_tool_has_not_reached_do_not_fail_the_new_version():
-    world, ran = day("static,outside,forced", "hang@194.1#2 shift@0#1 chain@0+400")
-    assert (ran.wrong, world.has_good_version()) == ((), True)
+def test_hung_old_nodes_do_not_fail_the_new_version_during_a_serial_deployment():
+    """The tool updates one service at a time (``chain``). Two nodes hang before it reaches them."""
+    world, result = day("static,outside,forced", "hang@194.1#2 shift@0#1 chain@0+400")
+    assert (result.wrong, world.has_good_version()) == ((), True)
 
 
 @pytest.mark.slow
@@ -214,8 +235,10 @@ def test_old_nodes_that_a_serial_tool_has_not_reached_do_not_fail_the_new_versio
 def test_a_good_version_is_only_rolled_back_if_its_own_node_is_unreachable(
     engine, faults, exception
 ):
-    _, ran = day(engine, faults)
-    assert (ran.wrong, ran.forced) == ((), exception)
+    """The guard can't reach one healthy node for 600 seconds. ``SPOKEN_AGAINST`` is the known
+    exception for a good version that wasn't deployed because it appeared to fail."""
+    _, result = day(engine, faults)
+    assert (result.wrong, result.forced) == ((), exception)
 
 
 def run_after_skipping(rule, faults):
@@ -226,19 +249,25 @@ def run_after_skipping(rule, faults):
 
 
 @pytest.mark.parametrize(("rule", "failures"), [("baking", set()), ("snapshot", {"unbaked"})])
-def test_only_skipping_the_bake_excuses_a_missing_bake(rule, failures, monkeypatch):
+def test_bake_invariant_is_waived_only_if_the_operator_skips_the_baking_rule(
+    rule, failures, monkeypatch
+):
+    """The patch plants a bug: the guard never bakes."""
     monkeypatch.setattr("quorumshift.guard.decisions.baking.unproven", lambda *_: [])
     assert run_after_skipping(rule, "") == failures
 
 
-def test_skipping_the_bake_does_not_excuse_releasing_two_voters(monkeypatch):
+def test_releasing_two_voters_violates_the_invariants_even_if_the_bake_is_skipped(monkeypatch):
+    """The patches make the guard release a voter while another is missing (violation
+    ``second``)."""
     monkeypatch.setattr("quorumshift.guard.decisions.baking.unproven", lambda *_: [])
     for rule in ("is_behind_another", "is_needed", "lacks_locks"):
         monkeypatch.setattr(ReplacementPlanner, rule, lambda *_: False)
     assert {"second", "quorum"} <= run_after_skipping("baking", "pace@0+120")
 
 
-def _always(text):
+def _make_advice_patches(text):
+    """Return patches that make both ``status`` and the notifications always give this advice."""
     return [(module, "next_step", lambda *_: text) for module in (commands, warnings)]
 
 
@@ -265,7 +294,7 @@ PLANTED = {
     ),
     "the advice refuses": (
         ("static,outside", "hang@0#3", "refused"),
-        _always("run `quorumshift unlock node-9`"),
+        _make_advice_patches("run `quorumshift unlock node-9`"),
     ),
     "the advice does not help": (
         ("static,outside", "hang@0#1", "sick"),
@@ -280,13 +309,14 @@ PLANTED = {
         [(commands, "next_step", lambda *_: "run `quorumshift unlock --all`")],
     ),
 }
+"""For each bug: the engine string, faults and expected violation, and the patches that plant it."""
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", PLANTED)
-def test_a_planted_bug_is_found(bug, monkeypatch):
-    (engine, faults, kind), planted = PLANTED[bug]
+def test_invariant_checks_detect_a_planted_bug(bug, monkeypatch):
+    (engine, faults, kind), patches = PLANTED[bug]
     monkeypatch.setattr("tests.crash.rolling.attended.DAY_SECONDS", 1500.0)
-    for one in planted:
-        monkeypatch.setattr(*one)
+    for patch in patches:
+        monkeypatch.setattr(*patch)
     assert kind in day(engine, faults)[1].kinds

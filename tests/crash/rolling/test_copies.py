@@ -1,4 +1,15 @@
-"""A rolling deployment, with its state machine and the real handlers, loses no copy's data."""
+"""Tests that a rolling deployment compares the nodes' data, and never loses an intact replica.
+
+``shape`` is a service layout from ``world.py``. All but ``static`` have managed membership, where a
+new member copies the leader's data. These attributes come from ``tests/crash/copies.py``:
+
+- ``held``: a node's data by address, which defaults to ``WHOLE`` (intact).
+- ``copies()``: the data of the current voters.
+- ``spoils``: whether the new version damages its data.
+- ``blind``: whether every comparison fails.
+- ``given_up``: the old nodes that were released or removed, in order.
+- ``told``: the text of all notifications.
+"""
 
 from dataclasses import replace
 
@@ -12,7 +23,8 @@ pytestmark = pytest.mark.extended
 
 
 class Rolling(WithCopies, RollingWorld):
-    """Somebody else deploys, so nothing is refused beforehand."""
+    """By default another tool deploys, so nothing is refused in advance. With ``how=""``,
+    quorumshift deploys."""
 
     giving_up = ("remove", "release")
 
@@ -21,7 +33,8 @@ class Rolling(WithCopies, RollingWorld):
         self.settings = replace(self.settings, node_minutes=3)
 
     def ends(self, until=lambda: False):
-        """Play the first execution alone: the judges know no damage, and expect a success."""
+        """Run the first execution, and return its final state. The end-of-run invariant checks are
+        skipped, because they don't know about damaged data and would expect a success."""
         with self._wired():
             self.begin("one", {})
             self.hub.run(lambda: self.first.status not in ("NONE", "RUNNING") or until(), 4 * 3600)
@@ -31,15 +44,16 @@ class Rolling(WithCopies, RollingWorld):
 
     def is_new(self, address):
         tasks = self.service.tasks
-        return any(one.address == address and one.set.revision == self.new for one in tasks)
+        return any(task.address == address and task.set.revision == self.new for task in tasks)
 
     def without_transfer(self):
+        """Simulate a server that can't transfer leadership."""
         self.raft.dialect = replace(self.raft.dialect, leadership_transfer=False)
         self._shortcuts = {"quorumshift.wiring.Wiring.dialect": self.raft.dialect}
 
 
 @pytest.mark.parametrize("shape", ["one-more", "stop-first", "static", "joining"])
-def test_sound_copies_are_compared_once_for_each_node_and_not_at_each_poll(shape):
+def test_matching_data_is_compared_per_replaced_node_and_not_on_every_poll(shape):
     world = Rolling(shape)
     assert (world.ends(), len(world.given_up)) == ("Deployed", 3)
     assert 3 <= world.compared <= 8
@@ -48,57 +62,62 @@ def test_sound_copies_are_compared_once_for_each_node_and_not_at_each_poll(shape
 
 @pytest.mark.parametrize("shape", ["one-more", "stop-first", "each"])
 @pytest.mark.parametrize("who", ["leader", "follower"])
-def test_the_odd_one_goes_first_and_nobody_copies_it(shape, who):
+def test_damaged_node_is_replaced_first_and_its_data_does_not_spread(shape, who):
     world = Rolling(shape)
-    odd = getattr(world, who)
-    world.held[odd] = DAMAGED
-    assert (world.ends(), world.given_up[0], world.copies()) == ("Deployed", odd, [WHOLE] * 3)
+    damaged = getattr(world, who)
+    world.held[damaged] = DAMAGED
+    assert (world.ends(), world.given_up[0], world.copies()) == ("Deployed", damaged, [WHOLE] * 3)
 
 
-def test_an_odd_leader_that_cannot_hand_over_is_copied_by_nobody():
+def test_deployment_rolls_back_if_a_damaged_leader_cannot_transfer_leadership():
     world = Rolling("one-more")
     world.without_transfer()
-    world.held[odd := world.leader] = DAMAGED
-    assert (world.ends(), world.given_up, list(world.held)) == ("RolledBack", [], [odd])
+    world.held[damaged := world.leader] = DAMAGED
+    assert (world.ends(), world.given_up, list(world.held)) == ("RolledBack", [], [damaged])
     assert "Leadership cannot be transferred, so stop the leader's task" in world.told
 
 
-def test_our_own_deployment_is_refused():
+def test_quorumshift_refuses_to_start_a_deployment_if_a_node_has_damaged_data():
     world = Rolling("one-more", how="")
     world.held[world.follower] = DAMAGED
     assert (world.ends(), world.given_up, world.updates) == ("Failed", [], [])
 
 
 @pytest.mark.parametrize("shape", ["one-more", "static"])
-def test_without_a_majority_nobody_goes_and_nobody_joins(shape):
+def test_deployment_is_held_with_members_unchanged_if_all_nodes_have_different_data(shape):
     world = Rolling(shape)
     world.held |= {world.leader: DAMAGED, world.follower: "other keys"}
     assert (world.ends(), world.given_up, len(world.held)) == ("Held", [], 2)
     assert "no majority to show which copy is correct" in world.told
 
 
-def test_a_static_member_that_keeps_its_damage_does_not_count_against_the_version():
+def test_existing_damage_on_a_static_member_causes_a_hold_instead_of_a_rollback():
     world = Rolling("static")
-    world.held[odd := world.follower] = DAMAGED
-    assert (world.ends(), world.given_up) == ("Held", [odd])
+    world.held[damaged := world.follower] = DAMAGED
+    assert (world.ends(), world.given_up) == ("Held", [damaged])
     assert "differs from the majority" in world.told
     assert "runs the new version" not in world.told
 
 
 @pytest.mark.parametrize(("shape", "gone"), [("one-more", 0), ("static", 1)])
-def test_a_new_copy_that_is_not_whole_counts_against_the_version(shape, gone):
+def test_damaged_data_on_a_new_node_rolls_the_deployment_back(shape, gone):
+    """``gone`` is the number of old nodes that had been released when the damage was reported."""
     world = Rolling(shape)
     world.spoils = True
-    seen = []
+    released_counts = []
 
     def note():
-        if "The affected node runs the new version" in world.told and not seen:
-            seen.append(len(world.given_up))
+        if "The affected node runs the new version" in world.told and not released_counts:
+            released_counts.append(len(world.given_up))
 
-    assert (world.ends(note), seen, world.copies()) == ("RolledBack", [gone], [WHOLE] * 3)
+    assert (world.ends(note), released_counts, world.copies()) == (
+        "RolledBack",
+        [gone],
+        [WHOLE] * 3,
+    )
 
 
-def test_the_last_new_copy_is_compared_too():
+def test_damaged_data_on_the_last_replaced_node_rolls_the_deployment_back():
     class Last(Rolling):
         spoils = True
 
@@ -111,7 +130,7 @@ def test_the_last_new_copy_is_compared_too():
     assert "The affected node runs the new version" in world.told
 
 
-def test_no_copy_goes_while_the_copies_cannot_be_compared():
+def test_no_node_is_released_while_the_data_cannot_be_compared():
     world = Rolling("static")
     world.blind = True
     world.ends(until=lambda: "blocked by the copies-unknown rule" in world.told)
@@ -120,16 +139,16 @@ def test_no_copy_goes_while_the_copies_cannot_be_compared():
 
 
 @pytest.mark.parametrize("shape", ["static", "stop-first"])
-def test_under_an_alarm_only_the_member_that_it_names_goes(shape):
+def test_only_the_corrupt_member_is_released_during_a_server_corruption_alarm(shape):
     world = Rolling(shape)
-    world.alarm = named = world.leader
+    world.alarm = corrupt = world.leader
     assert world.ends(until=lambda: "blocked by the copy-alarm rule" in world.told) != "Deployed"
-    assert world.given_up == [named]
+    assert world.given_up == [corrupt]
     assert "A server alarm reports corrupt data on" in world.told
 
 
 @pytest.mark.parametrize("shape", ["one-more", "joining"])
-def test_no_old_server_goes_for_one_that_has_no_room(shape):
+def test_no_old_node_is_released_if_its_replacement_has_a_full_disk(shape):
     world = Rolling(shape)
     world.full = True
     world.ends(until=lambda: "has a full disk" in world.told)
@@ -137,18 +156,20 @@ def test_no_old_server_goes_for_one_that_has_no_room(shape):
     assert world.given_up == []
 
 
-def test_a_static_member_without_a_vote_is_refused_by_name():
+def test_deployment_is_refused_if_a_static_member_is_a_learner():
     class Observing(Rolling):
         def _observe(self, addresses):
-            view, at = super()._observe(addresses), self.old[-1]
-            if at not in view.reports:
+            view, address = super()._observe(addresses), self.old[-1]
+            if address not in view.reports:
                 return view
-            report = replace(view.reports[at], learns=True)
+            report = replace(view.reports[address], learns=True)
             members = tuple(
-                replace(one, role=RaftRole.LEARNER) if one.raft_id == report.raft_id else one
-                for one in view.members
+                replace(member, role=RaftRole.LEARNER)
+                if member.raft_id == report.raft_id
+                else member
+                for member in view.members
             )
-            return replace(view, members=members, reports={**view.reports, at: report})
+            return replace(view, members=members, reports={**view.reports, address: report})
 
     world = Observing("static", how="")
     assert (world.ends(), world.given_up) == ("Failed", [])

@@ -1,4 +1,21 @@
-"""The crash matrix for a server that is only declared."""
+"""Tests rolling deployments of a declared server under injected faults.
+
+The server has a readiness check, and a ``spare`` check that reports whether a node can safely stop.
+The guard sends ``drain`` before it releases a node, and ``done`` afterwards.
+
+``world.py`` explains the notation. ``static`` has one service per node. ``pool`` (stop first) and
+``pool-beside`` (start first) have one shared service without volumes. ``outside`` means that
+another tool deploys, and ``bad:joins@0`` that new nodes never join. Three options make readiness
+misleading:
+
+- ``early``: a node reports ready as soon as its task runs.
+- ``lone``: a node that hasn't joined reports ready, but counts only itself as a member.
+- ``wide``: no node reports ready while any node is missing.
+
+``ends`` checks the invariants, and returns each execution's final state. A result's ``wrong`` lists
+the invariant violations, and ``forced`` is the known exception that the run needed. ``ATTENDED``
+adds an operator who follows the guard's advice, and a comparison with an unguarded run.
+"""
 
 from __future__ import annotations
 
@@ -31,20 +48,21 @@ OUTSIDE = "static,declared,outside"
 
 
 def kinds(engine, faults):
+    """Run a scenario, and return the kinds of invariant that it violates."""
     return run(read(faults, world.KINDS), engine=f"rolling:{engine}").kinds
 
 
 @pytest.mark.parametrize("size", [3, 5])
 def test_each_node_is_drained_and_released_and_the_leader_is_last(size):
-    played = world.RollingWorld(size=size, engine=f"rolling:{OUTSIDE}", strict=True)
-    leader = played.cluster.nodes[played.cluster.leader].address
-    assert played.run().wrong == ()
-    steps = played.first.data["observation"]["steps"]
-    assert [one["kind"] for one in steps if one["kind"] != "lock"] == [
+    scenario = world.RollingWorld(size=size, engine=f"rolling:{OUTSIDE}", strict=True)
+    leader = scenario.cluster.nodes[scenario.cluster.leader].address
+    assert scenario.run().wrong == ()
+    steps = scenario.first.data["observation"]["steps"]
+    assert [step["kind"] for step in steps if step["kind"] != "lock"] == [
         "done",
         *["drain", "release", "done"] * size,
     ]
-    assert [one["address"] for one in steps if one["kind"] == "release"][-1] == leader
+    assert [step["address"] for step in steps if step["kind"] == "release"][-1] == leader
 
 
 @pytest.mark.parametrize("bad", BAD)
@@ -56,108 +74,115 @@ def test_a_bad_version_is_rolled_back(bad):
     ("faults", "end"),
     [("", "Deployed"), ("bad:joins@0", "Held"), ("bad:hangs@0+9", "RolledBack")],
 )
-def test_spare_makes_up_for_a_node_that_says_ready_too_early(faults, end):
+def test_spare_check_protects_the_quorum_if_nodes_report_ready_too_early(faults, end):
     assert ends(f"{OUTSIDE},early", faults) == [end]
 
 
-def test_without_spare_such_a_node_costs_the_quorum_as_the_manual_says(monkeypatch):
+def test_quorum_is_lost_without_a_spare_check_if_nodes_report_ready_too_early(monkeypatch):
+    """The manual documents this limitation."""
     monkeypatch.setattr(world, "DECLARATION", replace(DECLARATION, spare=""))
     assert "quorum" in kinds(f"{OUTSIDE},early", "bad:joins@0")
 
 
 @pytest.mark.parametrize("faults", ["bad:joins@0", "stop:deploy@20"])
-def test_what_a_drain_switches_off_is_switched_on_after_a_hold(faults, monkeypatch):
+def test_reconciler_sends_done_to_undo_a_drain_after_a_hold(faults, monkeypatch):
+    """With ``older``, the guard holds instead of rolling back. The second run disables ``done``, to
+    show that a leftover drain is detected as the ``astray`` violation."""
     assert kinds(f"{OUTSIDE},older", faults) == ()
     monkeypatch.setattr(reconciler, "build_done_step", lambda *_: None)
     assert "astray" in kinds(f"{OUTSIDE},older", faults)
 
 
-def test_no_node_is_released_while_another_does_not_answer(cluster):
-    at = cluster(OUTSIDE)
-    first, down = voters(at), followers(at)
+def test_no_node_is_released_while_both_followers_are_unresponsive(cluster):
+    cli = cluster(OUTSIDE)
+    original, down = voters(cli), followers(cli)
     for task in down:
-        at.world.server.state = _silent(at.world.server.state, task.address)
-    at.somebody_deploys()
-    at.wait(600)
-    assert voters(at) == first == [one for one in first if one.locked(at.world.hub.now)]
-    assert "1 node is ready" in at.run(0, "status")
+        cli.world.server.state = _make_unresponsive(cli.world.server.state, task.address)
+    cli.somebody_deploys()
+    cli.wait(600)
+    assert (
+        voters(cli) == original == [voter for voter in original if voter.locked(cli.world.hub.now)]
+    )
+    assert "1 node is ready" in cli.run(0, "status")
 
 
-def _silent(state, address):
+def _make_unresponsive(state, address):
+    """Wrap the server's ``state`` method so that the node at ``address`` doesn't respond."""
     return lambda asked, reports: None if asked == address else state(asked, reports)
 
 
-def test_a_node_that_hangs_goes_first(cluster):
-    at = cluster(OUTSIDE)
-    hang(at, down := followers(at)[-1])
-    at.somebody_deploys()
-    at.until_ended()
-    assert (at.world.service.stopped[0][1], at.world.first.ended.at) == (down, "Deployed")
+def test_hung_node_is_replaced_first(cluster):
+    cli = cluster(OUTSIDE)
+    hang(cli, down := followers(cli)[-1])
+    cli.somebody_deploys()
+    cli.until_ended()
+    assert (cli.world.service.stopped[0][1], cli.world.first.ended.at) == (down, "Deployed")
 
 
-def test_aws_s_retirement_replaces_one_node_at_a_time():
+def test_task_retirement_replaces_one_node_at_a_time():
+    """The first execution is the initial deployment. Each of the three nodes then gets its own."""
     assert ends("static,declared", "retire@900+7200") == ["Deployed"] * 4
 
 
-def test_no_output_claims_a_quorum(cluster):
-    at = cluster(OUTSIDE)
-    status = at.json(0, "status")
+def test_no_command_or_notification_claims_to_know_a_declared_servers_quorum(cluster):
+    cli = cluster(OUTSIDE)
+    status = cli.json(0, "status")
     assert (status["quorum"], status["tolerance"], status["next"]) == (None, None, "nothing")
-    assert at.json(0, "plan")["plan"]["path"] == []
+    assert cli.json(0, "plan")["plan"]["path"] == []
     for command in ("status", "plan", "verify", "replace node-2 --yes"):
-        at.run(0, command)
-    at.world.update_all(at.world.register("next"))
-    at.wait(100)
-    for command in ("status", "plan", "watch", "history", f"report -o {at.folder}/page.html"):
-        at.run(0, command)
-    said = " ".join([at.printed, *(text for _, _, text in at.world.aws.messages)])
+        cli.run(0, command)
+    cli.world.update_all(cli.world.register("next"))
+    cli.wait(100)
+    for command in ("status", "plan", "watch", "history", f"report -o {cli.folder}/page.html"):
+        cli.run(0, command)
+    output = " ".join([cli.printed, *(text for _, _, text in cli.world.aws.messages)])
     claims = (
         r".{30}(?:tolerance is|fault tolerance|can tolerate|\d required|term \d|quorum unconfirmed"
         r"|voters (?:are|healthy)|can fail|\d to spare).*"
     )
-    assert re.findall(claims, said) == []
-    assert "quorum unknown for this server type: 3 nodes are ready" in " ".join(said.split())
+    assert re.findall(claims, output) == []
+    assert "quorum unknown for this server type: 3 nodes are ready" in " ".join(output.split())
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("part", range(2))
-def test_schedules_of_several_end_safely(part):
-    found = tally_of_seeds(range(part * 15, (part + 1) * 15), world.DECLARED_ENGINES)
-    assert not found.wrong, "\n".join(found.wrong)
-    assert found.forced == []
+def test_random_fault_schedules_violate_no_invariant(part):
+    tally = tally_of_seeds(range(part * 15, (part + 1) * 15), world.DECLARED_ENGINES)
+    assert not tally.wrong, "\n".join(tally.wrong)
+    assert tally.forced == []
 
 
-# One service, and answers that are about the cluster, early, or from a lone node
+# Shared services, and misleading readiness checks
 
 
 @pytest.mark.parametrize("answers", ["", ",wide", ",lone"])
 @pytest.mark.parametrize("shape", POOLS)
-def test_one_service_is_deployed_in_either_order(shape, answers):
+def test_shared_service_deploys_whether_tasks_stop_first_or_start_first(shape, answers):
     assert ends(f"{shape},declared,outside,unbaked{answers}", "") == ["Deployed"]
 
 
-def test_beside_it_an_old_node_is_released_only_when_its_successor_is_ready():
-    played = world.RollingWorld(
+def test_start_first_service_keeps_every_old_node_if_the_replacement_never_joins():
+    scenario = world.RollingWorld(
         read("bad:joins@0", world.KINDS), engine="rolling:pool-beside,declared,outside,lone"
     )
-    old = {task.address for task in played.service.tasks}
-    assert played.run().wrong == ()
-    assert old & {address for _, address, _ in played.service.ended} == set()
-    assert any("is alone" in " ".join(text.split()) for _, _, text in played.aws.messages)
+    old = {task.address for task in scenario.service.tasks}
+    assert scenario.run().wrong == ()
+    assert old & {address for _, address, _ in scenario.service.ended} == set()
+    assert any("is alone" in " ".join(text.split()) for _, _, text in scenario.aws.messages)
 
 
-def test_the_message_of_a_rollback_has_the_address_of_the_node_that_is_alone():
-    played = world.RollingWorld(
+def test_rollback_notification_has_the_address_of_the_node_that_never_joined():
+    scenario = world.RollingWorld(
         read("bad:joins@0", world.KINDS), engine="rolling:static,declared,outside,lone"
     )
-    assert played.run().wrong == ()
-    text = next(text for _, subject, text in played.aws.messages if "rolling back" in subject)
+    assert scenario.run().wrong == ()
+    text = next(text for _, subject, text in scenario.aws.messages if "rolling back" in subject)
     assert re.search(r"(node-\d) is alone.* addresses: \1 at 10\.1\.", " ".join(text.split()))
 
 
 @pytest.mark.parametrize("bad", ["bad:crashes@0", "bad:hangs@0+20", "bad:alarm@0"])
 @pytest.mark.parametrize("shape", ["static", *POOLS])
-def test_a_no_about_the_whole_cluster_keeps_no_bad_node(shape, bad):
+def test_bad_version_is_rolled_back_even_if_readiness_is_cluster_wide(shape, bad):
     assert ends(f"{shape},declared,outside,wide", bad) == ["RolledBack"]
 
 
@@ -176,7 +201,7 @@ def test_a_no_about_the_whole_cluster_keeps_no_bad_node(shape, bad):
         ("pool,wide", "few@25.6+40#2", 3),
     ],
 )
-def test_a_sick_day_is_no_worse_than_without_a_guard(how, faults, size):
+def test_failure_scenario_ends_no_worse_than_without_a_guard(how, faults, size):
     engine = f"rolling:{how},declared,outside{ATTENDED}"
     assert run(read(faults, world.KINDS), size, engine=engine).wrong == ()
 
@@ -185,62 +210,73 @@ def test_a_sick_day_is_no_worse_than_without_a_guard(how, faults, size):
     ("how", "faults", "why"),
     [("pool,wide", "hang@361.5#1", FAILED_MIDWAY), ("static,early", "cut@0#3", ALL_SAY_YES)],
 )
-def test_a_day_that_is_beyond_help_loses_no_data_by_our_advice(how, faults, why):
-    ran = run(read(faults, world.KINDS), engine=f"rolling:{how},declared,outside{ATTENDED}")
-    assert (ran.wrong, ran.forced) == ((), why)
+def test_following_the_advice_loses_no_data_in_an_unrecoverable_scenario(how, faults, why):
+    """Either an old node without a volume hangs mid-deployment, or partitioned nodes keep reporting
+    ready. Each run needs a known exception, but violates no invariant."""
+    result = run(read(faults, world.KINDS), engine=f"rolling:{how},declared,outside{ATTENDED}")
+    assert (result.wrong, result.forced) == ((), why)
 
 
-def test_a_count_of_one_makes_no_twins_of_a_pool():
+def test_shared_service_deploys_despite_a_temporary_desired_count_of_one():
+    """The desired count is 1 for 40 seconds. The service's tasks must not be mistaken for twins."""
     assert ends("pool-beside,declared,outside,unbaked", "few@34+40#1") == ["Deployed"]
 
 
-def test_the_last_node_must_leave_the_cluster_able_to_spare_one(cluster):
-    at = cluster(f"{OUTSIDE},early,unbaked")
-    service = at.world.service
-    at.somebody_deploys()
+def test_deployment_does_not_finish_while_the_spare_check_fails_after_the_last_node(cluster):
+    """Once the third old task has stopped, its replacement reports ready but never joins."""
+    cli = cluster(f"{OUTSIDE},early,unbaked")
+    service = cli.world.service
+    cli.somebody_deploys()
     while len(service.ended) < 3:
-        at.wait(1)
+        cli.wait(1)
     service.of_moment = NEVER_JOINS
-    at.wait(1000)
-    assert "#/spare = false. The deployment has been blocked by the" in at.message("waits")
-    assert at.world.first.status == "RUNNING"
+    cli.wait(1000)
+    assert "#/spare = false. The deployment has been blocked by the" in cli.message("waits")
+    assert cli.world.first.status == "RUNNING"
 
 
-def test_an_outage_that_outlasts_a_way_back_is_not_taken_for_an_echo():
+def test_partition_that_outlasts_a_rollback_is_treated_as_a_real_outage():
+    """Four of five voters are partitioned, and then the execution is aborted. No node is ready,
+    which must not be mistaken for a cluster-wide check that reflects one bad node. ``GUESSED``
+    allows a longer outage, because the first node to unlock has to be guessed."""
     faults = read("cut@225.5#4 stop:deploy@309.6#4", world.KINDS)
-    ran = run(faults, 5, engine=f"rolling:{OUTSIDE},lone{ATTENDED}")
-    assert (ran.wrong, ran.forced) == ((), GUESSED)
+    result = run(faults, 5, engine=f"rolling:{OUTSIDE},lone{ATTENDED}")
+    assert (result.wrong, result.forced) == ((), GUESSED)
 
 
-def test_a_lasting_no_of_spare_is_reported_and_counts_not_against_the_version(cluster):
-    at = cluster(f"{OUTSIDE},unbaked")
-    state = at.world.server.state
-    at.world.server.state = lambda *asked: state(*asked) | {"spare": False}
-    at.somebody_deploys()
-    at.wait(1000)
-    assert "#/spare = false. The deployment has been blocked by the" in at.message(
+def test_persistently_failing_spare_check_is_reported_and_causes_no_rollback(cluster):
+    cli = cluster(f"{OUTSIDE},unbaked")
+    state = cli.world.server.state
+    cli.world.server.state = lambda *asked: state(*asked) | {"spare": False}
+    cli.somebody_deploys()
+    cli.wait(1000)
+    assert "#/spare = false. The deployment has been blocked by the" in cli.message(
         "can spare no node"
     )
-    at.world.server.state = state
-    at.until_ended()
-    assert at.world.first.ended.at == "Deployed"
+    cli.world.server.state = state
+    cli.until_ended()
+    assert cli.world.first.ended.at == "Deployed"
 
 
-def test_no_unlock_is_advised_for_a_node_that_may_only_echo_and_has_no_volume(cluster):
-    at = cluster("pool,declared,outside,wide")
-    cut = at.world.cluster.at(followers(at)[0].address)
+def test_status_suggests_no_unlock_command_if_the_broken_node_cannot_be_identified(cluster):
+    """One node is partitioned, so every node fails the cluster-wide readiness check. The nodes have
+    no volumes, so unlocking a healthy node would lose its data."""
+    cli = cluster("pool,declared,outside,wide")
+    cut = cli.world.cluster.at(followers(cli)[0].address)
     cut.up, cut.cut = False, True
-    at.somebody_deploys()
-    at.wait(300)
-    said = " ".join(at.run(0, "status").split())
-    assert "unlock only the node" in said
-    assert "quorumshift unlock" not in said
-    assert at.world.service.ended == []
+    cli.somebody_deploys()
+    cli.wait(300)
+    output = " ".join(cli.run(0, "status").split())
+    assert "unlock only the node" in output
+    assert "quorumshift unlock" not in output
+    assert cli.world.service.ended == []
 
 
 @pytest.mark.slow
 def test_thirty_nodes_take_at_most_eleven_times_as_long_as_three():
-    """The judges fail a history that is too long. A real task's ARN has 100 characters more."""
+    """The execution must also fit Step Functions' limits. The invariant checks cover its history,
+    and the last assertion covers its payload, allowing 100 more characters for each real task ARN.
+    """
     three, thirty = (
         world.RollingWorld(size=size, engine="rolling:pool,declared,outside,unbaked")
         for size in (3, 30)
@@ -254,6 +290,6 @@ def test_thirty_nodes_take_at_most_eleven_times_as_long_as_three():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("engines", [world.SHAPES_AND_ANSWERS, ATTENDED_DECLARED], ids=len)
-def test_every_shape_and_answer_ends_safely(engines):
-    found = tally_of_seeds(range(2 * len(engines)), engines)
-    assert not found.wrong, "\n".join(found.wrong)
+def test_random_faults_violate_no_invariant_for_any_layout_or_readiness_behaviour(engines):
+    tally = tally_of_seeds(range(2 * len(engines)), engines)
+    assert not tally.wrong, "\n".join(tally.wrong)

@@ -1,4 +1,12 @@
-"""Two risks that the guard accepts so that a hotfix isn't delayed or rolled back."""
+"""Tests two risks that the guard accepts so that a hotfix isn't delayed or rolled back.
+
+The guard replaces a hung node without waiting for the bake. And if a fix interrupts a rollback, the
+guard ignores an alarm that is already firing when it starts to track the fix.
+
+``world.py`` explains the notation. In ``update@33.8 alarm@36.5+900``, the fix is deployed at second
+33.8, and an alarm fires from second 36.5 for 900 seconds. A result's ``wrong`` lists the invariant
+violations, ``kinds`` their names, and ``forced`` is the known exception that the run needed.
+"""
 
 from __future__ import annotations
 
@@ -39,6 +47,7 @@ def test_the_quorum_is_lost_if_a_hung_node_waits_for_the_bake(engine, monkeypatc
 
 
 def test_a_fix_may_ignore_an_alarm_that_fires_before_the_guard_tracks_it():
+    """Seed 972059 generates this scenario."""
     tally = tally_of_seeds([972059], ROLLING_ENGINES)
     assert (tally.wrong, dict(tally.forced)) == ([], {972059: INHERITED_ALARM})
 
@@ -58,7 +67,9 @@ def test_a_fix_may_ignore_an_alarm_that_fires_before_the_guard_tracks_it():
         "the previous version had not failed",
     ],
 )
-def test_ignoring_any_other_alarm_fails_the_invariant_check(faults, monkeypatch):
+def test_ignoring_an_alarm_that_the_fix_did_not_inherit_violates_an_invariant(faults, monkeypatch):
+    """The real guard passes. With the alarms hidden from it, it keeps releasing nodes, which is the
+    ``bad`` violation."""
     _, result = simulate("double,outside,tagged", faults)
     assert (result.wrong, result.forced) == ((), "")
 

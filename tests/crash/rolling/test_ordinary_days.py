@@ -1,5 +1,24 @@
-"""The four rules of docs/reference/guard.md, on days when no new image comes to all services at
-once."""
+"""Tests the four principles in docs/reference/guard.md on restarts, retirements and other changes.
+
+``cluster(engine, faults)`` returns a CLI for a simulated three-node cluster, and ``cli.run(0,
+...)`` runs a command and checks its exit code. ``OLD`` and ``NEW`` mean that every node runs
+revision 11 or 12. ``@BOTH`` runs a test with managed and with static membership.
+
+``world.py`` and ``everyday.py`` explain the notation. The most common terms here are:
+
+- ``static,outside``: each node has its own service, and the team's own tool deploys.
+- ``hold``: the guard holds a failed deployment instead of rolling it back.
+- ``chain@0+30``: a *serial deployment*, which updates one service at a time with 30-second pauses.
+  With ``#2``, it stops after two services. The guard reports an incomplete one as "deployed in
+  part".
+- ``secret@0+900#2``: a broken secret makes every task that starts in the next 900 seconds fail,
+  whatever its version. The last number selects how it fails.
+- ``bad:hangs@0+60``: the new version hangs 60 seconds after it joins. ``bad:voter`` crashes
+  instead.
+- ``restart@0``, ``regroup@0``: the deployment changes nothing, or only the security group.
+- ``save@0+600``: snapshots are enabled, and fail for the first 600 seconds.
+- ``update@0``: the team deploys another new image.
+"""
 
 from __future__ import annotations
 
@@ -31,453 +50,501 @@ from tests.sample import DIGEST
 __all__ = ["cluster"]
 pytestmark = pytest.mark.slow
 WHERE = "the secrets, files, volumes and network"
+"""Part of the advice to check the tasks' environment, for failures that no rollback can fix."""
 
 
-def strike(at, faults):
+def strike(cli, faults):
     for fault in read(faults, KINDS):
-        at.world.deeds.do(fault)
+        cli.world.deeds.do(fault)
 
 
-def until_told(at, subject):
-    told = len(subjects(at))
-    at.until(
+def until_told(cli, subject):
+    earlier_count = len(subjects(cli))
+    cli.until(
         lambda: any(
-            one.partition(" (")[0].partition(":")[0] == subject for one in subjects(at)[told:]
+            title.partition(" (")[0].partition(":")[0] == subject
+            for title in subjects(cli)[earlier_count:]
         )
     )
 
 
-def deploys(at, until):
-    """Returns the seconds until that message."""
-    began = at.world.hub.now
-    at.world.deploy_as_team()
-    until_told(at, until)
-    return at.world.hub.now - began
+def deploys(cli, until):
+    """Deploy with the team's tool, and return the seconds until a notification has this subject."""
+    began = cli.world.hub.now
+    cli.world.deploy_as_team()
+    until_told(cli, until)
+    return cli.world.hub.now - began
 
 
-def untouched(at):
-    return sum(task.address.startswith("10.0.") for task in voters(at))
+def untouched(cli):
+    """Count the voters whose tasks have never been replaced."""
+    return sum(task.address.startswith("10.0.") for task in voters(cli))
 
 
-def describe_with(at, edit):
-    """``edit`` changes each description of a revision."""
-    ecs = at.world.aws.operations["ecs"]
+def describe_with(cli, edit):
+    """Apply ``edit`` to every task definition that ECS returns."""
+    ecs = cli.world.aws.operations["ecs"]
     describe = ecs["describe_task_definition"]
 
-    def described(**given):
-        found = describe(**given)
-        edit(found["taskDefinition"])
-        return found
+    def described(**request):
+        response = describe(**request)
+        edit(response["taskDefinition"])
+        return response
 
     ecs["describe_task_definition"] = described
 
 
-# A task proves itself
+# Principle 1: try every change on one node first
 
 
 @BOTH
-def test_a_retirement_takes_a_bad_secret_to_one_node_and_ends_by_itself_once_it_is_mended(
+def test_retirement_is_held_after_one_node_and_finishes_once_a_broken_secret_is_fixed(
     cluster, shape
 ):
-    at = cluster(shape, "secret@0+900#2 notice@0")
-    until_told(at, "held")
-    assert untouched(at) == 2
-    assert WHERE in at.message("held")
-    texts = [text.lower() for _, _, text in at.world.aws.messages]
+    """``notice``: AWS announces that it will retire every task in a week."""
+    cli = cluster(shape, "secret@0+900#2 notice@0")
+    until_told(cli, "held")
+    assert untouched(cli) == 2
+    assert WHERE in cli.message("held")
+    texts = [text.lower() for _, _, text in cli.world.aws.messages]
     assert not any("rolled back" in text or "rolling back" in text for text in texts)
     for _ in range(10):
-        at.wait(3 * HOUR)
-    assert (untouched(at), len(voters(at))) == (0, 3)
+        cli.wait(3 * HOUR)
+    assert (untouched(cli), len(voters(cli))) == (0, 3)
 
 
 @BOTH
-def test_an_urgent_retirement_is_tried_again_without_a_second_node(cluster, shape):
-    at = cluster(shape, "secret@0+9000#2 retire@0+21600")
-    until_told(at, "held")
-    until_told(at, "started")
-    at.wait(600)
-    assert untouched(at) == 2
+def test_held_urgent_retirement_is_retried_without_replacing_a_second_node(cluster, shape):
+    """AWS will retire every task in six hours."""
+    cli = cluster(shape, "secret@0+9000#2 retire@0+21600")
+    until_told(cli, "held")
+    until_told(cli, "started")
+    cli.wait(600)
+    assert untouched(cli) == 2
 
 
 @pytest.mark.parametrize(("date", "bakes"), [(6 * HOUR, 3), (400, 0)])
-def test_each_service_of_a_retirement_bakes_unless_aws_would_come_first(cluster, date, bakes):
-    at = cluster("static", f"retire@0+{date}")
-    at.until(lambda: subjects(at).count("deployed") == 3)
-    assert (at.world.hub.now - at.world.began) // 300 == bakes
+def test_retirement_bakes_each_service_unless_the_deadline_is_too_close(cluster, date, bakes):
+    """AWS retires the tasks after ``date`` seconds. Each bake takes 300 seconds."""
+    cli = cluster("static", f"retire@0+{date}")
+    cli.until(lambda: subjects(cli).count("deployed") == 3)
+    assert (cli.world.hub.now - cli.world.began) // 300 == bakes
 
 
 @BOTH
-def test_a_downgrade_that_fails_gets_one_node(cluster, shape):
-    at = cluster(f"{shape},outside", "earlier@0 bad:hangs@0+60")
-    deploys(at, "rolled back")
-    assert (untouched(at), at.revisions()) == (2, OLD)
+def test_failing_downgrade_is_rolled_back_after_replacing_only_one_node(cluster, shape):
+    """``earlier``: the version being deployed has been a good version before."""
+    cli = cluster(f"{shape},outside", "earlier@0 bad:hangs@0+60")
+    deploys(cli, "rolled back")
+    assert (untouched(cli), cli.revisions()) == (2, OLD)
 
 
-def test_our_own_rollback_gives_up_no_second_node_for_tasks_that_fail(cluster):
-    at = cluster("static,outside,anew", "secret@0+9000#2")
-    deploys(at, "held")
-    assert untouched(at) == 2
-    assert WHERE in at.message("held")
+def test_rollback_is_held_without_releasing_a_second_node_if_its_tasks_also_fail(cluster):
+    """``anew``: a rollback by ECS would replace every task."""
+    cli = cluster("static,outside,anew", "secret@0+9000#2")
+    deploys(cli, "held")
+    assert untouched(cli) == 2
+    assert WHERE in cli.message("held")
 
 
-def test_the_watch_follows_a_rollback_and_advises_no_second_one(cluster):
-    at = cluster("static,outside", "secret@0+9000#2")
-    deploys(at, "a restarted voter has failed")
-    status = at.json(0, "status")
+def test_voter_failure_after_a_rollback_is_reported_without_advising_another_rollback(cluster):
+    cli = cluster("static,outside", "secret@0+9000#2")
+    deploys(cli, "a restarted voter has failed")
+    status = cli.json(0, "status")
     assert WHERE in status["next"]
     assert status["nextCommand"] is None
 
 
-# A change belongs to the cluster
+# Principle 2: treat one change as a unit
 
 
 @pytest.mark.parametrize("pause", [15, 400])
-def test_services_in_turn_have_one_bake_and_one_way_back(cluster, pause):
-    at = cluster("static,outside", f"chain@0+{pause} save@0")
-    deploys(at, "deployed")
-    baking = [one for one in at.world.machines.all.values() if "Baking" in one.states]
-    assert (len(baking), at.world.bucket.saved, at.revisions()) == (1, [0], NEW)
-    at.run(0, "rollback --yes")
-    assert at.revisions() == OLD
+def test_serial_deployment_bakes_once_saves_one_snapshot_and_rolls_back_as_a_unit(cluster, pause):
+    """``saved == [0]`` means one snapshot, taken before any new task voted."""
+    cli = cluster("static,outside", f"chain@0+{pause} save@0")
+    deploys(cli, "deployed")
+    baking = [
+        execution for execution in cli.world.machines.all.values() if "Baking" in execution.states
+    ]
+    assert (len(baking), cli.world.bucket.saved, cli.revisions()) == (1, [0], NEW)
+    cli.run(0, "rollback --yes")
+    assert cli.revisions() == OLD
 
 
-def test_a_failure_in_the_last_service_undoes_the_first_ones_too(cluster):
-    at = cluster("static,outside", "chain@0+30")
-    deploys(at, "deployed in part")
-    strike(at, "bad:crashes@0")
-    until_told(at, "rolled back")
-    assert at.revisions() == OLD
+def test_failure_later_in_a_serial_deployment_rolls_back_the_earlier_services_too(cluster):
+    cli = cluster("static,outside", "chain@0+30")
+    deploys(cli, "deployed in part")
+    strike(cli, "bad:crashes@0")
+    until_told(cli, "rolled back")
+    assert cli.revisions() == OLD
 
 
-def test_a_version_that_fails_after_all_services_have_it_is_left_without_a_bake(cluster):
-    at = cluster("static,outside", "chain@0+5 pace@0+120 bad:hangs@0+1200")
-    deploys(at, "a voter of the new version has failed")
-    at.wait(60)
-    at.run(0, "rollback --yes")
-    assert at.revisions() == OLD
+def test_rollback_succeeds_if_the_version_starts_hanging_after_reaching_every_service(cluster):
+    """The new nodes hang one after another, so the rollback can't afford to wait for a bake."""
+    cli = cluster("static,outside", "chain@0+5 pace@0+120 bad:hangs@0+1200")
+    deploys(cli, "a voter of the new version has failed")
+    cli.wait(60)
+    cli.run(0, "rollback --yes")
+    assert cli.revisions() == OLD
 
 
-def test_a_tool_may_wait_for_the_guard_after_each_service(cluster, monkeypatch):
-    at = cluster("static")
-    revision = at.world.register(FIRST)
+def test_wait_command_can_wrap_each_service_update_without_repeating_the_bake(cluster, monkeypatch):
+    """``wait`` runs a stubbed command that updates one service. Two bakes would take 600
+    seconds."""
+    cli = cluster("static")
+    revision = cli.world.register(FIRST)
 
     def run(words, **_):
-        at.world.service.update(words[0], revision)
+        cli.world.service.update(words[0], revision)
         return SimpleNamespace(returncode=0)
 
     monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=run))
-    for name in at.world.service.counts:
-        at.run(0, f"wait {name}")
-    assert at.revisions() == NEW
-    assert at.world.hub.now - at.world.began < 600
+    for name in cli.world.service.counts:
+        cli.run(0, f"wait {name}")
+    assert cli.revisions() == NEW
+    assert cli.world.hub.now - cli.world.began < 600
 
 
-def test_a_script_takes_a_bad_version_to_no_second_service_until_the_operator_resumes(cluster):
-    at = cluster("static,outside", "bad:crashes@0")
-    revision = at.world.register(FIRST)
+def test_rolled_back_version_is_held_in_a_second_service_until_the_operator_resumes(cluster):
+    cli = cluster("static,outside", "bad:crashes@0")
+    revision = cli.world.register(FIRST)
     for name, subject in (("node-1", "rolled back"), ("node-2", "held")):
-        at.world.service.update(name, revision)
-        until_told(at, subject)
-    assert untouched(at) == 2
-    assert "was stopped in node-1" in at.message("held")
-    at.until_ended()
-    at.world.service.bad.clear()
-    at.run(0, "resume --yes")
-    assert sorted(at.revisions()) == ["11", "11", "12"]
+        cli.world.service.update(name, revision)
+        until_told(cli, subject)
+    assert untouched(cli) == 2
+    assert "was stopped in node-1" in cli.message("held")
+    cli.until_ended()
+    cli.world.service.bad.clear()
+    cli.run(0, "resume --yes")
+    assert sorted(cli.revisions()) == ["11", "11", "12"]
 
 
 def test_a_script_cannot_spread_a_stopped_version_to_another_service(cluster):
-    at = cluster("static,outside", "chain@0+200")
-    deploys(at, "started")
-    at.wait(60)
-    at.run(3, "stop")
-    until_told(at, "held")
-    assert at.revisions() == OLD
+    cli = cluster("static,outside", "chain@0+200")
+    deploys(cli, "started")
+    cli.wait(60)
+    cli.run(3, "stop")
+    until_told(cli, "held")
+    assert cli.revisions() == OLD
 
 
 def test_a_script_cannot_spread_a_held_version_to_a_second_service(cluster):
-    at = cluster("static,outside,hold", "chain@0+60 bad:alarm@0")
-    deploys(at, "held")
-    until_told(at, "held")
-    assert untouched(at) == 2
-    strike(at, "update@0")
-    until_told(at, "deployed")
+    cli = cluster("static,outside,hold", "chain@0+60 bad:alarm@0")
+    deploys(cli, "held")
+    until_told(cli, "held")
+    assert untouched(cli) == 2
+    strike(cli, "update@0")
+    until_told(cli, "deployed")
 
 
-def test_a_canary_that_has_failed_is_not_promoted(cluster):
-    at = cluster("static,outside", "chain@0+900 bad:voter@0+720")
-    deploys(at, "held")
-    assert untouched(at) == 2
-    assert "was stopped in node-1" in at.message("held")
-    at.until_ended()
-    at.run(3, "stop")
-    assert at.revisions() == OLD
+def test_serial_deployment_is_held_if_the_canary_crashes_before_the_next_service(cluster):
+    """The canary passes its bake, and crashes during the script's 900-second pause."""
+    cli = cluster("static,outside", "chain@0+900 bad:voter@0+720")
+    deploys(cli, "held")
+    assert untouched(cli) == 2
+    assert "was stopped in node-1" in cli.message("held")
+    cli.until_ended()
+    cli.run(3, "stop")
+    assert cli.revisions() == OLD
 
 
-def test_an_earlier_restart_of_one_node_is_no_bake_for_the_others(cluster):
-    at = cluster("static,outside", "restart@0 chain@0+5#1")
-    deploys(at, "deployed in part")
-    at.wait(600)
-    strike(at, "secret@0+9000#3")
+def test_earlier_restart_of_one_node_does_not_count_as_the_bake_for_later_restarts(cluster):
+    """A secret breaks between the restarts. The new bake limits the damage to one voter."""
+    cli = cluster("static,outside", "restart@0 chain@0+5#1")
+    deploys(cli, "deployed in part")
+    cli.wait(600)
+    strike(cli, "secret@0+9000#3")
     for name in ("node-2", "node-3"):
-        at.world.service.update(name, FIRST_REVISION)
-    until_told(at, "held")
-    assert len(voters(at)) == 2
+        cli.world.service.update(name, FIRST_REVISION)
+    until_told(cli, "held")
+    assert len(voters(cli)) == 2
 
 
-def test_a_second_try_begins_where_the_first_has_failed(cluster):
-    at = cluster("static,outside", "bad:crashes@0")
-    revision = at.world.register(FIRST)
-    at.world.service.update("node-3", revision)
-    until_told(at, "rolled back")
-    at.world.update_all(revision)
-    until_told(at, "rolled back")
-    assert untouched(at) == 2
+def test_redeploying_a_failed_version_starts_with_the_node_on_which_it_failed(cluster):
+    cli = cluster("static,outside", "bad:crashes@0")
+    revision = cli.world.register(FIRST)
+    cli.world.service.update("node-3", revision)
+    until_told(cli, "rolled back")
+    cli.world.update_all(revision)
+    until_told(cli, "rolled back")
+    assert untouched(cli) == 2
 
 
-def test_a_node_that_is_left_behind_is_named_and_may_follow_later(cluster):
-    at = cluster("static,outside", "chain@0+5#2")
-    deploys(at, "deployed in part")
-    at.wait(2 * HOUR)
-    assert "has not updated node-3" in at.message("deployed in part")
-    assert untouched(at) == 1
-    assert "has not been deployed to node-3" in at.run(0, "status")
-    at.world.service.update("node-3", at.world.new)
-    until_told(at, "deployed")
-    at.run(0, "rollback --yes")
-    assert at.revisions() == OLD
+def test_service_omitted_from_a_serial_deployment_is_reported_and_can_be_updated_later(cluster):
+    cli = cluster("static,outside", "chain@0+5#2")
+    deploys(cli, "deployed in part")
+    cli.wait(2 * HOUR)
+    assert "has not updated node-3" in cli.message("deployed in part")
+    assert untouched(cli) == 1
+    assert "has not been deployed to node-3" in cli.run(0, "status")
+    cli.world.service.update("node-3", cli.world.new)
+    until_told(cli, "deployed")
+    cli.run(0, "rollback --yes")
+    assert cli.revisions() == OLD
 
 
-def test_rollback_restarts_no_node_that_was_left_behind(cluster):
-    at = cluster("static,outside", "chain@0+5#1")
-    deploys(at, "deployed in part")
-    assert "node-2 and node-3 will not be restarted" in at.run(0, "rollback --yes")
-    assert (at.revisions(), untouched(at)) == (OLD, 2)
+def test_rollback_does_not_restart_nodes_that_the_deployment_never_reached(cluster):
+    cli = cluster("static,outside", "chain@0+5#1")
+    deploys(cli, "deployed in part")
+    assert "node-2 and node-3 will not be restarted" in cli.run(0, "rollback --yes")
+    assert (cli.revisions(), untouched(cli)) == (OLD, 2)
 
 
 @BOTH
-def test_a_secret_that_is_mended_at_the_third_try_is_deployed(cluster, shape):
-    at = cluster(f"{shape},outside", "restart@0 secret@0+9000#3")
+def test_restart_succeeds_after_two_holds_once_the_broken_secret_is_fixed(cluster, shape):
+    """Clearing ``of_moment`` fixes the secret. An empty entry in ``flaws`` is a healthy task."""
+    cli = cluster(f"{shape},outside", "restart@0 secret@0+9000#3")
     for _ in range(2):
-        deploys(at, "held")
-        at.wait(120)
-    at.world.service.of_moment = ""
-    deploys(at, "deployed")
-    assert [at.world.service.flaws[task] for task in voters(at)] == [""] * 3
+        deploys(cli, "held")
+        cli.wait(120)
+    cli.world.service.of_moment = ""
+    deploys(cli, "deployed")
+    assert [cli.world.service.flaws[task] for task in voters(cli)] == [""] * 3
 
 
-def test_a_failing_node_that_ecs_replaces_at_once_belongs_to_the_next_deployment(cluster):
-    at = cluster("static,outside", "restart@0 secret@0+9000#2")
-    deploys(at, "held")
-    at.until(lambda: len(at.world.service.tasks) == 2)
-    at.world.service.update("node-2", FIRST_REVISION)
-    at.wait(5)
+def test_crashed_node_that_ecs_replaces_immediately_is_the_next_deployments_canary(cluster):
+    """node-2 is down when the team restarts the services again, so ECS replaces it without waiting
+    for a release. Its next failure must cause a second hold before another node is replaced."""
+    cli = cluster("static,outside", "restart@0 secret@0+9000#2")
+    deploys(cli, "held")
+    cli.until(lambda: len(cli.world.service.tasks) == 2)
+    cli.world.service.update("node-2", FIRST_REVISION)
+    cli.wait(5)
     for name in ("node-1", "node-3"):
-        at.world.service.update(name, FIRST_REVISION)
-    at.wait(300)
-    assert (sum(one.startswith("held") for one in subjects(at)), untouched(at)) == (2, 2)
+        cli.world.service.update(name, FIRST_REVISION)
+    cli.wait(300)
+    assert (sum(subject.startswith("held") for subject in subjects(cli)), untouched(cli)) == (2, 2)
 
 
-def test_a_fix_in_turn_does_not_forget_that_the_version_before_has_failed(cluster):
-    at = cluster("static,outside")
-    deploys(at, "deployed")
-    at.world.service._crash(voters(at)[0])
-    until_told(at, "a voter of the new version has failed")
-    at.world.service.update("node-1", FIRST_REVISION)
-    until_told(at, "deployed in part")
-    at.world.service.update("node-2", FIRST_REVISION)
-    until_told(at, "started")
-    strike(at, "alarm@0+60")
-    until_told(at, "held")
-    assert at.world.service.primaries["node-1"].revision == FIRST_REVISION
+def test_alarm_during_a_serial_revert_holds_instead_of_restoring_the_failed_version(cluster):
+    """The new version crashes after its deployment, so the team reverts one service at a time."""
+    cli = cluster("static,outside")
+    deploys(cli, "deployed")
+    cli.world.service._crash(voters(cli)[0])
+    until_told(cli, "a voter of the new version has failed")
+    cli.world.service.update("node-1", FIRST_REVISION)
+    until_told(cli, "deployed in part")
+    cli.world.service.update("node-2", FIRST_REVISION)
+    until_told(cli, "started")
+    strike(cli, "alarm@0+60")
+    until_told(cli, "held")
+    assert cli.world.service.primaries["node-1"].revision == FIRST_REVISION
 
 
-# Only evidence condemns
+# Principle 3: roll back only on evidence that the version is bad
 
 
 @pytest.mark.parametrize("shape", ["static", "double", "each-joining"])
-def test_a_deployment_outlasts_a_zone_without_capacity(cluster, shape):
-    at = cluster(f"{shape},outside", "zone@0+1200#2")
-    assert deploys(at, "deployed") > 1200
-    assert "has been blocked by the" in at.message("waits")
+def test_deployment_waits_and_then_succeeds_if_a_zone_temporarily_has_no_capacity(cluster, shape):
+    """A voter is lost, and ECS can't place its replacement for 1,200 seconds."""
+    cli = cluster(f"{shape},outside", "zone@0+1200#2")
+    assert deploys(cli, "deployed") > 1200
+    assert "has been blocked by the" in cli.message("waits")
 
 
-def test_nobody_is_advised_to_stop_a_version_for_a_zone(cluster):
-    at = cluster("static,declared,outside")
-    until_it_bakes(at)
-    strike(at, "zone@0+2000")
-    until_told(at, "waits")
-    assert at.json(0, "status")["nextCommand"] != "quorumshift stop"
+def test_status_does_not_suggest_stop_when_a_zone_has_no_capacity(cluster):
+    cli = cluster("static,declared,outside")
+    until_it_bakes(cli)
+    strike(cli, "zone@0+2000")
+    until_told(cli, "waits")
+    assert cli.json(0, "status")["nextCommand"] != "quorumshift stop"
 
 
-def test_a_release_under_the_same_tag_is_no_rollback_of_a_restart(cluster):
-    at = cluster("static,outside,tagged", "restart@0")
-    deploys(at, "started")
-    at.wait(60)
-    strike(at, "update@0")
-    until_told(at, "deployed")
-    assert (subjects(at)[1].partition(" ")[0], at.revisions()) == ("superseded", NEW)
+def test_new_image_under_the_same_tag_supersedes_a_restart_and_is_deployed(cluster):
+    """The unchanged tag must not make the new deployment look like a rollback of the restart."""
+    cli = cluster("static,outside,tagged", "restart@0")
+    deploys(cli, "started")
+    cli.wait(60)
+    strike(cli, "update@0")
+    until_told(cli, "deployed")
+    assert (subjects(cli)[1].partition(" ")[0], cli.revisions()) == ("superseded", NEW)
 
 
-def test_a_change_that_may_be_why_no_task_is_placed_is_rolled_back(cluster):
-    at = cluster("double,outside")
-    describe_with(at, lambda found: found.update(memory=found["taskDefinitionArn"][-2:]))
-    at.world.service.no_room.add("sample")
-    deploys(at, "rolled back")
-    assert untouched(at) == 3
+def test_memory_change_is_rolled_back_if_ecs_cannot_place_the_new_tasks(cluster):
+    """Each revision gets a different ``memory``, so the change could be why placement fails."""
+    cli = cluster("double,outside")
+    describe_with(
+        cli, lambda definition: definition.update(memory=definition["taskDefinitionArn"][-2:])
+    )
+    cli.world.service.no_room.add("sample")
+    deploys(cli, "rolled back")
+    assert untouched(cli) == 3
 
 
-def test_a_failed_snapshot_holds_every_node_and_is_tried_again(cluster):
-    at = cluster("static,outside", "save@0+600")
-    deploys(at, "waits for a snapshot")
-    at.wait(500)
-    assert untouched(at) == 3
-    assert "snapshot" in at.json(0, "status")["next"]
-    until_told(at, "deployed")
-    assert at.world.bucket.saved == [0]
+def test_failed_snapshot_blocks_every_release_until_a_retry_succeeds(cluster):
+    """``saved == [0]`` means one snapshot, taken before any new task voted."""
+    cli = cluster("static,outside", "save@0+600")
+    deploys(cli, "waits for a snapshot")
+    cli.wait(500)
+    assert untouched(cli) == 3
+    assert "snapshot" in cli.json(0, "status")["next"]
+    until_told(cli, "deployed")
+    assert cli.world.bucket.saved == [0]
 
 
-def test_the_operator_may_go_on_without_a_snapshot(cluster):
-    at = cluster("static,outside,unbaked", "save@0+9000")
-    deploys(at, "waits for a snapshot")
-    at.run(0, "resume --skip snapshot --yes")
-    until_told(at, "deployed")
-    assert at.world.bucket.saved == []
+def test_resume_skip_snapshot_finishes_the_deployment_without_a_snapshot(cluster):
+    cli = cluster("static,outside,unbaked", "save@0+9000")
+    deploys(cli, "waits for a snapshot")
+    cli.run(0, "resume --skip snapshot --yes")
+    until_told(cli, "deployed")
+    assert cli.world.bucket.saved == []
 
 
-def test_a_refused_switchover_is_reported_and_tried_again(cluster, monkeypatch):
+def test_refused_leadership_transfer_is_reported_and_retried(cluster, monkeypatch):
     def refuse(*_):
         raise ChangeRefused("no candidate")
 
-    at = cluster("static,outside,unbaked")
+    cli = cluster("static,outside,unbaked")
     with monkeypatch.context() as patch:
-        patch.setattr(at.world.raft, "transfer", refuse)
-        deploys(at, "waits")
-    assert "no candidate. The deployment has been blocked by the step-refused rule" in at.message(
+        patch.setattr(cli.world.raft, "transfer", refuse)
+        deploys(cli, "waits")
+    assert "no candidate. The deployment has been blocked by the step-refused rule" in cli.message(
         "waits"
     )
-    until_told(at, "deployed")
+    until_told(cli, "deployed")
 
 
-def test_lag_that_an_old_node_shares_does_not_count(cluster, monkeypatch):
-    at = cluster("static,declared,outside")
-    until_it_bakes(at)
-    state = at.world.server.state
+def test_lagging_canary_causes_no_rollback_if_an_old_follower_lags_too(cluster, monkeypatch):
+    """Twice during the bake, only the leader reports ready for 90 seconds."""
+    cli = cluster("static,declared,outside")
+    until_it_bakes(cli)
+    state = cli.world.server.state
 
     def lagging(*asked):
-        return (found := state(*asked)) | {"ready": found["leads"]}
+        return (response := state(*asked)) | {"ready": response["leads"]}
 
     for _ in range(2):
         with monkeypatch.context() as patch:
-            patch.setattr(at.world.server, "state", lagging)
-            at.wait(90)
-        at.wait(30)
-    at.until_ended()
-    assert subjects(at)[-1] == "deployed"
+            patch.setattr(cli.world.server, "state", lagging)
+            cli.wait(90)
+        cli.wait(30)
+    cli.until_ended()
+    assert subjects(cli)[-1] == "deployed"
 
 
 @pytest.mark.parametrize(("lacking", "subject"), [("11", "deployed"), ("12", "rolled back")])
-def test_only_the_new_revision_must_fit(cluster, lacking, subject):
-    at = cluster("static,outside,unbaked")
+def test_missing_data_volume_causes_a_rollback_only_if_the_new_revision_lacks_it(
+    cluster, lacking, subject
+):
+    cli = cluster("static,outside,unbaked")
     describe_with(
-        at, lambda found: found["taskDefinitionArn"].endswith(lacking) and found.pop("volumes")
+        cli,
+        lambda definition: (
+            definition["taskDefinitionArn"].endswith(lacking) and definition.pop("volumes")
+        ),
     )
-    deploys(at, subject)
-    assert lacking not in at.revisions()
+    deploys(cli, subject)
+    assert lacking not in cli.revisions()
 
 
 @pytest.mark.parametrize("flaw", ["bad:voter", "bad:hangs"])
-def test_a_version_that_only_waits_in_a_hold_is_still_judged(cluster, monkeypatch, flaw):
-    at = cluster("static,outside,asks", f"{flaw}@0+60")
+def test_version_held_for_lack_of_approval_is_rolled_back_if_its_task_fails(
+    cluster, monkeypatch, flaw
+):
+    """During the hold, an old task is lost (``task@0``), and ECS replaces it with the bad
+    version."""
+    cli = cluster("static,outside,asks", f"{flaw}@0+60")
     with monkeypatch.context() as patch:
-        for name, value in replace(at.world.settings, deadline_minutes=10).environment().items():
+        for name, value in replace(cli.world.settings, deadline_minutes=10).environment().items():
             patch.setenv(name, value)
-        deploys(at, "held")
-    assert "it was never approved" in at.message("held")
-    strike(at, "task@0")
-    at.wait(900)
-    assert (at.revisions(), len(voters(at))) == (OLD, 3)
+        deploys(cli, "held")
+    assert "it was never approved" in cli.message("held")
+    strike(cli, "task@0")
+    cli.wait(900)
+    assert (cli.revisions(), len(voters(cli))) == (OLD, 3)
 
 
-def test_a_broken_node_does_not_wait_for_the_bake(cluster):
-    at = cluster("static,outside")
-    until_it_bakes(at)
-    at.wait(30)
-    hang(at, broken := voters(at, ":11")[0])
-    at.wait(150)
-    assert (broken.running, len(voters(at)), untouched(at)) == (False, 3, 1)
+def test_hung_old_node_is_replaced_without_waiting_for_the_bake(cluster):
+    cli = cluster("static,outside")
+    until_it_bakes(cli)
+    cli.wait(30)
+    hang(cli, broken := voters(cli, ":11")[0])
+    cli.wait(150)
+    assert (broken.running, len(voters(cli)), untouched(cli)) == (False, 3, 1)
 
 
-# Undo what changed, once, and check it
+# Principle 4: roll back once, and verify the rollback too
 
 
-def groups(at):
-    return [at.world.service.security_groups[task.set] for task in voters(at)]
+def groups(cli):
+    return [cli.world.service.security_groups[task.set] for task in voters(cli)]
 
 
 @BOTH
-def test_a_security_group_goes_back(cluster, shape):
-    at = cluster(f"{shape},outside", "regroup@0 bad:hangs@0+60")
-    deploys(at, "rolled back")
-    assert (groups(at), untouched(at)) == ([FIRST_GROUP] * 3, 2)
+def test_automatic_rollback_restores_the_security_group(cluster, shape):
+    cli = cluster(f"{shape},outside", "regroup@0 bad:hangs@0+60")
+    deploys(cli, "rolled back")
+    assert (groups(cli), untouched(cli)) == ([FIRST_GROUP] * 3, 2)
 
 
 @BOTH
 def test_the_rollback_command_restores_the_security_group(cluster, shape):
-    at = cluster(f"{shape},outside,unbaked", "regroup@0")
-    deploys(at, "deployed")
-    at.run(0, "rollback --yes")
-    assert groups(at) == [FIRST_GROUP] * 3
+    cli = cluster(f"{shape},outside,unbaked", "regroup@0")
+    deploys(cli, "deployed")
+    cli.run(0, "rollback --yes")
+    assert groups(cli) == [FIRST_GROUP] * 3
 
 
 @BOTH
-def test_with_nothing_to_undo_it_stops_soon_and_says_where_to_look(cluster, shape):
-    at = cluster(f"{shape},outside", "restart@0 secret@0+9000")
-    assert deploys(at, "held") < 300
-    assert untouched(at) >= 2
-    assert WHERE in at.json(0, "status")["next"]
+def test_failing_restart_is_held_promptly_and_status_suggests_checking_the_environment(
+    cluster, shape
+):
+    cli = cluster(f"{shape},outside", "restart@0 secret@0+9000")
+    assert deploys(cli, "held") < 300
+    assert untouched(cli) >= 2
+    assert WHERE in cli.json(0, "status")["next"]
 
 
-def test_status_says_where_to_look_if_the_rollback_of_a_held_deployment_fails(cluster):
-    at = cluster("static,outside,hold", "secret@0+9000")
-    deploys(at, "held")
-    at.until_ended()
-    at.run(1, "stop")
-    assert WHERE in at.json(0, "status")["next"]
+def test_status_suggests_checking_the_environment_if_rolling_back_a_hold_fails(cluster):
+    cli = cluster("static,outside,hold", "secret@0+9000")
+    deploys(cli, "held")
+    cli.until_ended()
+    cli.run(1, "stop")
+    assert WHERE in cli.json(0, "status")["next"]
 
 
-def test_a_stopped_hold_does_not_come_back_through_its_tag(cluster):
-    at = cluster("static,outside,tagged,anew,hold", "bad:alarm@0")
-    deploys(at, "held")
-    at.until_ended()
-    at.run(3, "stop")
-    assert {at.world.service.digest(task.set) for task in voters(at)} == {DIGEST}
+def test_stopping_a_held_deployment_restores_the_old_digest_although_the_tag_has_moved(cluster):
+    """Both revisions use one tag (``tagged``), which ECS's own rollback would resolve to the bad
+    image (``anew``). ``DIGEST`` is the old image."""
+    cli = cluster("static,outside,tagged,anew,hold", "bad:alarm@0")
+    deploys(cli, "held")
+    cli.until_ended()
+    cli.run(3, "stop")
+    assert {cli.world.service.digest(task.set) for task in voters(cli)} == {DIGEST}
 
 
-def test_a_hold_is_withdrawn_before_its_locks_end_and_can_be_resumed(cluster):
-    at = cluster("static,outside,one-way", "expire@0")
-    until_it_bakes(at)
-    strike(at, "alarm@0+60")
-    at.wait(2 * HOUR)
-    assert (untouched(at), len(at.world.watcher.locked())) == (2, 3)
-    assert "was withdrawn from node-1 and node-3" in at.message("cleaned up")
-    at.run(0, "resume --yes")
-    assert at.revisions() == NEW
+def test_held_deployment_is_withdrawn_before_its_locks_expire_and_can_be_resumed(cluster):
+    """An alarm holds an irreversible (``one-way``) deployment. Locks last an hour, and ECS won't
+    renew them on outdated tasks (``expire``). So the guard *withdraws* the deployment: it returns
+    the services that still run old tasks to their old revision."""
+    cli = cluster("static,outside,one-way", "expire@0")
+    until_it_bakes(cli)
+    strike(cli, "alarm@0+60")
+    cli.wait(2 * HOUR)
+    assert (untouched(cli), len(cli.world.watcher.locked())) == (2, 3)
+    assert "was withdrawn from node-1 and node-3" in cli.message("cleaned up")
+    cli.run(0, "resume --yes")
+    assert cli.revisions() == NEW
 
 
 @pytest.mark.parametrize("shape", [*SHAPES, *JOINING, *(f"{one},declared" for one in POOLS)])
-def test_no_wait_outlasts_its_locks(cluster, shape):
-    at = cluster(f"{shape},outside,asks", "expire@0")
-    at.world.deploy_as_team()
-    at.wait(2 * HOUR)
-    assert (untouched(at), len(at.world.watcher.locked())) == (3, 3)
-    assert at.json(0, "status")["nextCommand"] == "quorumshift resume"
-    at.run(0, "resume --yes --no-wait")
-    until_told(at, "waits for your approval")
-    assert {one.revision for one in at.world.service.primaries.values()} == {at.world.new}
+def test_voters_stay_locked_if_an_approval_takes_longer_than_a_lock_lasts(cluster, shape):
+    """The deployment needs an approval (``asks``). Locks last an hour, and ECS won't renew them on
+    outdated tasks (``expire``), so the guard withdraws the deployment until ``resume``."""
+    cli = cluster(f"{shape},outside,asks", "expire@0")
+    cli.world.deploy_as_team()
+    cli.wait(2 * HOUR)
+    assert (untouched(cli), len(cli.world.watcher.locked())) == (3, 3)
+    assert cli.json(0, "status")["nextCommand"] == "quorumshift resume"
+    cli.run(0, "resume --yes --no-wait")
+    until_told(cli, "waits for your approval")
+    assert {one.revision for one in cli.world.service.primaries.values()} == {cli.world.new}
 
 
-def test_what_was_withdrawn_in_a_long_freeze_goes_on_by_itself(monkeypatch):
+def test_deployment_withdrawn_during_a_long_freeze_resumes_automatically(monkeypatch):
+    """The freeze (``closed``) lasts 30 hours, and ECS won't renew the locks of outdated tasks
+    (``stingy``). To keep the locks, the guard temporarily returns the services to the old revision.
+    """
     monkeypatch.setattr("tests.crash.world.LONGEST_SECONDS", 120_000)
     world = RollingWorld(read("closed@0+108000", KINDS), engine="rolling:static,outside,stingy")
     world.watcher.at_rest = lambda: world.hub.now - world.began > 110_000
@@ -487,17 +554,19 @@ def test_what_was_withdrawn_in_a_long_freeze_goes_on_by_itself(monkeypatch):
     assert {task.set.revision for task in world.service.tasks} == {world.new}
 
 
-def test_a_revision_of_ours_is_named(cluster):
-    at = cluster("static,tagged,unbaked")
-    at.world.aws.source.revisions[FIRST_REVISION] = "coreos/etcd:v3.5.30"
-    at.run(0, "replace node-2 --yes")
-    assert "registered a copy of your task definition for node-2" in at.message("deployed")
+def test_notification_reports_that_replace_registered_a_copy_of_the_task_definition(cluster):
+    cli = cluster("static,tagged,unbaked")
+    cli.world.aws.source.revisions[FIRST_REVISION] = "coreos/etcd:v3.5.30"
+    cli.run(0, "replace node-2 --yes")
+    assert "registered a copy of your task definition for node-2" in cli.message("deployed")
 
 
-def test_a_field_that_a_newer_botocore_shows_is_no_change(cluster):
-    at = cluster("static,outside", "bad:voter@0+20")
-    at.wait(700)
-    describe_with(at, lambda found: found.update(enableFaultInjection=False))
+def test_task_definition_field_added_by_a_newer_botocore_is_not_treated_as_a_change(cluster):
+    """The field appears after the guard has recorded the good version. The rollback must still make
+    only one ``UpdateService`` call (``updates``)."""
+    cli = cluster("static,outside", "bad:voter@0+20")
+    cli.wait(700)
+    describe_with(cli, lambda definition: definition.update(enableFaultInjection=False))
     tasks.wiring.wiring.cache_clear()
-    deploys(at, "rolled back")
-    assert (len(at.world.updates), at.revisions()) == (1, OLD)
+    deploys(cli, "rolled back")
+    assert (len(cli.world.updates), cli.revisions()) == (1, OLD)

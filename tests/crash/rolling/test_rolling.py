@@ -1,4 +1,17 @@
-"""The crash matrix for rolling deployments. ``make soak ARGS='--engine rolling'`` runs more."""
+"""Tests that rolling deployments keep their invariants under injected faults.
+
+``world.py`` explains the notation. An engine string such as ``static,outside,deaf`` is a service
+layout (*shape*) and options: here, another tool deploys and all events are lost. A fault is written
+``kind@start+seconds#target``. In ``bad:voter@0+60 task@900#1``, the new version crashes 60 seconds
+after it becomes a voter, and the second task is lost at second 900.
+
+``ends`` runs a scenario, checks the invariants, and returns each execution's final state. A
+result's ``wrong`` lists the invariant violations, ``kinds`` their names (see ``invariants.py``),
+and ``forced`` is the known exception that the run needed. A comment in the past tense describes the
+bug that a case guards against.
+
+``make soak ARGS='--engine rolling'`` runs more scenarios.
+"""
 
 from __future__ import annotations
 
@@ -31,13 +44,13 @@ pytestmark = pytest.mark.extended
 PARTS, SEEDS = 9, 41
 """Each part has one seed for every engine."""
 EXCUSED = {
-    104: UNSEEN,  # all events are lost, so it crashes for ten minutes
+    104: UNSEEN,  # all events are lost, so the new version crashes unnoticed for ten minutes
 }
 """The seeds that lose the quorum where no guard could have kept it, and why."""
 
 
 @pytest.mark.parametrize("engine", ["double", "stop-first,outside", "static,outside,deaf", "each"])
-def test_without_a_fault_one_execution_deploys(engine):
+def test_deployment_without_faults_succeeds_in_a_single_execution(engine):
     assert ends(engine) == ["Deployed"]
 
 
@@ -50,7 +63,8 @@ def test_one_execution_deploys_every_service_layout_with_three_or_five_nodes(eng
 @pytest.mark.slow
 @pytest.mark.parametrize("bad", BAD)
 @pytest.mark.parametrize("shape", SHAPES | JOINING)
-def test_a_bad_version_is_rolled_back_unless_an_older_file_holds_somebody_elses(shape, bad):
+def test_bad_version_is_rolled_back_or_held_according_to_roll_back_others(shape, bad):
+    """With ``older``, ``roll_back_others`` isn't set, so another tool's deployment is only held."""
     assert ends(shape, f"{bad}@0") == ends(f"{shape},outside", f"{bad}@0") == ["RolledBack"]
     assert ends(f"{shape},outside,older", f"{bad}@0") == ["Held"]
 
@@ -58,13 +72,15 @@ def test_a_bad_version_is_rolled_back_unless_an_older_file_holds_somebody_elses(
 @pytest.mark.slow
 @pytest.mark.parametrize("seconds", [20, 60, 180, 295])
 @pytest.mark.parametrize("shape", SHAPES | JOINING)
-def test_a_version_that_crashes_late_gets_no_majority(shape, seconds):
-    """Nor does a follower that is lost a quarter of an hour later find the cluster one short."""
+def test_version_that_crashes_at_any_point_in_the_bake_is_rolled_back(shape, seconds):
+    """The rollback must restore every voter, so that losing a task at second 900 is safe."""
     assert ends(f"{shape},outside", f"bad:voter@0+{seconds} task@900#1") == ["RolledBack"]
 
 
 @pytest.mark.parametrize(("faults", "end"), [("", "Deployed"), ("bad:alarm@0", "RolledBack")])
-def test_the_state_machine_of_the_last_release_ends_right(faults, end, monkeypatch):
+def test_state_machines_of_0_2_0_deploy_and_roll_back_with_the_current_handlers(
+    faults, end, monkeypatch
+):
     """An execution keeps its definition when the stack is updated."""
     old = stored("0.2.0")["machines"]
     named = {"guard": old["deploy-polling"], "repair": old["handover"]}
@@ -74,13 +90,15 @@ def test_the_state_machine_of_the_last_release_ends_right(faults, end, monkeypat
 
 @pytest.mark.slow
 @pytest.mark.parametrize("shape", SHAPES)
-def test_a_hold_outlasts_its_locks_and_ends_with_the_next_deployment(shape):
+def test_eight_hour_hold_keeps_the_quorum_and_ends_with_the_next_deployment(shape):
+    """An alarm holds the first deployment, and a fix is deployed at second 30,000."""
     assert ends(f"{shape},outside,deaf,hold", "bad:alarm@0 update@30000")[-1] == "Deployed"
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("shape", ["double", "static"])
-def test_a_hold_also_outlasts_its_locks_while_no_node_lists_the_members(shape, monkeypatch):
+def test_eight_hour_hold_keeps_the_quorum_while_the_member_list_is_unreadable(shape, monkeypatch):
+    """An alarm holds the first deployment, and a fix is deployed at second 30,000."""
     observe, refused = (
         RollingWorld._observe,
         RaftView((), MemberListSource.UNKNOWN, {}, ("No token.",)),
@@ -131,8 +149,10 @@ def test_a_hold_also_outlasts_its_locks_while_no_node_lists_the_members(shape, m
         ("double,outside", "bad:hangs@0+25 alarm@32+10 scaleOut@32.2", "RolledBack"),
     ],
 )
-def test_a_schedule_ends_as_it_should(engine, faults, expected):
-    """Their seconds are those of a deployment without a bake."""
+def test_fault_schedule_without_a_bake_ends_each_execution_in_the_expected_state(
+    engine, faults, expected
+):
+    """The faults are timed for a deployment that doesn't bake."""
     assert ends(f"{engine},unbaked", faults) == expected.split()
 
 
@@ -145,9 +165,9 @@ def test_a_schedule_ends_as_it_should(engine, faults, expected):
         ("double,outside", "closed@0+120", 3, "Deployed"),
         ("double", "closed@60+900", 5, "Deployed"),
         ("static,outside", "closed@60+900", 3, "Deployed"),
-        # It outlasts the deadline, so the deployment is held until it ends.
+        # The freeze outlasts the deadline, so the deployment is held until the freeze ends.
         ("stop-first", "closed@60+14400", 3, "Held Deployed"),
-        # It does not hold up a rollback.
+        # A freeze doesn't delay a rollback.
         ("static", "bad:check@0 closed@60+14400", 3, "RolledBack"),
         # After a new voter had crashed, its successor let the next node begin.
         ("static,outside", "bad:voter@0+25", 5, "RolledBack"),
@@ -158,9 +178,9 @@ def test_a_schedule_ends_as_it_should(engine, faults, expected):
             3,
             "Superseded RolledBack",
         ),
-        # A service that ECS had finished before any function came kept the bad version.
+        # A service that ECS had finished before the guard noticed kept the bad version.
         ("static,outside,deaf", "bad:check@0 checks@0 task@5", 3, "RolledBack"),
-        # A skipped execution hid the one that ran, which then got a second one beside it.
+        # A skipped execution hid the running execution, so a duplicate was started.
         (
             "one-more",
             "bad:check@0 checks@0 second@286.2#5 skip@286.4",
@@ -187,7 +207,7 @@ def test_a_schedule_ends_as_it_should(engine, faults, expected):
             3,
             "ABORTED Deployed",
         ),
-        # One service stayed on the bad version, and the rollback of the others went on beside it.
+        # One service stayed on the bad version, while the others continued to roll back.
         (
             "each-stop-first,outside",
             "bad:voter@0+60 revert@48.8 stop:deployment@54.6#5 stop:deploy@57.6#1",
@@ -219,7 +239,11 @@ def test_a_schedule_ends_as_it_should(engine, faults, expected):
         ),
     ],
 )
-def test_checks_freezes_and_crashes_hold_between_nodes(engine, faults, size, expected):
+def test_fault_schedule_with_a_bake_ends_each_execution_in_the_expected_state(
+    engine, faults, size, expected
+):
+    """The cases cover custom checks (``checks``), freezes (``closed``) and failures
+    mid-deployment."""
     assert ends(engine, faults, size) == expected.split()
 
 
@@ -323,19 +347,23 @@ BAD_DAYS = {
         " scaleIn@295#2 stop:deployment@443.4#1",
     ),
 }
+"""Each scenario's engine string, cluster size and faults."""
 
 
 @pytest.mark.parametrize("day", BAD_DAYS)
-def test_the_quorum_outlasts_a_bad_day(day):
+def test_failure_scenario_keeps_the_quorum_and_violates_no_invariant(day):
     engine, size, faults = BAD_DAYS[day]
-    ran = again(read(faults, KINDS), size, f"rolling:{engine}")
-    assert (ran.wrong, ran.forced) == ((), "")
+    result = again(read(faults, KINDS), size, f"rolling:{engine}")
+    assert (result.wrong, result.forced) == ((), "")
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("faults", "expected"), [("", "Deployed"), ("task@20", "RolledBack")])
-def test_a_task_that_dies_with_the_only_copy_fails_the_deployment(faults, expected, monkeypatch):
-    """The first tasks each have one. A removal moves it, as the real ones do."""
+def test_losing_a_task_with_the_only_copy_of_some_data_rolls_the_deployment_back(
+    faults, expected, monkeypatch
+):
+    """Each original task has unreplicated data. Removing a member moves its data, as with real
+    servers, but losing its task (``task@20``) doesn't."""
     observe, first = RollingWorld._observe, set()
 
     def with_sole_copies(world, addresses):
@@ -348,7 +376,7 @@ def test_a_task_that_dies_with_the_only_copy_fails_the_deployment(faults, expect
     for module in ("node_steps", "membership"):
         monkeypatch.setattr(f"quorumshift.guard.decisions.{module}.plan_drain", lambda node: None)
     assert ends("joining", faults) == [expected]
-    assert ends("static", faults) == ["Deployed"]  # its data outlive the task
+    assert ends("static", faults) == ["Deployed"]  # the data is on a volume
 
 
 @pytest.mark.parametrize(
@@ -364,8 +392,8 @@ def test_a_task_that_dies_with_the_only_copy_fails_the_deployment(faults, expect
 def test_a_rollback_by_ecs_before_the_first_poll_is_reported_at_once_with_its_cause(faults, cause):
     world = RollingWorld(read(faults, KINDS), engine="rolling:double")
     assert world.run().wrong == ()
-    polled = next(one.at for one in world.calls.made if one.by == "PollDeployment")
-    at, _, text = next(one for one in world.aws.messages if "rolling back" in one[1])
+    polled = next(call.at for call in world.calls.made if call.by == "PollDeployment")
+    at, _, text = next(message for message in world.aws.messages if "rolling back" in message[1])
     assert at - polled < 10
     assert cause in " ".join(text.split())
 
@@ -373,23 +401,23 @@ def test_a_rollback_by_ecs_before_the_first_poll_is_reported_at_once_with_its_ca
 @pytest.mark.slow
 @pytest.mark.parametrize("fault", ["retire@{}+3600", "drain@{}+3600#2"])
 @pytest.mark.parametrize("engine", ROLLING_ENGINES)
-def test_aws_announces_its_maintenance_at_any_second_and_finds_no_voter_to_stop(engine, fault):
-    """During the deployment, or after it. Each engine has its own second."""
+def test_tasks_are_replaced_before_the_deadline_of_a_retirement_or_instance_drain(engine, fault):
+    """AWS gives an hour's notice, at a random time during or after the deployment."""
     at = round(random.Random(engine + fault).uniform(0, 700), 1)
     world = RollingWorld(read(fault.format(at), KINDS), engine=engine)
-    ran = world.run()
-    assert (ran.wrong, ran.forced) == ((), "")
+    result = world.run()
+    assert (result.wrong, result.forced) == ((), "")
     assert max(stopped for stopped, _, _ in world.service.stopped) < BEGAN + at + 3600
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("part", range(PARTS))
-def test_schedules_of_several_end_safely(part, record_property):
+def test_random_fault_schedules_violate_no_invariant(part, record_property):
     seeds = range(part * SEEDS, (part + 1) * SEEDS)
-    found = tally_of_seeds(seeds, ROLLING_ENGINES)
-    record_property("crash", ("rolling", dict(found.ends)))
-    assert not found.wrong, "\n".join(found.wrong)
-    assert dict(found.forced) == {seed: why for seed, why in EXCUSED.items() if seed in seeds}
+    tally = tally_of_seeds(seeds, ROLLING_ENGINES)
+    record_property("crash", ("rolling", dict(tally.ends)))
+    assert not tally.wrong, "\n".join(tally.wrong)
+    assert dict(tally.forced) == {seed: why for seed, why in EXCUSED.items() if seed in seeds}
 
 
 PLANTED = {
@@ -398,7 +426,7 @@ PLANTED = {
         (
             ReplacementPlanner,
             "victim",
-            property(lambda self: next(iter(_outdated_and_locked(self)), None)),
+            property(lambda self: next(iter(_list_locked_outdated_nodes(self)), None)),
         ),
     ),
     "the first node does not bake": (
@@ -419,7 +447,7 @@ PLANTED = {
     ),
     "a freeze is not heeded": (
         ("static,outside", "closed@0+900", "frozen"),
-        (verdict, "is_frozen", lambda seen, record: False),
+        (verdict, "is_frozen", lambda observation, record: False),
     ),
     "no node is checked": (
         ("static", "checks@0", "unchecked"),
@@ -427,31 +455,33 @@ PLANTED = {
     ),
     "only events start an execution": (
         ("static,outside,deaf", "", "astray"),
-        (unfollowed, "_is_unfollowed", lambda known: False),
+        (unfollowed, "_is_unfollowed", lambda context: False),
     ),
     "a notice of a retirement is forgotten": (
         ("static", "retire@900+3600", "quorum"),
         (Maintainer, "store_retirement_notice", lambda self, event: None),
     ),
 }
+"""For each bug: the engine string, faults and expected violation, and the patch that plants it."""
 
 
-def _outdated_and_locked(cluster):
+def _list_locked_outdated_nodes(cluster):
     nodes = (node for node in cluster.tasks if not cluster.is_current(node))
     return [node for node in nodes if cluster.is_locked(node)]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", PLANTED)
-def test_a_planted_bug_is_found(bug, monkeypatch):
+def test_invariant_checks_detect_a_planted_bug(bug, monkeypatch):
     (engine, faults, kind), planted = PLANTED[bug]
     monkeypatch.setattr(*planted)
     assert kind in run(read(faults, KINDS), engine=f"rolling:{engine}").kinds
 
 
 @pytest.mark.slow
-def test_a_deployment_that_ends_while_its_last_old_task_still_stops_is_found(monkeypatch):
-    """That takes a task that stops for longer than the cluster must be stable."""
+def test_invariant_checks_detect_an_execution_that_ends_before_the_last_old_task_stops(monkeypatch):
+    """The planted bug only shows if a task takes longer to stop than the stabilisation period. A
+    second execution then reports the same deployment, which is the ``again`` violation."""
     monkeypatch.setattr("tests.crash.rolling.scheduler.STOPS_SECONDS", 30.0)
     assert RollingWorld(engine="rolling:double").run().kinds == ()
     monkeypatch.setattr(decision, "find_unfinished_deployments", lambda services: {})
@@ -461,7 +491,7 @@ def test_a_deployment_that_ends_while_its_last_old_task_still_stops_is_found(mon
 
 
 @pytest.mark.slow
-def test_a_call_that_a_role_lacks_is_denied_and_found(monkeypatch):
+def test_call_without_iam_permission_is_denied_and_reported_as_a_violation(monkeypatch):
     granted = roles._granted(True, False, False)
     monkeypatch.setitem(granted, "NotifyStarted", granted["NotifyStarted"] - {"sns:Publish"})
     world = RollingWorld(engine="rolling:static,outside,unbaked")
@@ -470,6 +500,8 @@ def test_a_call_that_a_role_lacks_is_denied_and_found(monkeypatch):
 
 
 @pytest.mark.slow
-def test_a_node_that_ecs_has_reverted_unseen_bakes_before_the_next_one():
+def test_node_reverted_without_the_guard_noticing_bakes_before_the_next_release():
+    """The execution is aborted, and the team then redeploys the old revision. ``ends`` fails if the
+    bake is skipped."""
     faults = "stop:deploy@619 revert@631.1"
     assert ends("each-stop-first,outside,deaf", faults) == ["ABORTED", "Deployed"]

@@ -1,13 +1,41 @@
-"""A run with rolling deployments. Its engine is ``rolling:SHAPE``, and after commas ``outside``
-(somebody else deploys), ``deaf`` (all events are lost), ``same`` (the revision that runs is
-deployed again), ``hold`` (``roll_back_others = false``), ``older`` (the file lacks that key),
-``unbaked`` (no bake), ``passive`` (``replace_due_nodes = false``), ``asks`` (an approval is
-configured), ``stingy`` (ECS renews no lock of an outdated task), ``declared`` (the server is known
-only by a declaration, with the answers ``early``, ``wide`` or ``lone``), ``tagged`` (revisions name
-one tag, which each build moves), ``forced`` (the same, and no revision is registered), ``anew``
-(ECS's own rollback keeps no task, and resolves the tag again) and ``one-way`` (the new version
-converts its volume, and the file says so). ``sleeps``: ``may_scale_to_zero = true``. All else is as
-in a file that ``init`` writes. ``observes``: the guard only observes; see ``observing``."""
+"""Simulates a guarded cluster during rolling deployments, and defines the scenario notation.
+
+A scenario has an *engine string* and a fault schedule (see ``KINDS``). The engine string is
+``rolling:SHAPE,OPTION,...``, and most test helpers add the prefix. The *shape* is the service
+layout:
+
+- ``double``, ``one-more``, ``stop-first``: one shared service at 100/200, 100/134 or 66/100.
+- ``each``, ``each-stop-first``: one service per node, at 100/200 or 0/100.
+- ``static``: one service per node at 0/100, with static membership.
+- ``joining``, ``each-joining``: like ``one-more`` and ``each-stop-first``, but new nodes become
+  voters automatically.
+- ``pool``, ``pool-beside``: one shared service for a declared server. ``pool`` stops the old task
+  first, and ``pool-beside`` starts the new task first.
+
+These options describe the deployment and its environment:
+
+- ``outside``: the team's own tool deploys, instead of quorumshift.
+- ``deaf``: all ECS and Step Functions events are lost.
+- ``same``: the running revision is deployed again.
+- ``tagged``: every revision uses the same image tag, which each build moves.
+- ``forced``: like ``tagged``, but the tool forces a deployment without registering a revision.
+- ``stingy``: ECS refuses to renew an outdated task's lock.
+- ``anew``: ECS's own rollback replaces every task, and resolves the image tag again.
+- ``declared``: a declared server. ``declared.Server`` explains ``early``, ``wide`` and ``lone``.
+
+These options change ``quorumshift.toml``, which otherwise has the values that ``init`` writes:
+
+- ``hold``: ``roll_back_others = false``.
+- ``older``: ``roll_back_others`` isn't set.
+- ``unbaked``: there is no bake.
+- ``passive``: ``replace_due_nodes = false``.
+- ``asks``: deployments need an approval.
+- ``one-way``: deployments are irreversible, and the new version converts its volume.
+- ``sleeps``: ``may_scale_to_zero = true``.
+- ``observes``: observe-only mode (see ``observing``).
+
+The cluster starts on revision 11, and the first deployment normally registers revision 12.
+"""
 
 from __future__ import annotations
 
@@ -67,9 +95,13 @@ from tests.sample import DEFINITION, DIGEST, FUNCTIONS_OF, REPOSITORY
 
 ROLLING = "rolling"
 ROLLING_ENGINES = tuple(
-    f"{ROLLING}:{one}"
-    for one in (
-        *(shape + who for who in ("", ",outside", ",outside,deaf") for shape in SHAPES | JOINING),
+    f"{ROLLING}:{engine}"
+    for engine in (
+        *(
+            shape + options
+            for options in ("", ",outside", ",outside,deaf")
+            for shape in SHAPES | JOINING
+        ),
         *("double,deaf", "one-more,same", "each,outside,same", "static,outside,older,stingy"),
         *(f"{shape},outside,hold" for shape in ("double", "static", "each-joining")),
         *(f"{shape},outside,tagged" for shape in ("double", "static", "each-joining")),
@@ -78,76 +110,93 @@ ROLLING_ENGINES = tuple(
         "static,outside,one-way",
     )
 )
-"""Their number is a prime, so that a seed's engine does not decide its size."""
+"""The count is prime, so that a seed's engine doesn't determine its cluster size."""
 DECLARED_ENGINES = tuple(
-    f"{ROLLING}:static,declared{who}"
-    for who in ("", ",outside", ",outside,deaf", ",outside,older", ",deaf")
+    f"{ROLLING}:static,declared{options}"
+    for options in ("", ",outside", ",outside,deaf", ",outside,older", ",deaf")
 )
 SHAPES_AND_ANSWERS = (
     *(f"{ROLLING}:static,declared,outside,{answers}" for answers in ("wide", "lone", "early")),
     *(
-        f"{ROLLING}:{shape},declared{how}"
+        f"{ROLLING}:{shape},declared{options}"
         for shape in POOLS
-        for how in ("", ",outside", ",outside,wide", ",outside,lone")
+        for options in ("", ",outside", ",outside,wide", ",outside,lone")
     ),
     f"{ROLLING}:pool,declared,outside,early",
     f"{ROLLING}:pool-beside,declared,outside,older",
 )
+"""Declared servers in each layout, and with each kind of misleading readiness check."""
 BREAKER, UPDATE, REVERT, CHECKS, CLOSED = "breaker", "update", "revert", "checks", "closed"
 TWINS, RETIRE, DRAIN = "twins", "retire", "drain"
 NO_TABLE = "outage:dynamodb"
 HANG, CUT, FLAKY, LATE = _OF_SICK_DAYS = ("hang", "cut", "flaky", "late")
 KINDS = (*BAD, BREAKER, UPDATE, REVERT, TWINS, RETIRE, DRAIN, CHECKS, CLOSED, NO_TABLE)
 KINDS += (*_OF_SICK_DAYS, *everyday.SETUPS, *everyday.DEEDS, incidents.UNREACHABLE)
-"""Further faults. ``bad:``: tasks of the new version that start from then on crash, never join,
-make the alarm fire, fail the check, or crash or hang so many seconds after they got a vote.
-``update``: somebody deploys a third revision. ``twins``: the same, at ECS's default percentages.
-``revert``: somebody deploys the first one again. ``retire``: AWS announces that it stops all tasks
-of now after so many seconds. ``drain``: the instances of ``#`` voters are drained, and terminated
-after so many seconds. No faults: ``breaker`` (ECS's circuit breaker rolls back), ``checks`` (one is
-configured) and ``closed`` (a deployment freeze, in whole minutes). ``hang``: ``#`` voters of the
-first version answer nobody any more, whatever the cluster tolerates. ``cut``: the same, but they
-answer us, and one is spared. ``flaky``: from then on we lose 2 % of the nodes' replies, by the dice
-``#``. ``late``: the first deployment begins only then. ``everyday`` and ``incidents`` have the
-others."""
+"""The kinds that rolling scenarios add to ``tests/crash/faults.py``, written ``kind@AT+SECONDS#N``.
+
+- ``bad:crashes``, ``bad:joins``, ``bad:alarm``, ``bad:check``: new-version tasks that start after
+  AT crash, never join, trigger the alarm, or fail the custom check.
+- ``bad:voter``, ``bad:hangs``: those tasks crash or hang SECONDS after they become voters.
+- ``update``: another tool deploys a third revision.
+- ``twins``: like ``update``, but with ECS's default percentages.
+- ``revert``: another tool deploys the initial revision again.
+- ``retire``: AWS announces that it will stop all current tasks in SECONDS.
+- ``drain``: the instances of N voters are drained, and terminated after SECONDS.
+- ``hang``: N old voters stop responding for good, even if that loses the quorum.
+- ``cut``: N old voters are partitioned from their peers, but still respond to the guard. The first
+  voter is never affected.
+- ``flaky``: from AT on, 2% of the nodes' responses are lost. N is the random seed.
+- ``late``: the first deployment starts at AT.
+- ``breaker``: ECS's circuit breaker is enabled, with rollback.
+- ``checks``: a custom check is configured.
+- ``closed``: a deployment freeze, in whole minutes.
+
+``everyday`` and ``incidents`` describe the remaining kinds.
+"""
 LOST_REPLIES = 0.02
 TAG_OF_IMAGE = "stable"
 APART_SECONDS = 4.0
-"""Between the updates of two services by somebody else."""
+"""The delay between another tool's updates of two services."""
 READABLE_SECONDS = 2.0
-"""From when a line is written to CloudWatch Logs until it can be read."""
+"""The delay before a line written to CloudWatch Logs can be read."""
 AUTOMATIC = Capabilities("joining", 0, True, True, automatic_promotion=True)
 _SPECS, _POLLS = FUNCTIONS_OF[ROLLING], ("PollDeployment", "PollRollback", "Repair")
 
 
 def own_faults(seed: int, begin: float, end: float, *, may_end_holds: bool) -> Schedule:
-    """What a seed adds to the faults of every engine. The nodes are replaced between these
-    seconds. A file that forbids the end of a hold gives up the guard against AWS's maintenance."""
-    dice = random.Random(f"{ROLLING} {seed}")
-    at = round(dice.uniform(begin, end), 1)
-    bad = [Fault(dice.choice(BAD), dice.choice((0, at)))] if dice.random() < 0.4 else []
-    breaker = [Fault(BREAKER, 0)] if bad and dice.random() < 0.3 else []
-    later = Fault(dice.choice((UPDATE, REVERT)), round(dice.uniform(begin, end + 60), 1))
-    others = [later] if dice.random() < 0.3 else []
-    kinds = {one.kind for one in bad}
+    """Generate a seed's rolling-specific faults. Nodes are replaced from ``begin`` to ``end``.
+
+    AWS maintenance is only added with ``may_end_holds``, because a guard that may not end a hold
+    can't protect the cluster from it.
+    """
+    rng = random.Random(f"{ROLLING} {seed}")
+    at = round(rng.uniform(begin, end), 1)
+    bad = [Fault(rng.choice(BAD), rng.choice((0, at)))] if rng.random() < 0.4 else []
+    breaker = [Fault(BREAKER, 0)] if bad and rng.random() < 0.3 else []
+    later = Fault(rng.choice((UPDATE, REVERT)), round(rng.uniform(begin, end + 60), 1))
+    others = [later] if rng.random() < 0.3 else []
+    kinds = {fault.kind for fault in bad}
     if kinds & {CRASHES_AS_VOTER, HANGS_AS_VOTER}:  # every task of the version, within the bake
-        bad = [Fault(bad[0].kind, 0, dice.choice((1, 8, 25, 60, 180, 280)))]
-    checks = FAILS_CHECK in kinds or dice.random() < 0.2
+        bad = [Fault(bad[0].kind, 0, rng.choice((1, 8, 25, 60, 180, 280)))]
+    checks = FAILS_CHECK in kinds or rng.random() < 0.2
     # A freeze of hours costs as much as twenty other runs.
-    closed = Fault(CLOSED, dice.choice((0, 60, 360)), *dice.choices((60, 900, 4 * 3600), (9, 9, 2)))
-    gates = [Fault(CHECKS, 0)] * checks + [closed] * (dice.random() < 0.15)
-    when = round(dice.uniform(0, end + 60), 1)
-    by_aws = dice.choice((Fault(RETIRE, when, 3 * 3600), Fault(DRAIN, when, 3 * 3600, 2)))
+    freeze = Fault(CLOSED, rng.choice((0, 60, 360)), *rng.choices((60, 900, 4 * 3600), (9, 9, 2)))
+    gates = [Fault(CHECKS, 0)] * checks + [freeze] * (rng.random() < 0.15)
+    when = round(rng.uniform(0, end + 60), 1)
+    maintenance = rng.choice((Fault(RETIRE, when, 3 * 3600), Fault(DRAIN, when, 3 * 3600, 2)))
     # AWS gives days, not three hours. A freeze of hours would not last for those.
-    others += [by_aws] * (dice.random() < 0.05 and may_end_holds and closed.seconds < 3600)
-    down = Fault(NO_TABLE, round(dice.uniform(0, end + 60), 1), dice.choice((20, 200, 1800)))
-    others += [down] * (dice.random() < 0.15)
+    others += [maintenance] * (rng.random() < 0.05 and may_end_holds and freeze.seconds < 3600)
+    table_outage = Fault(NO_TABLE, round(rng.uniform(0, end + 60), 1), rng.choice((20, 200, 1800)))
+    others += [table_outage] * (rng.random() < 0.15)
     return (*bad, *breaker, *others, *gates)
 
 
 class RollingDeeds(Deeds):
-    """``struck``: when a task was lost or frozen. ``deadlines``: service → from when AWS may stop
-    a task of it."""
+    """Injects the timed faults in ``KINDS``.
+
+    ``struck``: the times at which a voter was lost or stopped responding.
+    ``deadlines``: for each service, the time from which AWS may stop its tasks.
+    """
 
     _world: RollingWorld
     _service: Scheduler
@@ -157,11 +206,11 @@ class RollingDeeds(Deeds):
         self.struck: list[float] = []
         self.deadlines: dict[str, float] = {}
         self.reverted = False
-        """Whether the team or ECS has been made to go back."""
+        """Whether the schedule has let the team or ECS roll back."""
         self.new_node_was_unreachable = False
 
     def do(self, fault: Fault) -> None:
-        """Now."""
+        """Inject the fault now."""
         world, service = self._world, self._service
         self.reverted |= fault.kind in (REVERT, BREAKER, "stop:deployment")
         if fault.kind in (*everyday.SETUPS, *everyday.DEEDS):
@@ -221,8 +270,9 @@ class RollingDeeds(Deeds):
         return tasks[first:] + tasks[:first]
 
     def _sicken(self, fault: Fault) -> None:
+        """Inject a ``hang`` or ``cut`` fault."""
         service, before = self._service, self._world.watcher.voting()
-        old = self._shifted([one for one in before if one.set.made < BEGAN])
+        old = self._shifted([task for task in before if task.set.made < BEGAN])
         for task in old[fault.kind == CUT :][: fault.which]:
             node = self._cluster.at(task.address)
             node.up, node.cut = False, fault.kind == CUT
@@ -242,7 +292,7 @@ class RollingDeeds(Deeds):
             self._hub.after(fault.seconds, lambda: unreachable.discard(address))
 
     def _retire(self, tasks: list[Task], seconds: float) -> None:
-        """AWS Health delivers durably, so even a deaf guard gets the notice."""
+        """Announce a retirement. AWS Health delivery is durable, so ``deaf`` doesn't affect it."""
         date, names = self._hub.now + seconds, sorted({task.set.group for task in tasks})
         self.deadlines |= dict.fromkeys(names, date)
         named = [f"{SERVICE.cluster}|{name}" for name in names]
@@ -261,8 +311,12 @@ class RollingDeeds(Deeds):
 
 
 class RollingWorld(World):
-    """``new``: the revision of the first deployment. ``updates``: which function has updated which
-    service."""
+    """One scenario. The module docstring explains ``engine``.
+
+    ``new``: the first deployment's revision.
+    ``setup``: the schedule's scenario options, by kind.
+    ``updates``: the calling function and the service for each ``UpdateService`` call.
+    """
 
     aws_kind, watcher_kind, deeds_kind = RollingAws, RollingWatcher, RollingDeeds
     service: Scheduler
@@ -270,32 +324,37 @@ class RollingWorld(World):
     deeds: RollingDeeds
 
     def __init__(self, schedule: Schedule = (), size: int = 3, *, engine: str, **more: Any) -> None:
-        shape, *how = (engine.partition(":")[2] or next(iter(SHAPES))).split(",")
+        shape, *options = (engine.partition(":")[2] or next(iter(SHAPES))).split(",")
         self._shape = (SHAPES | JOINING | POOLS)[shape]
-        self.deploys_itself, self.is_deaf = "outside" not in how, "deaf" in how
-        self._how, self._updating = how, 0
-        self.setup = {one.kind: one for one in schedule if one.kind in everyday.SETUPS}
+        self.deploys_itself, self.is_deaf = "outside" not in options, "deaf" in options
+        self._how, self._updating = options, 0
+        self.setup = {fault.kind: fault for fault in schedule if fault.kind in everyday.SETUPS}
         self.has_given_up = False
         """Whether the team's script has timed out."""
         self._script: Iterator[float] | None = None
         self.dice: random.Random | None = None
         self.unreachable: set[str] = set()
         """The addresses of the healthy tasks that don't respond to the guard's polls."""
-        closed = (one for one in schedule if one.kind == CLOSED)
-        self.freezes = [(BEGAN + one.at, BEGAN + one.at + one.seconds) for one in closed]
+        closed = (fault for fault in schedule if fault.kind == CLOSED)
+        self.freezes = [
+            (BEGAN + freeze.at, BEGAN + freeze.at + freeze.seconds) for freeze in closed
+        ]
         self.updates: list[tuple[str, str]] = []
-        self.new = OLD if {"same", "forced"} & {*how} else f"{DEFINITION}12"
-        self.is_tagged = bool({"tagged", "forced"} & {*how})
+        self.new = OLD if {"same", "forced"} & {*options} else f"{DEFINITION}12"
+        self.is_tagged = bool({"tagged", "forced"} & {*options})
         super().__init__(schedule, size, engine=ROLLING, **more)
-        self.service.deployed = lambda one, state: self.event("ECS Deployment State Change")
+        self.service.deployed = lambda deployment, state: self.event("ECS Deployment State Change")
         self.calls.authorize = self._authorize
         source = self.aws.source
         self.service.resolve, self.service.deleted = source.version, source.deleted
-        self.service.keeps_tasks, self.service.converts = "anew" not in how, "one-way" in how
+        self.service.keeps_tasks, self.service.converts = (
+            "anew" not in options,
+            "one-way" in options,
+        )
         if self.is_tagged:
             source.revisions[OLD] = f"{REPOSITORY}:{TAG_OF_IMAGE}"
             self.service.digests = dict.fromkeys(self.service.made, DIGEST)
-        self.service.renews = "stingy" not in how and everyday.EXPIRE not in self.setup
+        self.service.renews = "stingy" not in options and everyday.EXPIRE not in self.setup
         self.service.revives = everyday.REVIVE in self.setup
         if leader := self.setup.get(incidents.LEADER):
             self.cluster.leader = self.cluster.voters()[leader.which].raft_id
@@ -316,7 +375,7 @@ class RollingWorld(World):
             self.raft.dialect = AUTOMATIC
             self.raft.admit = lambda address, via: None
             self._shortcuts = {**self._shortcuts, "quorumshift.wiring.Wiring.dialect": AUTOMATIC}
-        self.server = Server(self, how) if "declared" in how else None
+        self.server = Server(self, options) if "declared" in options else None
         if self.server:
             self.raft.drain, self.raft.done = self.server.drain, self.server.done
             self._shortcuts = {**self._shortcuts, **IN_TURN}
@@ -334,28 +393,29 @@ class RollingWorld(World):
         self.aws.tables.items["state"] = item | {"value": {"S": installed}}
 
     def _installed(self) -> GuardState:
-        """The installation has stored what ran. A case may still change that revision's image."""
+        """Return the state that ``install`` stores. A test may still change the revision's
+        image."""
         names = [*self.service.counts]
         state = GuardState(good=dict.fromkeys(names, Version(OLD)))
         if everyday.EARLIER in self.setup and not self.is_tagged:
             earlier = EarlierVersion(dict.fromkeys(names, Version(self.register(FIRST))))
             state = replace(state, earlier=(earlier,))
-        if self.setup:  # such a day may lose a task before the guard's first look
+        if self.setup:  # these scenarios may lose a task before the guard's first poll
             setup = ServiceState(self.aws._described(names[0])).setup
-            ran = Version(OLD, (Image("app", "", DIGEST),), setup=fingerprint(setup))
+            version = Version(OLD, (Image("app", "", DIGEST),), setup=fingerprint(setup))
             good = {
-                name: replace(ran, deployment=self.service.primaries[name].id) for name in names
+                name: replace(version, deployment=self.service.primaries[name].id) for name in names
             }
-            state = replace(state, good=good, setups={ran.setup: setup})
+            state = replace(state, good=good, setups={version.setup: setup})
         return state
 
     def _make_service(self) -> Scheduler:
         return Scheduler(self.hub, self.cluster, self.size, OLD, self._shape)
 
     def _make_settings(self, engine: str) -> Settings:
-        checked = any(one.kind in (CHECKS, FAILS_CHECK) for one in self.schedule)
-        table = replace(DECLARATION, empty_disk=self._shape.pooled)
-        declared = {"dialect": "declared", "raft_options": table}
+        checked = any(fault.kind in (CHECKS, FAILS_CHECK) for fault in self.schedule)
+        declaration = replace(DECLARATION, empty_disk=self._shape.pooled)
+        declared = {"dialect": "declared", "raft_options": declaration}
         policy = Policy(
             lock_minutes=60 if everyday.EXPIRE in self.setup else MAX_PROTECTION_MINUTES
         )
@@ -365,7 +425,7 @@ class RollingWorld(World):
             SERVICE,
             **(declared if "declared" in self._how else {}),
             checks=(OwnCheck("ready", "/ready"),) * checked,
-            freezes="; ".join(" - ".join(map(_minute, one)) for one in self.freezes),
+            freezes="; ".join(" - ".join(map(_format_minute, freeze)) for freeze in self.freezes),
             engine=engine,
             deployment_config=ROLLING,
             services=tuple(self.service.counts) if self._shape.per_node else (),
@@ -387,13 +447,15 @@ class RollingWorld(World):
 
     @property
     def first(self) -> Execution:
-        """The first execution that deploys or follows; a stand-in while there is none."""
-        found = (one for one in self.machines.all.values() if one.machine == DEPLOY)
-        return next(found, Execution(DEPLOY, FIRST, "", BEGAN, "NONE"))
+        """The first ``deploy`` execution, or a placeholder if none has started."""
+        executions = (
+            execution for execution in self.machines.all.values() if execution.machine == DEPLOY
+        )
+        return next(executions, Execution(DEPLOY, FIRST, "", BEGAN, "NONE"))
 
     @property
     def bad_versions(self) -> list[str]:
-        """What a fault of the first deployment's version strikes: a revision, or a digest."""
+        """The revisions, digests or security groups that a ``bad:`` fault applies to."""
         if everyday.REGROUP in self.setup:
             return [OTHER_GROUP]
         if incidents.VALUES in self.setup:
@@ -404,25 +466,25 @@ class RollingWorld(World):
 
     @property
     def is_flaky(self) -> bool:
-        """Whether we lose some of the nodes' replies."""
+        """Whether some of the nodes' responses are being lost."""
         return self.dice is not None
 
     def faults_left(self) -> bool:
-        """See there."""
+        """Whether a fault or a service update is still pending or in effect."""
         return bool(self._updating or self._script) or super().faults_left()
 
-    # Who deploys
+    # Starting deployments
 
     def begin(self, name: str, given: dict[str, Any]) -> None:
-        """See there."""
-        delay = max((one.at for one in self.schedule if one.kind == LATE), default=0)
+        """Start a deployment with the request ``given``. A ``late`` fault delays the first one."""
+        delay = max((fault.at for fault in self.schedule if fault.kind == LATE), default=0)
         if name == FIRST and delay:
             self.hub.after(delay, lambda: self._deploy(name, given))
         else:
             self._deploy(name, given)
 
     def _deploy(self, name: str, given: dict[str, Any]) -> None:
-        """Each deployment has another image."""
+        """Deploy an image whose digest is derived from ``name``."""
         same = name == FIRST and "same" in self._how
         if name == FIRST and not self.deploys_itself:
             self.deploy_as_team()
@@ -431,7 +493,7 @@ class RollingWorld(World):
             self.machines.start(DEPLOY, name, json.dumps({**image, **given}))
 
     def deploy_as_team(self) -> None:
-        """Make the day's first change with the team's tool."""
+        """Start the scenario's first deployment with the team's own tool."""
         setup, service = self.setup, self.service
         if everyday.IDLE in setup:
             return
@@ -468,8 +530,8 @@ class RollingWorld(World):
             return ""
         image = source.revisions[OLD] if self.is_tagged else f"{REPOSITORY}@{_digest(name)}"
         containers = [{"image": image}]
-        found = self.aws.source.ecs["register_task_definition"](containerDefinitions=containers)
-        return str(found["taskDefinition"]["taskDefinitionArn"])
+        response = self.aws.source.ecs["register_task_definition"](containerDefinitions=containers)
+        return str(response["taskDefinition"]["taskDefinitionArn"])
 
     def edit(self, value: str) -> str:
         """Register the first image with this value of a variable, and return the revision."""
@@ -478,8 +540,8 @@ class RollingWorld(World):
             "image": source.revisions[OLD],
             "environment": [{"name": "HEAP", "value": value}],
         }
-        found = source.ecs["register_task_definition"](containerDefinitions=[container])
-        return str(found["taskDefinition"]["taskDefinitionArn"])
+        response = source.ecs["register_task_definition"](containerDefinitions=[container])
+        return str(response["taskDefinition"]["taskDefinitionArn"])
 
     def revert(self) -> str:
         """Give the first image its tag again, and return the revision that deploys it."""
@@ -488,8 +550,8 @@ class RollingWorld(World):
 
     def image_of(self, revision: str) -> str:
         """The image of a revision (its ARN)."""
-        found = self.aws.source.ecs["describe_task_definition"](taskDefinition=revision)
-        return str(found["taskDefinition"]["containerDefinitions"][0]["image"])
+        response = self.aws.source.ecs["describe_task_definition"](taskDefinition=revision)
+        return str(response["taskDefinition"]["containerDefinitions"][0]["image"])
 
     def update_all(
         self,
@@ -497,8 +559,11 @@ class RollingWorld(World):
         percent: tuple[int, int] | None = None,
         security_group: str = FIRST_GROUP,
     ) -> None:
-        """Somebody else deploys it to one service after the other. Without a revision, each service
-        is forced to deploy the one that it has. That ends a script which still runs."""
+        """Deploy a revision to every service, a few seconds apart, as another tool would.
+
+        An empty revision forces a new deployment of the current one. Any running ``chain`` script
+        is cancelled.
+        """
         self._script = None
 
         def update(name: str) -> None:
@@ -511,7 +576,7 @@ class RollingWorld(World):
             self._updating += 1
             self.hub.after(number * APART_SECONDS, functools.partial(update, name))
 
-    # What AWS does by itself
+    # Events and responses from AWS
 
     def event(self, kind: str) -> None:
         """Have ECS send an event of this type."""
@@ -531,7 +596,7 @@ class RollingWorld(World):
         self.event("ECS Task State Change")
         service = self.service
         if service.flaws.get(task) == ALARMS:
-            fires = any(service.flaws.get(one) == ALARMS for one in service.tasks)
+            fires = any(service.flaws.get(other) == ALARMS for other in service.tasks)
             (self.aws.alarms.add if fires else self.aws.alarms.discard)(ALARM)
             service.touch()
 
@@ -557,21 +622,24 @@ class RollingWorld(World):
         return replace(view, reports=reports)
 
     def _query_nodes(self, addresses: Sequence[str]) -> RaftView:
-        """Static members are listed by DNS name, and answer at it too."""
-        lost = {one for one in addresses if self.dice and self.dice.random() < LOST_REPLIES}
-        addresses = [one for one in addresses if one not in lost | self.unreachable]
+        """Observe the nodes. Static members are listed by DNS name, and respond at that name
+        too."""
+        lost = {address for address in addresses if self.dice and self.dice.random() < LOST_REPLIES}
+        addresses = [address for address in addresses if address not in lost | self.unreachable]
         if not self._shape.static:
             return super()._observe(addresses)
         nodes = self.service.nodes
-        at = {f"{name}.sample.local": node.address for name, node in nodes.items()}
+        ips = {f"{name}.sample.local": node.address for name, node in nodes.items()}
         names = {node.raft_id: f"{name}.sample.local" for name, node in nodes.items()}
-        addresses = [one for one in addresses if at.get(one) not in self.unreachable]
-        view = self.raft.observe([at.get(one, one) for one in addresses])
-        asked = {one: view.reports.get(at.get(one, one)) for one in addresses}
+        addresses = [address for address in addresses if ips.get(address) not in self.unreachable]
+        view = self.raft.observe([ips.get(address, address) for address in addresses])
+        reports = {address: view.reports.get(ips.get(address, address)) for address in addresses}
         return replace(
             view,
-            members=tuple(replace(one, address=names[one.raft_id]) for one in view.members),
-            reports={address: report for address, report in asked.items() if report},
+            members=tuple(
+                replace(member, address=names[member.raft_id]) for member in view.members
+            ),
+            reports={address: report for address, report in reports.items() if report},
         )
 
     def _step(self, operation: str, whom: str, do: Callable[[], Any], sent: int = 0) -> Any:
@@ -594,8 +662,10 @@ class RollingWorld(World):
             )
             return {}
         if operation == "update_service":
-            by = next(one.by for one in reversed(self.calls.made) if one.operation == operation)
-            self.updates.append((by, given["service"]))
+            caller = next(
+                call.by for call in reversed(self.calls.made) if call.operation == operation
+            )
+            self.updates.append((caller, given["service"]))
         return super()._call(api, operation, given)
 
     def _is_over(self) -> bool:
@@ -609,7 +679,7 @@ class RollingWorld(World):
 
 
 def retirement(resources: list[str], date: float, **detail: Any) -> dict[str, Any]:
-    """AWS Health's notice, with the fields of the guide's sample that matter."""
+    """Build an AWS Health retirement event, with the relevant fields of the guide's sample."""
     start = format_datetime(datetime.fromtimestamp(date, UTC), usegmt=True)
     usual = {"eventTypeCode": "AWS_ECS_TASK_PATCHING_RETIREMENT", "eventRegion": "us-east-1"}
     return {
@@ -620,7 +690,7 @@ def retirement(resources: list[str], date: float, **detail: Any) -> dict[str, An
     }
 
 
-def _minute(at: float) -> str:
+def _format_minute(at: float) -> str:
     return f"{datetime.fromtimestamp(at, UTC):%Y-%m-%d %H:%M}"
 
 
