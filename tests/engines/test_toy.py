@@ -1,4 +1,5 @@
-"""A new engine is one folder, ``toy/``, its CDK module, and one line in the registry."""
+"""Tests that a new engine needs only a package (``toy/`` here), a CDK module and a registry
+entry."""
 
 import sys
 from unittest.mock import Mock
@@ -27,12 +28,12 @@ def configuration(monkeypatch):
     return load(SMALLEST, TOY)
 
 
-def test_without_its_line_it_is_unknown():
+def test_unregistered_engine_is_rejected():
     with pytest.raises(InvalidConfiguration, match=r"deployment\.engine"):
         load(SMALLEST, TOY)
 
 
-def test_a_use_case_runs_on_its_adapters(configuration):
+def test_stopping_a_deployment_uses_the_new_engines_adapter(configuration):
     store = {"d-1": DeploymentStatus.RUNNING.value}
     ssm = Mock(
         get_parameter=lambda Name: store[Name],
@@ -46,25 +47,27 @@ def test_a_use_case_runs_on_its_adapters(configuration):
     assert (was_running, deployment.progress) == (True, DeploymentStatus.STOPPED)
 
 
-def test_functions_get_its_actions_and_no_other_engines(configuration):
+def test_lambda_functions_get_only_the_new_engines_iam_actions(configuration):
     specs = build_engine_specs(registry.engine(configuration.deployment.engine))
     assert specs["StopDeployment"].actions == ("ssm:GetParameter", "ssm:PutParameter")
     assert not [one for spec in specs.values() for one in spec.actions if "Deployment" in one]
 
 
-def test_doctor_expects_its_hooks_and_a_load_balancer(configuration):
+def test_doctor_expects_hooks_and_a_load_balancer_for_the_new_engine(configuration):
     expected = Expected(configuration, "", Mock(), {})
     assert (expected.engine.subjects, len(expected.hooks)) == ((traffic,), 5)
 
 
-def test_a_step_of_blue_green_refuses_another_engine():
+def test_blue_green_starter_is_unavailable_with_the_rolling_engine():
     rolling = Wiring(Settings.unprovisioned(load(ROLLING)), Mock())
     with pytest.raises(InvalidConfiguration, match="to be a blue/green engine"):
         _ = rolling.starter
 
 
 @pytest.mark.slow
-def test_its_stacks_have_its_resources_and_grants(configuration, tmp_path, monkeypatch):
+def test_stacks_contain_the_new_engines_resources_and_permissions(
+    configuration, tmp_path, monkeypatch
+):
     from infra.bundled_node import use_bundled_node
 
     use_bundled_node()

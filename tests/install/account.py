@@ -1,4 +1,4 @@
-"""An account in which guards are installed, as CloudFormation and Lambda describe them."""
+"""Provides a fake AWS account with installed guards, as CloudFormation and Lambda describe them."""
 
 from __future__ import annotations
 
@@ -15,15 +15,20 @@ NODES = ("db-1", "db-2", "db-3")
 
 
 def template_of(configuration, *, stored=True, place=""):
-    """What the commands read of a guard's template. ``test_template.py`` has the real one."""
+    """Return the parts of a guard's template that the commands read. ``test_template.py`` tests the
+    real one.
+
+    ``stored`` is whether it includes the configuration, and ``place`` is its path in a user's CDK
+    app.
+    """
     names, variables = configuration.names, Settings.unprovisioned(configuration).environment()
     function = {"FunctionName": names.function("Observe"), "Environment": {"Variables": variables}}
-    notes = (
+    metadata = (
         {GUARD_CONFIG_KEY: as_stored(configuration), CDK_PATH_KEY: place + names.stack}
         if stored
         else {}
     )
-    return {"Resources": {"Observe": {"Properties": function}, "Table": {"Metadata": notes}}}
+    return {"Resources": {"Observe": {"Properties": function}, "Table": {"Metadata": metadata}}}
 
 
 def stack_of(name):
@@ -38,34 +43,37 @@ def stack_of(name):
 
 
 class GuardedAccount(RollingAccount):
-    """Each ECS cluster has the services db-1 to db-3. ``templates``: by the name of the stack."""
+    """Every ECS cluster has the services db-1 to db-3, except the clusters in ``gone``.
+    ``templates`` is keyed by stack name."""
 
     def __init__(self):
         super().__init__(*NODES)
         self.templates, self.gone = {}, set()
         self.dashboards = set()
 
-    def draft(self, file, cluster="main", **replaced):
-        """Run ``init``, and replace some words in the file. Returns what it has printed."""
-        code, said = self.init(file, f"{cluster}/{','.join(NODES)}")
-        assert code == 0, said
-        for old, new in replaced.values():
+    def draft(self, file, cluster="main", **replacements):
+        """Run ``init``, apply each ``(old, new)`` replacement to the file, and return ``init``'s
+        stderr."""
+        code, stderr = self.init(file, f"{cluster}/{','.join(NODES)}")
+        assert code == 0, stderr
+        for old, new in replacements.values():
             text = file.read_text()
             assert old in text
             file.write_text(text.replace(old, new, 1))
-        return said
+        return stderr
 
-    def guard(self, file, **how):
+    def guard(self, file, **template_options):
+        """Make the file's guard appear to be installed."""
         configuration = load(file)
-        self.templates[configuration.names.stack] = template_of(configuration, **how)
+        self.templates[configuration.names.stack] = template_of(configuration, **template_options)
         self.stacks[configuration.names.stack] = {"Stacks": [stack_of(configuration.names.root)]}
 
     def api(self, service):
         api = super().api(service)
         if service == "cloudformation":  # botocore parses a template that is JSON
-            ask = api.get_template
-            api.get_template = lambda **one: {
-                "TemplateBody": json.loads(ask(**one)["TemplateBody"])
+            get_template = api.get_template
+            api.get_template = lambda **request: {
+                "TemplateBody": json.loads(get_template(**request)["TemplateBody"])
             }
         return api
 
@@ -75,20 +83,31 @@ class GuardedAccount(RollingAccount):
         def stacks(StackName=None):
             if StackName:
                 return answers["describe_stacks"](StackName)
-            return {"Stacks": [one["Stacks"][0] for one in self.stacks.values()]}
+            return {"Stacks": [response["Stacks"][0] for response in self.stacks.values()]}
 
         def template(StackName):
-            found = self.templates.get(StackName)
-            return {"TemplateBody": json.dumps(found)} if found else refusal("ValidationError")
+            body = self.templates.get(StackName)
+            return {"TemplateBody": json.dumps(body)} if body else refusal("ValidationError")
 
         def function(FunctionName):
-            each = (one["Resources"]["Observe"]["Properties"] for one in self.templates.values())
-            found = next((one for one in each if one["FunctionName"] == FunctionName), None)
-            return {"Configuration": found} if found else answers["get_function"]
+            functions = (
+                body["Resources"]["Observe"]["Properties"] for body in self.templates.values()
+            )
+            match = next(
+                (
+                    properties
+                    for properties in functions
+                    if properties["FunctionName"] == FunctionName
+                ),
+                None,
+            )
+            return {"Configuration": match} if match else answers["get_function"]
 
-        def services(cluster, **given):
+        def services(cluster, **request):
             return (
-                {"services": []} if cluster in self.gone else answers["describe_services"](**given)
+                {"services": []}
+                if cluster in self.gone
+                else answers["describe_services"](**request)
             )
 
         return answers | {

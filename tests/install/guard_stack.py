@@ -1,4 +1,4 @@
-"""TODO"""
+"""Provides the synthesized stack of the sample guard."""
 
 from __future__ import annotations
 
@@ -10,10 +10,15 @@ from tests.synthesized import (
 
 
 def stack(keys, kept_log=""):
-    (found,) = stacks_of(synthesized(ROLLING, keys), kept_log)
-    return found
+    """Return the stack with these configuration overrides. ``kept_log`` is a log group that an
+    earlier guard left behind."""
+    (guard_stack,) = stacks_of(synthesized(ROLLING, keys), kept_log)
+    return guard_stack
 
 
 def properties(keys, kind=""):
+    """Return the properties of each resource whose type ends with ``kind``."""
     resources = stack(keys).template["Resources"].values()
-    return [one.get("Properties", {}) for one in resources if one["Type"].endswith(kind)]
+    return [
+        resource.get("Properties", {}) for resource in resources if resource["Type"].endswith(kind)
+    ]

@@ -1,4 +1,4 @@
-"""TODO"""
+"""Evaluates IAM policies, and lists the actions that commands need."""
 
 from __future__ import annotations
 
@@ -20,22 +20,24 @@ def arn_for(action, resource):
 
 
 def allows(policy, action, resource=None, context=None):
-    """Without a resource: whether the action is allowed on any."""
+    """Return whether the policy allows the action on ``resource``, or on any resource if that is
+    omitted."""
     if resource is None:
-        patterns = (one for statement in policy["Statement"] for one in statement["Action"])
-        return any(fnmatch.fnmatchcase(action, one) for one in patterns)
-    given = {key: [value] for key, value in (context or {}).items()}
+        patterns = (pattern for statement in policy["Statement"] for pattern in statement["Action"])
+        return any(fnmatch.fnmatchcase(action, pattern) for pattern in patterns)
+    context_values = {key: [value] for key, value in (context or {}).items()}
     with mock.patch("awsstage.iam.simulator.policies_of", return_value=[json.dumps(policy)]):
-        result = SimulatorEngine().result("role", action, arn_for(action, resource), given)
+        result = SimulatorEngine().result("role", action, arn_for(action, resource), context_values)
     return result["EvalDecision"] == "allowed"
 
 
 def needed(*verbs):
-    found = {
-        one
+    """Return the IAM actions that these commands and ``doctor`` need, except for CodeDeploy's."""
+    actions = {
+        action
         for names, needs in COMMANDS.items()
         if {*names} & {*verbs}
-        for one in needs.list_actions()
+        for action in needs.list_actions()
     }
-    found |= {action for query in list_all_queries() for action in query.actions}
-    return {one for one in found if not one.startswith("codedeploy:")}
+    actions |= {action for query in list_all_queries() for action in query.actions}
+    return {action for action in actions if not action.startswith("codedeploy:")}

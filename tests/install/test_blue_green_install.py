@@ -1,4 +1,9 @@
-"""``install`` refuses what would harm a blue/green service, and recovers from its own failures."""
+"""Tests that ``install`` refuses changes that would harm a blue/green service, and recovers from
+its own failures.
+
+``miniature.run`` checks a command's exit code and returns its output. ``miniature.refuse`` also
+checks that no stack changed.
+"""
 
 import json
 from dataclasses import replace
@@ -69,7 +74,8 @@ def test_a_change_set_with_a_new_import_is_created_after_its_export(miniature, a
 
 
 def test_a_failed_install_can_be_run_again(miniature):
-    """The log group outlasts the rollback, and the protected load balancer makes it fail."""
+    """The log group survives the stack's rollback, and the protected load balancer makes that
+    rollback fail."""
     group = f"/ecs/{miniature.name}"
     miniature.resources["service"] = resources = {
         "Logs": resource("Logs::LogGroup", LogGroupName=group) | {"DeletionPolicy": "Retain"},
@@ -117,7 +123,9 @@ def test_names_that_are_taken_are_listed_before_anything_is_created(miniature):
         ("deployment", "Service {}: the guard of its rolling deployments", "", "for rolling"),
     ],
 )
-def test_other_tools_stacks_are_refused(miniature, part, description, bucket, expected):
+def test_install_and_uninstall_refuse_stacks_that_they_do_not_manage(
+    miniature, part, description, bucket, expected
+):
     name = miniature.name
     template = {
         "Description": description.format(name),

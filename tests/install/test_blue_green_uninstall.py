@@ -1,4 +1,8 @@
-"""``uninstall`` deletes a blue/green service only when told to, and never an adopted one."""
+"""Tests that ``uninstall`` deletes a blue/green service only on request, and never an adopted one.
+
+``miniature.run`` checks a command's exit code and returns its output. ``miniature.refuse`` also
+checks that no stack changed.
+"""
 
 import json
 
@@ -22,11 +26,13 @@ INSTALL = "install --yes"
 
 @pytest.fixture
 def delete(miniature):
+    """The command line that uninstalls the stacks and deletes the service."""
     return f"uninstall --yes --delete-service {miniature.name}"
 
 
 @pytest.fixture
 def adopted(miniature):
+    """The ``miniature`` stacks, with an ECS service that was created outside them."""
     del miniature.resources["service"]
     miniature.stage.create(1, "ECS")
     until(lambda: miniature.stage.described()["deployments"][0]["rolloutState"] == "COMPLETED")
@@ -40,7 +46,9 @@ def lock_tasks(stage):
     return tasks
 
 
-def test_deleting_a_service_needs_its_name_whatever_the_file_says(miniature, delete):
+def test_deleting_a_service_requires_its_name_even_if_the_configuration_is_edited(
+    miniature, delete
+):
     miniature.run(INSTALL)
     assert "doesn't match service.name" in miniature.refuse(f"{delete}x", 2)
     miniature.edit({f"adopt.{key}": value for key, value in ADOPT_EVERYTHING.items()})
@@ -123,7 +131,7 @@ def test_deleting_a_service_stops_its_handover(miniature, delete, aws):
     assert calls.index("StopExecution") < calls.index("DeleteStack")
 
 
-def test_a_late_lock_does_not_block_the_deletion(miniature, delete, monkeypatch):
+def test_lock_taken_during_uninstall_does_not_block_the_deletion(miniature, delete, monkeypatch):
     def lock_and_delete(stacks, stack):
         if stack.name.endswith("-deployment"):
             lock_tasks(miniature.stage)

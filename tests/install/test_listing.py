@@ -1,4 +1,10 @@
-"""``quorumshift list``, against the crash matrix's world."""
+"""Tests the rows of ``quorumshift list``, and how it finds unguarded clusters.
+
+Setups such as ``static`` (one service per node, with static membership) and ``older``
+(``roll_back_others`` is unset, so a failed deployment is held) are explained in
+``tests/engines/rolling/terminal.py``. ``Fault(HANG, 0, which=2)`` hangs two voters. The first
+argument of ``run`` and ``json`` is the expected exit code.
+"""
 
 from __future__ import annotations
 
@@ -22,61 +28,62 @@ from tests.engines.rolling.terminal import terminal
 pytestmark = pytest.mark.extended
 
 
-def rows(at, *more):
-    """The world has no threads, so the guards are read one after the other."""
-    world, pool = at.world, mock.Mock(map=map)
-    guards = [InstalledGuard("sample", world.settings.environment(), "0.3.0"), *more]
+def rows(cli, *other_guards):
+    """Return the rows of the simulated guard (as release 0.3.0) and ``other_guards``. The
+    simulation has no threads, so they are read in sequence."""
+    world, pool = cli.world, mock.Mock(map=map)
+    guards = [InstalledGuard("sample", world.settings.environment(), "0.3.0"), *other_guards]
 
     def read():
         world.functions.running[id(getcurrent())] = Invocation("command", world.hub.now)
         return read_guard_rows(guards, lambda name, *_: world.calls.client(name))
 
-    with mock.patch("quorumshift.cli.listing.ThreadPoolExecutor") as made:
-        made.return_value = contextlib.nullcontext(pool)
+    with mock.patch("quorumshift.cli.listing.ThreadPoolExecutor") as executor_class:
+        executor_class.return_value = contextlib.nullcontext(pool)
         process = world.hub.spawn(read)
-        at.until(lambda: process.over)
+        cli.until(lambda: process.over)
     assert not process.error, process.error
     return process.value
 
 
-def shown(at):
-    (row,) = rows(at)
+def shown(cli):
+    (row,) = rows(cli)
     return row.quorum, row.healthy, row.nodes, row.phase, row.trouble
 
 
 @pytest.mark.parametrize("shape", ["static", "double"])
-def test_each_phase_is_shown(tmp_path, shape):
-    with terminal(f"{shape},outside,older", tmp_path) as at:
-        at.wait(700)
-        assert shown(at) == (True, 3, 3, "idle", "")
-        at.somebody_deploys()
-        at.wait(10)
-        assert shown(at)[3] == "deploying"
-        at.world.deeds.do(Fault("alarm", 0, 900))
-        at.until_ended()
-        assert shown(at)[3] == "held"
-        at.run(0, "stop --no-wait")
-        assert shown(at)[3] == "rolling back"
+def test_list_shows_the_idle_deploying_held_and_rolling_back_phases(tmp_path, shape):
+    with terminal(f"{shape},outside,older", tmp_path) as cli:
+        cli.wait(700)
+        assert shown(cli) == (True, 3, 3, "idle", "")
+        cli.somebody_deploys()
+        cli.wait(10)
+        assert shown(cli)[3] == "deploying"
+        cli.world.deeds.do(Fault("alarm", 0, 900))
+        cli.until_ended()
+        assert shown(cli)[3] == "held"
+        cli.run(0, "stop --no-wait")
+        assert shown(cli)[3] == "rolling back"
 
 
 def test_list_status_and_the_newest_message_agree_on_an_outage(tmp_path):
-    with terminal("static,outside", tmp_path) as at:
-        at.wait(700)
-        at.world.deeds.do(Fault(HANG, 0, which=2))
-        at.wait(700)
-        (row,) = rows(at)
-        status = at.json(0, "status")
+    with terminal("static,outside", tmp_path) as cli:
+        cli.wait(700)
+        cli.world.deeds.do(Fault(HANG, 0, which=2))
+        cli.wait(700)
+        (row,) = rows(cli)
+        status = cli.json(0, "status")
         assert (row.quorum, status["quorum"], row.reported) == (False, False, ("outage",))
-        assert f"it has lost its quorum. Next: {status['next']}" in at.message("")
-        at.world.watcher.wrong.clear()
+        assert f"it has lost its quorum. Next: {status['next']}" in cli.message("")
+        cli.world.watcher.wrong.clear()
 
 
-def test_a_deleted_table_is_named_unless_the_guard_is_older(tmp_path):
-    with terminal("static,outside", tmp_path) as at:
-        at.world.aws.operations["dynamodb"]["get_item"] = mock.Mock(
+def test_missing_dynamodb_table_is_reported_unless_the_guard_predates_the_table(tmp_path):
+    with terminal("static,outside", tmp_path) as cli:
+        cli.world.aws.operations["dynamodb"]["get_item"] = mock.Mock(
             side_effect=refusal("ResourceNotFoundException")
         )
-        old, new = rows(at, InstalledGuard("sample", at.world.settings.environment(), "0.4.0"))
+        old, new = rows(cli, InstalledGuard("sample", cli.world.settings.environment(), "0.4.0"))
         assert (old.trouble, new.trouble.startswith("The guard's DynamoDB table is missing")) == (
             "",
             True,
@@ -84,18 +91,18 @@ def test_a_deleted_table_is_named_unless_the_guard_is_older(tmp_path):
 
 
 def test_a_lost_quorum_an_unlock_and_a_broken_guard_are_shown(tmp_path):
-    with terminal("static,outside", tmp_path) as at:
-        at.wait(700)
-        at.world.deeds.do(Fault(HANG, 0, which=2))
-        at.wait(20)
-        at.run(0, "unlock node-1 --yes")
-        own, broken = rows(at, InstalledGuard("broken", {}))
+    with terminal("static,outside", tmp_path) as cli:
+        cli.wait(700)
+        cli.world.deeds.do(Fault(HANG, 0, which=2))
+        cli.wait(20)
+        cli.run(0, "unlock node-1 --yes")
+        own, broken = rows(cli, InstalledGuard("broken", {}))
         assert (own.quorum, own.phase, own.trouble) == (False, "unlocked", "")
         assert "Lambda functions were not found" in broken.trouble
-        at.world.watcher.wrong.clear()
+        cli.world.watcher.wrong.clear()
 
 
-def test_what_looks_like_a_cluster_is_found_on_every_page_unless_it_has_a_guard():
+def test_unguarded_clusters_are_found_across_all_pages_of_services():
     account = RollingAccount("db-1", "db-2", "db-3")
     others = {
         "bus": ("nats:2", 5),
@@ -109,9 +116,9 @@ def test_what_looks_like_a_cluster_is_found_on_every_page_unless_it_has_a_guard(
         account.app_of(name).update(image=image, portMappings=[])
 
     def listed(nextToken="0", **_):
-        arns, at = [one["serviceArn"] for one in account.services.values()], int(nextToken)
-        return {"serviceArns": arns[at : at + 2]} | (
-            {"nextToken": str(at + 2)} if arns[at + 2 :] else {}
+        arns, offset = [one["serviceArn"] for one in account.services.values()], int(nextToken)
+        return {"serviceArns": arns[offset : offset + 2]} | (
+            {"nextToken": str(offset + 2)} if arns[offset + 2 :] else {}
         )
 
     answers = {"list_clusters": {"clusterArns": ["arn:cluster/main"]}, "list_services": listed}

@@ -1,4 +1,9 @@
-"""A guard belongs to its ECS cluster and services, and what is installed is the truth."""
+"""Tests that a guard is tied to its ECS cluster and services, and that commands use its installed
+configuration.
+
+``account.draft`` writes a configuration file with ``init``, and ``account.guard`` makes that file's
+guard appear installed. Exit code 2 means invalid usage, and 4 means refused.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +22,7 @@ from tests.install.account import GuardedAccount
 pytestmark = pytest.mark.extended
 
 SYNTHESIZES = 77
-"""What ``install`` ends with here once nothing has refused it."""
+"""The exit code of the stubbed CDK synthesis, which ``install`` reaches if no check refuses."""
 APPROVES = ("[deployment]\n", '[deployment]\napprove = ["before-handover"]\n')
 WITHOUT_REGION = ("by_region = true\n", "")
 AS_BEFORE = ("by_guard = true\n", "")
@@ -25,15 +30,15 @@ AS_BEFORE = ("by_guard = true\n", "")
 
 @pytest.fixture
 def account(monkeypatch):
-    found = GuardedAccount()
+    fake_account = GuardedAccount()
     monkeypatch.setattr(
         "quorumshift.cli.commands.install.installer.run_module", lambda *_: SYNTHESIZES
     )
     monkeypatch.setattr(
         "quorumshift.adapters.aws.account.Account.client",
-        lambda _, service, *more: Client(lambda: found.api(service)),
+        lambda _, service, *more: Client(lambda: fake_account.api(service)),
     )
-    return found
+    return fake_account
 
 
 @pytest.fixture
@@ -52,11 +57,13 @@ def install(account, file, *options):
 
 
 def service(verb="status", **options):
-    given = {"verb": verb, "region": REGION, "profile": None, "guard": None, **options}
-    return Service(argparse.Namespace(**given))
+    arguments = {"verb": verb, "region": REGION, "profile": None, "guard": None, **options}
+    return Service(argparse.Namespace(**arguments))
 
 
-def test_init_gives_the_same_services_of_another_cluster_a_guard_of_their_own(account, prod, other):
+def test_init_picks_a_new_guard_name_for_same_named_services_in_another_cluster(
+    account, prod, other
+):
     account.draft(prod)
     account.guard(prod)
     assert "because main/db-1,db-2,db-3 already has a guard named db" in account.draft(
@@ -74,12 +81,12 @@ def test_no_command_touches_the_guard_of_another_cluster(account, prod, other, l
     account.draft(other, "staging")
     account.draft(prod)
     account.guard(prod, stored=stored)
-    code, _, said = run(account, other, *line.split())
+    code, _, output = run(account, other, *line.split())
     assert code == 2
-    assert "guard db already protects main/db-1,db-2,db-3, but this" in said
+    assert "guard db already protects main/db-1,db-2,db-3, but this" in output
 
 
-def test_a_guard_moves_once_its_services_are_gone(account, prod, other):
+def test_guard_can_move_to_another_ecs_cluster_once_its_services_are_deleted(account, prod, other):
     account.draft(other, "new")
     account.draft(prod)
     account.guard(prod)
@@ -87,73 +94,75 @@ def test_a_guard_moves_once_its_services_are_gone(account, prod, other):
     assert install(account, other)[0] == SYNTHESIZES
 
 
-def test_no_service_gets_two_guards(account, prod, other):
+def test_install_refuses_a_second_guard_for_the_same_services(account, prod, other):
     account.draft(other, name=('name = "db"', 'name = "second"'))
     account.draft(prod)
     account.guard(prod)
-    code, said = install(account, other)
+    code, output = install(account, other)
     assert code == 4
-    assert "Guard db already protects main/db-1,db-2,db-3" in said
+    assert "Guard db already protects main/db-1,db-2,db-3" in output
 
 
-def test_no_two_guards_share_a_table_and_the_advice_parts_them(account, prod, other):
+def test_install_refuses_a_table_name_collision_until_by_guard_is_set(account, prod, other):
     account.draft(prod, key=AS_BEFORE)
     account.guard(prod)
     account.draft(other, "staging", key=("by_guard = true", "by_guard = false"))
-    code, said = install(account, other)
+    code, output = install(account, other)
     assert code == 4
-    assert "name db-1 for its DynamoDB table and log group. Set names.by_guard = true." in said
+    assert "name db-1 for its DynamoDB table and log group. Set names.by_guard = true." in output
     other.write_text(other.read_text().replace("by_guard = false", "by_guard = true"))
     assert install(account, other)[0] == SYNTHESIZES
 
 
-def test_an_installed_guard_keeps_its_names(account, prod, other):
+def test_install_refuses_to_change_by_guard_on_an_installed_guard(account, prod, other):
     account.draft(other)
     account.draft(prod, key=AS_BEFORE)
     account.guard(prod, stored=False)
-    code, said = install(account, other)
+    code, output = install(account, other)
     assert code == 4
-    assert "would lose the guard's stored records. Set it back to false" in said
+    assert "would lose the guard's stored records. Set it back to false" in output
     account.draft(again := other.with_name("again.toml"))
     assert install(account, again)[0] == SYNTHESIZES
 
 
 @pytest.mark.parametrize("by_region", [True, False])
-def test_an_installed_guard_keeps_its_dashboard_and_its_role(account, prod, other, by_region):
+def test_install_refuses_to_change_by_region_on_an_installed_guard(account, prod, other, by_region):
     installed, changed = (prod, other) if by_region else (other, prod)
     account.draft(prod)
     account.draft(other, key=WITHOUT_REGION)
     account.guard(installed)
     assert service(guard="db").names.by_region is by_region
-    code, said = install(account, changed)
+    code, output = install(account, changed)
     assert code == 4
-    assert f"Actions role. Set it back to {str(by_region).lower()}" in said
+    assert f"Actions role. Set it back to {str(by_region).lower()}" in output
     account.draft(again := other.with_name("again.toml"))
     assert install(account, again)[0] == SYNTHESIZES
 
 
-def test_a_dashboard_of_the_same_name_is_in_the_way_only_of_an_earlier_file(account, prod, other):
+def test_dashboard_name_collision_blocks_a_first_install_only_without_by_region(
+    account, prod, other
+):
     account.dashboards.add("db")
     account.draft(prod)
     assert install(account, prod)[0] == SYNTHESIZES
     account.draft(other, key=WITHOUT_REGION)
-    code, said = install(account, other)
+    code, output = install(account, other)
     assert code == 4
-    assert "Set names.by_region = true" in said
+    assert "Set names.by_region = true" in output
     account.guard(other)
     assert install(account, other)[0] == SYNTHESIZES
 
 
 @pytest.mark.parametrize(("command", "there"), [("install", "deploy"), ("uninstall", "destroy")])
-def test_a_stack_of_the_teams_own_app_is_left_to_it(account, prod, command, there):
+def test_install_and_uninstall_refuse_a_stack_from_the_users_cdk_app(account, prod, command, there):
     account.draft(prod)
     account.guard(prod, place="Orders/")
-    code, _, said = run(account, prod, command, "--yes")
+    code, _, output = run(account, prod, command, "--yes")
     assert code == 2
-    assert f"your own CDK app. Run `cdk {there}` in that app" in said
+    assert f"your own CDK app. Run `cdk {there}` in that app" in output
 
 
-def test_a_command_acts_on_what_is_installed_and_says_that_the_file_differs(
+def test_commands_use_the_installed_configuration_and_warn_if_the_file_differs(
     account, prod, other, capsys
 ):
     account.draft(other, key=APPROVES)
@@ -165,7 +174,7 @@ def test_a_command_acts_on_what_is_installed_and_says_that_the_file_differs(
     assert service("doctor", config=other).configuration == load(other)
 
 
-def test_without_the_right_to_ask_it_believes_its_file(account, prod, other):
+def test_commands_use_the_local_file_if_get_template_is_denied(account, prod, other):
     account.draft(other, key=APPROVES)
     account.draft(prod)
     account.guard(prod)
@@ -176,7 +185,7 @@ def test_without_the_right_to_ask_it_believes_its_file(account, prod, other):
     assert service(config=other).configuration == load(other)
 
 
-def test_uninstall_goes_on_with_the_policy_of_an_earlier_release(account, prod):
+def test_uninstall_warns_if_an_older_policy_denies_get_template(account, prod):
     account.draft(prod)
     account.guard(prod)
     answers = account._answers()
@@ -186,7 +195,7 @@ def test_uninstall_goes_on_with_the_policy_of_an_earlier_release(account, prod):
     )
 
 
-def test_a_guard_is_named_without_a_file(account, prod):
+def test_guard_option_loads_the_configuration_from_the_installed_stack(account, prod):
     account.draft(prod, key=APPROVES)
     with pytest.raises(InvalidRequest, match="no guard named 'db' in us-east-1"):
         service(guard="db")
@@ -197,7 +206,7 @@ def test_a_guard_is_named_without_a_file(account, prod):
     assert service(guard="db").configuration == load(prod)
 
 
-# Guard first
+# Which findings block an installation
 
 
 def in_two_zones(account):
@@ -214,24 +223,24 @@ RISKS = {
 
 
 @pytest.mark.parametrize("name", RISKS)
-def test_a_risk_of_the_cluster_is_shown_and_refuses_nothing(account, prod, name):
+def test_cluster_risks_are_reported_but_do_not_block_install(account, prod, name):
     RISKS[name](account)
     account.draft(prod)
-    code, said = install(account, prod)
+    code, output = install(account, prod)
     assert code == SYNTHESIZES
-    assert f"don't block installation: {name}. Fix them once" in said
+    assert f"don't block installation: {name}. Fix them once" in output
 
 
-def test_what_the_guard_needs_refuses_unless_it_is_skipped(account, prod):
+def test_failed_required_check_blocks_install_unless_it_is_skipped(account, prod):
     account.draft(prod)
     account.app_of("db-2")["portMappings"] = [{"containerPort": 4180}]
-    code, said = install(account, prod)
-    assert (code, said.endswith("incorrect result, add --skip-check server")) == (4, True)
+    code, output = install(account, prod)
+    assert (code, output.endswith("incorrect result, add --skip-check server")) == (4, True)
     assert install(account, prod, "--skip-check", "zones")[0] == 4
     assert install(account, prod, "--skip-check", "server")[0] == SYNTHESIZES
 
 
-def test_it_says_when_nobody_would_get_the_messages(account, prod, other):
+def test_install_warns_if_no_one_would_receive_notifications(account, prod, other):
     account.draft(prod)
     account.draft(other, key=("# email =", "email ="))
     assert ["No one will receive" in install(account, one)[1] for one in (prod, other)] == [

@@ -1,5 +1,8 @@
-"""The policies that ``quorumshift policy`` prints. tests/rehearsal/test_restricted_account.py uses
-them."""
+"""Tests the IAM policies that ``quorumshift policy`` prints.
+
+The sample guard is named ``keeper``, and protects ``zk-1`` to ``zk-3`` in the ECS cluster
+``shared``. ``tests/rehearsal/test_restricted_account.py`` runs commands under these policies.
+"""
 
 from __future__ import annotations
 
@@ -46,6 +49,8 @@ NAMED = {
     "Rule": ("events:PutRule", "rule/{}"),
     "Schedule": ("scheduler:CreateSchedule", "schedule/default/{}"),
 }
+"""The IAM action and ARN pattern that create a resource, by its name property, or by its type if
+that property is just ``Name``."""
 
 
 KINDS = ["install", "on-call", "cloudformation"]
@@ -59,13 +64,16 @@ def policies(keys, looked_up=LOOKED_UP):
 
 
 def grants(*documents):
+    """Flatten the policies into one statement per resource."""
     statements = (statement for policy in documents for statement in policy["Statement"])
-    return [one | {"Resource": arn} for one in statements for arn in one["Resource"]]
+    return [
+        statement | {"Resource": arn} for statement in statements for arn in statement["Resource"]
+    ]
 
 
 @pytest.mark.parametrize("keys", KEYS)
 @pytest.mark.parametrize("kind", KINDS)
-def test_each_action_exists_and_iam_takes_the_size(kind, keys):
+def test_every_action_exists_and_each_policy_part_fits_the_iam_size_limit(kind, keys):
     policy = policies(keys).build_document(kind)
     parts = split_policy(policy)
     assert max(len(json.dumps(one, separators=(",", ":"))) for one in parts) <= 6144
@@ -75,26 +83,32 @@ def test_each_action_exists_and_iam_takes_the_size(kind, keys):
         assert fnmatch.filter(get_service_prefix_data(service)["privileges"], name), action
 
 
-def test_on_call_has_what_the_operating_commands_need_and_cannot_change_the_guard():
+def test_on_call_policy_covers_the_operating_commands_but_cannot_change_the_guard():
     more = {"raft.snapshot_days": 1, "build.repository": "https://github.com/owner/name"}
     policy = policies(synthesized.GUARDS_ONE | ROLE | more).build_document("on-call")
     verbs = ("watch", "report", "status", "list", "deploy", "stop", "approve", "replace", "unlock")
     assert [
-        one for one in {*needed(*verbs), *ROLLING.list_actions()} if not allows(policy, one)
+        action
+        for action in {*needed(*verbs), *ROLLING.list_actions()}
+        if not allows(policy, action)
     ] == []
-    assert not any(allows(policy, one) for one in ("cloudformation:DeleteStack", "iam:CreateRole"))
+    assert not any(
+        allows(policy, action) for action in ("cloudformation:DeleteStack", "iam:CreateRole")
+    )
 
 
 @pytest.mark.parametrize("keys", [{}, {"environment.cloudformation_role": synthesized.HOOK_ROLE}])
-def test_install_has_what_its_commands_need(keys):
+def test_install_policy_allows_every_action_that_its_commands_need(keys):
     policy = policies(synthesized.GUARDS_NINE | keys).build_document("install")
     assert [
-        one for one in needed("init", "install", "status", "unlock") if not allows(policy, one)
+        action
+        for action in needed("init", "install", "status", "unlock")
+        if not allows(policy, action)
     ] == []
 
 
 @pytest.mark.parametrize("keys", KEYS)
-def test_cloudformation_may_create_each_resource_of_the_stack_and_none_of_another(keys):
+def test_cloudformation_policy_can_create_only_the_stacks_own_resources(keys):
     policy = policies(keys).build_document("cloudformation")
     for one in stack(keys).template["Resources"].values():
         _, service, kind = one["Type"].split("::")
@@ -145,7 +159,7 @@ def test_cloudformation_may_create_each_resource_of_the_stack_and_none_of_anothe
         ("application-autoscaling:DeregisterScalableTarget", "scalable-target/1", {}),
     ],
 )
-def test_no_policy_reaches_what_is_the_teams(action, resource, context):
+def test_no_policy_grants_access_to_resources_unrelated_to_the_guard(action, resource, context):
     keys = {"raft.snapshot_days": 1, "environment.upload_key": arn_for("kms", "key/upload")}
     for guard in (policies(keys), policies(keys | {"cluster.services": []})):
         assert [
@@ -178,7 +192,7 @@ def test_no_policy_reaches_what_is_the_teams(action, resource, context):
         ("on-call", "states:StopExecution", "execution:keeper-deploy:1", {}),
     ],
 )
-def test_a_policy_reaches_what_is_the_guards(kind, action, resource, context):
+def test_policies_grant_access_to_the_guards_own_resources(kind, action, resource, context):
     assert allows(
         policies({"raft.snapshot_days": 1}).build_document(kind), action, resource, context
     )
@@ -192,7 +206,7 @@ def test_a_policy_reaches_what_is_the_guards(kind, action, resource, context):
         ("sts::123456789012:assumed-role/admin/ada", "role/aws-reserved/sso/admin"),
     ],
 )
-def test_a_new_key_obeys_its_creator_without_a_tag_and_an_update_keeps_that(creator, principal):
+def test_new_kms_key_policy_lets_its_creator_manage_it_and_survives_updates(creator, principal):
     created = with_statements(stack({}), build_creator_statements(f"arn:aws:{creator}"))
     kept = find_creator_statements(json.loads(created.objects[created.key]))
 
@@ -206,7 +220,7 @@ def test_a_new_key_obeys_its_creator_without_a_tag_and_an_update_keeps_that(crea
     assert with_statements(stack({}), find_creator_statements(stack({}).template)) == stack({})
 
 
-def test_the_command_looks_up_the_logs_and_families_of_the_tasks(tmp_path):
+def test_policy_command_looks_up_the_tasks_log_streams_and_families(tmp_path):
     account, file = GuardedAccount(), tmp_path / "quorumshift.toml"
     options = {"awslogs-group": "/ecs/db", "awslogs-stream-prefix": "two"}
     container = account.app_of("db-2")
@@ -222,7 +236,7 @@ def test_the_command_looks_up_the_logs_and_families_of_the_tasks(tmp_path):
     assert "Could not look up the log groups" in run(account, file, "policy", "on-call")[2]
 
 
-def test_the_command_says_how_to_attach_a_large_policy(tmp_path):
+def test_policy_command_explains_how_to_attach_a_large_policy_in_parts(tmp_path):
     account, file = GuardedAccount(), tmp_path / "quorumshift.toml"
     account.draft(file)
     code, whole, said = run(account, file, "policy", "install")
@@ -245,7 +259,7 @@ def test_the_command_says_how_to_attach_a_large_policy(tmp_path):
         (None, False),
     ],
 )
-def test_only_what_iam_is_sure_of_refuses_an_installation(result, is_denied):
+def test_only_a_conclusive_iam_simulation_result_counts_as_denied(result, is_denied):
     results = [{"EvalActionName": "any", "EvalDecision": "implicitDeny", **(result or {})}]
     answer = refusal("AccessDenied") if result is None else {"EvaluationResults": results}
     iam = Api("iam", simulate_principal_policy=answer)

@@ -1,4 +1,7 @@
-"""The resources of ``policy selftest``. The embedded AWS enforces its actions: tests/selftest."""
+"""Tests the IAM policy that ``quorumshift policy selftest`` prints.
+
+``tests/selftest`` runs under this policy on the simulated AWS, which enforces its actions.
+"""
 
 import fnmatch
 
@@ -13,22 +16,22 @@ from tests.install.policy_checks import PREFIX, allows, needed
 POLICY = build_selftest_policy(PREFIX)
 
 
-def test_it_is_one_managed_policy_with_all_that_the_commands_need():
+def test_selftest_policy_fits_one_managed_policy_and_covers_its_commands():
     assert count_policy_characters(POLICY) <= MAX_MANAGED_CHARACTERS
     actions = needed("selftest", "init", "install", "status", "unlock")
-    # Its guard has no build and no snapshots for `doctor` to check.
+    # The self-test's guard has no build and no snapshots for `doctor` to check.
     actions -= {"codebuild:BatchGetProjects", "s3:GetBucketPublicAccessBlock"}
     assert [action for action in actions if not allows(POLICY, action)] == []
 
 
-def test_each_action_exists_and_takes_a_resource_if_it_is_given_one():
+def test_every_action_exists_and_is_scoped_to_resources_only_if_iam_supports_it():
     for statement in POLICY["Statement"]:
         for action in statement["Action"]:
             service, _, name = action.partition(":")
-            known = get_service_prefix_data(service)["privileges"]
-            assert fnmatch.filter(known, name), action
-            if name in known and statement["Resource"] != ["*"]:
-                assert any(known[name]["resource_types"]), action
+            privileges = get_service_prefix_data(service)["privileges"]
+            assert fnmatch.filter(privileges, name), action
+            if name in privileges and statement["Resource"] != ["*"]:
+                assert any(privileges[name]["resource_types"]), action
 
 
 def test_each_action_without_a_resource_type_is_granted_on_every_resource():
@@ -64,6 +67,6 @@ def test_each_action_without_a_resource_type_is_granted_on_every_resource():
         ("s3:PutObject", "{}-guard-123456789012-us-east-1/template"),
     ],
 )
-def test_it_allows_a_change_only_to_what_has_a_runs_name(action, resource):
+def test_selftest_policy_allows_changes_only_to_resources_named_after_a_run(action, resource):
     assert allows(POLICY, action, resource.format(RunNames.generate(quick=False).root))
     assert not allows(POLICY, action, resource.format("main"))

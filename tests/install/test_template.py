@@ -1,4 +1,7 @@
-"""What the commands read of a real guard's template, and what ``install`` makes of it."""
+"""Tests how the commands parse a real guard's template, and how ``install`` deploys it.
+
+The sample guard is named ``keeper``.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +36,7 @@ NAMES = "LogGroupName TableName FunctionName StateMachineName QueueName TopicNam
 
 @pytest.mark.extended
 @pytest.mark.parametrize("keys", [{}, GUARDS_ONE, GUARDS_NINE, READY_BY_HTTP, IN_A_COMPANY])
-def test_the_stack_says_what_it_guards_and_keeps_its_configuration(keys):
+def test_template_records_the_guarded_services_and_the_configuration(keys):
     written = load(ROLLING, keys)
     guard = parse_guard_template(stack(keys).template, written.names.root)
     assert (guard.cluster, guard.services) == (written.names.cluster, written.ecs_services)
@@ -41,7 +44,7 @@ def test_the_stack_says_what_it_guards_and_keeps_its_configuration(keys):
     assert find_stored_configuration(guard) == written
 
 
-def test_a_change_is_shown_key_by_key():
+def test_configuration_changes_are_listed_key_by_key():
     new = {"deployment.approve": ["before-handover"], "environment.tags": {"team": "Zoë"}}
     assert sorted(format_changed_keys(find_changed_keys(load(ROLLING), load(ROLLING, new)))) == [
         '  deployment.approve: [] → ["before-handover"]',
@@ -49,7 +52,7 @@ def test_a_change_is_shown_key_by_key():
     ]
 
 
-def test_in_an_earlier_release_the_ids_tell_the_teams_own_app():
+def test_logical_ids_reveal_a_users_cdk_app_in_a_template_without_metadata():
     text = json.dumps(stack({}).template).replace("quorumshift:", "unknown:")
     nested = text.replace("fromkeeperdeployment", "fromOrderskeeperdeployment")
     found = [parse_guard_template(json.loads(one), "keeper") for one in (text, nested)]
@@ -70,13 +73,13 @@ def test_two_guards_of_services_with_the_same_names_share_no_name_and_no_metric(
 
 
 @pytest.mark.extended
-def test_the_functions_are_admitted_to_the_group_of_each_node():
+def test_each_nodes_security_group_gets_an_ingress_rule_for_the_lambda_functions():
     rules = properties(IN_A_COMPANY, "SecurityGroupIngress")
     opened = sorted(one["GroupId"] for one in rules if one["FromPort"] == 2379)
     assert opened == [f"sg-0123456789abcdef{number}" for number in (0, 2, 3)]
 
 
-def test_a_log_that_an_earlier_guard_has_left_is_used_and_not_created():
+def test_evidence_log_left_by_an_earlier_guard_is_omitted_from_the_template():
     whole, without = (stack({}, one).template for one in ("", evidence_group("keeper")))
     (gone,) = whole["Resources"].keys() - without["Resources"].keys()
     assert gone.startswith("Evidence")
@@ -84,7 +87,7 @@ def test_a_log_that_an_earlier_guard_has_left_is_used_and_not_created():
 
 
 @pytest.mark.extended
-def test_a_companys_tags_role_and_key_reach_aws():
+def test_configured_tags_role_and_kms_key_are_passed_to_cloudformation_and_s3():
     environment = load(ROLLING, IN_A_COMPANY).environment
     s3 = Api("s3", list_objects_v2=refusal("NoSuchBucket"), create_bucket={}, put_object={})
     s3.answers["put_bucket_tagging"] = {}

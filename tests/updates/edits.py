@@ -121,6 +121,7 @@ SAME_VALUE = {
     "adopt.load_balancer_security_group",
     f"{ROLE}-new": "adopt.task_role adopt.execution_role environment.cloudformation_role",
 }
+"""Maps a sample value to the space-separated keys that use it."""
 VALUES = {
     **{key: value for value, keys in SAME_VALUE.items() for key in keys.split()},
     **PRIVATE_BUILD,

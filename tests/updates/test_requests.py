@@ -1,4 +1,4 @@
-"""How the update check responds to CloudFormation, and how it inspects the running tasks."""
+"""Tests how the update check responds to CloudFormation, and how it inspects the running tasks."""
 
 from types import SimpleNamespace
 
@@ -25,7 +25,7 @@ NEW_SECRET = {"raft.secret": "orders/new"}
 
 
 class Stack:
-    """Plays CloudFormation and the clock."""
+    """Fakes CloudFormation and the clock."""
 
     def __init__(self):
         self.status = "UPDATE_IN_PROGRESS"
@@ -99,7 +99,7 @@ def test_the_upgrade_that_adds_the_check_is_checked_too(stack, stores_configurat
     assert "404" in stack.send("Create", {"service.health_path": "/healthz"})
 
 
-def test_an_edit_is_refused_if_the_facts_that_it_needs_cannot_be_read(stack):
+def test_edit_is_refused_if_its_check_cannot_read_the_running_service(stack):
     def fail(_):
         raise Transient("AWS did not respond")
 
@@ -123,7 +123,7 @@ def test_an_outage_blocks_neither_other_edits_nor_forced_connection_settings(sta
     assert stack.send("Update", forced, "connection") == ""
 
 
-def test_a_new_permission_gets_time_to_take_effect(stack):
+def test_connection_check_retries_while_a_new_permission_takes_effect(stack):
     stack.service.count_responding_nodes = lambda: 3 if stack.seconds > 20 else 0
     assert stack.send("Update", NEW_SECRET, "connection") == ""
 
@@ -134,7 +134,7 @@ def test_a_health_check_path_must_start_with_a_slash():
         try_health_check(HealthCheck(8080, "health", 5), tasks, probe=None)
 
 
-def test_a_revision_needs_the_secrets_of_its_sidecars_log_driver_and_registry():
+def test_parsed_revision_includes_sidecar_log_driver_and_registry_secrets():
     key = {"name": "SEAL", "value": "arn:aws:kms:us-east-1:123456789012:key/1"}
     server = {"image": "app", "environment": [key, {"name": "LEVEL", "value": "info"}]}
     sidecar = {

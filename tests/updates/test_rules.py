@@ -1,4 +1,5 @@
-"""Which edits of ``quorumshift.toml`` a stack update refuses, and what it recommends instead."""
+"""Tests which edits of ``quorumshift.toml`` a stack update refuses, and what it recommends
+instead."""
 
 import pytest
 
@@ -18,6 +19,8 @@ USES_SECRET = (
 
 
 def refusal(before, changes, **state):
+    """Return why the edit is refused, or an empty string if it's allowed. ``state`` overrides
+    ``FakeService``, whose three tasks fail any new health check by default."""
     return " ".join(list_refusals(make_edit(before, changes), FakeService(**state)))
 
 
@@ -94,7 +97,7 @@ def test_the_serving_tasks_must_pass_a_new_health_check(states, statuses, expect
     assert bool(reason) == bool(expected)
 
 
-def test_only_a_stricter_health_check_is_tested():
+def test_health_check_is_tried_on_the_tasks_only_if_the_edit_makes_it_stricter():
     assert "within 2 s" in refusal({}, {"load_balancer.health_timeout_seconds": 2})
     assert not refusal({}, {"load_balancer.health_timeout_seconds": 9})
     assert not refusal(ENGINES["rolling"], NEW_PATH)

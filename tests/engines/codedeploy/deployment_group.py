@@ -1,4 +1,4 @@
-"""A deployment group in memory, with the ids and times that the tests of CodeDeploy share."""
+"""Provides a fake CodeDeploy deployment group, and the ARNs that the CodeDeploy tests share."""
 
 from __future__ import annotations
 
@@ -12,26 +12,30 @@ SINCE = "2026-11-22T10:00:00Z"
 
 
 class Group:
-    """A deployment group in memory, as far as listing and creating go."""
+    """Lists and describes the deployments in ``known``. Those in ``late`` can be described, but
+    aren't listed yet."""
 
     def __init__(self, *known: dict[str, Any]) -> None:
         self.known = [*known]
-        self.late: list[dict[str, Any]] = []  # known to all but the lists
+        self.late: list[dict[str, Any]] = []
 
     def names(self, includeOnlyStatuses: Any = None, **_: Any) -> dict[str, Any]:
+        """Respond to ListDeployments."""
         return {
             "deployments": [
-                one["deploymentId"]
-                for one in self.known
-                if includeOnlyStatuses is None or one["status"] in includeOnlyStatuses
+                deployment["deploymentId"]
+                for deployment in self.known
+                if includeOnlyStatuses is None or deployment["status"] in includeOnlyStatuses
             ]
         }
 
     def get(self, deploymentIds: list[str]) -> dict[str, Any]:
-        every = {one["deploymentId"]: one for one in (*self.known, *self.late)}
-        return {"deploymentsInfo": [every[one] for one in deploymentIds]}
+        """Respond to BatchGetDeployments."""
+        by_id = {deployment["deploymentId"]: deployment for deployment in (*self.known, *self.late)}
+        return {"deploymentsInfo": [by_id[deployment_id] for deployment_id in deploymentIds]}
 
     def api(self, create: Any) -> Api:
+        """Return a fake CodeDeploy client that responds to CreateDeployment with ``create``."""
         return Api(
             "codedeploy",
             list_deployments=self.names,

@@ -1,4 +1,5 @@
-"""How CodeDeploy's deployments stand, in the domain's words."""
+"""Tests the adapters that read and stop CodeDeploy deployments, report hook results and read
+alarms."""
 
 from __future__ import annotations
 
@@ -30,38 +31,43 @@ from tests.engines.codedeploy.deployment_group import ARN, EXECUTION, Group
 
 
 def deployments(api: Api) -> CodeDeployDeployments:
+    """Return the adapter for a service whose primary task set belongs to deployment ``d-9``."""
     return CodeDeployDeployments(
         Client(lambda: api), "sample", "sample", "sample-cluster:sample", lambda: "d-9"
     )
 
 
-def succeeded(number: int, revision: int, over: int, **more: Any) -> dict[str, Any]:
+def succeeded(
+    number: int, revision: int, previous_revision: int, **overrides: Any
+) -> dict[str, Any]:
+    """Return a successful quorumshift deployment, ``d-NUMBER``. Higher numbers are newer."""
     family = ARN.removesuffix("12")
-    mark = build_metadata(f"e{number}", f"{family}{revision}", f"{family}{over}")
+    metadata = build_metadata(f"e{number}", f"{family}{revision}", f"{family}{previous_revision}")
     return {
         "deploymentId": f"d-{number}",
         "status": "Succeeded",
         "createTime": datetime(2026, 11, 1, tzinfo=UTC) + timedelta(hours=number),
-        "description": append_metadata("", mark),
-        **more,
+        "description": append_metadata("", metadata),
+        **overrides,
     }
 
 
-def test_what_ended_well_is_told_newest_first_whatever_the_order_of_lists() -> None:
-    again = [succeeded(number, 9, 9) for number in range(10, 60)]
+def test_our_successful_deployments_are_listed_newest_first() -> None:
+    """Failed deployments, rollbacks and deployments without our metadata are left out."""
+    redeployments = [succeeded(number, 9, 9) for number in range(10, 60)]
     undo = {"rollbackInfo": {"rollbackTriggeringDeploymentId": "d-8"}}
     failed = {**succeeded(8, 8, 7), "status": "Failed"}
     by_hand = {**succeeded(61, 5, 9), "description": "by hand"}
     undone = succeeded(6, 7, 8, **undo)
-    known = [succeeded(7, 7, 1), *again, by_hand, failed, succeeded(9, 9, 7), undone]
-    api = Group(*known).api(refusal("Nothing"))
-    told = deployments(api).list_successful()
-    assert told == (
+    unsorted = [succeeded(7, 7, 1), *redeployments, by_hand, failed, succeeded(9, 9, 7), undone]
+    api = Group(*unsorted).api(refusal("Nothing"))
+    history = deployments(api).list_successful()
+    assert history == (
         *[SuccessfulDeployment(9, 9)] * 50,
         SuccessfulDeployment(9, 7),
         SuccessfulDeployment(7, 1),
     )
-    assert find_previous_revision(9, told) == 7
+    assert find_previous_revision(9, history) == 7
     assert all(len(one["deploymentIds"]) <= 25 for one in api.asked("batch_get_deployments"))
 
 
@@ -73,7 +79,9 @@ def test_what_ended_well_is_told_newest_first_whatever_the_order_of_lists() -> N
         pytest.param(8, "", False, id="not primary"),
     ],
 )
-def test_a_stopped_deployment_counts_only_if_its_tasks_stay_primary(number, rollback, counts):
+def test_stopped_deployment_counts_as_successful_only_if_its_tasks_stay_primary(
+    number, rollback, counts
+):
     stopped = succeeded(
         number, 9, 7, status="Stopped", rollbackInfo={"rollbackDeploymentId": rollback}
     )
@@ -90,7 +98,7 @@ def looked_at(info: dict[str, Any], target: Any = None) -> Any:
     return deployments(api).describe("d-1")
 
 
-def test_a_running_deployment_is_told_stage_by_stage() -> None:
+def test_running_deployment_reports_its_stages_traffic_and_revision() -> None:
     target = {
         "deploymentTarget": {
             "deploymentTargetType": "ECSTarget",
@@ -133,7 +141,9 @@ def test_a_running_deployment_is_told_stage_by_stage() -> None:
         ("Failed", "TIMEOUT", EndedBy.ENGINE),
     ],
 )
-def test_an_end_has_its_reason_and_its_rollback(status: str, code: str | None, by: str) -> None:
+def test_unsuccessful_deployment_reports_what_ended_it_and_its_rollback_id(
+    status: str, code: str | None, by: str
+) -> None:
     info: dict[str, Any] = {
         "status": status,
         "rollbackInfo": {"rollbackDeploymentId": "d-2"},
@@ -146,25 +156,25 @@ def test_an_end_has_its_reason_and_its_rollback(status: str, code: str | None, b
     assert rollout.message == (f"so ({code})" if code else "")
 
 
-def test_a_deployment_nobody_knows_is_a_missing_resource() -> None:
+def test_describing_an_unknown_deployment_raises_missing_resource() -> None:
     api = Api("codedeploy", get_deployment=refusal("DeploymentDoesNotExistException"))
     with pytest.raises(MissingResource, match="d-9"):
         deployments(api).describe("d-9")
 
 
-def test_stopping_asks_for_the_rollback_and_an_end_is_no_error() -> None:
+def test_stop_requests_a_rollback_and_tolerates_a_completed_deployment() -> None:
     api = Api("codedeploy", stop_deployment=refusal("DeploymentAlreadyCompletedException"))
     deployments(api).stop("d-1")
     assert api.asked("stop_deployment") == [{"deploymentId": "d-1", "autoRollbackEnabled": True}]
 
 
 @pytest.mark.parametrize("enabled", [None, True, False])
-def test_a_deployment_tells_whether_it_ignores_alarms(enabled: bool | None) -> None:
-    told = {} if enabled is None else {"overrideAlarmConfiguration": {"enabled": enabled}}
-    assert looked_at({"status": "InProgress", **told}).ignores_alarms is (enabled is False)
+def test_deployment_ignores_alarms_only_if_its_override_disables_them(enabled: bool | None) -> None:
+    override = {} if enabled is None else {"overrideAlarmConfiguration": {"enabled": enabled}}
+    assert looked_at({"status": "InProgress", **override}).ignores_alarms is (enabled is False)
 
 
-# Answers to CodeDeploy, and the alarms of its deployment group.
+# Hook results, and the deployment group's alarms
 
 
 @pytest.mark.parametrize(
@@ -175,7 +185,7 @@ def test_a_deployment_tells_whether_it_ignores_alarms(enabled: bool | None) -> N
         refusal("InvalidLifecycleEventHookExecutionIdException"),
     ],
 )
-def test_an_answer_that_is_late_is_no_error(error: Exception | None) -> None:
+def test_reporting_a_hook_result_too_late_is_not_an_error(error: Exception | None) -> None:
     answer = error or {"lifecycleEventHookExecutionId": "h"}
     api = Api("codedeploy", put_lifecycle_event_hook_execution_status=answer)
     CodeDeployAnswers(Client(lambda: api)).answer("d-1", "h", False)
@@ -183,14 +193,14 @@ def test_an_answer_that_is_late_is_no_error(error: Exception | None) -> None:
     assert asked["status"] == "Failed"
 
 
-def test_an_answer_that_cannot_be_given_is_an_error() -> None:
+def test_reporting_a_hook_result_for_an_unknown_deployment_raises() -> None:
     error = refusal("DeploymentDoesNotExistException")
     api = Api("codedeploy", put_lifecycle_event_hook_execution_status=error)
     with pytest.raises(botocore.exceptions.ClientError):
         CodeDeployAnswers(Client(lambda: api)).answer("d-1", "h", True)
 
 
-def test_the_alarms_are_those_that_the_group_watches(client: Any) -> None:
+def test_only_the_groups_alarms_are_listed_and_disabled_ones_do_not_fire(client: Any) -> None:
     cloudwatch = client("cloudwatch")
     for name in ("slow", "other"):
         cloudwatch.put_metric_alarm(

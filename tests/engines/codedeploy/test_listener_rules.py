@@ -1,4 +1,7 @@
-"""Behind listener rules, no vote moves unless CodeDeploy has moved every rule to green."""
+"""Tests that the voters change only after CodeDeploy has moved every listener rule to green.
+
+The fault ``approve@300`` grants approvals from second 300 on; see ``tests/crash/faults.py``.
+"""
 
 import pytest
 
@@ -48,7 +51,7 @@ def assert_rolled_back(world, reason):
 @pytest.mark.parametrize(
     "steps", [(100,), (10, 100), range(10, 101, 10)], ids=["all-at-once", "canary", "linear"]
 )
-def test_the_votes_follow_rules_that_move(run, steps, monkeypatch):
+def test_green_tasks_become_the_voters_once_every_rule_has_moved(run, steps, monkeypatch):
     monkeypatch.setattr("tests.crash.engine.SHIFT", steps)
     world, _ = build()
     run(world)

@@ -1,4 +1,8 @@
-"""CodeDeploy starts each deployment once, even if a reply was lost."""
+"""Tests that ``CodeDeployStarter`` creates each deployment once, even if a response is lost.
+
+A retry *adopts* the deployment that its execution has already created. An *adopted group* is a
+deployment group that existed before quorumshift was installed.
+"""
 
 from __future__ import annotations
 
@@ -19,29 +23,31 @@ from tests.adapters.aws.loopback import DROPPED, Reply, client, serving
 from tests.engines.codedeploy.deployment_group import ARN, EXECUTION, SINCE, Group
 
 
-def starter(codedeploy: Client, brought: list[str] | None = None) -> CodeDeployStarter:
+def starter(codedeploy: Client, added_alarms: list[str] | None = None) -> CodeDeployStarter:
     return CodeDeployStarter(
         codedeploy,
         "sample",
         "sample",
         hooks={"BeforeInstall": "sample-before-install"},
         blueprint=lambda: Blueprint("app", 8080, None, None, ()),
-        added_alarms=brought,
+        added_alarms=added_alarms,
     )
 
 
-def start(api: Api, **more: Any) -> StartedDeployment:
-    return begin(starter(Client(lambda: api)), **more)
+def start(api: Api, **options: Any) -> StartedDeployment:
+    return begin(starter(Client(lambda: api)), **options)
 
 
-def begin(ours: CodeDeployStarter, ignore_alarms: bool = False, **more: Any) -> StartedDeployment:
-    mark = build_metadata(EXECUTION, ARN, **more)
-    return ours.start(
-        ARN, "CodeDeployDefault.X", "new menu", mark, SINCE, ignore_alarms=ignore_alarms
+def begin(
+    deployment_starter: CodeDeployStarter, ignore_alarms: bool = False, **metadata_fields: Any
+) -> StartedDeployment:
+    metadata = build_metadata(EXECUTION, ARN, **metadata_fields)
+    return deployment_starter.start(
+        ARN, "CodeDeployDefault.X", "new menu", metadata, SINCE, ignore_alarms=ignore_alarms
     )
 
 
-def test_a_deployment_carries_its_appspec_with_hooks_and_its_mark() -> None:
+def test_deployment_is_created_with_appspec_hooks_and_metadata() -> None:
     api = Group().api({"deploymentId": "d-NEW"})
     assert start(api).id == "d-NEW"
     (asked,) = api.asked("create_deployment")
@@ -51,7 +57,7 @@ def test_a_deployment_carries_its_appspec_with_hooks_and_its_mark() -> None:
 
 
 @pytest.mark.parametrize("status", ["InProgress", "Failed"])
-def test_what_an_earlier_try_of_the_execution_started_is_adopted(status: str) -> None:
+def test_retry_adopts_the_deployment_that_its_execution_already_created(status: str) -> None:
     mine = append_metadata("new menu", build_metadata(EXECUTION, ARN))
     group = Group({"deploymentId": "d-MINE", "status": status, "description": mine})
     api = group.api({"deploymentId": "d-NEW"})
@@ -60,7 +66,7 @@ def test_what_an_earlier_try_of_the_execution_started_is_adopted(status: str) ->
     assert not api.asked("create_deployment")
 
 
-def test_anothers_deployment_is_named_and_nothing_is_started() -> None:
+def test_start_is_refused_with_the_id_of_another_active_deployment() -> None:
     group = Group({"deploymentId": "d-OTHER", "status": "InProgress", "description": "by hand"})
     api = group.api({"deploymentId": "d-NEW"})
     with pytest.raises(DeploymentActive, match=r"d-OTHER .*by hand"):
@@ -80,7 +86,7 @@ def test_the_error_names_a_deployment_that_started_just_before_ours() -> None:
 
 
 @pytest.mark.parametrize("ignored", [False, True])
-def test_a_deployment_that_no_alarm_stops_says_so_to_codedeploy(ignored: bool) -> None:
+def test_ignore_alarms_disables_codedeploys_alarms_for_the_deployment(ignored: bool) -> None:
     api = Group().api({"deploymentId": "d-NEW"})
     start(api, ignore_alarms=ignored)
     (asked,) = api.asked("create_deployment")
@@ -88,7 +94,7 @@ def test_a_deployment_that_no_alarm_stops_says_so_to_codedeploy(ignored: bool) -
     assert asked.get("overrideAlarmConfiguration") == override
 
 
-def test_codedeploy_does_not_watch_the_alarms_of_what_cannot_be_undone() -> None:
+def test_irreversible_deployment_disables_codedeploys_alarms() -> None:
     api = Group().api({"deploymentId": "d-NEW"})
     start(api, irreversible=True)
     (asked,) = api.asked("create_deployment")
@@ -98,8 +104,10 @@ def test_codedeploy_does_not_watch_the_alarms_of_what_cannot_be_undone() -> None
 
 def adopted(alarms: list[str], enabled: bool = True) -> Api:
     api = Group().api({"deploymentId": "d-NEW"})
-    has = {"enabled": enabled, "alarms": [{"name": name} for name in alarms]}
-    api.answers["get_deployment_group"] = {"deploymentGroupInfo": {"alarmConfiguration": has}}
+    alarm_configuration = {"enabled": enabled, "alarms": [{"name": name} for name in alarms]}
+    api.answers["get_deployment_group"] = {
+        "deploymentGroupInfo": {"alarmConfiguration": alarm_configuration}
+    }
     return api
 
 
@@ -107,7 +115,9 @@ def adopted(alarms: list[str], enabled: bool = True) -> Api:
     ("enabled", "ignored", "watched"),
     [(True, False, ["ours", "both", "theirs"]), (False, False, ["ours", "both"]), (True, True, [])],
 )
-def test_an_adopted_group_keeps_its_alarms_and_gets_ours_and_a_rollback(enabled, ignored, watched):
+def test_deployment_in_an_adopted_group_merges_alarms_and_enables_auto_rollback(
+    enabled, ignored, watched
+):
     api = adopted(["both", "theirs"], enabled)
     begin(starter(Client(lambda: api), ["ours", "both"]), ignore_alarms=ignored)
     (asked,) = api.asked("create_deployment")
@@ -117,7 +127,7 @@ def test_an_adopted_group_keeps_its_alarms_and_gets_ours_and_a_rollback(enabled,
     assert len(asked["autoRollbackConfiguration"]["events"]) == 3
 
 
-def test_no_alarm_of_an_adopted_group_is_dropped_to_fit_the_limit():
+def test_deployment_is_refused_if_the_merged_alarms_exceed_the_limit():
     api = adopted(list("abcde"))
     with pytest.raises(DeploymentRefused, match=r"11 alarms, .* composite alarm"):
         begin(starter(Client(lambda: api), list("123456")))
@@ -125,13 +135,18 @@ def test_no_alarm_of_an_adopted_group_is_dropped_to_fit_the_limit():
 
 
 def lost_reply(group: Group, *, seen: bool) -> Any:
-    """CodeDeploy that starts the deployment and is not heard; ``seen``: its lists tell at once."""
+    """Return a CreateDeployment that takes effect but times out, and rejects later calls. ``seen``
+    is whether the deployment is listed immediately."""
 
     def create(description: str, **_: Any) -> Exception:
         if not group.late:
-            one = {"deploymentId": "d-MINE00001", "status": "Created", "description": description}
-            (group.known if seen else group.late).append(one)
-            group.late = group.late or [one]
+            deployment = {
+                "deploymentId": "d-MINE00001",
+                "status": "Created",
+                "description": description,
+            }
+            (group.known if seen else group.late).append(deployment)
+            group.late = group.late or [deployment]
             error: Exception
             error = botocore.exceptions.ReadTimeoutError(endpoint_url="https://codedeploy")
             return error
@@ -151,7 +166,7 @@ def lost_reply(group: Group, *, seen: bool) -> Any:
 
 
 @pytest.mark.parametrize("seen", [True, False])
-def test_a_lost_reply_is_found_again_by_the_next_try(seen: bool) -> None:
+def test_retry_adopts_the_deployment_after_a_lost_response(seen: bool) -> None:
     group = Group()
     api = group.api(lost_reply(group, seen=seen))
     with pytest.raises(Transient):
@@ -160,22 +175,23 @@ def test_a_lost_reply_is_found_again_by_the_next_try(seen: bool) -> None:
     assert (started.id, started.adopted) == ("d-MINE00001", True)
 
 
-def test_a_lost_reply_costs_one_deployment_with_the_real_sdk() -> None:
-    """botocore's own second request would be refused because of the first."""
+def test_real_sdk_sends_create_deployment_only_once_after_a_lost_response() -> None:
+    """CodeDeploy would reject an automatic retry by botocore, because the first request took
+    effect."""
     group = Group()
-    asked: list[str] = []
+    operations: list[str] = []
 
     def answer(operation: str, body: bytes) -> Reply:
-        asked.append(operation)
-        given = json.loads(body)
+        operations.append(operation)
+        request = json.loads(body)
         if operation == "ListDeployments":
-            return reply(group.names(given.get("includeOnlyStatuses")))
+            return reply(group.names(request.get("includeOnlyStatuses")))
         if operation == "BatchGetDeployments":
-            return reply(group.get(given["deploymentIds"]))
+            return reply(group.get(request["deploymentIds"]))
         if group.known:
             return reply({"__type": "DeploymentLimitExceededException", "message": "one"}, 400)
-        one = {"deploymentId": "d-MINE00001", "status": "Created"}
-        group.known.append({**one, "description": given["description"]})
+        deployment = {"deploymentId": "d-MINE00001", "status": "Created"}
+        group.known.append({**deployment, "description": request["description"]})
         return DROPPED
 
     with serving(answer) as url:
@@ -183,15 +199,15 @@ def test_a_lost_reply_costs_one_deployment_with_the_real_sdk() -> None:
         with pytest.raises(Transient, match="did not respond"):
             begin(ours)
         assert begin(ours) == StartedDeployment("d-MINE00001", adopted=True)
-    assert asked.count("CreateDeployment") == 1
+    assert operations.count("CreateDeployment") == 1
 
 
 def reply(document: dict[str, Any], status: int = 200) -> Reply:
     return Reply(json.dumps(document).encode(), status)
 
 
-def test_our_own_that_only_the_list_of_what_runs_tells_is_adopted() -> None:
-    """The lists are behind, each for itself."""
+def test_our_deployment_is_adopted_if_only_the_list_of_active_ones_has_it() -> None:
+    """Each ListDeployments call can be stale independently."""
     mine = append_metadata("new menu", build_metadata(EXECUTION, ARN))
     group = Group({"deploymentId": "d-MINE", "status": "InProgress", "description": mine})
     api = group.api({"deploymentId": "d-NEW"})
@@ -202,12 +218,12 @@ def test_our_own_that_only_the_list_of_what_runs_tells_is_adopted() -> None:
     assert not api.asked("create_deployment")
 
 
-def test_a_limit_that_nobody_can_be_blamed_for_is_not_known() -> None:
+def test_limit_error_is_transient_if_no_active_deployment_is_listed() -> None:
     with pytest.raises(Transient, match="does not list one"):
         start(Group().api(refusal("DeploymentLimitExceededException")))
 
 
-def test_other_refusals_keep_codedeploys_words() -> None:
+def test_other_errors_refuse_the_deployment_with_codedeploys_message() -> None:
     with pytest.raises(DeploymentRefused, match="DeploymentConfigDoesNotExistException was said"):
         start(Group().api(refusal("DeploymentConfigDoesNotExistException")))
 

@@ -1,4 +1,9 @@
-"""ECS waits with the end of tasks until their votes are elsewhere, in both directions."""
+"""Tests the lifecycle hook that makes ECS wait for a handover, or a reverse handover, before it
+stops tasks.
+
+The handover starts after a *watch period*, in which green serves all traffic (300 seconds here).
+``b1`` is a blue node, and ``g1`` a green one.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +29,8 @@ YES, NO = HookReply(HookStatus.SUCCEEDED), HookReply(HookStatus.FAILED)
 
 @dataclass
 class MemoryHandovers:
-    """``ends``: how the handover to green ends, when it does."""
+    """Records the goal of each handover in ``started``. ``ends`` is whether the handover to green
+    succeeded, or ``None`` until it finishes."""
 
     ends: bool | None = None
     running: bool = False
@@ -42,7 +48,7 @@ class MemoryHandovers:
         return ReverseHandovers(running=self.running)
 
     def hand_back(self, deployment: str) -> None:
-        """Of a deployment that was stopped."""
+        """Record the reverse handover of a stopped deployment."""
         self.rolling_back.append(deployment)
         self.started.append(Colour.BLUE.value)
 
@@ -67,11 +73,12 @@ def handovers() -> MemoryHandovers:
 
 @pytest.fixture
 def votes(service: MemoryService, handovers: MemoryHandovers) -> HandoverGate:
+    """The gate under test."""
     observer = Observer(service, service.raft, service.clock, Policy())
     return HandoverGate(observer, service, handovers, service.clock, 5, bool, bool, MemoryAlarms())
 
 
-def test_green_is_watched_before_the_votes_move(
+def test_handover_does_not_start_during_the_watch_period(
     votes: HandoverGate, handovers: MemoryHandovers
 ) -> None:
     call, pauses = replace(LAST, waited=0), []
@@ -84,10 +91,11 @@ def test_green_is_watched_before_the_votes_move(
     assert sum(pauses) == 300
 
 
-def test_a_day_of_watching_leaves_the_votes_their_hour(
+def test_handover_starts_on_time_after_a_23_hour_watch_period(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
-    """ECS gives the hook that hour and no more, and each call takes some seconds by itself."""
+    """ECS leaves the hook only one more hour, so the seconds that each call takes must not add
+    up."""
     votes = replace(votes, watch_minutes=1380)
     call, began = replace(LAST, waited=0), service.clock.now()
     while not handovers.started:
@@ -97,7 +105,9 @@ def test_a_day_of_watching_leaves_the_votes_their_hour(
     assert 0 <= service.clock.now() - began - 1380 * 60 <= 120
 
 
-def test_ecs_hears_how_the_handover_ended(votes: HandoverGate, handovers: MemoryHandovers) -> None:
+def test_hook_status_follows_the_result_of_the_handover(
+    votes: HandoverGate, handovers: MemoryHandovers
+) -> None:
     reply = votes.answer(LAST)
     assert (reply.status, reply.waited) == (HookStatus.IN_PROGRESS, 300)
     handovers.ends = True
@@ -107,14 +117,15 @@ def test_ecs_hears_how_the_handover_ended(votes: HandoverGate, handovers: Memory
     assert {*handovers.started} == {"green"}
 
 
-def answer_in_alarm(votes: HandoverGate, service: MemoryService, **how: Any) -> HookReply:
-    """Of a deployment of ours, unless ``how`` says otherwise."""
-    service.rollout = replace(service.rollout, **{"revision": 2} | how)
-    return replace(votes, alarms=MemoryAlarms(firing=True)).answer(LAST)
+def answer_in_alarm(gate: HandoverGate, service: MemoryService, **overrides: Any) -> HookReply:
+    """Return the hook's reply while an alarm fires. ``overrides`` changes the deployment, and
+    ``revision=None`` means that quorumshift didn't start it."""
+    service.rollout = replace(service.rollout, **{"revision": 2} | overrides)
+    return replace(gate, alarms=MemoryAlarms(firing=True)).answer(LAST)
 
 
 @pytest.mark.parametrize("irreversible", [False, True])
-def test_no_handover_begins_while_an_alarm_rings(
+def test_handover_does_not_start_while_an_alarm_fires(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers, irreversible: bool
 ) -> None:
     reply = answer_in_alarm(votes, service, irreversible=irreversible)
@@ -124,7 +135,7 @@ def test_no_handover_begins_while_an_alarm_rings(
     assert handovers.started
 
 
-def test_a_handover_that_runs_is_followed_though_an_alarm_rings(
+def test_hook_keeps_waiting_for_a_running_handover_while_an_alarm_fires(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
     handovers.running, began = True, service.clock.now()
@@ -132,7 +143,7 @@ def test_a_handover_that_runs_is_followed_though_an_alarm_rings(
     assert service.clock.now() > began, "it waited for the handover's end"
 
 
-def test_blue_does_not_end_while_an_alarm_rings(
+def test_hook_does_not_succeed_while_an_alarm_fires_after_the_handover(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
     handovers.ends = True
@@ -141,7 +152,7 @@ def test_blue_does_not_end_while_an_alarm_rings(
     assert votes.answer(LAST) == YES
 
 
-def test_an_alarm_holds_back_no_no(
+def test_failed_handover_fails_the_hook_even_while_an_alarm_fires(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
     handovers.ends = False
@@ -151,14 +162,14 @@ def test_an_alarm_holds_back_no_no(
 @pytest.mark.parametrize(
     "how", [{"revision": None}, {"ignores_alarms": True}, {"irreversible": True}]
 )
-def test_no_alarm_holds_a_deployment_that_the_poll_would_not_stop(
+def test_alarm_does_not_delay_a_deployment_that_it_would_not_roll_back(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers, how: dict[str, Any]
 ) -> None:
     handovers.ends = True
     assert answer_in_alarm(votes, service, **how) == YES
 
 
-def test_a_new_service_has_no_votes_to_move(
+def test_hook_succeeds_without_a_handover_for_a_new_service(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
     service.rollout = replace(service.rollout, creates_service=True)
@@ -174,12 +185,14 @@ def test_a_deployment_that_was_stopped_gets_no_handover(
     assert not handovers.started
 
 
-def test_on_the_way_forward_the_shift_is_free(votes: HandoverGate) -> None:
+def test_test_traffic_shift_hook_succeeds_immediately_outside_a_rollback(
+    votes: HandoverGate,
+) -> None:
     assert votes.answer(HookCall(DEPLOYMENT, "TEST_TRAFFIC_SHIFT")) == YES
 
 
 @pytest.mark.parametrize("stage", ["TEST_TRAFFIC_SHIFT", "RECONCILE_SERVICE"])
-def test_green_ends_when_its_vote_is_back(
+def test_rollback_hook_waits_for_a_reverse_handover_while_green_is_a_member(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers, stage: str
 ) -> None:
     call = HookCall(DEPLOYMENT, stage, is_rollback=True)
@@ -191,7 +204,7 @@ def test_green_ends_when_its_vote_is_back(
 
 
 @pytest.mark.parametrize("progress", [DeploymentStatus.RUNNING, DeploymentStatus.STOPPED])
-def test_if_the_call_does_not_say_which_way_it_goes_the_deployment_does(
+def test_deployment_status_identifies_a_rollback_if_the_hook_call_does_not(
     votes: HandoverGate, service: MemoryService, progress: DeploymentStatus
 ) -> None:
     service.raft.admit("g1", ["b1"])
@@ -200,14 +213,16 @@ def test_if_the_call_does_not_say_which_way_it_goes_the_deployment_does(
     assert (reply == YES) is (progress is DeploymentStatus.RUNNING)
 
 
-def test_without_a_quorum_nothing_ends(votes: HandoverGate, service: MemoryService) -> None:
+def test_rollback_hook_stays_in_progress_without_a_quorum(
+    votes: HandoverGate, service: MemoryService
+) -> None:
     for address in ("b1", "b2"):
         service.kill(address)
     call = HookCall(DEPLOYMENT, "TEST_TRAFFIC_SHIFT", is_rollback=True)
     assert votes.answer(call).status is HookStatus.IN_PROGRESS
 
 
-def test_the_last_pause_is_what_is_left_of_the_watch(
+def test_last_callback_delay_is_the_remainder_of_the_watch_period(
     votes: HandoverGate, handovers: MemoryHandovers
 ) -> None:
     reply = votes.answer(replace(LAST, waited=299))
@@ -218,15 +233,16 @@ def test_the_last_pause_is_what_is_left_of_the_watch(
     ("ago", "status", "took"),
     [(0, HookStatus.IN_PROGRESS, 50), (WATCHDOG_GRACE_SECONDS - 7, HookStatus.FAILED, 7)],
 )
-def test_a_call_waits_a_while_whether_the_watchdog_resumes_a_stopped_handover(
+def test_hook_gives_the_watchdog_a_grace_period_to_resume_a_stopped_handover(
     votes: HandoverGate, handovers: MemoryHandovers, ago: float, status: HookStatus, took: float
 ) -> None:
+    """The handover stopped ``ago`` seconds before the call, and the call lasts ``took`` seconds."""
     began = votes.clock.now()
     handovers.succeeded = lambda deployment, by: None if began - ago > by else False
     assert (votes.answer(LAST).status, votes.clock.now() - began) == (status, took)
 
 
-def test_no_vote_moves_before_the_metrics_were_good(
+def test_handover_does_not_start_until_the_metric_checks_pass(
     votes: HandoverGate, handovers: MemoryHandovers
 ) -> None:
     reply = replace(votes, votes_may_move=lambda _: False).answer(LAST)
@@ -242,8 +258,10 @@ def test_no_vote_moves_before_the_metrics_were_good(
         ("", "blue", False),
     ],
 )
-def test_the_input_of_an_execution_says_whether_it_owes_an_answer(
+def test_handover_input_determines_whether_a_hook_awaits_its_result(
     hook: str, goal: str, awaits: bool
 ) -> None:
+    """The hook ID ``returned`` stands for an ECS hook. If its reverse handover fails, the hook just
+    starts another."""
     asked = HandoverInput.read({"lifecycleEventHookExecutionId": hook, "goal": goal})
     assert awaits_answer(asked) is awaits

@@ -1,4 +1,4 @@
-"""How ECS calls a hook, and what it is told."""
+"""Tests how ECS lifecycle hook events are parsed, and how the responses are built."""
 
 from __future__ import annotations
 
@@ -12,10 +12,11 @@ TARGET = "arn:aws:ecs:us-east-1:123456789012:service-revision/c/s/2"
 SOURCE = "arn:aws:ecs:us-east-1:123456789012:service-revision/c/s/1"
 
 
-def event(stage: str, green: int | None = None, **more: Any) -> dict[str, Any]:
-    """As the developer guide describes it."""
+def event(stage: str, green: int | None = None, **extra_fields: Any) -> dict[str, Any]:
+    """Return a hook event as the ECS Developer Guide describes it. ``green`` is the new revision's
+    traffic weight."""
     weights = {} if green is None else {TARGET: green, SOURCE: 100 - green}
-    kind = "testTrafficWeights" if stage.startswith("TEST") else "productionTrafficWeights"
+    weights_key = "testTrafficWeights" if stage.startswith("TEST") else "productionTrafficWeights"
     return {
         "executionId": "1",
         "lifecycleStage": stage,
@@ -25,9 +26,9 @@ def event(stage: str, green: int | None = None, **more: Any) -> dict[str, Any]:
             "targetServiceRevisionArn": TARGET,
             "testTrafficWeights": {},
             "productionTrafficWeights": {},
-            kind: weights,
+            weights_key: weights,
         },
-        **more,
+        **extra_fields,
     }
 
 
@@ -36,58 +37,58 @@ def event(stage: str, green: int | None = None, **more: Any) -> dict[str, Any]:
     [
         ("TEST_TRAFFIC_SHIFT", 100, False),
         ("TEST_TRAFFIC_SHIFT", 0, True),
-        ("PRE_PRODUCTION_TRAFFIC_SHIFT", 0, False),  # before the first step green has nothing
+        ("PRE_PRODUCTION_TRAFFIC_SHIFT", 0, False),  # green has no traffic before the first step
         ("POST_SCALE_UP", None, False),
         ("TEST_TRAFFIC_SHIFT", None, None),
     ],
 )
-def test_the_weights_tell_which_way_it_goes(
+def test_rollback_is_detected_from_the_traffic_weights(
     stage: str, green: int | None, back: bool | None
 ) -> None:
     assert HookCall.read(event(stage, green)) == HookCall("NCWG-aa_1", stage, back)
 
 
-def test_in_a_rollback_the_users_weights_may_tell_it_alone() -> None:
-    """The guide shows them as the sign of a rollback."""
+def test_rollback_is_detected_from_the_production_weights_alone() -> None:
+    """The ECS Developer Guide shows these weights as the sign of a rollback."""
     call = event("TEST_TRAFFIC_SHIFT")
     call["executionDetails"]["productionTrafficWeights"] = {TARGET: 0, SOURCE: 100}
-    found = HookCall.read(call)
-    assert found is not None
-    assert found.is_rollback
+    parsed = HookCall.read(call)
+    assert parsed is not None
+    assert parsed.is_rollback
 
 
-def test_the_next_call_knows_how_long_was_waited() -> None:
-    asked = {"quorumshift": "release-42", "at": "2026-12-21T04:00:00Z"}
-    told = HookReply(HookStatus.IN_PROGRESS, 60, 120).build_response(asked)
-    assert told["callBackDelay"] == 60
+def test_hook_details_carry_the_waited_time_and_the_request_to_the_next_call() -> None:
+    request = {"quorumshift": "release-42", "at": "2026-12-21T04:00:00Z"}
+    response = HookReply(HookStatus.IN_PROGRESS, 60, 120).build_response(request)
+    assert response["callBackDelay"] == 60
     stage = "POST_PRODUCTION_TRAFFIC_SHIFT"
-    again = HookCall.read(event(stage, hookDetails=told["hookDetails"]))
-    assert again == HookCall("NCWG-aa_1", stage, waited=120, request_details=asked)
+    again = HookCall.read(event(stage, hookDetails=response["hookDetails"]))
+    assert again == HookCall("NCWG-aa_1", stage, waited=120, request_details=request)
 
 
 @pytest.mark.parametrize("details", [None, "text", [], {"waited": "long"}, {"other": 1}])
-def test_details_of_somebody_else_are_ignored(details: Any) -> None:
-    found = HookCall.read(event("PRE_SCALE_UP", hookDetails=details))
-    assert found is not None
-    assert found.waited == 0
+def test_unrecognized_hook_details_are_ignored(details: Any) -> None:
+    call = HookCall.read(event("PRE_SCALE_UP", hookDetails=details))
+    assert call is not None
+    assert call.waited == 0
 
 
 @pytest.mark.parametrize("other", [None, {}, {"DeploymentId": "d-1"}, "text"])
-def test_other_events_are_no_calls(other: Any) -> None:
+def test_other_events_are_not_parsed_as_hook_calls(other: Any) -> None:
     assert HookCall.read(other) is None
 
 
-def test_an_answer_is_all_that_ecs_reads() -> None:
+def test_final_response_contains_only_the_hook_status() -> None:
     assert HookReply(HookStatus.SUCCEEDED).build_response() == {"hookStatus": "SUCCEEDED"}
     assert HookReply(HookStatus.FAILED, 5, 5).build_response() == {"hookStatus": "FAILED"}
 
 
-def test_a_call_needs_nothing_but_its_stage() -> None:
+def test_event_with_only_a_lifecycle_stage_is_parsed() -> None:
     assert HookCall.read({"lifecycleStage": "SCALE_UP"}) == HookCall("", "SCALE_UP")
 
 
 @pytest.mark.parametrize("details", [{"waited": 0}, {"waited": 120, "since": 1000.5}])
-def test_what_an_earlier_answer_kept_is_kept_again(details: dict[str, float]) -> None:
+def test_retry_response_preserves_the_hook_details(details: dict[str, float]) -> None:
     call = HookCall.read(event("PRE_SCALE_UP", hookDetails=details))
     assert call is not None
     assert call.retry_after(30).build_response() == {
@@ -97,8 +98,8 @@ def test_what_an_earlier_answer_kept_is_kept_again(details: dict[str, float]) ->
     }
 
 
-def test_only_details_with_our_key_say_what_a_deployment_is_for() -> None:
+def test_hook_details_are_request_details_only_with_the_quorumshift_key() -> None:
     ours = {"quorumshift": "release-42"}
-    for details, asked in ((ours, ours), ({"at": "noon"}, {})):
+    for details, expected in ((ours, ours), ({"at": "noon"}, {})):
         call = HookCall.read(event("PRE_SCALE_UP", hookDetails=details))
-        assert call == HookCall("NCWG-aa_1", "PRE_SCALE_UP", request_details=asked)
+        assert call == HookCall("NCWG-aa_1", "PRE_SCALE_UP", request_details=expected)

@@ -1,4 +1,4 @@
-"""A service with a long history is asked for no more of it than is needed."""
+"""Tests how the ``ecs`` engine reads a service's deployments and finds the serving revision."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ DAYS = 60
 
 
 def created(number: int) -> datetime:
-    """A day after the one before."""
+    """Deployments are one day apart."""
     return NOW + timedelta(days=number)
 
 
@@ -28,20 +28,21 @@ def brief(number: int) -> dict[str, Any]:
 
 
 def described(serviceDeploymentArns: list[str]) -> dict[str, Any]:
-    found = []
+    """Respond to DescribeServiceDeployments. Deployment N deployed revision N."""
+    deployments = []
     for arn in serviceDeploymentArns:
         number = int(arn.rpartition("/")[2])
-        told = {
+        hook_details = {
             DESCRIPTION_KEY: f"[quorumshift {number:012x} r{number}]",
             STARTED_AT_KEY: created(number).timestamp(),
         }
-        configuration = {"lifecycleHooks": [{"hookDetails": told}]}
-        found.append({**brief(number), "deploymentConfiguration": configuration})
-    return {"serviceDeployments": found}
+        configuration = {"lifecycleHooks": [{"hookDetails": hook_details}]}
+        deployments.append({**brief(number), "deploymentConfiguration": configuration})
+    return {"serviceDeployments": deployments}
 
 
-def test_the_last_revision_that_served_is_found_at_once() -> None:
-    """Whoever rolls back must not wait for three months of deployments."""
+def test_newest_successful_deployment_is_found_with_one_describe_call() -> None:
+    """A rollback must not wait while months of deployments are read."""
     api = Api(
         "ecs",
         list_service_deployments={"serviceDeployments": [brief(each) for each in range(DAYS)]},
@@ -58,12 +59,12 @@ def test_the_last_revision_that_served_is_found_at_once() -> None:
     ("status", "enable", "ignores"),
     [("IN_PROGRESS", False, True), ("IN_PROGRESS", True, False), ("SUCCESSFUL", False, False)],
 )
-def test_the_service_tells_of_the_alarms_if_the_deployment_that_runs_does_not(
+def test_running_deployment_without_alarm_settings_uses_those_of_the_service(
     status: str, enable: bool, ignores: bool
 ) -> None:
-    """Else we would stop a rollback for the very alarm that a person has told us to ignore."""
-    (found,) = described([f"{PREFIX}1"])["serviceDeployments"]
-    found |= {"status": status, "sourceServiceRevisions": [{"arn": "blue"}]}
+    """Otherwise, a rollback would be stopped by the alarm that the operator chose to ignore."""
+    (deployment,) = described([f"{PREFIX}1"])["serviceDeployments"]
+    deployment |= {"status": status, "sourceServiceRevisions": [{"arn": "blue"}]}
     alarms = {"alarmNames": ["errors"], "enable": enable, "rollback": True}
     service = {
         "status": "ACTIVE",
@@ -73,7 +74,7 @@ def test_the_service_tells_of_the_alarms_if_the_deployment_that_runs_does_not(
     api = Api(
         "ecs",
         describe_services={"services": [service]},
-        describe_service_deployments={"serviceDeployments": [found]},
+        describe_service_deployments={"serviceDeployments": [deployment]},
     )
     ours = ServiceDeployments(Client(lambda: api), "c", "s", lambda _: {})
     assert ours.describe("1").ignores_alarms is ignores
@@ -98,12 +99,13 @@ ARN = "arn:aws:ecs:us-east-1:123456789012:service-{}/c/s/{}"
         ("ROLLBACK_FAILED", "old", "old", "old"),
     ],
 )
-def test_a_rollback_counts_for_more_than_a_weight(
+def test_rollback_status_overrides_traffic_weights_in_finding_the_serving_revision(
     status: str, back_to: str, runs: str, serves: str
 ) -> None:
+    """``back_to`` is the rollback's target, and ``runs`` lists the revisions that have tasks."""
     now, new = datetime.now(UTC), ARN.format("revision", "new")
     both = {"serviceDeploymentArn": ARN.format("deployment", "d"), "createdAt": now}
-    found = {
+    deployment = {
         **both,
         "status": status,
         "targetServiceRevision": {"arn": new, "requestedProductionTrafficWeight": 100.0},
@@ -115,7 +117,7 @@ def test_a_rollback_counts_for_more_than_a_weight(
         list_service_deployments={
             "serviceDeployments": [{**both, "targetServiceRevisionArn": new}]
         },
-        describe_service_deployments={"serviceDeployments": [found]},
+        describe_service_deployments={"serviceDeployments": [deployment]},
     )
     running = [
         {"id": f"ecs-svc/{one}", "createdAt": now, "runningCount": 1} for one in runs.split()

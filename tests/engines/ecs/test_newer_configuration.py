@@ -1,4 +1,4 @@
-"""What the SDK does not know of a service's hooks is kept when a deployment begins, and read."""
+"""Tests that ECS fields that are newer than the SDK are read, and preserved by a deployment."""
 
 from __future__ import annotations
 
@@ -31,8 +31,8 @@ SERVICE = {
 }
 
 
-def test_a_hook_keeps_the_time_that_its_stack_gave_it() -> None:
-    """Lambda's SDK is some months old. A hook that lost its time would hold a deployment for a
+def test_starting_a_deployment_preserves_hook_settings_unknown_to_the_sdk() -> None:
+    """Lambda's SDK is months old. A hook that lost its timeout could block a deployment for a
     day."""
     sent: list[dict[str, Any]] = []
 
@@ -67,27 +67,27 @@ def test_a_hook_keeps_the_time_that_its_stack_gave_it() -> None:
 
 
 def old_client(url: str) -> Client:
-    """With the model of botocore 1.40.4, as far as it differs here."""
+    """Return an ECS client without two fields that botocore 1.40.4 lacks."""
     session = botocore.session.Session()
     session.set_credentials("testing", "testing")
     loader = session.get_component("data_loader")
-    # A copy: in a process with a stage, all sessions share the models.
+    # Copy the model, because all sessions share it in a process that runs awsstage.
     model = copy.deepcopy(loader.load_service_model("ecs", "service-2"))
     loader = copy.copy(loader)
-    others, shapes = loader.load_service_model, model["shapes"]
+    load_model, shapes = loader.load_service_model, model["shapes"]
     loader.load_service_model = lambda name, kind, **more: (
-        model if kind == "service-2" else others(name, kind, **more)
+        model if kind == "service-2" else load_model(name, kind, **more)
     )
     session.register_component("data_loader", loader)
     del shapes["ServiceRevisionSummary"]["members"]["requestedProductionTrafficWeight"]
     del shapes["DeploymentLifecycleHook"]["members"]["hookDetails"]
-    made = session.create_client("ecs", region_name="us-east-1", endpoint_url=url)
-    known = made.meta.service_model.shape_for("DeploymentLifecycleHook").members
-    assert "hookDetails" not in known
-    return Client(lambda: made)
+    sdk_client = session.create_client("ecs", region_name="us-east-1", endpoint_url=url)
+    hook_fields = sdk_client.meta.service_model.shape_for("DeploymentLifecycleHook").members
+    assert "hookDetails" not in hook_fields
+    return Client(lambda: sdk_client)
 
 
-def test_weights_and_the_mark_are_read_with_an_sdk_that_knows_neither() -> None:
+def test_traffic_weights_and_hook_details_are_read_with_an_old_sdk() -> None:
     hook = {**HOOK, "hookDetails": {DESCRIPTION_KEY: "why", STARTED_AT_KEY: 5.0}}
     described = {
         "serviceDeploymentArn": DEPLOYMENT,

@@ -1,4 +1,4 @@
-"""Our side of ECS's own deployments against an ECS that makes them."""
+"""Tests the ``ecs`` engine's adapters against blue/green deployments in the simulated ECS."""
 
 from __future__ import annotations
 
@@ -38,7 +38,9 @@ ALARM = "of-the-deployments"
 
 
 class Ours:
-    """The adapters of one service, and how they start a deployment."""
+    """The engine's adapters for one service. ``which`` is their common arguments: the client, the
+    cluster name and the service name. ``told`` maps a deployment to the details that its first hook
+    saved."""
 
     def __init__(self, service: TrafficShiftingService) -> None:
         self.stage = service
@@ -50,30 +52,34 @@ class Ours:
         self.began = datetime.now(UTC).isoformat()
 
     def asked(self, deployment: str) -> dict[str, Any]:
-        """What the first hook was told."""
+        """Return the request details that the deployment's first hook saved."""
         return dict(self.told.get(deployment, {}))
 
-    def start(self, execution: str, config: str = "blue-green", ignore_alarms=False, **more) -> str:
-        """Deploy another revision; the deployment's id."""
+    def start(
+        self, execution: str, config: str = "blue-green", ignore_alarms=False, **metadata_fields
+    ) -> str:
+        """Deploy a new revision, and return the deployment's ID."""
         starter = ServiceStarter(*self.which, self.asked, SystemClock())
         live = self.tasks.live()
         new = self.stage.stage.definition()
-        mark = build_metadata(execution, new, live, **more)
-        return starter.start(new, config, "why", mark, self.began, ignore_alarms=ignore_alarms).id
+        metadata = build_metadata(execution, new, live, **metadata_fields)
+        return starter.start(
+            new, config, "why", metadata, self.began, ignore_alarms=ignore_alarms
+        ).id
 
     def colours(self, deployment: str | None) -> list[Colour]:
-        """Of all tasks that run."""
+        """Return the colour of each running task."""
         return sorted(task.colour for task in self.tasks.roster(deployment).tasks)
 
     def end(self, deployment: str, progress: DeploymentStatus = DeploymentStatus.SUCCEEDED) -> None:
-        """Wait for its end, and that of its rollback."""
+        """Wait until the deployment and any rollback have finished, and check its status."""
         until(lambda: self.deployments.active() is None)
         assert self.deployments.describe(deployment).progress is progress
 
 
 @pytest.fixture
 def uncertain(service: TrafficShiftingService, monkeypatch: pytest.MonkeyPatch) -> Uncertain:
-    """Settings of the test's own."""
+    """The simulator's switches for undocumented ECS behaviour, for this test only."""
     deployments = service.stage.engine.deployments
     monkeypatch.setattr(deployments, "uncertain", Uncertain())
     return deployments.uncertain
@@ -81,7 +87,8 @@ def uncertain(service: TrafficShiftingService, monkeypatch: pytest.MonkeyPatch) 
 
 @pytest.fixture
 def guard(service: TrafficShiftingService, hook: Hooks) -> Iterator[Callable[..., Ours]]:
-    """``guard(stage, *answers)``: the service has a hook at the first stage, and this one."""
+    """``guard(stage, *answers)`` configures the service and returns its adapters. It adds a passing
+    PRE_SCALE_UP hook, and a hook at ``stage`` that returns ``answers``."""
 
     def make(stage: str = "POST_SCALE_UP", *answers: str) -> Ours:
         hooks = [hook("PRE_SCALE_UP", "SUCCEEDED"), hook(stage, *(answers or ("SUCCEEDED",)))]
@@ -99,86 +106,94 @@ def guard(service: TrafficShiftingService, hook: Hooks) -> Iterator[Callable[...
         return Ours(service)
 
     yield make
-    ours = Ours(service)
-    if active := ours.deployments.active():
-        ours.deployments.stop(active)
-        until(lambda: ours.deployments.active() is None)
+    adapters = Ours(service)
+    if active := adapters.deployments.active():
+        adapters.deployments.stop(active)
+        until(lambda: adapters.deployments.active() is None)
 
 
 @pytest.mark.seam("ecs")
-def test_a_deployment_from_start_to_end(guard: Callable[..., Ours]) -> None:
-    ours, execution = guard("POST_PRODUCTION_TRAFFIC_SHIFT", "IN_PROGRESS"), uuid.uuid4().hex
-    before = ours.tasks.live()
-    assert ours.deployments.active() is None
-    deployment = ours.start(execution, "canary:50%/0m")
-    assert ours.deployments.active() == deployment
-    assert ours.deployments.find_by_execution(execution, ours.began) == deployment
-    assert ours.deployments.find_by_execution("another", ours.began) is None
+def test_deployment_is_reported_correctly_from_its_start_through_its_rollback(
+    guard: Callable[..., Ours],
+) -> None:
+    adapters, execution = guard("POST_PRODUCTION_TRAFFIC_SHIFT", "IN_PROGRESS"), uuid.uuid4().hex
+    before = adapters.tasks.live()
+    assert adapters.deployments.active() is None
+    deployment = adapters.start(execution, "canary:50%/0m")
+    assert adapters.deployments.active() == deployment
+    assert adapters.deployments.find_by_execution(execution, adapters.began) == deployment
+    assert adapters.deployments.find_by_execution("another", adapters.began) is None
 
     handing_over = "AfterAllowTraffic"
-    until(lambda: ours.deployments.describe(deployment).stage(handing_over) is StageStatus.RUNNING)
-    found = ours.deployments.describe(deployment)
+    until(
+        lambda: adapters.deployments.describe(deployment).stage(handing_over) is StageStatus.RUNNING
+    )
+    found = adapters.deployments.describe(deployment)
     assert found.progress is DeploymentStatus.RUNNING
     assert found.traffic is not None
     assert (found.traffic.blue, found.traffic.green) == (0, 100)
     assert not any(
         (found.unstoppable, found.creates_service, found.irreversible, found.ignores_alarms)
     )
-    assert ours.colours(deployment) == [Colour.BLUE, Colour.GREEN]
-    assert ours.tasks.roster(deployment).steady
-    assert [task.task_definition for task in ours.tasks.running(deployment)] != [before]
+    assert adapters.colours(deployment) == [Colour.BLUE, Colour.GREEN]
+    assert adapters.tasks.roster(deployment).steady
+    assert [task.task_definition for task in adapters.tasks.running(deployment)] != [before]
 
-    ours.deployments.stop(deployment)
-    assert ours.deployments.active() in (f"{deployment}-rollback", None)
-    ours.end(deployment, DeploymentStatus.STOPPED)
-    undone = ours.deployments.describe(deployment)
+    adapters.deployments.stop(deployment)
+    assert adapters.deployments.active() in (f"{deployment}-rollback", None)
+    adapters.end(deployment, DeploymentStatus.STOPPED)
+    undone = adapters.deployments.describe(deployment)
     assert (undone.undone_by, undone.ended_by) == (f"{deployment}-rollback", EndedBy.REQUEST)
-    back = ours.deployments.describe(f"{deployment}-rollback")
+    back = adapters.deployments.describe(f"{deployment}-rollback")
     assert (back.progress, back.undoes) == (DeploymentStatus.SUCCEEDED, deployment)
-    assert ours.tasks.live() == before
-    until(lambda: ours.colours(deployment) == [Colour.BLUE])
-    ours.deployments.stop(deployment)  # it has ended, which is no error
+    assert adapters.tasks.live() == before
+    until(lambda: adapters.colours(deployment) == [Colour.BLUE])
+    adapters.deployments.stop(deployment)  # stopping a finished deployment isn't an error
 
 
 @pytest.mark.parametrize("resets", [True, False])
-def test_after_a_rollback_blue_serves_whatever_the_weights_say(
+def test_blue_is_reported_as_serving_after_a_rollback_even_with_stale_weights(
     guard: Callable[..., Ours], uncertain: Uncertain, resets: bool
 ) -> None:
     uncertain.resets_weights = resets
-    ours = guard("POST_PRODUCTION_TRAFFIC_SHIFT", "FAILED")
-    before = ours.tasks.live()
-    deployment = ours.start(uuid.uuid4().hex)
-    ours.end(deployment, DeploymentStatus.FAILED)
-    listed = ListedDeployments(*ours.which)
+    adapters = guard("POST_PRODUCTION_TRAFFIC_SHIFT", "FAILED")
+    before = adapters.tasks.live()
+    deployment = adapters.start(uuid.uuid4().hex)
+    adapters.end(deployment, DeploymentStatus.FAILED)
+    listed = ListedDeployments(*adapters.which)
     (found,) = listed.describe_all([listed.build_arn(deployment)])
     assert found["targetServiceRevision"]["requestedProductionTrafficWeight"] == 100 * (not resets)
-    assert ours.colours(None) == ours.colours(deployment) == [Colour.BLUE]
-    assert ours.tasks.live() == before
-    assert ours.deployments.describe(f"{deployment}-rollback").traffic == Traffic(100, 0)
+    assert adapters.colours(None) == adapters.colours(deployment) == [Colour.BLUE]
+    assert adapters.tasks.live() == before
+    assert adapters.deployments.describe(f"{deployment}-rollback").traffic == Traffic(100, 0)
 
 
-def test_what_succeeded_is_remembered_with_what_it_replaced(guard: Callable[..., Ours]) -> None:
-    ours, execution = guard(), uuid.uuid4().hex
-    before = int(ours.tasks.live().rpartition(":")[2])
-    deployment = ours.start(execution, irreversible=True)
-    ours.end(deployment)
-    last = next(iter(ours.deployments.list_successful()))
+def test_successful_deployment_is_listed_with_its_previous_revision(
+    guard: Callable[..., Ours],
+) -> None:
+    adapters, execution = guard(), uuid.uuid4().hex
+    before = int(adapters.tasks.live().rpartition(":")[2])
+    deployment = adapters.start(execution, irreversible=True)
+    adapters.end(deployment)
+    last = next(iter(adapters.deployments.list_successful()))
     assert (last.previous_revision, last.irreversible) == (before, True)
-    assert ours.tasks.live().endswith(f":{last.revision}")
-    newest = ours.deployments.newest_of_ours(ours.began)
+    assert adapters.tasks.live().endswith(f":{last.revision}")
+    newest = adapters.deployments.newest_of_ours(adapters.began)
     assert newest is not None
     assert newest.id == deployment
-    assert ours.colours(None) == [Colour.BLUE]
+    assert adapters.colours(None) == [Colour.BLUE]
 
 
-def test_after_a_lost_reply_the_deployment_is_adopted(guard: Callable[..., Ours]) -> None:
-    ours, execution = guard(), uuid.uuid4().hex
+def test_retry_after_a_lost_response_reuses_the_existing_deployment(
+    guard: Callable[..., Ours],
+) -> None:
+    adapters, execution = guard(), uuid.uuid4().hex
 
     class Lossy:
-        """Does what it is told, and the reply to an update is lost."""
+        """Forwards every call, but loses the response to UpdateService."""
 
         def __getattr__(self, name: str) -> Any:
-            operation = getattr(ours.client, name)
+            operation = getattr(adapters.client, name)
 
             def call(**arguments: Any) -> Any:
                 answer = operation(**arguments)
@@ -188,16 +203,16 @@ def test_after_a_lost_reply_the_deployment_is_adopted(guard: Callable[..., Ours]
 
             return call
 
-    _, cluster, name = ours.which
-    starter = ServiceStarter(Lossy(), cluster, name, ours.asked, SystemClock())
-    new = ours.stage.stage.definition()
+    _, cluster, name = adapters.which
+    starter = ServiceStarter(Lossy(), cluster, name, adapters.asked, SystemClock())
+    new = adapters.stage.stage.definition()
     with pytest.raises(Transient):
-        starter.start(new, "blue-green", "", build_metadata(execution, new), ours.began)
-    again = starter.start(new, "blue-green", "", build_metadata(execution, new), ours.began)
+        starter.start(new, "blue-green", "", build_metadata(execution, new), adapters.began)
+    again = starter.start(new, "blue-green", "", build_metadata(execution, new), adapters.began)
     assert again.adopted
-    ours.end(again.id)
-    found = ours.client.list_service_deployments(
-        cluster=ours.which[1], service=ours.which[2], createdAt={"after": ours.began}
+    adapters.end(again.id)
+    found = adapters.client.list_service_deployments(
+        cluster=adapters.which[1], service=adapters.which[2], createdAt={"after": adapters.began}
     )
     assert len(found["serviceDeployments"]) == 1
 
@@ -205,11 +220,11 @@ def test_after_a_lost_reply_the_deployment_is_adopted(guard: Callable[..., Ours]
 def test_a_deployment_that_ecs_does_not_list_yet_is_not_started_again(
     guard: Callable[..., Ours],
 ) -> None:
-    """A second one would stop the first."""
-    ours, execution, updates = guard(), uuid.uuid4().hex, list[str]()
+    """A second deployment would stop the first."""
+    adapters, execution, updates = guard(), uuid.uuid4().hex, list[str]()
 
     class Late:
-        """Lists nothing until it is told to."""
+        """Lists no deployments until ``lists`` is set."""
 
         lists = False
 
@@ -218,112 +233,116 @@ def test_a_deployment_that_ecs_does_not_list_yet_is_not_started_again(
                 if name == "list_service_deployments" and not self.lists:
                     return {"serviceDeployments": []}
                 updates.extend([name] if name == "update_service" else [])
-                return getattr(ours.client, name)(**arguments)
+                return getattr(adapters.client, name)(**arguments)
 
             return call
 
     late = Late()
-    starter = ServiceStarter(late, *ours.which[1:], ours.asked, SystemClock())
-    new = ours.stage.stage.definition()
+    starter = ServiceStarter(late, *adapters.which[1:], adapters.asked, SystemClock())
+    new = adapters.stage.stage.definition()
     for _ in range(2):
         with pytest.raises(Transient, match="does not list it yet"):
-            starter.start(new, "blue-green", "", build_metadata(execution, new), ours.began)
+            starter.start(new, "blue-green", "", build_metadata(execution, new), adapters.began)
     assert updates == ["update_service"]
     late.lists = True
-    found = starter.start(new, "blue-green", "", build_metadata(execution, new), ours.began)
+    found = starter.start(new, "blue-green", "", build_metadata(execution, new), adapters.began)
     assert found.adopted
-    ours.end(found.id)
+    adapters.end(found.id)
 
 
 @pytest.mark.parametrize("shown", [True, False])
-def test_who_is_overtaken_at_the_start_never_follows_the_other_deployment(
+def test_start_never_mistakes_a_concurrent_deployment_for_its_own(
     guard: Callable[..., Ours], uncertain: Uncertain, shown: bool
 ) -> None:
-    """Both had looked for another deployment before either began."""
+    """Both callers checked for an active deployment before either one started."""
     uncertain.shows_hook_details = shown
-    ours, execution, theirs = guard("POST_SCALE_UP", "IN_PROGRESS"), uuid.uuid4().hex, list[str]()
+    adapters, execution, theirs = (
+        guard("POST_SCALE_UP", "IN_PROGRESS"),
+        uuid.uuid4().hex,
+        list[str](),
+    )
 
     class Overtaken:
-        """Another update follows each of its own at once."""
+        """Starts a competing deployment right after each UpdateService."""
 
         def __getattr__(self, name: str) -> Any:
             def call(**arguments: Any) -> Any:
-                answer = getattr(ours.client, name)(**arguments)
+                answer = getattr(adapters.client, name)(**arguments)
                 if name == "update_service":
-                    ours.client.update_service(**which, forceNewDeployment=True)
+                    adapters.client.update_service(**which, forceNewDeployment=True)
                     theirs.append(
-                        get_deployment_id(ListedDeployments(*ours.which).list_summaries()[0])
+                        get_deployment_id(ListedDeployments(*adapters.which).list_summaries()[0])
                     )
                 return answer
 
             return call
 
-    which = {"cluster": ours.which[1], "service": ours.which[2]}
-    starter = ServiceStarter(Overtaken(), *ours.which[1:], ours.asked, SystemClock())
-    new = ours.stage.stage.definition()
+    which = {"cluster": adapters.which[1], "service": adapters.which[2]}
+    starter = ServiceStarter(Overtaken(), *adapters.which[1:], adapters.asked, SystemClock())
+    new = adapters.stage.stage.definition()
     if shown:
         assert (
-            starter.start(new, "blue-green", "", build_metadata(execution, new), ours.began).id
+            starter.start(new, "blue-green", "", build_metadata(execution, new), adapters.began).id
             not in theirs
         )
     else:
         with pytest.raises(Transient, match="cannot identify its own yet"):
-            starter.start(new, "blue-green", "", build_metadata(execution, new), ours.began)
+            starter.start(new, "blue-green", "", build_metadata(execution, new), adapters.began)
     assert len(theirs) == 1
 
 
 def test_a_second_deployment_is_refused_because_ecs_would_stop_the_first(
     guard: Callable[..., Ours],
 ) -> None:
-    ours = guard("POST_SCALE_UP", "IN_PROGRESS")
-    deployment = ours.start(uuid.uuid4().hex)
+    adapters = guard("POST_SCALE_UP", "IN_PROGRESS")
+    deployment = adapters.start(uuid.uuid4().hex)
     with pytest.raises(DeploymentActive, match=rf"{deployment} .* is in progress \(.*why"):
-        ours.start(uuid.uuid4().hex)
-    assert ours.deployments.active() == deployment
+        adapters.start(uuid.uuid4().hex)
+    assert adapters.deployments.active() == deployment
 
 
-def test_what_somebody_else_starts_later_is_not_ours(
+def test_later_external_deployment_is_not_mistaken_for_ours(
     guard: Callable[..., Ours], hook: Hooks
 ) -> None:
-    """The service keeps our mark in its hooks."""
-    ours, execution = guard(), uuid.uuid4().hex
-    mine = ours.start(execution)
-    ours.end(mine)
-    name = ours.stage.stage.name
+    """The service's hooks still hold our metadata."""
+    adapters, execution = guard(), uuid.uuid4().hex
+    mine = adapters.start(execution)
+    adapters.end(mine)
+    name = adapters.stage.stage.name
     with hook.held():
-        ours.client.update_service(cluster=name, service=name, forceNewDeployment=True)
-        theirs = until(ours.deployments.active)
-    ours.end(theirs)
-    assert ours.deployments.find_by_execution(execution, ours.began) == mine
-    newest = ours.deployments.newest_of_ours(ours.began)
+        adapters.client.update_service(cluster=name, service=name, forceNewDeployment=True)
+        theirs = until(adapters.deployments.active)
+    adapters.end(theirs)
+    assert adapters.deployments.find_by_execution(execution, adapters.began) == mine
+    newest = adapters.deployments.newest_of_ours(adapters.began)
     assert newest is not None
     assert newest.id == mine
 
 
-def test_who_took_the_place_of_a_deployment_is_named(
+def test_superseded_deployment_reports_the_deployment_that_replaced_it(
     guard: Callable[..., Ours], hook: Hooks
 ) -> None:
-    ours = guard()
-    name = ours.stage.stage.name
+    adapters = guard()
+    name = adapters.stage.stage.name
     with hook.held():
-        mine = ours.start(uuid.uuid4().hex)
-        ours.client.update_service(cluster=name, service=name, forceNewDeployment=True)
-    ours.end(mine, DeploymentStatus.STOPPED)
-    theirs = ours.deployments.describe(mine).replaced_by
+        mine = adapters.start(uuid.uuid4().hex)
+        adapters.client.update_service(cluster=name, service=name, forceNewDeployment=True)
+    adapters.end(mine, DeploymentStatus.STOPPED)
+    theirs = adapters.deployments.describe(mine).replaced_by
     assert theirs is not None
-    ours.end(theirs)
-    assert ours.deployments.describe(theirs).replaced_by is None
+    adapters.end(theirs)
+    assert adapters.deployments.describe(theirs).replaced_by is None
 
 
-def test_what_ecs_does_not_show_its_first_hook_has_kept(
+def test_details_saved_by_the_first_hook_identify_a_deployment_if_ecs_omits_them(
     guard: Callable[..., Ours], uncertain: Uncertain, hook: Hooks
 ) -> None:
-    ours, execution = guard("PRE_SCALE_UP", "IN_PROGRESS"), uuid.uuid4().hex
-    deployment = ours.start(execution)
+    adapters, execution = guard("PRE_SCALE_UP", "IN_PROGRESS"), uuid.uuid4().hex
+    deployment = adapters.start(execution)
     uncertain.shows_hook_details = False
-    assert ours.deployments.find_by_execution(execution, ours.began) is None
+    assert adapters.deployments.find_by_execution(execution, adapters.began) is None
     with pytest.raises(Transient, match="cannot tell who started it until the first hook"):
-        ours.start(execution)
+        adapters.start(execution)
     (call,) = filter(
         None,
         map(
@@ -331,26 +350,26 @@ def test_what_ecs_does_not_show_its_first_hook_has_kept(
             until(lambda: [e for e in hook.asked() if DESCRIPTION_KEY in e["hookDetails"]])[:1],
         ),
     )
-    ours.told[deployment] = call.request_details
-    assert ours.deployments.find_by_execution(execution, ours.began) == deployment
-    assert ours.deployments.describe(deployment).revision is not None
+    adapters.told[deployment] = call.request_details
+    assert adapters.deployments.find_by_execution(execution, adapters.began) == deployment
+    assert adapters.deployments.describe(deployment).revision is not None
     with pytest.raises(DeploymentActive, match="is in progress"):
-        ours.start(uuid.uuid4().hex)
+        adapters.start(uuid.uuid4().hex)
 
 
 def test_a_service_without_hooks_is_not_deployed(service: TrafficShiftingService) -> None:
-    ours = Ours(service)
+    adapters = Ours(service)
     plain = {"strategy": "BLUE_GREEN", "bakeTimeInMinutes": 0, "lifecycleHooks": []}
     name = service.stage.name
     service.ecs.update_service(cluster=name, service=name, deploymentConfiguration=plain)
     with pytest.raises(DeploymentRefused, match="no PRE_SCALE_UP lifecycle hook"):
-        ours.start(uuid.uuid4().hex)
-    assert ours.deployments.active() is None
+        adapters.start(uuid.uuid4().hex)
+    assert adapters.deployments.active() is None
 
 
-def test_alarms_are_off_for_one_deployment_alone(guard: Callable[..., Ours]) -> None:
-    ours = guard()
-    cloudwatch = ours.stage.stage.world.client("cloudwatch")
+def test_ignore_alarms_applies_to_only_one_deployment(guard: Callable[..., Ours]) -> None:
+    adapters = guard()
+    cloudwatch = adapters.stage.stage.world.client("cloudwatch")
     cloudwatch.put_metric_alarm(
         AlarmName=ALARM,
         Namespace="Test",
@@ -361,57 +380,65 @@ def test_alarms_are_off_for_one_deployment_alone(guard: Callable[..., Ours]) -> 
         Threshold=1,
         ComparisonOperator="GreaterThanThreshold",
     )
-    alarms = ServiceAlarms(ours.client, Client(lambda: cloudwatch), *ours.which[1:])
+    alarms = ServiceAlarms(adapters.client, Client(lambda: cloudwatch), *adapters.which[1:])
     for ignored in (True, False):
-        deployment = ours.start(uuid.uuid4().hex, ignore_alarms=ignored)
+        deployment = adapters.start(uuid.uuid4().hex, ignore_alarms=ignored)
         (alarm,) = alarms.describe()
         assert (alarm.name, alarm.off) == (ALARM, False)
-        assert ours.deployments.describe(deployment).ignores_alarms is ignored
-        ours.end(deployment)
+        assert adapters.deployments.describe(deployment).ignores_alarms is ignored
+        adapters.end(deployment)
 
 
 @pytest.mark.parametrize(("irreversible", "minutes"), [(False, 1), (True, 0)])
-def test_blue_stays_as_long_as_it_is_of_use(
+def test_ecs_bake_time_is_zero_only_for_an_irreversible_deployment(
     guard: Callable[..., Ours], irreversible: bool, minutes: int
 ) -> None:
-    ours = guard()
-    starter = ServiceStarter(*ours.which, ours.asked, SystemClock(), bake_minutes=1)
-    new, execution = ours.stage.stage.definition(), uuid.uuid4().hex
+    adapters = guard()
+    starter = ServiceStarter(*adapters.which, adapters.asked, SystemClock(), bake_minutes=1)
+    new, execution = adapters.stage.stage.definition(), uuid.uuid4().hex
     found = starter.start(
-        new, "blue-green", "", build_metadata(execution, new, irreversible=irreversible), ours.began
+        new,
+        "blue-green",
+        "",
+        build_metadata(execution, new, irreversible=irreversible),
+        adapters.began,
     )
-    described = ours.client.describe_services(cluster=ours.which[1], services=[ours.which[2]])
+    described = adapters.client.describe_services(
+        cluster=adapters.which[1], services=[adapters.which[2]]
+    )
     (service,) = described["services"]
     assert service["deploymentConfiguration"]["bakeTimeInMinutes"] == minutes
-    ours.end(found.id)
+    adapters.end(found.id)
 
 
-def test_while_blue_ends_ecs_refuses_to_stop(
+def test_stop_has_no_effect_once_ecs_is_stopping_the_blue_tasks(
     guard: Callable[..., Ours], uncertain: Uncertain
 ) -> None:
-    ours = guard()
-    (old,) = ours.stage.stage.tasks()
-    protect = ours.client.update_task_protection
-    which = {"cluster": ours.which[1], "tasks": [old["taskArn"]]}
+    adapters = guard()
+    (old,) = adapters.stage.stage.tasks()
+    protect = adapters.client.update_task_protection
+    which = {"cluster": adapters.which[1], "tasks": [old["taskArn"]]}
     protect(**which, protectionEnabled=True, expiresInMinutes=2880)
-    deployment = ours.start(uuid.uuid4().hex)
-    until(lambda: ours.deployments.describe(deployment).unstoppable)
-    ours.deployments.stop(deployment)
-    assert ours.deployments.describe(deployment).progress is DeploymentStatus.RUNNING
+    deployment = adapters.start(uuid.uuid4().hex)
+    until(lambda: adapters.deployments.describe(deployment).unstoppable)
+    adapters.deployments.stop(deployment)
+    assert adapters.deployments.describe(deployment).progress is DeploymentStatus.RUNNING
     protect(**which, protectionEnabled=False)
-    ours.end(deployment)
+    adapters.end(deployment)
 
 
-def test_while_old_tasks_run_no_deployment_founds_the_service(guard: Callable[..., Ours]) -> None:
-    """The hooks of one that does say yes to everything, and then the old tasks end."""
-    ours = guard("POST_SCALE_UP", "IN_PROGRESS")
+def test_deployment_is_not_treated_as_service_creation_while_old_tasks_run(
+    guard: Callable[..., Ours],
+) -> None:
+    """Every hook passes during service creation, so ECS would stop the old tasks."""
+    adapters = guard("POST_SCALE_UP", "IN_PROGRESS")
 
     class Forgetful:
-        """Names no revisions that a deployment replaces."""
+        """Describes deployments without their source revisions."""
 
         def __getattr__(self, name: str) -> Any:
             def call(**arguments: Any) -> Any:
-                answer = getattr(ours.client, name)(**arguments)
+                answer = getattr(adapters.client, name)(**arguments)
                 if name != "describe_service_deployments":
                     return answer
                 shown = [
@@ -421,24 +448,26 @@ def test_while_old_tasks_run_no_deployment_founds_the_service(guard: Callable[..
 
             return call
 
-    deployment = ours.start(uuid.uuid4().hex)
-    seen = ServiceDeployments(Forgetful(), *ours.which[1:], ours.asked).describe(deployment)
+    deployment = adapters.start(uuid.uuid4().hex)
+    seen = ServiceDeployments(Forgetful(), *adapters.which[1:], adapters.asked).describe(deployment)
     assert not seen.creates_service
 
 
 def test_a_service_with_a_short_arn_finds_its_deployments(service: TrafficShiftingService) -> None:
     """The ARN of a service from before 2021 may not name its cluster."""
-    ours, name = Ours(service), service.stage.name
-    newest = ListedDeployments(*ours.which).list_summaries()[0]
+    adapters, name = Ours(service), service.stage.name
+    newest = ListedDeployments(*adapters.which).list_summaries()[0]
     service.ecs.put_account_setting(name="serviceLongArnFormat", value="disabled")
     try:
         assert service.stage.described()["serviceArn"].endswith(f":service/{name}")
-        assert ours.deployments.describe(get_deployment_id(newest)).id == get_deployment_id(newest)
+        assert adapters.deployments.describe(get_deployment_id(newest)).id == get_deployment_id(
+            newest
+        )
     finally:
         service.ecs.delete_account_setting(name="serviceLongArnFormat")
 
 
-def test_the_service_names_its_rules(service: TrafficShiftingService) -> None:
+def test_listener_rules_are_read_from_the_service(service: TrafficShiftingService) -> None:
     rules = ServiceRules(*Ours(service).which)
     assert (rules.find_production_rule(), rules.find_test_rule()) == (
         service.production,
@@ -446,6 +475,8 @@ def test_the_service_names_its_rules(service: TrafficShiftingService) -> None:
     )
 
 
-def test_what_is_gone_is_named(service: TrafficShiftingService) -> None:
+def test_describing_an_unknown_deployment_raises_missing_resource(
+    service: TrafficShiftingService,
+) -> None:
     with pytest.raises(MissingResource, match="service deployment nobody was not found"):
         Ours(service).deployments.describe("nobody")

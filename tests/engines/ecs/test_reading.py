@@ -1,4 +1,4 @@
-"""What DescribeServiceDeployments tells, in the domain's words."""
+"""Tests how DescribeServiceDeployments responses are parsed."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from quorumshift.engines.ecs import deployments as reading
 
 
 def told(stage: str, green: float) -> dict[str, Any]:
-    """A deployment that runs."""
+    """``green`` is the new revision's percentage of the production traffic."""
     revision = "arn:aws:ecs:us-east-1:123456789012:service-revision/c/s/2"
     return {
         "serviceDeploymentArn": "arn:aws:ecs:us-east-1:123456789012:service-deployment/c/s/one",
@@ -25,29 +25,34 @@ def told(stage: str, green: float) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize(("green", "final"), [(10, False), (100, True)])
-def test_a_canary_bakes_twice_and_can_be_stopped_the_first_time(green: float, final: bool) -> None:
-    """AWS does not say whether it also calls the pause between two steps BAKE_TIME."""
-    found = reading.parse_deployment(
+def test_irreversible_deployment_in_bake_time_can_roll_back_until_all_traffic_moves(
+    green: float, final: bool
+) -> None:
+    """AWS doesn't document whether the pause between two canary steps is also called BAKE_TIME."""
+    deployment = reading.parse_deployment(
         told("BAKE_TIME", green), DeploymentMetadata("0", 2, irreversible=True)
     )
-    assert is_past_rollback(found, None) is final
+    assert is_past_rollback(deployment, None) is final
     expected = StageStatus.RUNNING if green < 100 else StageStatus.DONE
-    assert found.stage("AllowTraffic") is expected
+    assert deployment.stage("AllowTraffic") is expected
 
 
-def undone(status: str, why: str, now: str = "") -> dict[str, Any]:
-    """``why``: the rollback began. ``now``: the reason of the status, if it is another."""
-    rolled_back = {"status": status, "statusReason": now or why, "rollback": {"reason": why}}
+def undone(status: str, rollback_reason: str, status_reason: str = "") -> dict[str, Any]:
+    rolled_back = {
+        "status": status,
+        "statusReason": status_reason or rollback_reason,
+        "rollback": {"reason": rollback_reason},
+    }
     return told("PRODUCTION_TRAFFIC_SHIFT", 0) | rolled_back
 
 
-def test_a_rollback_that_fails_says_why_it_failed_and_not_why_it_began() -> None:
+def test_failed_rollback_reports_why_it_failed_instead_of_why_it_started() -> None:
     why = "Service deployment rolled back by user."
     now = "No rollback candidate was found to run the rollback."
-    found = undone("ROLLBACK_FAILED", why, now)
+    deployment = undone("ROLLBACK_FAILED", why, now)
     assert (
-        reading.parse_deployment(found, None).message,
-        reading.parse_rollback(found).message,
+        reading.parse_deployment(deployment, None).message,
+        reading.parse_rollback(deployment).message,
     ) == (
         why,
         now,
@@ -68,7 +73,8 @@ DENIED = "User: arn:role is not authorized to perform:"
         (f"because of invalid networking configuration. {DENIED} sts:AssumeRole", EndedBy.ENGINE),
     ],
 )
-def test_who_ended_it_is_read_from_the_reason(why: str, by: EndedBy) -> None:
-    """ECS calls its own shift of the traffic a lifecycle hook, and IAM calls a role a user."""
-    found = undone("ROLLBACK_SUCCESSFUL", f"Service deployment rolled back {why}")
-    assert reading.parse_deployment(found, None).ended_by is by
+def test_cause_of_a_rollback_is_parsed_from_the_status_reason(why: str, by: EndedBy) -> None:
+    """The wording can mislead: ECS calls its own traffic shift a lifecycle hook, and IAM calls a
+    role a user."""
+    deployment = undone("ROLLBACK_SUCCESSFUL", f"Service deployment rolled back {why}")
+    assert reading.parse_deployment(deployment, None).ended_by is by

@@ -1,4 +1,8 @@
-"""An existing service, CodeDeploy's or ECS's own, gets our hooks from an ECS that asks them."""
+"""Tests how the ``ecs`` engine takes over an existing service, on the simulated ECS.
+
+The first deployment adds quorumshift's hooks. It also migrates a CodeDeploy service to the ECS
+deployment controller.
+"""
 
 from __future__ import annotations
 
@@ -50,10 +54,12 @@ def answer(event, context):
 
 
 class Moving:
-    """An existing service, and our side of the way over."""
+    """An existing service, with stub hook functions and the adapters that take it over. ``moves``
+    is whether migration from CodeDeploy is enabled. ``which`` holds the client, the cluster name
+    and the service name."""
 
-    def __init__(self, made: TrafficShiftingService, *, moves: bool = True) -> None:
-        self.stage, stage = made, made.stage
+    def __init__(self, shifting_service: TrafficShiftingService, *, moves: bool = True) -> None:
+        self.stage, stage = shifting_service, shifting_service.stage
         self.prefix = f"hook-{uuid.uuid4().hex[:8]}-"
         self._lambda = stage.world.client("lambda")
         package = io.BytesIO()
@@ -62,15 +68,15 @@ class Moving:
         for name in HOOKS:
             self._lambda.create_function(
                 FunctionName=self.prefix + to_kebab_case(name),
-                Role=made.role,
+                Role=shifting_service.role,
                 Runtime="python3.12",
                 Handler="hooks.answer",
                 Code={"ZipFile": package.getvalue()},
                 Environment={"Variables": {"SAYS": "SUCCEEDED"}},
             )
         moved = ExistingService(
-            traffic_role=made.role,
-            hook_role=made.role,
+            traffic_role=shifting_service.role,
+            hook_role=shifting_service.role,
             groups=(stage.green, stage.blue),
             production=stage.production,
             test=stage.test,
@@ -82,14 +88,14 @@ class Moving:
         self._move = ServiceTakeover(stage.elb, moved, self.prefix, moves=moves)
 
     def say(self, hook: str, status: str) -> None:
-        """What a hook answers from now on."""
+        """Make the hook return ``status`` from now on."""
         self._lambda.update_function_configuration(
             FunctionName=self.prefix + to_kebab_case(hook),
             Environment={"Variables": {"SAYS": status}},
         )
 
     def start(self, revision: str) -> str:
-        """Deploy it; the deployment's id."""
+        """Deploy the revision, and return the deployment's ID."""
         starter = ServiceStarter(*self.which, lambda _: {}, SystemClock(), takeover=self._move)
         since, execution = datetime.now(UTC).isoformat(), uuid.uuid4().hex
         return starter.start(
@@ -97,7 +103,7 @@ class Moving:
         ).id
 
     def end(self, deployment: str) -> None:
-        """Wait for its good end."""
+        """Wait for the deployment, and check that it succeeded."""
         until(lambda: self.deployments.active() is None)
         assert self.deployments.describe(deployment).progress is DeploymentStatus.SUCCEEDED
 
@@ -110,28 +116,31 @@ def moving(
     service: TrafficShiftingService,
     monkeypatch: pytest.MonkeyPatch,
 ) -> Iterator[Moving]:
-    """The listeners lead with their default actions, as CodeDeploy leaves them. What ECS says of
-    the old tasks, it says in either of two ways."""
+    """A CodeDeploy service whose listeners forward through their default actions. ECS describes its
+    old tasks either as a service revision or as a task set."""
     engine = service.stage.engine
     uncertain = Uncertain(revises_task_sets=request.param)
     monkeypatch.setattr(engine.deployments, "uncertain", uncertain)
-    made = prepare_shifting_service(world, engine, role)
-    stage = made.stage
+    shifting_service = prepare_shifting_service(world, engine, role)
+    stage = shifting_service.stage
     groups = [
         {"TargetGroupArn": stage.blue, "Weight": 100},
         {"TargetGroupArn": stage.green, "Weight": 0},
     ]
-    for rule, listener in ((made.production, stage.production), (made.test, stage.test)):
+    for rule, listener in (
+        (shifting_service.production, stage.production),
+        (shifting_service.test, stage.test),
+    ):
         stage.elb.delete_rule(RuleArn=rule)
         action = {"Type": "forward", "ForwardConfig": {"TargetGroups": groups}}
         stage.elb.modify_listener(ListenerArn=listener, DefaultActions=[action])
     stage.create()
     stage.steady()
-    yield Moving(made)
+    yield Moving(shifting_service)
     stage.end()
 
 
-def test_the_first_deployment_gives_the_service_hooks_rules_and_controller(
+def test_first_deployment_migrates_the_hooks_listener_rules_and_controller(
     moving: Moving,
 ) -> None:
     stage, rules = moving.stage.stage, ServiceRules(*moving.which, listener="the production one")
@@ -168,7 +177,7 @@ def test_the_first_deployment_gives_the_service_hooks_rules_and_controller(
     assert moving.tasks.live() != live
 
 
-def test_the_way_over_changes_no_version_and_must_be_asked_for(moving: Moving) -> None:
+def test_migration_is_refused_with_a_new_revision_or_without_opting_in(moving: Moving) -> None:
     with pytest.raises(DeploymentRefused, match="cannot change the version"):
         moving.start(moving.stage.stage.definition())
     with pytest.raises(DeploymentRefused, match="migrating it to the ecs engine is permanent"):
@@ -176,8 +185,8 @@ def test_the_way_over_changes_no_version_and_must_be_asked_for(moving: Moving) -
     assert moving.stage.stage.described()["deploymentController"] == {"type": "CODE_DEPLOY"}
 
 
-def test_the_way_over_needs_both_target_groups_on_the_listeners(moving: Moving) -> None:
-    """ECS would take the service for good, and then refuse to deploy it."""
+def test_migration_requires_both_target_groups_on_the_listeners(moving: Moving) -> None:
+    """Otherwise, ECS would take the service over permanently, and then refuse to deploy it."""
     stage = moving.stage.stage
     only_blue = [{"Type": "forward", "TargetGroupArn": stage.blue}]
     for listener in (stage.production, stage.test):
@@ -191,18 +200,18 @@ def test_the_way_over_needs_both_target_groups_on_the_listeners(moving: Moving) 
     moving.end(moving.start(moving.tasks.live()))
 
 
-def test_it_waits_until_codedeploy_has_ended_the_old_tasks(moving: Moving) -> None:
+def test_migration_is_refused_while_codedeploy_has_two_task_sets(moving: Moving) -> None:
     live = moving.tasks.live()
     moving.stage.stage.add_task_set()
     with pytest.raises(DeploymentRefused, match="has 2 CodeDeploy task sets"):
         moving.start(live)
 
 
-def test_a_service_of_ecs_on_shared_listeners_keeps_its_hook_and_gets_ours(
+def test_ecs_service_on_shared_listeners_keeps_its_own_hook_and_gains_ours(
     world: World, role: str, service: TrafficShiftingService, hook: Hooks
 ) -> None:
-    made = prepare_shifting_service(world, service.stage.engine, role)
-    stage, balancer = made.stage, made.balancer()
+    shifting_service = prepare_shifting_service(world, service.stage.engine, role)
+    stage, balancer = shifting_service.stage, shifting_service.balancer()
     elsewhere = {"Type": "fixed-response", "FixedResponseConfig": {"StatusCode": "404"}}
     for listener in (stage.production, stage.test):
         stage.elb.modify_listener(ListenerArn=listener, DefaultActions=[elsewhere])
@@ -210,14 +219,16 @@ def test_a_service_of_ecs_on_shared_listeners_keeps_its_hook_and_gets_ours(
     its_own = hook("PRE_SCALE_UP", "SUCCEEDED")
     has = {"strategy": "BLUE_GREEN", "bakeTimeInMinutes": 0, "lifecycleHooks": [its_own]}
     try:
-        made.end(made.create(loadBalancers=[balancer], deploymentConfiguration=has))
+        shifting_service.end(
+            shifting_service.create(loadBalancers=[balancer], deploymentConfiguration=has)
+        )
         seen = read_running_service(world.client, stage.name, [stage.name])
         assert seen.production is not None
         assert (seen.production.arn, seen.test) == (stage.production, None)
         assert seen.groups == (stage.blue, stage.green)
         assert [arn for _, arn in seen.safeguards.hook_roles] == [its_own["roleArn"]]
 
-        ours = Moving(made, moves=False)
+        ours = Moving(shifting_service, moves=False)
         live, new = ours.tasks.live(), stage.definition()
         ours.say("AfterAllowTraffic", "FAILED")
         first = ours.start(new)
@@ -234,7 +245,7 @@ def test_a_service_of_ecs_on_shared_listeners_keeps_its_hook_and_gets_ours(
         ours.end(second)
         assert ours.tasks.live() == new
         described = stage.described()
-        assert described["loadBalancers"] == [made.balancer()]
+        assert described["loadBalancers"] == [shifting_service.balancer()]
         assert described["deploymentConfiguration"]["lifecycleHooks"][len(HOOKS) :] == [its_own]
         assert hook.asked()[-1]["resourceArn"].endswith(second)
     finally:

@@ -1,4 +1,4 @@
-"""A team's account with rolling services, as AWS's APIs describe it."""
+"""Provides a fake AWS account with rolling ECS services, for ``init`` and ``doctor``."""
 
 from __future__ import annotations
 
@@ -14,14 +14,20 @@ EFS = {"efsVolumeConfiguration": {"fileSystemId": "fs-1"}}
 VPC = "vpc-" + "a" * 8
 
 
-def mount(definition, volume, **how):
+def mount(definition, volume, **mount_options):
     definition["volumes"] = [{"name": "data", **volume}]
-    definition["containerDefinitions"][0]["mountPoints"] = [{"sourceVolume": "data", **how}]
+    definition["containerDefinitions"][0]["mountPoints"] = [
+        {"sourceVolume": "data", **mount_options}
+    ]
 
 
 class RollingAccount(Account):
-    """etcd in the cluster ``main``, without a load balancer: one service with three tasks, or one
-    for each node, in a zone of its own and with a volume. Nothing is in the way."""
+    """Runs etcd in the ECS cluster ``main``, without a load balancer, and passes every check.
+
+    One name creates a service with three tasks. Several names create one service per node, each
+    with its own zone and volume. ``groups`` maps security groups to inbound rules, and ``streams``
+    maps log streams to lines.
+    """
 
     def __init__(self, *names):
         super().__init__(ECS)
@@ -38,7 +44,8 @@ class RollingAccount(Account):
                 self.percentages(name, 0, 100)
                 mount(self.definitions[name], EFS)
 
-    def add(self, name, **changed):
+    def add(self, name, **overrides):
+        """Add a service and its task definition."""
         revision = f"arn:aws:ecs:{REGION}:{ACCOUNT}:task-definition/{name}:7"
         self.definitions[name] = copy.deepcopy(self.definition)
         self.definitions[name] |= {"family": name, "taskDefinitionArn": revision}
@@ -49,10 +56,11 @@ class RollingAccount(Account):
             "desiredCount": 3,
             "taskDefinition": revision,
             "deploymentConfiguration": {},
-            **changed,
+            **overrides,
         }
 
     def percentages(self, name, low, high):
+        """Set the service's ``minimumHealthyPercent`` and ``maximumPercent``."""
         limits = {"minimumHealthyPercent": low, "maximumPercent": high}
         self.services[name]["deploymentConfiguration"] |= limits
 
@@ -60,18 +68,23 @@ class RollingAccount(Account):
         return self.services[name]["networkConfiguration"]["awsvpcConfiguration"]
 
     def app_of(self, name):
+        """Return the service's main container definition."""
         return self.definitions[name]["containerDefinitions"][0]
 
-    def init(self, file, *which):
-        """Return the exit code and what was printed."""
-        words = [word for one in which for word in ("--from-service", one)]
-        code, _, said = run(self, file, "init", *words)
-        return code, said
+    def init(self, file, *services):
+        """Run ``init --from-service``, and return its exit code and stderr."""
+        words = [word for service in services for word in ("--from-service", service)]
+        code, _, stderr = run(self, file, "init", *words)
+        return code, stderr
 
     def doctor(self, file):
-        """Return ``group/check`` → check."""
+        """Run ``doctor``, and return its checks by ``GROUP/NAME``."""
         groups = json.loads(run(self, file, "doctor", "--output", "json")[1])["groups"]
-        return {f"{one['name']}/{each['name']}": each for one in groups for each in one["checks"]}
+        return {
+            f"{group['name']}/{check['name']}": check
+            for group in groups
+            for check in group["checks"]
+        }
 
     def _described(self, name):
         service = self.services[name]
@@ -83,8 +96,13 @@ class RollingAccount(Account):
 
     def _answers(self):
         subnets = [
-            {"SubnetId": one, "VpcId": VPC, "AvailabilityZone": one[-1], "CidrBlock": "10.0.0.0/24"}
-            for one in self.network["subnets"]
+            {
+                "SubnetId": subnet,
+                "VpcId": VPC,
+                "AvailabilityZone": subnet[-1],
+                "CidrBlock": "10.0.0.0/24",
+            }
+            for subnet in self.network["subnets"]
         ]
         groups = [
             {
@@ -99,8 +117,8 @@ class RollingAccount(Account):
         table = {"VpcId": VPC, "Associations": [{"Main": True}], "Routes": [route]}
 
         def services(services, **_):
-            names = (one.rpartition("/")[2] for one in services)
-            return {"services": [self._described(one) for one in names if one in self.services]}
+            names = (service.rpartition("/")[2] for service in services)
+            return {"services": [self._described(name) for name in names if name in self.services]}
 
         def definition(taskDefinition, **_):
             if "/" not in taskDefinition:
@@ -111,10 +129,12 @@ class RollingAccount(Account):
             if logStreamName not in self.streams:
                 raise refusal("ResourceNotFoundException")
             lines = [] if nextToken else self.streams[logStreamName]
-            return {"events": [{"message": one} for one in lines], "nextBackwardToken": "end"}
+            return {"events": [{"message": line} for line in lines], "nextBackwardToken": "end"}
 
         return super()._answers() | {
-            "list_services": {"serviceArns": [one["serviceArn"] for one in self.services.values()]},
+            "list_services": {
+                "serviceArns": [service["serviceArn"] for service in self.services.values()]
+            },
             "describe_services": services,
             "get_item": {},
             "describe_task_definition": definition,

@@ -1,4 +1,4 @@
-"""TODO"""
+"""Runs the GitHub action's ``wait`` steps against the simulated cluster."""
 
 import io
 import json
@@ -19,13 +19,16 @@ _PARAMETERS = {
 }
 
 
-def inputs(**given):
-    given = {"state_machine": ARNS[DEPLOY], "every_seconds": "30", **given}
-    return {"GITHUB_RUN_ID": "1"} | {f"QUORUMSHIFT_{key.upper()}": given[key] for key in given}
+def inputs(**action_inputs):
+    action_inputs = {"state_machine": ARNS[DEPLOY], "every_seconds": "30", **action_inputs}
+    return {"GITHUB_RUN_ID": "1"} | {
+        f"QUORUMSHIFT_{key.upper()}": action_inputs[key] for key in action_inputs
+    }
 
 
 class Job:
-    """Its AWS CLI asks the simulated world."""
+    """A GitHub Actions job whose AWS CLI calls go to the simulation. ``at`` is the ``Terminal``,
+    and ``log`` is the last step's log."""
 
     def __init__(self, at, monkeypatch):
         self.at = at
@@ -44,11 +47,14 @@ class Job:
             )
         return SimpleNamespace(returncode=0, stdout=json.dumps(answer, default=str))
 
-    def step(self, **given):
-        """Returns the exit code and the output ``ending``."""
+    def step(self, **action_inputs):
+        """Run the action, and return its exit code and its ``ending`` output."""
         outputs, log = self.at.folder / "outputs", io.StringIO()
         outputs.write_text("")
-        variables = inputs(**given) | {"RUNNER_TEMP": self.at.folder, "GITHUB_OUTPUT": outputs}
+        variables = inputs(**action_inputs) | {
+            "RUNNER_TEMP": self.at.folder,
+            "GITHUB_OUTPUT": outputs,
+        }
         process = self.at.world.hub.spawn(lambda: wait(asked(variables), variables, JobLog(log)))
         self.at.until(lambda: process.over)
         if process.error:

@@ -1,4 +1,4 @@
-"""TODO"""
+"""Provides a rollback scenario, and patterns that find blue/green terms in the guard's output."""
 
 from __future__ import annotations
 
@@ -7,9 +7,10 @@ import re
 DEPLOY = f"deploy --image sha256:{'a' * 64} --yes"
 OF_BLUE_GREEN = re.compile(r"(?i)traffic|hook|listener|codedeploy|blue|green|watchdog|handover")
 APPROVALS = re.compile(r"(?i)before-(traffic|handover)|handover-?approval")
+"""The names of the approval points, which rolling deployments share with blue/green."""
 
 
-def rolled_back_after_a_node(at):
-    at.run(0, f"{DEPLOY} --approval-at before-handover --wait-until handover-approval")
-    at.run(0, "reject --comment slow")
-    at.until_ended()
+def rolled_back_after_a_node(cli):
+    cli.run(0, f"{DEPLOY} --approval-at before-handover --wait-until handover-approval")
+    cli.run(0, "reject --comment slow")
+    cli.until_ended()

@@ -1,4 +1,5 @@
-"""TODO"""
+"""Provides a minimal rolling configuration, and helpers for the tests of ``init`` and
+``doctor``."""
 
 from __future__ import annotations
 
@@ -13,8 +14,11 @@ def file(tmp_path):
 
 
 def failed(checks):
+    """Return the finding and the fix of each failed ``doctor`` check, by name."""
     return {
-        name: f"{one['seen']} {one['fix']}" for name, one in checks.items() if one["state"] == "ng"
+        name: f"{check['seen']} {check['fix']}"
+        for name, check in checks.items()
+        if check["state"] == "ng"
     }
 
 

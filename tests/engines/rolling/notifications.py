@@ -1,9 +1,10 @@
-"""TODO"""
+"""Reads and waits for the simulated guard's notifications."""
 
 
-def subjects(at):
-    return [subject.partition(": ")[2] for _, subject, _ in at.world.aws.messages]
+def subjects(cli):
+    """Return each notification's subject, without the guard's name."""
+    return [subject.partition(": ")[2] for _, subject, _ in cli.world.aws.messages]
 
 
-def until_message(at, start):
-    at.until(lambda: any(subject.startswith(start) for subject in subjects(at)))
+def until_message(cli, subject_prefix):
+    cli.until(lambda: any(subject.startswith(subject_prefix) for subject in subjects(cli)))

@@ -1,4 +1,4 @@
-"""TODO"""
+"""Provides a simulated guard in observe-only mode."""
 
 import contextlib
 import os
@@ -14,28 +14,33 @@ from tests.engines.rolling.terminal import terminal
 
 @contextlib.contextmanager
 def observed(folder, faults=""):
-    with terminal("static,observes", folder) as at:
-        at.wait(30)
+    """Yield a ``Terminal`` for a static cluster. Afterwards, check that the guard made no call that
+    its roles deny."""
+    with terminal("static,observes", folder) as cli:
+        cli.wait(30)
         for fault in read(faults, KINDS):
-            at.world.deeds.do(fault)
-        yield at
-        assert "denied" not in at.world.watcher.wrong
-        at.world.watcher.wrong.clear()  # those judges expect a guard
+            cli.world.deeds.do(fault)
+        yield cli
+        assert "denied" not in cli.world.watcher.wrong
+        cli.world.watcher.wrong.clear()  # the other invariants assume an active guard
 
 
-def titles(at):
-    assert all(NOT_GUARDED in text for _, _, text in at.world.aws.messages)
-    return [re.fullmatch(r"\w+: (.*) \[not guarded]", sent[1])[1] for sent in at.world.aws.messages]
+def titles(cli):
+    """Return each notification's bare subject, and check that it has the "not guarded" warning."""
+    assert all(NOT_GUARDED in text for _, _, text in cli.world.aws.messages)
+    return [
+        re.fullmatch(r"\w+: (.*) \[not guarded]", sent[1])[1] for sent in cli.world.aws.messages
+    ]
 
 
-def mend(at):
-    for task in at.world.service.tasks:
-        at.world.cluster.at(task.address).up = True
-    at.world.service.touch()
+def mend(cli):
+    for task in cli.world.service.tasks:
+        cli.world.cluster.at(task.address).up = True
+    cli.world.service.touch()
 
 
-def switch(at, *, observes):
-    """Change the functions' variables and roles, as an update of the stack does."""
-    at.world.settings = replace(at.world.settings, observe_only=observes)
-    os.environ.update(at.world.settings.environment())
+def switch(cli, *, observes):
+    """Change the Lambda functions' environment and roles, as a stack update does."""
+    cli.world.settings = replace(cli.world.settings, observe_only=observes)
+    os.environ.update(cli.world.settings.environment())
     tasks.wiring.wiring.cache_clear()

@@ -1,19 +1,26 @@
-"""TODO"""
+"""Provides helpers that hang nodes and inspect locks by service name.
+
+``OLD`` and ``NEW`` are the three tasks' revision numbers before and after a deployment.
+"""
 
 OLD, NEW = ["11"] * 3, ["12"] * 3
 
 
-def locked(at):
-    now = at.world.hub.now
-    return sorted(t.set.group for t in at.world.service.staying if (t.locked_until or 0) > now)
+def locked(cli):
+    now = cli.world.hub.now
+    return sorted(
+        task.set.group for task in cli.world.service.staying if (task.locked_until or 0) > now
+    )
 
 
-def subjects(at):
-    return [subject.partition(": ")[2] for _, subject, _ in at.world.aws.messages]
+def subjects(cli):
+    """Return each notification's subject, without the guard's name."""
+    return [subject.partition(": ")[2] for _, subject, _ in cli.world.aws.messages]
 
 
-def hang(at, *services):
-    for task in at.world.service.tasks:
+def hang(cli, *services):
+    """Make these services' nodes stop responding, while their tasks keep running."""
+    for task in cli.world.service.tasks:
         if task.set.group in services:
-            at.world.cluster.at(task.address).up = False
-    at.world.service.touch()
+            cli.world.cluster.at(task.address).up = False
+    cli.world.service.touch()

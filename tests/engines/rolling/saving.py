@@ -1,4 +1,4 @@
-"""A simulated guard that saves daily snapshots."""
+"""Provides a simulated guard that saves daily snapshots."""
 
 import contextlib
 from dataclasses import replace
@@ -14,8 +14,13 @@ HOUR, DAYS_KEPT = 3600, 2
 
 
 class Data:
-    """The server's data, and S3. ``entries``: by how many its log is longer than the simulation's.
-    ``seconds``: how long a snapshot takes."""
+    """Fakes both the server's snapshot API and the S3 bucket.
+
+    - ``entries``: added to every node's log index. Lower it to simulate data loss.
+    - ``seconds``: how long a snapshot takes.
+    - ``refuses``: whether the server refuses snapshots.
+    - ``files``: the bucket's objects, by key.
+    """
 
     def __init__(self):
         self.entries, self.seconds, self.refuses = 1000, 0, False
@@ -42,39 +47,42 @@ class Data:
 
 @contextlib.contextmanager
 def saving(folder, shape="static"):
-    """Yields the terminal and the data. The schedule fires at once, and then hourly."""
-    data, make, observe = Data(), RollingWorld._make_settings, RollingWorld._observe
+    """Yield a ``Terminal`` and its ``FakeSnapshots``. The snapshot schedule fires immediately, and
+    then hourly."""
+    data, make_settings, observe = Data(), RollingWorld._make_settings, RollingWorld._observe
 
     def settings(world, engine):
-        ours = {"snapshots": "snapshots", "daily_snapshot_days": DAYS_KEPT}
-        return replace(make(world, engine), **ours)
+        overrides = {"snapshots": "snapshots", "daily_snapshot_days": DAYS_KEPT}
+        return replace(make_settings(world, engine), **overrides)
 
-    def longer(report):
+    def extend_log(report):
         last, applied = report.last_index + data.entries, report.applied_index + data.entries
         return replace(report, last_index=last, applied_index=applied)
 
-    def observed(world, addresses):
+    def observe_extended_logs(world, addresses):
         view = observe(world, addresses)
-        return replace(view, reports={at: longer(report) for at, report in view.reports.items()})
+        return replace(
+            view, reports={address: extend_log(report) for address, report in view.reports.items()}
+        )
 
     def fire():
-        at.world.functions.send("SaveSnapshot", {"daily": True})
+        cli.world.functions.send("SaveSnapshot", {"daily": True})
         data.hub.after(HOUR, fire)
 
     keys = f"[raft]\nsnapshot_days = {DAYS_KEPT}\nsnapshot_daily = true"
     with (
-        mock.patch.multiple(RollingWorld, _make_settings=settings, _observe=observed),
+        mock.patch.multiple(RollingWorld, _make_settings=settings, _observe=observe_extended_logs),
         mock.patch.object(
             terminal, "_CONFIGURATION", terminal._CONFIGURATION.replace("[raft]", keys)
         ),
         mock.patch.object(SnapshotBucket, "_upload", data.upload),
         mock.patch("quorumshift.wiring.Wiring._saved", SnapshotBucket(data, "snapshots")),
         mock.patch("quorumshift.servers.etcd.client.EtcdSnapshots.snapshot", data.snapshot),
-        terminal.terminal(shape, folder) as at,
+        terminal.terminal(shape, folder) as cli,
     ):
-        data.hub, operations = at.world.hub, at.world.aws.operations
-        function = {"Environment": {"Variables": at.world.settings.environment()}}
+        data.hub, operations = cli.world.hub, cli.world.aws.operations
+        function = {"Environment": {"Variables": cli.world.settings.environment()}}
         operations["lambda"]["get_function"] = lambda **_: {"Configuration": function}
         operations["s3"] = {"list_objects_v2": data.list_objects_v2}
         data.hub.after(0, fire)
-        yield at, data
+        yield cli, data

@@ -1,4 +1,8 @@
-"""TODO"""
+"""Provides the ``cluster`` fixture, and helpers that drive and inspect a simulated guard.
+
+``OLD`` and ``NEW`` are the three tasks' revision numbers before and after a deployment.
+``terminal.py`` explains the setups and faults.
+"""
 
 from __future__ import annotations
 
@@ -17,97 +21,118 @@ DEPLOY = f"deploy --image sha256:{'a' * 64} --yes"
 OLD, NEW = ["11"] * 3, ["12"] * 3
 HOUR = 3600
 BOTH = pytest.mark.parametrize("shape", ["double", "static"])
+"""Runs a test with one shared service, and with one service per node."""
 
 
 @pytest.fixture
 def cluster(tmp_path):
-    """Opens a terminal. The judges of the matrix watch it, and no loss of the quorum is excused."""
+    """Return a function that opens a ``Terminal``. The test fails if it breaks an invariant or
+    loses the quorum, even where the simulation has a known exception."""
     with contextlib.ExitStack() as stack:
 
         def open_(shape, faults=""):
-            at = stack.enter_context(terminal(shape, tmp_path, faults))
-            stack.callback(lambda: assert_quorum(at))
-            return at
+            cli = stack.enter_context(terminal(shape, tmp_path, faults))
+            stack.callback(lambda: assert_quorum(cli))
+            return cli
 
         yield open_
 
 
-def assert_quorum(at):
-    assert not at.world.watcher.is_lost
+def assert_quorum(cli):
+    assert not cli.world.watcher.is_lost
 
 
-def subjects(at):
-    return [subject.partition(": ")[2] for _, subject, _ in at.world.aws.messages]
+def subjects(cli):
+    """Return each notification's subject, without the guard's name."""
+    return [subject.partition(": ")[2] for _, subject, _ in cli.world.aws.messages]
 
 
-def voters(at, revision=""):
-    return [task for task in at.world.watcher.voting() if task.set.revision.endswith(revision)]
+def voters(cli, revision=""):
+    """Return the working voters' tasks. ``revision`` filters them by a suffix such as ``:11``."""
+    return [task for task in cli.world.watcher.voting() if task.set.revision.endswith(revision)]
 
 
-def node(at, task):
-    return at.world.cluster.at(task.address)
+def node(cli, task):
+    return cli.world.cluster.at(task.address)
 
 
-def followers(at):
-    return [one for one in voters(at, ":11") if node(at, one).raft_id != at.world.cluster.leader]
+def followers(cli):
+    return [
+        task for task in voters(cli, ":11") if node(cli, task).raft_id != cli.world.cluster.leader
+    ]
 
 
-def hang(at, task):
-    node(at, task).up = False
-    at.world.service.touch()
+def hang(cli, task):
+    """Make the task's node stop responding, while the task keeps running."""
+    node(cli, task).up = False
+    cli.world.service.touch()
 
 
-def change_reports(at, change):
-    """``change``: a report → the one that its node gives instead."""
-    observe = at.world._observe
+def change_reports(cli, change):
+    """Pass every status that a node reports through ``change``."""
+    observe = cli.world._observe
 
     def changed(addresses):
         view = observe(addresses)
-        return replace(view, reports={key: change(one) for key, one in view.reports.items()})
+        return replace(
+            view, reports={address: change(report) for address, report in view.reports.items()}
+        )
 
-    at.world._observe = changed
+    cli.world._observe = changed
 
 
-def until_it_bakes(at):
-    at.somebody_deploys()
-    at.until(lambda: at.world.first.state == "Baking")
-    return voters(at, ":12")[0]
+def until_it_bakes(cli):
+    """Start an external deployment, wait for its bake to start, and return the canary's task."""
+    cli.somebody_deploys()
+    cli.until(lambda: cli.world.first.state == "Baking")
+    return voters(cli, ":12")[0]
 
 
 CRASHES = "bad:voter@0+60"
+"""A fault: each new node crashes 60 seconds after it becomes a voter."""
 
 
-def digests(at):
-    return [at.world.service.digest(task.set) for task in voters(at)]
+def digests(cli):
+    return [cli.world.service.digest(task.set) for task in voters(cli)]
 
 
-def deploys(at, name):
-    """A pipeline pushes an image, and deploys it. Returns when the guard has sent its last word."""
-    told = len(subjects(at))
-    at.world.update_all(at.world.register(name))
-    ends = ("deployed", "rolled back", "held")
-    at.until(lambda: any(one.startswith(ends) for one in subjects(at)[told:]))
-    at.until_ended()
-    return at.world.aws.source.tags[TAG_OF_IMAGE]
+def deploys(cli, name):
+    """Push an image and deploy it externally. Wait for the outcome, and return the image's
+    digest."""
+    earlier_count = len(subjects(cli))
+    cli.world.update_all(cli.world.register(name))
+    final_subjects = ("deployed", "rolled back", "held")
+    cli.until(
+        lambda: any(subject.startswith(final_subjects) for subject in subjects(cli)[earlier_count:])
+    )
+    cli.until_ended()
+    return cli.world.aws.source.tags[TAG_OF_IMAGE]
 
 
-def executions(at):
-    return [one for one in at.world.machines.all.values() if one.machine == machines.DEPLOY]
+def executions(cli):
+    return [
+        execution
+        for execution in cli.world.machines.all.values()
+        if execution.machine == machines.DEPLOY
+    ]
 
 
-def troubles(at, severity="critical"):
-    sent = (sent for sent in at.world.aws.attributes if sent["severity"] == severity)
+def troubles(cli, severity="critical"):
+    """Return the alerts of this severity in order, each as ``EVENT open`` or, for a resolved
+    notification, ``EVENT over``."""
+    sent = (sent for sent in cli.world.aws.attributes if sent["severity"] == severity)
     return [f"{message['event']} {message['state']}" for message in sent if "state" in message]
 
 
-def applying(at, monkeypatch, *, deploys=True, lasts=10, code=0):
-    """The team's tool updates its services, and ends after ``lasts`` seconds."""
+def applying(cli, monkeypatch, *, deploys=True, lasts=10, code=0):
+    """Fake the tool that ``wait apply`` runs. It updates every service if ``deploys`` is true, and
+    exits with ``code`` after ``lasts`` seconds."""
 
     def run(words, **_):
         assert words == ["apply"]
         if deploys:
-            at.world.update_all(at.world.register(FIRST))
-        at.world.hub.sleep(lasts)
+            cli.world.update_all(cli.world.register(FIRST))
+        cli.world.hub.sleep(lasts)
         return SimpleNamespace(returncode=code)
 
     monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=run))

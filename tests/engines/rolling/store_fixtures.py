@@ -1,4 +1,4 @@
-"""TODO"""
+"""Provides the guard's store on moto's DynamoDB and CloudWatch Logs."""
 
 import uuid
 
@@ -12,13 +12,14 @@ from quorumshift.guard.aws.store import Store
 
 @pytest.fixture
 def store(client):
-    """Returns a store of a function, or with ``command`` of a command. All share one guard."""
+    """Return a function that opens the same guard's store as a Lambda function does, or with
+    ``command=True`` as the CLI does. The table exists only after ``store.create_table()``."""
     name, dynamodb, logs = uuid.uuid4().hex, client("dynamodb"), client("logs")
     logs.create_log_group(logGroupName=name)
 
     def open_(*, command=False):
-        found = Store(DynamoTable(dynamodb, name), logs, name, SystemClock())
-        return with_log_fallback(found, lambda: False) if command else found
+        guard_store = Store(DynamoTable(dynamodb, name), logs, name, SystemClock())
+        return with_log_fallback(guard_store, lambda: False) if command else guard_store
 
     def create_table():
         dynamodb.create_table(

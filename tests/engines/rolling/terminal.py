@@ -1,4 +1,19 @@
-"""Runs the real commands against the crash matrix's world, in its time."""
+"""Runs the real commands and Lambda functions against a simulated cluster, in virtual time.
+
+``terminal("static,outside", folder, "bad:voter@0+60")`` takes two notations, which are defined
+under ``tests/crash``:
+
+- The *setup* is a shape and its options, separated by commas. ``static`` is one service per node
+  with static membership, and ``double`` is one service at 100/200; ``rolling/scheduler.py`` has all
+  the shapes. ``outside`` means that an external tool deploys; ``rolling/world.py`` has all the
+  options.
+- Each *fault* is ``KIND@AT[+SECONDS][#WHICH]`` (see ``faults.py``). In the example, each new node
+  crashes 60 seconds after it becomes a voter. ``world.py``, ``everyday.py`` and ``incidents.py`` in
+  ``rolling/`` list the kinds.
+
+The cluster starts with three nodes on revision 11, at 10.0.0.x. New revisions start at 12, and new
+tasks are at 10.1.0.x. The periodic reconciler first runs after 600 seconds.
+"""
 
 from __future__ import annotations
 
@@ -54,12 +69,13 @@ vpc = "vpc-0123456789abcdef0"
 private_subnets = ["subnet-0123456789abcdef0", "subnet-0123456789abcdef1"]
 tasks_security_group = "sg-0123456789abcdef0"
 """
-_LONGEST_SECONDS = 4 * 3600
+_MAX_WAIT_SECONDS = 4 * 3600
 ADDRESS = " --guard shop --region us-east-1"
 
 
 class _History(list):
-    """The states that an execution enters, and their events as GetExecutionHistory has them."""
+    """The names of the states that an execution has entered. ``events`` has them in
+    GetExecutionHistory's format."""
 
     def __init__(self, one: Execution, now: Callable[[], float]) -> None:
         self.events: list[dict[str, Any]] = []
@@ -87,7 +103,12 @@ class _Stream(io.StringIO):
 
 
 class Terminal:
-    """``printed``: all text that the commands have printed."""
+    """An operator's terminal. ``printed`` is the commands' text output so far.
+
+    In ``world``, ``hub`` is the virtual clock, ``service`` is ECS, ``cluster`` is the Raft cluster,
+    ``first`` is the first ``deploy`` execution, ``deeds`` injects faults, and ``watcher.wrong``
+    holds the broken invariants.
+    """
 
     def __init__(self, world: RollingWorld, folder: Path, deployment: str) -> None:
         self.world, self.folder, self.printed = world, folder, ""
@@ -110,23 +131,25 @@ class Terminal:
         start, steps = world.machines.start, world.aws.operations["stepfunctions"]
         describe = steps["describe_execution"]
 
-        def started(machine: str, name: str, given: str) -> Execution | None:
-            one = start(machine, name, given)
-            if one and one.arn not in self._histories:
-                one.states = self._histories[one.arn] = _History(one, lambda: world.hub.now)
-            return one
+        def started(machine: str, name: str, execution_input: str) -> Execution | None:
+            execution = start(machine, name, execution_input)
+            if execution and execution.arn not in self._histories:
+                execution.states = self._histories[execution.arn] = _History(
+                    execution, lambda: world.hub.now
+                )
+            return execution
 
         def described(executionArn: str) -> dict[str, Any]:
-            found, end = describe(executionArn), world.machines.named(executionArn).ended
-            return found | ({"error": end.error, "cause": end.cause} if end else {})
+            description, end = describe(executionArn), world.machines.named(executionArn).ended
+            return description | ({"error": end.error, "cause": end.cause} if end else {})
 
         def invoke(FunctionName: str, Payload: bytes, InvocationType: str = "") -> dict[str, Any]:
             if (FunctionName, InvocationType) == ("sample-reconcile", "Event"):
                 world.functions.send("Reconcile", json.loads(Payload))
                 return {}
             assert FunctionName == "sample-observe"
-            answer = world.functions.call("Observe", json.loads(Payload))
-            return {"Payload": io.BytesIO(json.dumps(answer).encode())}
+            response = world.functions.call("Observe", json.loads(Payload))
+            return {"Payload": io.BytesIO(json.dumps(response).encode())}
 
         world.machines.start = started
         world.aws.operations["lambda"] = {"invoke": invoke}
@@ -136,18 +159,20 @@ class Terminal:
         }
 
     def run(self, code: int, line: str) -> str:
-        """Run a command that must exit with ``code``. Returns what it printed, in one line."""
+        """Run a command that must exit with ``code``. Return its stderr and stdout, joined into one
+        line."""
         return " ".join("".join(self._run(code, line)[::-1]).split())
 
     def json(self, code: int, line: str) -> Any:
-        """The same with JSON output, which must fit the command's schema."""
-        found = json.loads(self._run(code, f"{line} --output json")[0])
-        wrong = misfits("actions" if "--actions" in line else line.split()[0], found)
-        assert not wrong, wrong
-        return found
+        """Like ``run``, but return the JSON output, which must match the command's schema."""
+        document = json.loads(self._run(code, f"{line} --output json")[0])
+        schema_errors = misfits("actions" if "--actions" in line else line.split()[0], document)
+        assert not schema_errors, schema_errors
+        return document
 
     def typed(self, line: str) -> tuple[int, str, str]:
-        """Run a command within a process of the hub. Returns its exit code and both outputs."""
+        """Run a command from inside a simulated process. Return its exit code, stdout and
+        stderr."""
         world, out, err = self.world, _Stream(), _Stream()
         out.writer = err.writer = getcurrent()
         world.functions.running[id(getcurrent())] = Invocation("command", world.hub.now)
@@ -160,31 +185,38 @@ class Terminal:
         self.until(lambda: process.over)
         if process.error:
             raise process.error
-        ended, out, err = process.value
-        shown = f"$ quorumshift {line}\n{err}{out}"
-        self.printed += "" if "--output json" in line else shown
-        assert ended == code, shown
+        exit_code, out, err = process.value
+        transcript = f"$ quorumshift {line}\n{err}{out}"
+        self.printed += "" if "--output json" in line else transcript
+        assert exit_code == code, transcript
         return out, err
 
     def until(self, holds: Callable[[], object]) -> None:
-        """Let time pass."""
-        self.world.hub.run(lambda: bool(holds()), _LONGEST_SECONDS)
+        """Advance virtual time until the condition is true, or fail after four hours."""
+        self.world.hub.run(lambda: bool(holds()), _MAX_WAIT_SECONDS)
         assert holds()
 
     def wait(self, seconds: float) -> None:
-        """Let this much time pass."""
+        """Advance virtual time."""
         pause = self.world.hub.spawn(lambda: self.world.hub.sleep(seconds))
         self.until(lambda: pause.over)
 
     def somebody_deploys(self) -> None:
-        """Update all services past quorumshift, and wait for the execution."""
+        """Update every service as an external tool would, and wait for the guard's execution to
+        start."""
         self.world.update_all(self.world.register(FIRST))
         self.until(lambda: self.world.first.status == "RUNNING")
 
     def until_ended(self) -> None:
         """Let time pass until no execution of ``deploy`` runs."""
         deploys = self.world.machines.all.values()
-        self.until(lambda: all(one.status != "RUNNING" for one in deploys if one.machine == DEPLOY))
+        self.until(
+            lambda: all(
+                execution.status != "RUNNING"
+                for execution in deploys
+                if execution.machine == DEPLOY
+            )
+        )
 
     def history(self) -> list[dict[str, Any]]:
         """The events of the first execution, oldest first."""
@@ -192,46 +224,50 @@ class Terminal:
 
     def last_execution(self) -> tuple[dict[str, Any], list[dict[str, Any]]]:
         """The description and the events of the last deployment."""
-        arn = [one.arn for one in self.world.machines.all.values() if one.machine == DEPLOY][-1]
+        arn = [
+            execution.arn
+            for execution in self.world.machines.all.values()
+            if execution.machine == DEPLOY
+        ][-1]
         describe = self.world.aws.operations["stepfunctions"]["describe_execution"]
         return describe(arn), self._histories[arn].events
 
     def revisions(self) -> list[str]:
-        """The number of each task's revision."""
+        """Return the revision number of each task that isn't stopping."""
         return [task.set.revision.rpartition(":")[2] for task in self.world.service.staying]
 
     def message(self, subject: str) -> str:
-        """The last notification with this in its subject, in one line. Its commands are as
-        ``status`` gives them, without the guard and the region."""
-        found = [text for _, title, text in self.world.aws.messages if subject in title]
-        return " ".join(found[-1].split()).replace(ADDRESS, "")
+        """Return the body of the last notification whose subject contains this text, as one line.
+        ``--guard`` and ``--region`` are removed, so that its commands match those in ``status``."""
+        bodies = [text for _, title, text in self.world.aws.messages if subject in title]
+        return " ".join(bodies[-1].split()).replace(ADDRESS, "")
 
 
 @contextlib.contextmanager
 def keyboard(world: RollingWorld) -> Iterator[None]:
-    """Commands that are run from here on see this world, and its time."""
+    """Patch the CLI to use this simulation's AWS account and clock."""
     hub, stacks = world.hub, Api("cloudformation", get_template=refusal("ValidationError"))
     account = SimpleNamespace(
         client=lambda name, *_: stacks if name == "cloudformation" else world.calls.client(name),
-        arn=lambda _, what: ARNS[what.rpartition("-")[2]],
+        arn=lambda _, resource: ARNS[resource.rpartition("-")[2]],
         repository=lambda _: REPOSITORY,
         id=ACCOUNT,
         region="us-east-1",
     )
     clock = SimpleNamespace(now=lambda _: when(hub.now))
-    places = {
+    patches = {
         "time.time": lambda: hub.now,
         "time.monotonic": lambda: hub.now,
         "time.sleep": hub.sleep,
         **{
-            f"quorumshift.cli.commands.{one}.datetime": clock
-            for one in ("deploy", "resume", "replace")
+            f"quorumshift.cli.commands.{command}.datetime": clock
+            for command in ("deploy", "resume", "replace")
         },
     }
     with contextlib.ExitStack() as stack:
         stack.enter_context(mock.patch.object(Service, "account", account))
-        for place, value in places.items():
-            stack.enter_context(mock.patch(place, value))
+        for target, value in patches.items():
+            stack.enter_context(mock.patch(target, value))
         yield
 
 
@@ -239,8 +275,12 @@ def keyboard(world: RollingWorld) -> Iterator[None]:
 def terminal(
     shape: str, folder: Path, faults: str = "", deployment: str = ""
 ) -> Iterator[Terminal]:
-    """A cluster at rest. ``faults`` strike at once. ``deployment``: more keys of that table."""
-    setup = tuple(one for one in read(faults, KINDS) if one.kind in SETUPS)
+    """Yield a ``Terminal`` for an idle cluster, and check afterwards that no invariant was broken.
+
+    ``faults`` are injected immediately. ``deployment`` is extra TOML for the ``[deployment]``
+    table.
+    """
+    setup = tuple(fault for fault in read(faults, KINDS) if fault.kind in SETUPS)
     world = RollingWorld(schedule=setup, engine=f"rolling:{shape}", strict=True)
     with world.patched(), keyboard(world), contextlib.closing(world.hub):
         world.hub.after(600, world._keep)

@@ -1,4 +1,8 @@
-"""``init --from-service`` adopts rolling services in place, and ``doctor`` checks each of them."""
+"""Tests that ``init --from-service`` adopts rolling services, and that ``doctor`` checks each one.
+
+``account.init`` returns the exit code and stderr. ``main/db-1`` is service ``db-1`` in the ECS
+cluster ``main``.
+"""
 # ruff: noqa: E501 # a case is one line
 
 from __future__ import annotations
@@ -29,7 +33,7 @@ def behind(kind, *targets):
     return change
 
 
-def test_the_draft_offers_a_daily_snapshot_and_stores_no_new_key_without_it(file):
+def test_init_writes_daily_snapshots_as_a_commented_out_option(file):
     assert RollingAccount("ledger").init(file, "main/ledger") == (0, "")
     assert "snapshot_daily" not in as_stored(load(file))
     file.write_text(file.read_text().replace("# snapshot_da", "snapshot_da"))
@@ -52,7 +56,7 @@ def on_ec2(account):
         (on_ec2, 2379),
     ],
 )
-def test_one_service_is_adopted_as_it_is(file, change, port):
+def test_single_service_is_adopted_unchanged_and_passes_doctor(file, change, port):
     change(account := RollingAccount("ledger"))
     assert account.init(file, "main/ledger") == (0, "")
     drafted, checks = load(file), account.doctor(file)
@@ -70,7 +74,7 @@ def test_one_service_is_adopted_as_it_is(file, change, port):
         (["main/db-2"], "same image (db-1 and db-3). Remove any that are not part"),
     ],
 )
-def test_one_service_for_each_node_is_named_or_noticed(file, which, said):
+def test_init_adopts_per_node_services_that_are_listed_or_share_an_image(file, which, said):
     account = RollingAccount(*NODES)
     account.add("web", desiredCount=1)
     account.app_of("web")["image"] = f"{ECR}/ledger:web"
@@ -88,17 +92,17 @@ def test_one_service_for_each_node_is_named_or_noticed(file, which, said):
     assert {checks[one]["state"] for one in ("network/zones", "network/tasks ↔ tasks")} == {"ok"}
 
 
-def test_a_sibling_that_was_left_out_is_mentioned(file):
+def test_init_mentions_an_unlisted_service_with_the_same_image(file):
     said = RollingAccount(*NODES, "db-4").init(file, "main/db-1,db-2,db-3")[1]
     assert "same image (db-4). Add any that are part" in said
     assert load(file).ecs_services == NODES
 
 
-def second(**changed):
-    return lambda a: a.services["db-2"].update(changed)
+def second(**overrides):
+    return lambda account: account.services["db-2"].update(overrides)
 
 
-def test_the_functions_must_be_admitted_to_a_nodes_own_group(file):
+def test_doctor_and_init_handle_a_node_with_its_own_security_group(file):
     account, group, other = RollingAccount(*NODES), "sg-" + "c" * 8, file.with_name("other.toml")
     account.init(file, "main/db-1,db-2,db-3")
     account.groups[group] = []
@@ -116,7 +120,7 @@ def test_the_functions_must_be_admitted_to_a_nodes_own_group(file):
     )
 
 
-def test_with_the_hosts_network_a_port_needs_no_mapping(file):
+def test_missing_port_mapping_is_only_a_warning_with_host_networking(file):
     account = RollingAccount(*NODES)
     account.init(file, "main/db-1,db-2,db-3")
     account.definitions["db-2"]["networkMode"] = "host"
@@ -127,7 +131,7 @@ def test_with_the_hosts_network_a_port_needs_no_mapping(file):
 @pytest.mark.parametrize(
     ("needs", "state"), [("aws:RequestedRegion", "ok"), ("aws:SourceVpc", "skip")]
 )
-def test_a_condition_of_the_organisation_fails_no_check(file, needs, state):
+def test_conditional_service_control_policy_does_not_fail_the_role_check(file, needs, state):
     def simulate(ActionNames, ContextEntries, **_):
         allowed = any(one["ContextKeyName"] == needs for one in ContextEntries)
         result = {
@@ -146,7 +150,7 @@ def test_a_condition_of_the_organisation_fails_no_check(file, needs, state):
 
 # fmt: off
 SPOILT = {
-    # change, what init says and its exit code, the check that fails and its words
+    # the change, init's message and exit code, the failing check and its message
     "two tasks": (second(desiredCount=2), "db-2 cannot be adopted together with other services because its desired count is 2", 2, "deployment/tasks (db-2)", "desired count to 1"),
     "a daemon": (second(schedulingStrategy="DAEMON"), "db-2 cannot be adopted: it uses the DAEMON scheduling", 2, "deployment/scheduling (db-2)", "daemon"),
     "no network": (lambda a: a.definitions["db-2"].update(networkMode="none"), "db-2 cannot be adopted: it uses the none network mode", 2, "service/task definition (db-2)", "none"),
@@ -164,7 +168,7 @@ SPOILT = {
 
 
 @pytest.mark.parametrize("what", SPOILT)
-def test_what_is_in_the_way_is_named_with_its_service(file, what):
+def test_init_and_doctor_report_each_problem_that_blocks_adoption(file, what):
     change, says, code, check, words = SPOILT[what]
     account, other = RollingAccount(*NODES), file.with_name("other.toml")
     account.cluster["capacityProviders"].append("FARGATE_SPOT")
@@ -187,14 +191,14 @@ def test_what_is_in_the_way_is_named_with_its_service(file, what):
         (",", "invalid service ','. Use CLUSTER/SERVICE"),
     ],
 )
-def test_the_services_must_be_of_one_cluster(file, which, says):
+def test_init_rejects_services_that_are_not_in_one_named_ecs_cluster(file, which, says):
     code, said = RollingAccount(*NODES).init(file, which)
     assert code == 2
     assert says in said
     assert not file.exists()
 
 
-def test_an_unknown_server_without_a_volume_is_a_warning_in_the_brief_report(file):
+def test_doctor_only_warns_about_a_missing_volume_for_an_unknown_server(file):
     account = RollingAccount(*NODES)
     del account.definitions["db-3"]["volumes"]
     account.init(file, "main/db-1")
@@ -205,7 +209,8 @@ def test_an_unknown_server_without_a_volume_is_a_warning_in_the_brief_report(fil
     assert "db-handover" not in page
 
 
-def test_all_alarms_of_the_services_hold_between_nodes(file):
+def test_init_collects_the_deployment_alarms_of_every_service(file):
+    """The alarms don't exist, so ``doctor`` lists all the configured ones as missing."""
     account = RollingAccount(*NODES)
     for name, alarms in zip(NODES, ("abc", "cd", "e"), strict=True):
         watching = {"alarmNames": [*alarms], "enable": True, "rollback": True}
@@ -226,7 +231,7 @@ def test_an_unknown_server_is_not_taken_for_etcd(file, names, image, port):
 
 
 @pytest.mark.parametrize(("image", "port"), [("hashicorp/consul", 8500), ("hashicorp/vault", 8200)])
-def test_init_names_percentages_with_which_too_many_would_vote(file, image, port):
+def test_init_warns_about_percentages_that_would_add_too_many_voters(file, image, port):
     account = RollingAccount("ledger")
     account.app_of("ledger").update(image=f"{image}:1.21.4", portMappings=[{"containerPort": port}])
     fix = "set minimumHealthyPercent to 100 and maximumPercent to 134"
@@ -249,8 +254,8 @@ def mutable(account):
     account._repository = lambda **_: {"repositories": [{"repositoryUri": f"{ECR}/ledger"}]}
 
 
-def each_app(**changed):
-    return lambda account: [account.app_of(name).update(changed) for name in NODES]
+def each_app(**overrides):
+    return lambda account: [account.app_of(name).update(overrides) for name in NODES]
 
 
 # fmt: off
@@ -268,7 +273,7 @@ HARMLESS = {
 
 
 @pytest.mark.parametrize("what", HARMLESS)
-def test_what_cannot_cost_the_quorum_does_not_fail_a_guarded_cluster(file, what):
+def test_settings_that_do_not_risk_the_quorum_do_not_fail_doctor(file, what):
     change, name, warns = HARMLESS[what]
     change(account := RollingAccount(*NODES))
     account.init(file, "main/db-1,db-2,db-3")
@@ -278,7 +283,7 @@ def test_what_cannot_cost_the_quorum_does_not_fail_a_guarded_cluster(file, what)
     assert found["seen"].startswith("WARNING") if warns else found["state"] == "ok"
 
 
-def test_a_closed_peer_port_comes_with_the_rule_that_opens_it(tmp_path):
+def test_doctor_prints_the_security_group_rule_that_opens_a_blocked_peer_port(tmp_path):
     account, file = RollingAccount("db-1", "db-2", "db-3"), tmp_path / "quorumshift.toml"
     assert run(account, file, "init", "--from-service", "main/db-1")[0] == 0
     account.groups[group := "sg-" + "a" * 8] = []
@@ -292,7 +297,7 @@ def test_a_closed_peer_port_comes_with_the_rule_that_opens_it(tmp_path):
 @pytest.mark.parametrize(
     "image", ["etcd", "zookeeper", "nats", "vault", "consul", "nomad", "rabbitmq", "acme/ledger"]
 )
-def test_a_draft_always_loads(image, names, file):
+def test_init_writes_a_valid_configuration_for_each_server_image(image, names, file):
     account = RollingAccount(*names)
     for name in names:
         account.app_of(name).update(image=f"{image}:1", portMappings=[])
@@ -310,7 +315,9 @@ def test_a_draft_always_loads(image, names, file):
         ({"command": ["etcd", "--initial-cluster-state", "existing"]}, False),
     ],
 )
-def test_static_members_in_one_service_do_not_pass_as_managed(file, container, is_static):
+def test_static_member_list_in_a_shared_service_is_flagged_unless_declared_managed(
+    file, container, is_static
+):
     account = RollingAccount("db")
     account.app_of("db").update(container)
     assert ("suggests static membership" in account.init(file, "main/db")[1]) is is_static
@@ -320,7 +327,7 @@ def test_static_members_in_one_service_do_not_pass_as_managed(file, container, i
 
 
 @pytest.mark.parametrize("trigger", ["deploymentCircuitBreaker", "alarms"])
-def test_doctor_warns_if_ecs_would_undo_a_one_way_upgrade(file, trigger):
+def test_doctor_warns_if_ecs_would_roll_back_an_irreversible_upgrade(file, trigger):
     def warned():
         return [name for name in account.doctor(file) if "ECS's rollback" in name]
 

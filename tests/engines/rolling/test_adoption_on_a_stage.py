@@ -1,4 +1,4 @@
-"""``init --from-service`` and ``doctor`` against an ECS that runs the services."""
+"""Tests ``init --from-service`` and ``doctor`` against services that run in the simulated ECS."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ __all__ = ["engine", "service"]
 
 @pytest.fixture
 def nodes(service):
-    """The names of three services. The stage itself deletes the first."""
+    """The names of three services. The ``service`` fixture deletes the first one."""
     yield (names := (service.name, "the-second", "the-third"))
     for name in names[1:]:
         service.ecs.delete_service(cluster=service.name, service=name, force=True)
 
 
-def test_siblings_are_adopted_and_the_advice_of_doctor_restarts_no_task(
+def test_init_finds_sibling_services_and_doctors_fix_starts_no_deployment(
     service, nodes, tmp_path, monkeypatch, capsys
 ):
     monkeypatch.setenv("AWS_ENDPOINT_URL", service.world.endpoint)

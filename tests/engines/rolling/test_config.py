@@ -1,4 +1,4 @@
-"""The rules of a configuration with ``engine = "rolling"``."""
+"""Tests the validation of configurations with ``engine = "rolling"``."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def file(tmp_path):
         {"alarms.own": list("abcde"), "service.name": "internal-db"},
     ],
 )
-def test_a_file_needs_nothing_about_a_load_balancer(file, keys, caplog):
+def test_rolling_configuration_is_valid_without_load_balancer_settings(file, keys, caplog):
     assert checked(load(file, keys)) == load(file, keys)
     assert not caplog.records
 
@@ -79,14 +79,14 @@ def test_a_file_needs_nothing_about_a_load_balancer(file, keys, caplog):
         ("names.service", "n4", PER_NODE, "one of cluster.services"),
     ],
 )
-def test_a_key_is_refused_with_its_reason(file, key, value, beside, says):
-    said = refusal(file, {key: value, **beside})
-    assert said.startswith(key)
-    assert says in said
+def test_invalid_setting_is_rejected_with_its_key_and_the_reason(file, key, value, beside, says):
+    error = refusal(file, {key: value, **beside})
+    assert error.startswith(key)
+    assert says in error
 
 
 @pytest.mark.parametrize("name", ["consul", "rqlite", "vault"])
-def test_an_api_that_can_only_be_read_needs_static_membership(file, name):
+def test_read_only_admin_api_requires_static_membership(file, name):
     file.write_text(ONE_SERVICE + (EXAMPLES / f"{name}.toml").read_text())
     keys = PER_NODE | {"raft.without": ["transfer"]}
     assert load(file, keys).membership == "static"
@@ -94,12 +94,12 @@ def test_an_api_that_can_only_be_read_needs_static_membership(file, name):
     assert "requires static membership" in refusal(file)
 
 
-def test_a_missing_transfer_must_be_declared(file):
+def test_admin_api_without_leadership_transfer_must_list_it_in_raft_without(file):
     file.write_text(ONE_SERVICE + (EXAMPLES / "vault.toml").read_text())
     assert 'add "transfer" to raft.without' in refusal(file, PER_NODE)
 
 
-def test_a_kind_that_can_only_be_read_needs_static_membership(file, monkeypatch):
+def test_dialect_that_cannot_remove_members_requires_static_membership(file, monkeypatch):
     kind = registry.server_kind("etcd")
     monkeypatch.setattr(kind, "full_capabilities", replace(kind.full_capabilities, removal=False))
     assert load(file, PER_NODE).membership == "static"
@@ -118,12 +118,12 @@ def test_a_kind_that_can_only_be_read_needs_static_membership(file, monkeypatch)
         ),
     ],
 )
-def test_a_topic_of_the_team_is_refused(file, keys, said):
+def test_invalid_settings_for_an_existing_sns_topic_are_rejected(file, keys, said):
     with pytest.raises(InvalidConfiguration, match=said):
         load(file, {"notifications.topic": "alerts"} | keys)
 
 
-def test_the_topic_of_the_team_is_stored_only_if_there_is_one(file):
+def test_notifications_topic_is_stored_only_if_it_is_set(file):
     assert "topic" not in json.loads(as_stored(load(file)))["notifications"]
     stored = as_stored(load(file, {"notifications.topic": "alerts"}))
     assert from_stored(stored, "stack").names.topic == "alerts"

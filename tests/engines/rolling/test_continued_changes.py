@@ -1,4 +1,12 @@
-"""A change that spans several executions, with a tool that updates one service at a time."""
+"""Tests changes that span several executions, as with a *serial tool*, which updates one service at
+a time.
+
+Setups such as ``static`` (one service per node, with static membership), ``hold`` (a failed
+deployment is held) and ``asks`` (approval is required) are explained in ``terminal.py``. The fault
+``chain@0+30`` makes the tool serial, with 30 seconds between services. With ``expire@0``, locks
+last an hour and ECS doesn't renew them. Revision 11 is the old one, and new ones start at 12. The
+first argument of ``run`` and ``json`` is the expected exit code.
+"""
 
 from types import SimpleNamespace
 
@@ -14,9 +22,9 @@ from tests.engines.rolling.terminal import terminal
 pytestmark = pytest.mark.extended
 
 
-def install_serial_tool(at, monkeypatch, revision):
+def install_serial_tool(cli, monkeypatch, revision):
     """``wait apply`` runs a tool that fails if its own deployment is replaced, like ecspresso."""
-    ecs = at.world.service
+    ecs = cli.world.service
 
     def run(*_, **__):
         for name in ecs.counts:
@@ -25,7 +33,7 @@ def install_serial_tool(at, monkeypatch, revision):
             while ecs.completed[name] is not own:
                 if ecs.primaries[name] is not own:
                     return SimpleNamespace(returncode=1)
-                at.world.hub.sleep(10)
+                cli.world.hub.sleep(10)
         return SimpleNamespace(returncode=0)
 
     monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=run))
@@ -33,90 +41,94 @@ def install_serial_tool(at, monkeypatch, revision):
 
 
 def test_a_pause_carries_over_to_the_next_service(tmp_path):
-    with terminal("static,outside,unbaked", tmp_path, "chain@0+30") as at:
-        at.world.deploy_as_team()
-        at.until(lambda: at.revisions().count("11") == 1)
-        at.run(0, "pause")
-        at.wait(200)
-        assert at.revisions().count("11") == 1
-        assert "is still paused" in at.message("started")
-        at.run(0, "resume")
-        at.until_ended()
-        assert at.revisions() == ["12"] * 3
+    with terminal("static,outside,unbaked", tmp_path, "chain@0+30") as cli:
+        cli.world.deploy_as_team()
+        cli.until(lambda: cli.revisions().count("11") == 1)
+        cli.run(0, "pause")
+        cli.wait(200)
+        assert cli.revisions().count("11") == 1
+        assert "is still paused" in cli.message("started")
+        cli.run(0, "resume")
+        cli.until_ended()
+        assert cli.revisions() == ["12"] * 3
 
 
 def test_a_pause_does_not_block_a_different_version(tmp_path):
-    with terminal("static,outside,unbaked", tmp_path) as at:
-        at.somebody_deploys()
-        at.wait(5)
-        at.run(0, "pause")
-        at.wait(60)
-        at.world.update_all(at.world.register("fix"))
-        at.wait(250)
-        assert at.revisions() == ["13"] * 3
-        assert sum(subject.startswith("superseded") for subject in subjects(at)) == 1
+    with terminal("static,outside,unbaked", tmp_path) as cli:
+        cli.somebody_deploys()
+        cli.wait(5)
+        cli.run(0, "pause")
+        cli.wait(60)
+        cli.world.update_all(cli.world.register("fix"))
+        cli.wait(250)
+        assert cli.revisions() == ["13"] * 3
+        assert sum(subject.startswith("superseded") for subject in subjects(cli)) == 1
 
 
 @pytest.mark.parametrize(("version", "result"), [("revert", "restored"), ("fix", "deployed")])
 def test_a_serial_tool_ends_a_hold_in_one_execution(version, result, tmp_path, monkeypatch):
-    with terminal("static,outside,hold", tmp_path, "bad:alarm@0") as at:
-        at.somebody_deploys()
-        at.until_ended()
-        revision = OLD if version == "revert" else at.world.register("fix")
-        install_serial_tool(at, monkeypatch, revision)
-        assert result.capitalize() in at.run(0, "wait apply")
-        assert subjects(at).count("started") == 2
-        assert result in subjects(at)
-        assert {task.set.revision for task in at.world.service.tasks} == {revision}
+    with terminal("static,outside,hold", tmp_path, "bad:alarm@0") as cli:
+        cli.somebody_deploys()
+        cli.until_ended()
+        revision = OLD if version == "revert" else cli.world.register("fix")
+        install_serial_tool(cli, monkeypatch, revision)
+        assert result.capitalize() in cli.run(0, "wait apply")
+        assert subjects(cli).count("started") == 2
+        assert result in subjects(cli)
+        assert {task.set.revision for task in cli.world.service.tasks} == {revision}
 
 
 def test_the_guards_own_rollback_needs_no_approval(tmp_path):
     def reject(**_):
         raise refusal("ClientException")
 
-    with terminal("static,outside,asks", tmp_path, "expire@0") as at:
-        at.world.aws.operations["ecs"]["stop_service_deployment"] = reject
-        at.world.deploy_as_team()
-        at.wait(3700)  # the first locks have expired by then
-        assert subjects(at).count("waits for your approval") == 1
-        assert "restored" in subjects(at)
+    with terminal("static,outside,asks", tmp_path, "expire@0") as cli:
+        cli.world.aws.operations["ecs"]["stop_service_deployment"] = reject
+        cli.world.deploy_as_team()
+        cli.wait(3700)  # the first locks have expired by then
+        assert subjects(cli).count("waits for your approval") == 1
+        assert "restored" in subjects(cli)
 
 
 @pytest.mark.parametrize(("ecs", "is_reported"), [("", True), (",anew", False)])
 def test_a_withdrawal_is_only_reported_if_ecs_keeps_the_old_tasks(ecs, is_reported, tmp_path):
-    with terminal(f"static,outside,asks{ecs}", tmp_path, "expire@0") as at:
-        at.world.deploy_as_team()
-        until_message(at, "held")
-        assert ("was withdrawn from" in at.message("held")) is is_reported
-        at.wait(1700)
-        assert at.world.cluster.has_quorum()
-        assert subjects(at).count("waits for your approval") == 1
+    """The guard withdraws the unapproved deployment from ECS before the locks expire. With
+    ``anew``, ECS's own rollback replaces every task."""
+    with terminal(f"static,outside,asks{ecs}", tmp_path, "expire@0") as cli:
+        cli.world.deploy_as_team()
+        until_message(cli, "held")
+        assert ("was withdrawn from" in cli.message("held")) is is_reported
+        cli.wait(1700)
+        assert cli.world.cluster.has_quorum()
+        assert subjects(cli).count("waits for your approval") == 1
 
 
 @pytest.mark.parametrize("names_revision", [True, False])
-def test_a_fix_under_the_same_tag_follows_a_pinned_rollback(names_revision, tmp_path, monkeypatch):
-    with terminal("static,outside,forced,unbaked", tmp_path, "bad:voter@0+8 pace@0+20") as at:
-        world = at.world
+def test_fix_under_the_same_tag_is_deployed_after_a_rollback_pinned_the_digest(
+    names_revision, tmp_path, monkeypatch
+):
+    with terminal("static,outside,forced,unbaked", tmp_path, "bad:voter@0+8 pace@0+20") as cli:
+        world = cli.world
         world.register(FIRST)
         world.service.update("node-1", OLD)
-        until_message(at, "rolled back")
-        assert "pins each image" in at.message("rolled back")
-        at.wait(60)
+        until_message(cli, "rolled back")
+        assert "pins each image" in cli.message("rolled back")
+        cli.wait(60)
         world.register("fix")
-        install_serial_tool(at, monkeypatch, OLD if names_revision else "")
+        install_serial_tool(cli, monkeypatch, OLD if names_revision else "")
         if not names_revision:  # the guard has to replace the tool's deployment of the pinned copy
-            assert "run it again" in at.run(1, "wait apply")
-            assert "has not updated node-2 and node-3" in at.message("deployed in part")
-        at.run(0, "wait apply")
+            assert "run it again" in cli.run(1, "wait apply")
+            assert "has not updated node-2 and node-3" in cli.message("deployed in part")
+        cli.run(0, "wait apply")
         running = {world.service.digest(task.set) for task in world.service.tasks}
         assert running == {world.aws.source.tags["stable"]}
 
 
 def test_rollback_lists_the_services_that_it_leaves_alone(tmp_path):
-    with terminal("static,outside,unbaked", tmp_path, "chain@0+5#1") as at:
-        at.world.deploy_as_team()
-        until_message(at, "deployed in part")
-        assert "node-2 and node-3 will not be restarted" in at.run(0, "rollback --yes")
-        assert "skipped node-2 and node-3, which the last deployment did not change" in at.message(
+    with terminal("static,outside,unbaked", tmp_path, "chain@0+5#1") as cli:
+        cli.world.deploy_as_team()
+        until_message(cli, "deployed in part")
+        assert "node-2 and node-3 will not be restarted" in cli.run(0, "rollback --yes")
+        assert "skipped node-2 and node-3, which the last deployment did not change" in cli.message(
             "deployed"
         )

@@ -1,4 +1,9 @@
-"""``deploy`` changes a setting on every node, or warns. The simulation's setting is a label."""
+"""Tests that ``deploy --every-node`` changes a setting on every node, and that ``deploy`` warns
+without it.
+
+The setting is a Docker label, and each node has its own service. The ``at`` fixture is a
+``Terminal``, and ``at.run`` takes the expected exit code first.
+"""
 
 import hashlib
 import json
@@ -24,20 +29,20 @@ def at(tmp_path, monkeypatch):
         yield at
 
 
-def revision(at, labels):
-    source = at.world.aws.source
+def revision(cli, labels):
+    source = cli.world.aws.source
     container = {"image": source.revisions[OLD], "dockerLabels": labels}
     registered = source.ecs["register_task_definition"](containerDefinitions=[container])
     return registered["taskDefinition"]["taskDefinitionArn"]
 
 
-def labels(at):
-    tasks = sorted(at.world.service.staying, key=lambda task: task.set.group)
-    return [at.world.aws.source.labels.get(task.set.revision, {}) for task in tasks]
+def labels(cli):
+    tasks = sorted(cli.world.service.staying, key=lambda task: task.set.group)
+    return [cli.world.aws.source.labels.get(task.set.revision, {}) for task in tasks]
 
 
 @pytest.mark.slow
-def test_an_old_request_changes_one_node_and_its_warning_leads_to_all(at):
+def test_deploy_without_every_node_changes_only_the_first_node_and_warns(at):
     deploy = f"deploy --yes --task-definition {revision(at, DEBUG)}"
     assert ONLY_THE_FIRST in at.run(0, f"{deploy} --dry-run")
     assert ONLY_THE_FIRST in at.json(0, deploy)["revision"]["warnings"][0]
@@ -48,19 +53,19 @@ def test_an_old_request_changes_one_node_and_its_warning_leads_to_all(at):
 
 
 @pytest.mark.slow
-def test_a_file_reaches_every_node_and_a_rollback_undoes_it(at, tmp_path):
+def test_task_definition_file_is_applied_to_every_node_and_rollback_undoes_it(at, tmp_path):
     described = at.world.aws._definition(taskDefinition=OLD)["taskDefinition"]
     described["containerDefinitions"][0]["dockerLabels"] = DEBUG
     del described["volumes"]
     (file := tmp_path / "node.json").write_text(json.dumps(described))
-    said = at.run(0, f"deploy --yes --task-definition {file} --every-node")
-    assert "the same image and changes will be applied to node-2 and node-3" in said
+    output = at.run(0, f"deploy --yes --task-definition {file} --every-node")
+    assert "the same image and changes will be applied to node-2 and node-3" in output
     assert labels(at) == [DEBUG] * 3
     at.run(0, "rollback --yes")
     assert labels(at) == [{}] * 3
 
 
-def test_the_command_and_the_console_refuse_to_overwrite_a_nodes_own_setting(at):
+def test_every_node_refuses_a_node_specific_setting_from_the_cli_or_the_console(at):
     at.run(0, f"deploy --yes --task-definition {revision(at, DEBUG)}")
     other, tasks = revision(at, {"level": "trace"}), [*at.world.service.staying]
     why = "app.dockerLabels.level is node-specific"
@@ -71,7 +76,7 @@ def test_the_command_and_the_console_refuse_to_overwrite_a_nodes_own_setting(at)
     assert at.world.service.staying == tasks
 
 
-def test_the_fix_of_an_unfinished_deployment_brings_all_of_its_edit_to_every_node(at):
+def test_replacing_an_unfinished_deployment_applies_the_whole_edit_to_every_node(at):
     at.world.service.update("node-1", revision(at, DEBUG))
     at.until(lambda: "PollDeployment" in at.world.first.states)
     at.world.machines.stop(at.world.first)
@@ -82,20 +87,21 @@ def test_the_fix_of_an_unfinished_deployment_brings_all_of_its_edit_to_every_nod
 
 
 @pytest.mark.slow
-def test_a_rollback_with_nothing_left_to_undo_advises_what_status_does(at):
+def test_deploy_and_status_both_advise_a_fix_when_the_rollback_fails_too(at):
+    """The ``secret`` fault crashes every task that starts in the next 150 seconds."""
     at.world.deeds.do(Fault("secret", 0, 150))
     deploy = f"deploy --yes --task-definition {revision(at, DEBUG)} --every-node"
-    said = at.run(1, deploy)
-    assert "to roll back" not in said
-    assert "Then deploy a fix with your usual tool" in said
+    output = at.run(1, deploy)
+    assert "to roll back" not in output
+    assert "Then deploy a fix with your usual tool" in output
     assert "Then deploy a fix with your usual tool" in at.json(0, "status")["next"]
     at.wait(160)
     at.run(0, deploy)
     assert labels(at) == [DEBUG] * 3
 
 
-def read_images(at):
-    return {at.world.aws.source.revisions[task.set.revision] for task in at.world.service.staying}
+def read_images(cli):
+    return {cli.world.aws.source.revisions[task.set.revision] for task in cli.world.service.staying}
 
 
 def test_a_commit_and_a_file_without_an_image_reach_every_node(at, tmp_path):
@@ -110,7 +116,7 @@ def test_a_commit_and_a_file_without_an_image_reach_every_node(at, tmp_path):
     assert labels(at) == [DEBUG] * 3
 
 
-def test_a_commit_in_an_earlier_revision_does_not_roll_the_other_nodes_back(at):
+def test_commit_deployed_with_an_earlier_revision_updates_every_nodes_image(at):
     at.run(0, f"deploy --yes --task-definition {revision(at, DEBUG)} --every-node")
     at.run(0, f"deploy --yes --source team/sample@0a1b2c3 --task-definition {OLD}")
     assert read_images(at) == {BUILT}

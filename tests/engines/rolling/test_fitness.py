@@ -1,4 +1,5 @@
-"""Which services can be deployed one node at a time, and who is told if not."""
+"""Tests the requirements for deploying a service one node at a time, and how failures are
+reported."""
 
 from __future__ import annotations
 
@@ -28,13 +29,16 @@ from tests.sample import SETTINGS
 NODES = ("a", "b", "c")
 MANAGED = replace(SETTINGS, engine="rolling", dialect="etcd", container="app", cluster="main")
 STATIC = replace(MANAGED, services=NODES, membership="static")
-SELF_VOTING = replace(MANAGED, raft_waits_with="JOIN=off")  # which the revision lacks
+SELF_VOTING = replace(MANAGED, raft_waits_with="JOIN=off")
+"""New nodes become voters automatically, because the revision doesn't set ``JOIN=off``."""
 DEFINITION = RollingAccount().definition
 
 
-def percentages(settings, tasks, low, high, **more):
+def percentages(settings, tasks, low, high, **service_fields):
+    """Return the finding for this desired count, ``minimumHealthyPercent`` and
+    ``maximumPercent``."""
     limits = {"minimumHealthyPercent": low, "maximumPercent": high}
-    service = {"desiredCount": tasks, "deploymentConfiguration": limits, **more}
+    service = {"desiredCount": tasks, "deploymentConfiguration": limits, **service_fields}
     return check_service_requirements(settings, service, DEFINITION)[0]
 
 
@@ -61,33 +65,33 @@ def percentages(settings, tasks, low, high, **more):
         (STATIC, 1, 1, 100, "never finish .* to 0 and maximumPercent to 100 [(]"),
     ],
 )
-def test_percentages_are_rounded_as_ecs_does(settings, tasks, low, high, says):
-    found = percentages(settings, tasks, low, high)
-    assert found.blocks_deployment == bool(says)
-    assert re.search(says, f"{found.seen} {found.fix}")
+def test_unsafe_percentages_block_a_deployment_using_ecs_rounding(settings, tasks, low, high, says):
+    finding = percentages(settings, tasks, low, high)
+    assert finding.blocks_deployment == bool(says)
+    assert re.search(says, f"{finding.seen} {finding.fix}")
 
 
-def test_what_passes_keeps_the_locked_voters_a_quorum_and_every_fix_passes():
+def test_accepted_and_suggested_percentages_leave_the_locked_voters_a_quorum():
     limits = itertools.product(range(1, 10), ("all", "3"), (0, 50, 100), range(100, 310, 7))
     for tasks, voters, low, high in limits:
         settings = replace(SELF_VOTING, policy=Policy(voters=voters))
         if fix := percentages(settings, tasks, low, high).fix:
-            low, high = map(int, re.findall(r"\d+", fix))  # the fix is judged
+            low, high = map(int, re.findall(r"\d+", fix))  # check the suggested percentages instead
             assert not percentages(settings, tasks, low, high).fix
         locked, new = settings.policy.wanted_voters(tasks) or tasks, tasks * high // 100 - tasks
         assert locked >= quorum(locked + min(new, tasks))
 
 
-def test_a_kind_may_always_vote_by_itself(monkeypatch):
+def test_dialect_with_automatic_promotion_is_blocked_at_100_200(monkeypatch):
     kind = registry.server_kind("etcd")
     able = replace(kind.full_capabilities, automatic_promotion=True)
     monkeypatch.setattr(kind, "full_capabilities", able)
     assert percentages(MANAGED, 3, 100, 200).blocks_deployment
 
 
-def test_stopping_first_needs_the_rebalancing_off():
-    found = percentages(STATIC, 1, 100, 200, availabilityZoneRebalancing="ENABLED")
-    assert "availabilityZoneRebalancing to DISABLED" in found.fix
+def test_fix_for_static_percentages_also_disables_zone_rebalancing():
+    finding = percentages(STATIC, 1, 100, 200, availabilityZoneRebalancing="ENABLED")
+    assert "availabilityZoneRebalancing to DISABLED" in finding.fix
 
 
 @pytest.mark.parametrize(
@@ -105,7 +109,7 @@ def test_stopping_first_needs_the_rebalancing_off():
         ("snaketron", {}, {}, "passes"),
     ],
 )
-def test_a_static_member_needs_its_disk_if_its_kind_says_so(
+def test_static_member_needs_a_persistent_volume_depending_on_its_dialect(
     dialect, volume, how, result, monkeypatch
 ):
     monkeypatch.setattr(registry.server_kind("snaketron"), "rejoins_on_empty_disk", True)
@@ -117,7 +121,7 @@ def test_a_static_member_needs_its_disk_if_its_kind_says_so(
     assert ("refuses" if disk.blocks_deployment else "warns" if disk.unsure else "passes") == result
 
 
-def test_our_deployment_is_refused_for_a_service_and_for_the_new_revision(monkeypatch):
+def test_deployment_is_refused_if_a_service_or_the_new_revision_is_unsafe(monkeypatch):
     account, registered = RollingAccount(*NODES), []
     account.add("new")
     w = Wiring(STATIC, lambda name, *_: Client(lambda: account.api(name)))
@@ -141,29 +145,32 @@ def test_our_deployment_is_refused_for_a_service_and_for_the_new_revision(monkey
     assert registered == ["a", "new"]
 
 
-def raft_fails(seen):
+def raft_fails(observation):
     expected = expecting(deployment=Deployment(engine="rolling"))
     group = judged(
-        "Raft", expected, fit(observation=QueryResult(ClusterState(seen, stopped=False)))
+        "Raft", expected, fit(observation=QueryResult(ClusterState(observation, stopped=False)))
     )
-    return {one.name: one.seen for one in group.checks if one.state is CheckState.FAIL}
+    return {check.name: check.seen for check in group.checks if check.state is CheckState.FAIL}
 
 
-def test_doctor_names_a_voter_of_no_service():
-    seen = cluster()
-    first, *rest = seen.nodes
-    assert raft_fails(seen) == {}
-    outside = replace(seen, nodes=(replace(first, task=None), *rest))
+def test_doctor_reports_a_voter_outside_the_guarded_services():
+    observation = cluster()
+    first, *rest = observation.nodes
+    assert raft_fails(observation) == {}
+    outside = replace(observation, nodes=(replace(first, task=None), *rest))
     assert raft_fails(outside)["members"] == f"found voters running outside app: {first.address}"
-    stopped = replace(seen, nodes=(replace(first, task=None, report=None), *rest))
+    stopped = replace(observation, nodes=(replace(first, task=None, report=None), *rest))
     assert "members" not in raft_fails(stopped)
     assert "members" in raft_fails(replace(stopped, desired=2))
 
 
-def test_doctor_names_a_server_that_cannot_be_read():
-    seen = cluster()
-    mute = (replace(one, raft_id=None, report=None, role=RaftRole.NON_MEMBER) for one in seen.nodes)
-    found = raft_fails(replace(seen, nodes=tuple(mute), membership=MemberListSource.UNKNOWN))
+def test_doctor_reports_that_no_task_responds():
+    observation = cluster()
+    mute = (
+        replace(one, raft_id=None, report=None, role=RaftRole.NON_MEMBER)
+        for one in observation.nodes
+    )
+    found = raft_fails(replace(observation, nodes=tuple(mute), membership=MemberListSource.UNKNOWN))
     assert found["server"] == "no task responded to etcd requests on port 2379"
 
 

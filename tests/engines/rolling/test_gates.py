@@ -1,4 +1,9 @@
-"""Each rule that holds back all nodes is reported under its name, and no node goes meanwhile."""
+"""Tests the *gates*: rules that block the release of every node, such as a bake or a freeze.
+
+Setups such as ``static`` (one service per node, with static membership), ``unbaked`` (no bake) and
+``asks`` (approval is required) are explained in ``terminal.py``. The fault ``closed@0+120`` is a
+freeze of 120 seconds. The first argument of ``run`` and ``json`` is the expected exit code.
+"""
 
 import pytest
 
@@ -16,20 +21,21 @@ __all__ = ["cluster"]
 
 @pytest.fixture
 def steps(monkeypatch):
-    """Rule → the kinds of the steps that were decided while it held the first due node."""
-    found = {}
+    """Map each rule to the kinds of step that the guard chose while that rule blocked the next
+    node. The key ``None`` has the steps chosen while no rule did."""
+    steps_by_rule = {}
 
-    def deciding(*given):
-        decision = decide(*given)
+    def deciding(*arguments):
+        decision = decide(*arguments)
         step, due = decision.move.step, decision.poll.due
         gate = decision.poll.rule if decision.poll.rule is Rule.SERVICE_MISSING else None
-        kinds = found.setdefault(gate or (due[0].rule if due else None), set())
+        kinds = steps_by_rule.setdefault(gate or (due[0].rule if due else None), set())
         kinds.update([str(step.kind)] if step else [])
         return decision
 
-    for user in ("deployment", "steps", "repair"):
-        monkeypatch.setattr(f"quorumshift.guard.decisions.duties.{user}.decide", deciding)
-    return found
+    for module in ("deployment", "steps", "repair"):
+        monkeypatch.setattr(f"quorumshift.guard.decisions.duties.{module}.decide", deciding)
+    return steps_by_rule
 
 
 @pytest.mark.parametrize(
@@ -45,7 +51,7 @@ def steps(monkeypatch):
         (Rule.HELD, "unbaked,hold", "bad:alarm@0"),
     ],
 )
-def test_a_gate(steps, rule, how, faults):
+def test_no_node_is_released_while_a_gate_is_closed(steps, rule, how, faults):
     assert (
         RollingWorld(read(faults, KINDS), engine=f"rolling:static,outside,{how}").run().wrong == ()
     )
@@ -53,35 +59,35 @@ def test_a_gate(steps, rule, how, faults):
     assert "release" in steps[None]
 
 
-def test_service_missing(steps, cluster):
-    at = cluster("static,outside,deaf")
-    at.wait(700)
-    describe = at.world.aws._described
-    at.world.aws._described = lambda name: (
+def test_guard_takes_no_step_while_a_service_is_missing(steps, cluster):
+    cli = cluster("static,outside,deaf")
+    cli.wait(700)
+    describe = cli.world.aws._described
+    cli.world.aws._described = lambda name: (
         describe(name) | ({"status": "INACTIVE"} if name == "node-3" else {})
     )
-    at.world.service.update("node-1", at.world.register("new"))
-    at.wait(700)
+    cli.world.service.update("node-1", cli.world.register("new"))
+    cli.wait(700)
     assert steps[Rule.SERVICE_MISSING] == set()
 
 
 @pytest.mark.parametrize("shape", ["static", "double"])
-def test_a_pause_comes_first_in_status_and_holds_after_a_lost_read(cluster, shape):
-    at = cluster(f"{shape},outside")
-    table, errors = at.world.aws.operations["dynamodb"], []
+def test_pause_takes_effect_after_a_failed_dynamodb_read_and_is_first_in_status(cluster, shape):
+    cli = cluster(f"{shape},outside")
+    table, errors = cli.world.aws.operations["dynamodb"], []
     get_item = table["get_item"]
 
     def read(**given):
-        if errors and at.world.calls.made[-1].by == "PollDeployment":
+        if errors and cli.world.calls.made[-1].by == "PollDeployment":
             raise errors.pop()
         return get_item(**given)
 
     table["get_item"] = read
-    at.somebody_deploys()
-    at.wait(290)
+    cli.somebody_deploys()
+    cli.wait(290)
     errors.append(Transient("connection reset"))
-    at.until(lambda: not errors)
-    at.run(0, "pause --initiator Kim")
-    assert at.run(0, "status").startswith("paused Kim has paused the deployment.")
-    at.wait(120)
-    assert len(at.world.service.ended) == 1
+    cli.until(lambda: not errors)
+    cli.run(0, "pause --initiator Kim")
+    assert cli.run(0, "status").startswith("paused Kim has paused the deployment.")
+    cli.wait(120)
+    assert len(cli.world.service.ended) == 1

@@ -1,4 +1,4 @@
-"""During an outage, someone first forces a deployment. The real fix must still get through."""
+"""Tests that a fix is deployed during an outage, even after someone has tried restarting nodes."""
 
 import pytest
 
@@ -16,6 +16,8 @@ from benchmarks.comparison.team import Approach, Team
     ],
 )
 def test_failed_restarts_do_not_count_against_a_serial_fix(restarted, delay, defect):
+    """Two nodes crash and can't start again. The team restarts ``restarted`` services, and
+    ``delay`` seconds later deploys a fix to one service at a time."""
     team = Team(Approach.GUARD, 3)
     team.serial = True
     cluster = team.cluster

@@ -1,4 +1,5 @@
-"""Versions, as read from revisions and tasks, and the copies that pin them."""
+"""Tests how versions are compared, pinned to image digests, and classified as irreversible
+upgrades."""
 
 import copy
 from dataclasses import replace
@@ -26,10 +27,13 @@ DEFINITION = {
 
 def task(app, agent):
     digests = {"app": app, "agent": agent}
-    return {"containers": [{"name": name, "imageDigest": one} for name, one in digests.items()]}
+    return {
+        "containers": [{"name": name, "imageDigest": digest} for name, digest in digests.items()]
+    }
 
 
 def ran(app=A, agent=A, definition=DEFINITION, revision="etcd:1", deployment="1"):
+    """Return the version of a task whose containers pulled the digests ``app`` and ``agent``."""
     return with_pulled_digests(
         parse_version(revision, definition, ["app"]), task(app, agent) | {"startedBy": deployment}
     )
@@ -40,19 +44,19 @@ def test_a_sidecars_digest_belongs_to_the_version():
     assert ran().differs(ran(agent=B))
 
 
-def test_a_copy_of_a_revision_is_the_same_version_and_another_setting_is_not():
+def test_copied_revision_is_the_same_version_unless_a_setting_differs():
     assert ran().is_same(
         ran(revision="etcd:2", definition=DEFINITION | {"volumes": []}, deployment="2")
     )
     assert ran().differs(ran(revision="etcd:2", definition=DEFINITION | {"cpu": "512"}))
 
 
-def test_before_a_pull_a_tag_is_neither_the_same_nor_another():
+def test_version_with_an_unresolved_tag_is_neither_the_same_nor_different():
     unknown = parse_version("etcd:1", DEFINITION, ["app"])
     assert (ran().is_same(unknown), ran().differs(unknown)) == (False, False)
 
 
-def test_a_pinned_copy_runs_the_same_version_and_can_be_undone(client):
+def test_revision_pinned_to_digests_is_the_same_version_and_can_be_unpinned(client):
     ecs = client("ecs")
     made = ecs.register_task_definition(**copy.deepcopy(DEFINITION))["taskDefinition"]
     arn = made["taskDefinitionArn"]
@@ -87,7 +91,7 @@ def test_a_pinned_copy_runs_the_same_version_and_can_be_undone(client):
         ("nomad", "hashicorp/nomad:1.9.7", "hashicorp/nomad:1.10.0", True),
     ],
 )
-def test_a_server_kind_says_which_upgrades_go_one_way(kind, old, new, one_way):
+def test_dialect_detects_irreversible_upgrades_from_image_tags(kind, old, new, one_way):
     before, after = (Version("", (Image("app", name),)) for name in (old, new))
     assert (
         registry.server_kind(kind).find_irreversible_upgrades(SETTINGS).covers(before, after)

@@ -1,4 +1,9 @@
-"""With rolling deployments a node's name never passes to another node."""
+"""Tests that the guard's output gives each node a stable name, which never passes to another node.
+
+Setups such as ``static`` (one service per node, with static membership) and ``double`` (one service
+at 100/200) are explained in ``terminal.py``. The fault ``bad:voter@0+120`` crashes each new voter
+after 120 seconds. The first argument of ``run`` and ``json`` is the expected exit code.
+"""
 
 from __future__ import annotations
 
@@ -25,73 +30,75 @@ pytestmark = pytest.mark.extended
 ARN = "arn:aws:ecs:us-east-1:123456789012:task/main/"
 
 
-def tasks(at):
-    """Each name in ``status`` → its task."""
-    return {row["stableName"]: row["task"] for row in at.json(0, "status")["nodes"]}
+def tasks(cli):
+    """Return each node's task ARN, by the node's name in ``status``."""
+    return {row["stableName"]: row["task"] for row in cli.json(0, "status")["nodes"]}
 
 
 @pytest.mark.parametrize("shape", ["static", "each"])
 def test_a_node_keeps_the_name_of_its_service_when_a_task_restarts(shape, tmp_path):
-    with terminal(shape, tmp_path) as at:
-        before = tasks(at)
+    with terminal(shape, tmp_path) as cli:
+        before = tasks(cli)
         assert list(before) == ["node-1", "node-2", "node-3"]
-        assert "Replaced." in at.run(0, "replace node-1 --yes")
-        assert [tasks(at)[name] == task for name, task in before.items()] == [False, True, True]
-        assert re.search(r" node-1 10\.1\.0\.1 .* node-2 10\.0\.0\.2 ", at.run(0, "status"))
-        assert [row["name"] for row in at.json(0, "status")["nodes"]] == ["b1", "b2", "b3"]
+        assert "Replaced." in cli.run(0, "replace node-1 --yes")
+        assert [tasks(cli)[name] == task for name, task in before.items()] == [False, True, True]
+        assert re.search(r" node-1 10\.1\.0\.1 .* node-2 10\.0\.0\.2 ", cli.run(0, "status"))
+        assert [row["name"] for row in cli.json(0, "status")["nodes"]] == ["b1", "b2", "b3"]
 
 
 @pytest.mark.parametrize("command", ["verify", "deploy --dry-run"])
-def test_a_verdict_names_the_node_that_is_down(command, tmp_path):
-    with terminal("static", tmp_path) as at:
-        hang(at, "node-3")
-        at.wait(60)
-        said = at.run(4, command)
+def test_failed_health_check_identifies_the_node_by_name_instead_of_address(command, tmp_path):
+    with terminal("static", tmp_path) as cli:
+        hang(cli, "node-3")
+        cli.wait(60)
+        said = cli.run(4, command)
         assert "node-3" in said
         assert "10.0.0." not in said
 
 
-def test_verify_needs_no_more_than_its_function(tmp_path, monkeypatch):
+def test_verify_falls_back_to_addresses_if_the_name_lookup_is_denied(tmp_path, monkeypatch):
     def denied(*_):
         raise refusal("AccessDeniedException")
 
-    with terminal("static", tmp_path) as at:
-        assert "voters node-1, node-2, node-3; leader node-" in at.run(0, "verify")
-        assert at.json(0, "verify")["evidence"]["voters"][0] == "10.0.0.1"
+    with terminal("static", tmp_path) as cli:
+        assert "voters node-1, node-2, node-3; leader node-" in cli.run(0, "verify")
+        assert cli.json(0, "verify")["evidence"]["voters"][0] == "10.0.0.1"
         monkeypatch.setattr("quorumshift.cli.guard_views.add_service_details", denied)
         assert re.search(
-            r"Could not look up the node names: .* voters 10\.0\.0\.1", at.run(0, "verify")
+            r"Could not look up the node names: .* voters 10\.0\.0\.1", cli.run(0, "verify")
         )
 
 
 def test_in_one_service_status_and_plan_name_a_node_after_its_task(tmp_path):
-    with terminal("double", tmp_path) as at:
-        found = tasks(at)
+    with terminal("double", tmp_path) as cli:
+        found = tasks(cli)
         assert len(found) == 3
         for name, task in found.items():
             assert task.rpartition("/")[2].startswith(name)
-            assert f"release {name} " in at.run(0, "plan")
+            assert f"release {name} " in cli.run(0, "plan")
 
 
-def test_a_number_from_blue_green_needs_the_operator_to_confirm_the_node(tmp_path, monkeypatch):
-    with terminal("static", tmp_path) as at:
-        assert "may now refer to a different node" in at.run(2, "replace b2 --yes")
+def test_replace_by_a_positional_name_like_b2_requires_interactive_confirmation(
+    tmp_path, monkeypatch
+):
+    with terminal("static", tmp_path) as cli:
+        assert "may now refer to a different node" in cli.run(2, "replace b2 --yes")
         asked = []
         monkeypatch.setattr(sys.stdin, "isatty", lambda: True)
         monkeypatch.setattr("tests.engines.rolling.terminal._Stream.isatty", lambda _: True)
         monkeypatch.setattr("quorumshift.cli.commands.replace.ask_yes_no", asked.append)
-        assert "currently refers to 10.0.0.2" in at.run(4, "replace b2")
+        assert "currently refers to 10.0.0.2" in cli.run(4, "replace b2")
         assert asked == ["Replace the node in service node-2? [y/N] "]
 
 
-def test_a_service_with_the_id_of_a_task_is_a_name_only_if_the_task_is_its_own(tmp_path):
-    with terminal("static", tmp_path) as at:
-        task = at.json(0, "status")["nodes"][1]["task"].rpartition("/")[2]
-        assert f"node 'node-1/{task}' not found" in at.run(2, f"replace node-1/{task} --yes")
-        assert "Service node-2 now runs a new task" in at.run(0, f"replace node-2/{task} --yes")
+def test_replace_accepts_service_slash_task_only_if_the_task_is_in_that_service(tmp_path):
+    with terminal("static", tmp_path) as cli:
+        task = cli.json(0, "status")["nodes"][1]["task"].rpartition("/")[2]
+        assert f"node 'node-1/{task}' not found" in cli.run(2, f"replace node-1/{task} --yes")
+        assert "Service node-2 now runs a new task" in cli.run(0, f"replace node-2/{task} --yes")
 
 
-def test_twins_and_nodes_without_a_task_are_told_apart():
+def test_twins_and_nodes_without_a_task_get_distinct_names():
     one, twin, other = (ARN + start * 4 for start in ("0123abcd", "4567abcd", "89ababcd"))
     tasks = {"10.0.0.1": None, "10.0.0.2": other, "10.0.0.10": twin, "10.0.0.9": one, "new": "new"}
     assert build_node_names(tasks, {one: "zk-2", twin: "zk-2", other: "zk-10"}) == {
@@ -103,7 +110,7 @@ def test_twins_and_nodes_without_a_task_are_told_apart():
     }
 
 
-def test_ids_that_begin_alike_are_shown_in_full():
+def test_task_ids_with_the_same_prefix_are_shown_in_full():
     tasks = {"a": f"{ARN}0123abcd", "b": f"{ARN}0123abef", "c": f"{ARN}4567abcd"}
     assert build_node_names(tasks, {}) == {"a": "0123abcd", "b": "0123abef", "c": "4567ab"}
 
@@ -124,22 +131,22 @@ def test_an_address_in_a_sentence_becomes_a_name(text, expected):
 
 
 @pytest.mark.parametrize("hung", [("node-3",), ("node-2", "node-3")])
-def test_a_static_node_that_hangs_has_one_row(hung, tmp_path):
-    with terminal("static", tmp_path) as at:
-        hang(at, *hung)
-        shown = at.run(0, "status")
+def test_status_shows_a_hung_static_node_in_a_single_row(hung, tmp_path):
+    with terminal("static", tmp_path) as cli:
+        hang(cli, *hung)
+        shown = cli.run(0, "status")
         assert tuple(re.findall(r"(node-\d) 10\S+ - sample:11 unreachable locked", shown)) == hung
         assert not re.search("sample.local|has stopped", shown)
-        at.world.watcher.wrong.clear()
+        cli.world.watcher.wrong.clear()
 
 
-def test_every_view_blames_the_node_that_has_crashed(tmp_path):
-    """node-1 leads, and node-2 goes first."""
-    with terminal("static", tmp_path, "bad:voter@0+120") as at:
-        at.somebody_deploys()
-        watched = at.run(3, "watch")
+def test_watch_and_the_notification_identify_the_crashed_node(tmp_path):
+    """node-1 is the leader, so node-2 is replaced first."""
+    with terminal("static", tmp_path, "bad:voter@0+120") as cli:
+        cli.somebody_deploys()
+        watched = cli.run(3, "watch")
         assert re.findall(r"stage (\S+) failed", watched) == ["node-2"]
-        _, subject, message = at.world.aws.messages[-1]
+        _, subject, message = cli.world.aws.messages[-1]
         assert subject == "shop: rolled back: node-2 failed (VoterCrashed)"
         happened, serves, then, *_ = message.splitlines()
         assert re.match(r"Rolled back to .+ failed on node-2 \(VoterCrashed\)", happened)
@@ -147,19 +154,19 @@ def test_every_view_blames_the_node_that_has_crashed(tmp_path):
         assert serves.startswith("The cluster is available.")
         assert re.match(r"Next: .*`quorumshift report --guard shop --region us-east-1`", then)
         assert "ECS cluster: sample-cluster" in message
-        assert not re.search(r"Node \d|\b[bgx]\d\b", f"{watched} {message} {at.run(0, 'history')}")
+        assert not re.search(r"Node \d|\b[bgx]\d\b", f"{watched} {message} {cli.run(0, 'history')}")
 
 
 @pytest.mark.parametrize("shape", ["static", "double"])
 @pytest.mark.parametrize(("faults", "code"), [("", 0), ("bad:voter@0+120", 3)])
 def test_the_timeline_calls_no_node_by_its_address(shape, faults, code, tmp_path):
-    with terminal(shape, tmp_path, faults) as at:
-        watched = at.run(code, f"deploy --image sha256:{'a' * 64} --yes")
+    with terminal(shape, tmp_path, faults) as cli:
+        watched = cli.run(code, f"deploy --image sha256:{'a' * 64} --yes")
         assert len(re.findall(r"voters are healthy \((?:one )?leader", watched)) >= 2
         assert re.findall(r".{40}(?<!arn:)\b10\.\d+\.\d+\.\d+", watched) == []
 
 
-def test_in_a_report_a_task_at_a_used_address_gets_a_number_of_its_own():
+def test_report_gives_a_new_name_to_a_task_that_reuses_an_address():
     names, numbers = None, []
     for task in ("first", "first", None, "second", "second"):
         node = Node("10.0.0.1", Colour.GREEN if task else Colour.NONE, RaftRole.VOTER, task)

@@ -1,4 +1,11 @@
-"""The pages and all-clears of a guard that only observes, and whether ``status`` agrees."""
+"""Tests an observe-only guard's alerts, and that ``status`` agrees with them.
+
+A *page* is a critical alert. ``unhealthy open`` is an alert, and ``unhealthy over`` resolves it.
+
+Setups such as ``static`` (one service per node, with static membership) and ``observes``
+(observe-only mode) are explained in ``terminal.py``. With the fault ``pace@0+800``, replacing a
+task takes 800 seconds. The first argument of ``run`` and ``json`` is the expected exit code.
+"""
 
 from unittest import mock
 
@@ -14,93 +21,93 @@ from tests.engines.rolling.terminal import terminal
 pytestmark = pytest.mark.extended
 
 
-def test_an_unlock_ends_beside_a_sick_node_and_no_guard_is_said_to_be_back(tmp_path):
-    with terminal("static", tmp_path) as at:
-        hang(at, "node-3")
-        at.run(0, "unlock --all --yes")
-        at.wait(30)
-        switch(at, observes=True)
-        at.wait(600)
-        assert troubles(at, "warning") == ["unlocked open", "unlocked over"]
-        assert "is back" not in at.message("the unlock has ended")
-        at.world.watcher.wrong.clear()
+def test_switch_to_observe_only_ends_an_unlock_without_claiming_the_guard_is_back(tmp_path):
+    with terminal("static", tmp_path) as cli:
+        hang(cli, "node-3")
+        cli.run(0, "unlock --all --yes")
+        cli.wait(30)
+        switch(cli, observes=True)
+        cli.wait(600)
+        assert troubles(cli, "warning") == ["unlocked open", "unlocked over"]
+        assert "is back" not in cli.message("the unlock has ended")
+        cli.world.watcher.wrong.clear()
 
 
-def test_its_own_failure_is_over_although_a_node_stays_sick(tmp_path):
-    with observed(tmp_path) as at:
-        hang(at, "node-3")
-        at.until(lambda: troubles(at))
+def test_guard_failure_alert_resolves_even_while_a_node_stays_unhealthy(tmp_path):
+    with observed(tmp_path) as cli:
+        hang(cli, "node-3")
+        cli.until(lambda: troubles(cli))
         denied = mock.Mock(side_effect=refusal("AccessDeniedException"))
-        with mock.patch.dict(at.world.aws.operations["ecs"], list_tasks=denied):
-            at.wait(600)
-        at.wait(600)
-        assert troubles(at) == ["unhealthy open", "not-guarded open", "not-guarded over"]
-        assert titles(at)[-1] == "the cluster is observed"
+        with mock.patch.dict(cli.world.aws.operations["ecs"], list_tasks=denied):
+            cli.wait(600)
+        cli.wait(600)
+        assert troubles(cli) == ["unhealthy open", "not-guarded open", "not-guarded over"]
+        assert titles(cli)[-1] == "the cluster is observed"
 
 
-def test_a_guard_that_returns_does_not_repeat_an_all_clear(tmp_path):
-    with terminal("static", tmp_path) as at:
-        hang(at, "node-3")
-        at.until(lambda: troubles(at))
-        at.wait(30)
-        mend(at)
+def test_leaving_observe_only_mode_does_not_repeat_a_resolved_notification(tmp_path):
+    with terminal("static", tmp_path) as cli:
+        hang(cli, "node-3")
+        cli.until(lambda: troubles(cli))
+        cli.wait(30)
+        mend(cli)
         for observes in (True, False):
-            switch(at, observes=observes)
-            at.wait(1200)
-            assert troubles(at) == ["unhealthy open", "unhealthy over"]
+            switch(cli, observes=observes)
+            cli.wait(1200)
+            assert troubles(cli) == ["unhealthy open", "unhealthy over"]
 
 
 @pytest.mark.slow
 def test_a_version_that_keeps_crashing_pages_after_five_minutes_and_is_in_the_report(tmp_path):
-    with observed(tmp_path, "bad:crashes@0") as at:
-        at.world.service.update("node-1", at.world.register(FIRST))
-        at.wait(340)
-        assert troubles(at) == ["unhealthy open"]
-        assert at.message("not healthy").startswith("Not serving: node-1.")
-        at.until(lambda: "observed a deployment" in titles(at))
-        assert "A new task failed in node-1." in at.message("observed")
-        assert "would have waited for node-1 to become healthy" in at.message("observed")
+    with observed(tmp_path, "bad:crashes@0") as cli:
+        cli.world.service.update("node-1", cli.world.register(FIRST))
+        cli.wait(340)
+        assert troubles(cli) == ["unhealthy open"]
+        assert cli.message("not healthy").startswith("Not serving: node-1.")
+        cli.until(lambda: "observed a deployment" in titles(cli))
+        assert "A new task failed in node-1." in cli.message("observed")
+        assert "would have waited for node-1 to become healthy" in cli.message("observed")
 
 
 @pytest.mark.slow
 def test_a_node_that_only_starts_slowly_pages_nobody(tmp_path):
-    with terminal("static,observes", tmp_path, "pace@0+800") as at:
-        at.wait(30)
-        at.world.service.update("node-2", at.world.register(FIRST))
-        at.until(lambda: titles(at))
-        assert titles(at) == ["observed a deployment"]
-        at.world.watcher.wrong.clear()
+    with terminal("static,observes", tmp_path, "pace@0+800") as cli:
+        cli.wait(30)
+        cli.world.service.update("node-2", cli.world.register(FIRST))
+        cli.until(lambda: titles(cli))
+        assert titles(cli) == ["observed a deployment"]
+        cli.world.watcher.wrong.clear()
 
 
 @pytest.mark.slow
-def test_an_election_is_no_outage_and_status_shows_the_deployment_meanwhile(tmp_path):
-    with terminal("static,observes", tmp_path, "pace@0+180") as at:
-        at.wait(30)
-        service = at.world.service
-        revision = at.world.register(FIRST)
+def test_serial_deployment_shows_in_status_and_its_election_is_not_an_outage(tmp_path):
+    with terminal("static,observes", tmp_path, "pace@0+180") as cli:
+        cli.wait(30)
+        service = cli.world.service
+        revision = cli.world.register(FIRST)
         for name in service.counts:
             service.update(name, revision)
-            at.wait(60)
-            assert at.json(0, "status")["observing"][-1] == name
-            assert "deployment in progress in node-1" in at.run(0, "status")
-            at.until(lambda name=name: service.is_stable(name))
-        at.until(lambda: titles(at))
-        assert titles(at) == ["observed a deployment"]
-        assert "but no loss was observed" in at.message("observed")
-        assert "none in progress" in at.run(0, "status")
-        at.world.watcher.wrong.clear()
+            cli.wait(60)
+            assert cli.json(0, "status")["observing"][-1] == name
+            assert "deployment in progress in node-1" in cli.run(0, "status")
+            cli.until(lambda name=name: service.is_stable(name))
+        cli.until(lambda: titles(cli))
+        assert titles(cli) == ["observed a deployment"]
+        assert "but no loss was observed" in cli.message("observed")
+        assert "none in progress" in cli.run(0, "status")
+        cli.world.watcher.wrong.clear()
 
 
-def test_a_cluster_that_is_scaled_to_zero_is_not_advised_to_install(tmp_path):
-    with terminal("static,observes,sleeps", tmp_path) as at:
+def test_status_advises_nothing_for_a_cluster_that_is_scaled_to_zero(tmp_path):
+    with terminal("static,observes,sleeps", tmp_path) as cli:
         file = tmp_path / "quorumshift.toml"
         text = file.read_text(encoding="utf-8")
         text = text.replace("[cluster]", "[cluster]\nmay_scale_to_zero = true")
         file.write_text(text, encoding="utf-8")
-        service = at.world.service
+        service = cli.world.service
         service.counts.update(dict.fromkeys(service.counts, 0))
         service.sweep()
-        at.wait(700)
-        assert at.json(0, "status")["next"] == "nothing; the cluster is scaled to zero"
-        assert titles(at) == []
-        at.world.watcher.wrong.clear()
+        cli.wait(700)
+        assert cli.json(0, "status")["next"] == "nothing; the cluster is scaled to zero"
+        assert titles(cli) == []
+        cli.world.watcher.wrong.clear()

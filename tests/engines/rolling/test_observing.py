@@ -1,4 +1,9 @@
-"""A guard that only observes, with its real handlers and commands in the simulation."""
+"""Tests observe-only mode, with the real handlers and commands in the simulation.
+
+Setups such as ``static`` (one service per node, with static membership) and ``deaf`` (ECS events
+are lost) are explained in ``terminal.py``. The fault ``outage:sns@0+400`` takes SNS down for 400
+seconds. The first argument of ``run`` and ``json`` is the expected exit code.
+"""
 
 import re
 
@@ -28,12 +33,14 @@ WAITS = "for node-1 before replacing node-2; for node-1 and node-2 before replac
 
 
 def day(shape, faults=""):
+    """Run an external deployment under an observe-only guard, check the invariants, and return the
+    simulation."""
     world = ObservedWorld(read(faults, KINDS), engine=f"rolling:{shape},outside")
     assert not world.run().wrong
     return world
 
 
-def test_the_report_has_the_nodes_the_true_outage_and_where_a_guard_would_have_waited():
+def test_report_lists_the_nodes_down_the_outage_and_where_a_guard_would_wait():
     world = day("static")
     (report,) = world.reports
     assert "3 of 3 nodes were down at the same time" in report
@@ -42,18 +49,18 @@ def test_the_report_has_the_nodes_the_true_outage_and_where_a_guard_would_have_w
     assert {execution.status for execution in world.machines.all.values()} == {"SUCCEEDED"}
 
 
-def test_a_deployment_that_was_over_before_the_first_observation_gets_no_verdict():
+def test_report_is_inconclusive_if_the_deployment_finished_before_the_first_poll():
     (report,) = day("static,deaf").reports
     assert "had already finished when the guard first polled" in report
     assert "cannot tell how many nodes were down or whether the quorum was lost" in report
 
 
-def test_the_timestamps_of_ecs_prove_an_outage_that_no_observation_saw(monkeypatch):
+def test_unobserved_outage_is_reconstructed_from_ecs_timestamps(monkeypatch):
     describe = RollingAws._task
 
     def with_times(aws, task):
         described = describe(aws, task)
-        exits = [when(at) for at, each, _ in aws._stopped() if each is task]
+        exits = [when(end) for end, stopped, _ in aws._stopped() if stopped is task]
         exited = {"executionStoppedAt": exits[0]} if exits else {}
         pull = when(described["createdAt"].timestamp() + STARTS_SECONDS - 1)
         return {**described, **exited, "pullStartedAt": pull}
@@ -68,15 +75,15 @@ def test_the_timestamps_of_ecs_prove_an_outage_that_no_observation_saw(monkeypat
 
 
 def test_a_tool_that_goes_from_service_to_service_gets_one_report_without_an_outage(tmp_path):
-    with observed(tmp_path) as at:
-        revision = at.world.register(FIRST)
-        for name in at.world.service.counts:
-            at.world.service.update(name, revision)
-            at.wait(80)
-        at.wait(120)
-        assert titles(at) == ["observed a deployment"]
-        report = at.json(0, "status")["observed"]
-        assert report in at.message("observed")
+    with observed(tmp_path) as cli:
+        revision = cli.world.register(FIRST)
+        for name in cli.world.service.counts:
+            cli.world.service.update(name, revision)
+            cli.wait(80)
+        cli.wait(120)
+        assert titles(cli) == ["observed a deployment"]
+        report = cli.json(0, "status")["observed"]
+        assert report in cli.message("observed")
         assert "At most one node was observed down at a time" in report
         assert "NO QUORUM" not in report
         assert "before replacing node" not in report
@@ -96,24 +103,24 @@ def test_a_tool_that_goes_from_service_to_service_gets_one_report_without_an_out
         ("each-joining", "", "would have waited"),
     ],
 )
-def test_a_bad_day_gets_one_report_and_nothing_is_changed(shape, faults, said):
+def test_troubled_deployment_gets_one_report_and_the_guard_changes_nothing(shape, faults, said):
     (report,) = day(shape, faults).reports
     assert said in report
 
 
-def test_a_sick_node_and_a_lost_quorum_are_reported_and_so_are_their_ends(tmp_path):
-    with observed(tmp_path) as at:
-        hang(at, "node-3")
-        at.until(lambda: titles(at))
-        assert "Unreachable: node-3." in at.message("not healthy")
-        hang(at, "node-2")
-        at.wait(120)
-        status = at.json(0, "status")
+def test_unhealthy_node_and_lost_quorum_are_reported_and_then_resolved(tmp_path):
+    with observed(tmp_path) as cli:
+        hang(cli, "node-3")
+        cli.until(lambda: titles(cli))
+        assert "Unreachable: node-3." in cli.message("not healthy")
+        hang(cli, "node-2")
+        cli.wait(120)
+        status = cli.json(0, "status")
         assert (status["quorum"], status["nextCommand"]) == (False, None)
-        assert status["next"] in at.message("lost its quorum")
-        mend(at)
-        at.wait(120)
-        assert titles(at) == [
+        assert status["next"] in cli.message("lost its quorum")
+        mend(cli)
+        cli.wait(120)
+        assert titles(cli) == [
             "the Raft cluster is not healthy",
             "the Raft cluster has lost its quorum",
             "enough nodes are healthy again",
@@ -121,88 +128,88 @@ def test_a_sick_node_and_a_lost_quorum_are_reported_and_so_are_their_ends(tmp_pa
         ]
 
 
-def test_nodes_that_only_we_may_not_reach_are_not_called_down(tmp_path):
-    with observed(tmp_path) as at:
-        hang(at, "node-1", "node-2", "node-3")
-        at.until(lambda: titles(at))
-        assert titles(at) == ["nodes are unreachable or not ready"]
-        assert "Not serving" not in at.message("unreachable")
-        assert at.json(0, "status")["nextCommand"] == "quorumshift doctor"
+def test_nodes_are_reported_as_unreachable_instead_of_down_if_none_responds(tmp_path):
+    with observed(tmp_path) as cli:
+        hang(cli, "node-1", "node-2", "node-3")
+        cli.until(lambda: titles(cli))
+        assert titles(cli) == ["nodes are unreachable or not ready"]
+        assert "Not serving" not in cli.message("unreachable")
+        assert cli.json(0, "status")["nextCommand"] == "quorumshift doctor"
 
 
-def test_a_retirement_is_reported_once_and_is_over_when_the_team_has_deployed(tmp_path):
-    with observed(tmp_path, "retire@0+604800") as at:
-        at.wait(1300)
-        assert len(titles(at)) == 1
-        assert "restart these nodes yourself" in at.message("must be replaced")
-        assert not at.world.machines.all
-        at.world.update_all(at.world.register(FIRST))
-        at.wait(900)
-        assert titles(at).count("no voter is due") == 1
+def test_retirement_is_reported_once_and_resolved_by_an_external_deployment(tmp_path):
+    with observed(tmp_path, "retire@0+604800") as cli:
+        cli.wait(1300)
+        assert len(titles(cli)) == 1
+        assert "restart these nodes yourself" in cli.message("must be replaced")
+        assert not cli.world.machines.all
+        cli.world.update_all(cli.world.register(FIRST))
+        cli.wait(900)
+        assert titles(cli).count("no voter is due") == 1
 
 
-def test_each_command_that_would_act_refuses_and_the_others_work(tmp_path):
+def test_mutating_commands_are_refused_and_read_only_commands_work(tmp_path):
     acting = (
         *("deploy --image v2 --yes", "rollback --yes", "resume --yes", "stop", "pause"),
         *("approve", "reject", "replace node-1 --yes", "unlock --all --yes"),
         f"wait touch {tmp_path / 'deployed'}",
     )
-    with observed(tmp_path) as at:
+    with observed(tmp_path) as cli:
         for line in acting:
-            assert "guard is in observe-only mode" in at.run(4, line)
-        assert not at.world.machines.all
+            assert "guard is in observe-only mode" in cli.run(4, line)
+        assert not cli.world.machines.all
         assert not (tmp_path / "deployed").exists()
-        assert at.run(0, "status").startswith(f"guard {NOT_GUARDED}")
-        assert NOT_GUARDED in at.run(0, "plan")
-        assert "Healthy" in at.run(0, "verify")
-        at.world.update_all(at.world.register(FIRST))
-        at.wait(5)
-        assert "ECS cannot stop the locked tasks" not in at.run(0, "status")
-        assert not any(call.operation == "compare" for call in at.world.calls.made)
+        assert cli.run(0, "status").startswith(f"guard {NOT_GUARDED}")
+        assert NOT_GUARDED in cli.run(0, "plan")
+        assert "Healthy" in cli.run(0, "verify")
+        cli.world.update_all(cli.world.register(FIRST))
+        cli.wait(5)
+        assert "ECS cannot stop the locked tasks" not in cli.run(0, "status")
+        assert not any(call.operation == "compare" for call in cli.world.calls.made)
 
 
-def test_an_execution_from_the_console_the_action_or_a_schedule_changes_nothing(tmp_path):
-    with observed(tmp_path) as at:
-        deploy = at.world.machines.start(DEPLOY, "console", "{}")
-        repair = at.world.machines.start(HANDOVER, "console", "{}")
-        at.wait(120)
+def test_directly_started_executions_change_nothing(tmp_path):
+    with observed(tmp_path) as cli:
+        deploy = cli.world.machines.start(DEPLOY, "console", "{}")
+        repair = cli.world.machines.start(HANDOVER, "console", "{}")
+        cli.wait(120)
         assert (deploy.status, repair.status) == ("FAILED", "SUCCEEDED")
         assert "guard is in observe-only mode" in deploy.ended.cause
-        assert "Nothing was changed" in at.message("failed")
+        assert "Nothing was changed" in cli.message("failed")
 
 
-def test_a_guard_that_returns_takes_what_was_deployed_meanwhile_as_the_good_version(tmp_path):
-    with terminal("static", tmp_path) as at:
-        at.wait(700)
-        at.run(0, "unlock --all --yes")
-        at.wait(30)
-        switch(at, observes=True)
-        at.wait(700)
-        assert not any("observed" in subject for _, subject, _ in at.world.aws.messages)
-        at.world.update_all(at.world.register(FIRST))
-        at.wait(3600)
-        assert "NO QUORUM" in at.message("observed")
-        at.world.watcher.wrong.clear()
-        switch(at, observes=False)
-        at.wait(700)
-        assert all(task.locked(at.world.hub.now) for task in at.world.service.tasks)
-        assert at.world.first.status == "NONE"
-        at.world.watcher.wrong.clear()
+def test_leaving_observe_only_mode_locks_the_current_tasks_without_a_deployment(tmp_path):
+    with terminal("static", tmp_path) as cli:
+        cli.wait(700)
+        cli.run(0, "unlock --all --yes")
+        cli.wait(30)
+        switch(cli, observes=True)
+        cli.wait(700)
+        assert not any("observed" in subject for _, subject, _ in cli.world.aws.messages)
+        cli.world.update_all(cli.world.register(FIRST))
+        cli.wait(3600)
+        assert "NO QUORUM" in cli.message("observed")
+        cli.world.watcher.wrong.clear()
+        switch(cli, observes=False)
+        cli.wait(700)
+        assert all(task.locked(cli.world.hub.now) for task in cli.world.service.tasks)
+        assert cli.world.first.status == "NONE"
+        cli.world.watcher.wrong.clear()
 
 
-def test_an_execution_from_the_time_as_a_guard_sends_the_nodes_nothing(tmp_path):
-    with terminal("double", tmp_path) as at:
-        at.somebody_deploys()
-        at.until(lambda: "NotifyStarted" in at.world.first.states)
-        switch(at, observes=True)
-        before = len(at.world.calls.made)
-        at.wait(200)
-        sent = {call.operation for call in at.world.calls.made[before:] if call.api == "raft"}
+def test_running_execution_only_reads_the_nodes_after_a_switch_to_observe_only(tmp_path):
+    with terminal("double", tmp_path) as cli:
+        cli.somebody_deploys()
+        cli.until(lambda: "NotifyStarted" in cli.world.first.states)
+        switch(cli, observes=True)
+        before = len(cli.world.calls.made)
+        cli.wait(200)
+        sent = {call.operation for call in cli.world.calls.made[before:] if call.api == "raft"}
         assert sent == {"observe"}
-        at.world.watcher.wrong.clear()
+        cli.world.watcher.wrong.clear()
 
 
-def test_init_writes_the_key_and_a_file_without_it_stores_none(tmp_path):
+def test_init_observe_sets_observe_only_which_is_not_stored_by_default(tmp_path):
     file = tmp_path / "quorumshift.toml"
     account = RollingAccount("node-1", "node-2", "node-3")
     assert run(account, file, "init", "--observe")[0] == 2
@@ -211,13 +218,13 @@ def test_init_writes_the_key_and_a_file_without_it_stores_none(tmp_path):
     assert "observe_only" not in as_stored(load(ROLLING))
 
 
-def test_a_file_that_observes_cannot_schedule_deployments():
+def test_observe_only_configuration_cannot_schedule_deployments():
     with pytest.raises(InvalidConfiguration, match="an observe-only guard doesn't deploy"):
         load(ROLLING, {"deployment.observe_only": True, "schedule.enabled": True})
 
 
 @pytest.mark.slow
-def test_at_rest_it_costs_less_than_two_and_a_half_dollars_a_month():
+def test_idle_observe_only_guard_costs_under_two_and_a_half_dollars_a_month():
     from benchmarks.cost import measure
 
     text = measure("", observes=True).text

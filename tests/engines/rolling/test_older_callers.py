@@ -1,4 +1,10 @@
-"""Somebody still has the command or the IAM policy of 0.3.0. It works, or fails aloud."""
+"""Tests that the CLI and the IAM policy of 0.3.0 either work with this guard, or fail clearly.
+
+Setups such as ``static`` (one service per node, with static membership), ``tagged`` (every build
+moves the same image tag) and ``hold`` (a failed deployment is held) are explained in
+``terminal.py``. ``DIGEST`` is the good version's image. The first argument of ``run`` and ``json``
+is the expected exit code.
+"""
 
 from dataclasses import replace
 
@@ -27,34 +33,35 @@ pytestmark = pytest.mark.extended
 __all__ = ["cluster"]
 
 
-def deny(at, api, operation, action):
-    """Only to commands."""
-    answer = at.world.aws.operations[api][operation]
+def deny(cli, api, operation, action):
+    """Deny the operation to commands, but not to the Lambda functions."""
+    original = cli.world.aws.operations[api][operation]
 
-    def denied(**given):
-        if at.world.functions.running[id(getcurrent())].state == "command":
+    def denied(**request):
+        if cli.world.functions.running[id(getcurrent())].state == "command":
             raise refusal("AccessDeniedException", action)
-        return answer(**given)
+        return original(**request)
 
-    at.world.aws.operations[api][operation] = denied
+    cli.world.aws.operations[api][operation] = denied
 
 
-def as_old_command(at, act):
-    """Run ``act`` with the deployments that a command sees."""
+def as_old_command(cli, act):
+    """Call ``act`` inside a command, with the CLI's deployments adapter."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(resume, "_run", lambda service, _: act(service.deployments) or 0)
-        at.run(0, "resume")
+        cli.run(0, "resume")
 
 
 def old_stop(deployments):
-    """It logs the record, and deploys the revisions from before, with their tags."""
+    """Do what ``stop`` does in 0.3.0: log the record, and deploy the previous revisions without
+    pinning their tags."""
     record = legacy_records.as_logged(deployments.read_newest_record())
-    bad = tuple(one.id for one in record.targets.values())
+    failed_ids = tuple(target.id for target in record.targets.values())
     stopped = replace(
         record,
         status=RecordStatus.ROLLING_BACK,
         ended_by=EndedBy.REQUEST,
-        failed_deployment_ids=bad,
+        failed_deployment_ids=failed_ids,
     )
     deployments.store.stream(DeploymentRecord, "deployments").write(stopped)
     for name, revision in record.before.items():
@@ -64,73 +71,76 @@ def old_stop(deployments):
             deployments.fleet.abandon(name)
 
 
-def another_cluster(at, name):
-    change_reports(at, lambda report: replace(report, cluster=name))
-    at.wait(610)
+def another_cluster(cli, name):
+    """Make the nodes report this cluster ID, and wait for the periodic reconciler."""
+    change_reports(cli, lambda report: replace(report, cluster=name))
+    cli.wait(610)
 
 
 @BOTH
 @pytest.mark.parametrize("how", ["tagged", "forced"])
-def test_an_old_stop_brings_the_good_image_back_although_its_tag_has_moved(cluster, shape, how):
-    at = cluster(f"{shape},outside,{how}")
-    at.wait(700)
-    at.somebody_deploys()
-    at.wait(120)
-    assert digests(at).count(DIGEST) == 2
-    as_old_command(at, old_stop)
-    at.wait(1500)
-    assert digests(at) == [DIGEST] * 3
-    assert subjects(at)[-1].startswith("rolled back")
-    assert [deploys(at, "fix")] * 3 == digests(at)
+def test_stop_from_an_old_cli_restores_the_good_image_even_if_its_tag_has_moved(
+    cluster, shape, how
+):
+    cli = cluster(f"{shape},outside,{how}")
+    cli.wait(700)
+    cli.somebody_deploys()
+    cli.wait(120)
+    assert digests(cli).count(DIGEST) == 2
+    as_old_command(cli, old_stop)
+    cli.wait(1500)
+    assert digests(cli) == [DIGEST] * 3
+    assert subjects(cli)[-1].startswith("rolled back")
+    assert [deploys(cli, "fix")] * 3 == digests(cli)
 
 
-def test_an_old_stop_rolls_a_held_deployment_back(cluster):
-    at = cluster("static,outside,tagged,hold", CRASHES)
-    at.wait(700)
-    at.somebody_deploys()
-    at.wait(120)
-    at.until_ended()
-    assert subjects(at)[-1].startswith("held")
-    as_old_command(at, old_stop)
-    at.wait(1500)
-    assert digests(at) == [DIGEST] * 3
+def test_stop_from_an_old_cli_rolls_back_a_held_deployment(cluster):
+    cli = cluster("static,outside,tagged,hold", CRASHES)
+    cli.wait(700)
+    cli.somebody_deploys()
+    cli.wait(120)
+    cli.until_ended()
+    assert subjects(cli)[-1].startswith("held")
+    as_old_command(cli, old_stop)
+    cli.wait(1500)
+    assert digests(cli) == [DIGEST] * 3
 
 
-def test_an_old_command_accepts_one_cluster_and_not_the_next(cluster):
-    at = cluster("static")
-    another_cluster(at, "one")
-    another_cluster(at, "two")
-    at.run(4, "verify")
-    as_old_command(at, lambda one: one.store.stream(Identity, "identity").write(Identity()))
-    at.wait(610)
-    at.run(0, "verify")
-    another_cluster(at, "three")
-    at.run(4, "verify")
+def test_accept_cluster_from_an_old_cli_covers_only_the_current_cluster_id(cluster):
+    cli = cluster("static")
+    another_cluster(cli, "one")
+    another_cluster(cli, "two")
+    cli.run(4, "verify")
+    as_old_command(cli, lambda one: one.store.stream(Identity, "identity").write(Identity()))
+    cli.wait(610)
+    cli.run(0, "verify")
+    another_cluster(cli, "three")
+    cli.run(4, "verify")
 
 
 @pytest.mark.parametrize(
     "command", ["resume --accept-cluster --yes", "pause", "resume --skip baking --yes"]
 )
 @pytest.mark.parametrize("call", ["get_item", "put_item"])
-def test_a_command_that_may_not_use_the_table_fails_and_names_the_action(cluster, command, call):
-    at, action = cluster("static,outside"), f"dynamodb:{call.title().replace('_', '')}"
-    at.somebody_deploys()
-    at.wait(120)
-    deny(at, "dynamodb", call, action)
-    assert action in at.run(1, command)
+def test_command_without_dynamodb_access_fails_with_the_missing_iam_action(cluster, command, call):
+    cli, action = cluster("static,outside"), f"dynamodb:{call.title().replace('_', '')}"
+    cli.somebody_deploys()
+    cli.wait(120)
+    deny(cli, "dynamodb", call, action)
+    assert action in cli.run(1, command)
 
 
-def test_a_stop_works_without_the_right_to_read_the_table(cluster):
-    at = cluster("static,outside,tagged")
-    at.somebody_deploys()
-    at.wait(120)
-    deny(at, "dynamodb", "get_item", "dynamodb:GetItem")
-    assert "dynamodb:GetItem" in at.run(0, "stop --no-wait")
-    at.wait(1500)
-    assert digests(at) == [DIGEST] * 3
+def test_stop_works_without_permission_to_read_the_dynamodb_table(cluster):
+    cli = cluster("static,outside,tagged")
+    cli.somebody_deploys()
+    cli.wait(120)
+    deny(cli, "dynamodb", "get_item", "dynamodb:GetItem")
+    assert "dynamodb:GetItem" in cli.run(0, "stop --no-wait")
+    cli.wait(1500)
+    assert digests(cli) == [DIGEST] * 3
 
 
-def test_an_unlock_that_may_not_list_the_tasks_fails(cluster):
-    at = cluster("static")
-    deny(at, "ecs", "list_tasks", "ecs:ListTasks")
-    assert "ecs:ListTasks" in at.run(1, "unlock --all --yes")
+def test_unlock_fails_without_permission_to_list_tasks(cluster):
+    cli = cluster("static")
+    deny(cli, "ecs", "list_tasks", "ecs:ListTasks")
+    assert "ecs:ListTasks" in cli.run(1, "unlock --all --yes")

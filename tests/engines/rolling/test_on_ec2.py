@@ -1,4 +1,9 @@
-"""Nodes with host and bridge networking, on the embedded ECS; and voters that share a fate."""
+"""Tests host and bridge networking on EC2, and voters that share an instance or a zone.
+
+Setups such as ``static`` (one service per node, with static membership) and ``double`` (one service
+at 100/200) are explained in ``terminal.py``. Old tasks are at 10.0.0.x, and new ones at 10.1.0.x.
+Revision 11 is the old one, and new ones start at 12.
+"""
 
 import urllib.request
 from dataclasses import replace
@@ -29,7 +34,9 @@ __all__ = ["cluster", "engine"]
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("mode", "port"), [("host", PORT), ("bridge", 18098), ("bridge", 0)])
-def test_a_node_is_found_at_its_instance_and_its_port(world, engine, mode, port, tmp_path):
+def test_node_is_discovered_at_its_instance_address_and_host_port(
+    world, engine, mode, port, tmp_path
+):
     on = OnInstances(prepare_sample_service(world, engine), 2 + bool(port))
     name = on.stage.name
     on.create(mode, 3, port)
@@ -74,7 +81,9 @@ def test_a_node_is_found_at_its_instance_and_its_port(world, engine, mode, port,
         ("double", "bridge", {2379: 2379, 2380: 0}, 66, "2380 maps to a different host port"),
     ],
 )
-def test_ports_with_which_no_node_could_be_replaced_are_named(shape, mode, ports, low, said):
+def test_host_port_settings_that_prevent_node_replacement_are_reported(
+    shape, mode, ports, low, said
+):
     world = RollingWorld(engine=f"rolling:{shape}")
     settings = replace(world.settings, raft_port=2379, raft_peer_port=2380)
     service = world.aws._described(settings.ecs_services[0])
@@ -90,27 +99,31 @@ def test_ports_with_which_no_node_could_be_replaced_are_named(shape, mode, ports
 
 
 def placed(monkeypatch, key, places):
-    """Address → what ECS says of its task in this field; the other tasks each get their own."""
-    usual = RollingAws._task
+    """Set the DescribeTasks field ``key`` from ``places``, which is keyed by address. Every other
+    task gets a unique value."""
+    describe_task = RollingAws._task
 
-    def task(aws, one):
-        return {**usual(aws, one), key: places.get(one.address, f"own/{one.address}")}
+    def task(aws, ecs_task):
+        return {
+            **describe_task(aws, ecs_task),
+            key: places.get(ecs_task.address, f"own/{ecs_task.address}"),
+        }
 
     monkeypatch.setattr(RollingAws, "_task", task)
 
 
-def test_a_new_voter_avoids_the_instance_of_one_that_stays(cluster, monkeypatch):
+def test_new_voter_is_chosen_on_an_instance_without_a_remaining_voter(cluster, monkeypatch):
     shared = {"10.0.0.1": "i/a", "10.0.0.3": "i/b", "10.0.0.2": "i/b", "10.1.0.1": "i/a"}
     placed(monkeypatch, "containerInstanceArn", shared)
-    at = cluster("double")
-    at.somebody_deploys()
-    at.until(lambda: voters(at, ":12"))
-    at.wait(20)
-    assert {task.address for task in voters(at)} == {"10.0.0.1", "10.0.0.3", "10.1.0.2"}
+    cli = cluster("double")
+    cli.somebody_deploys()
+    cli.until(lambda: voters(cli, ":12"))
+    cli.wait(20)
+    assert {task.address for task in voters(cli)} == {"10.0.0.1", "10.0.0.3", "10.1.0.2"}
 
 
 @pytest.mark.parametrize(("crowded", "count"), [(True, 1), (False, 0)])
-def test_a_zone_that_the_locks_keep_crowded_gets_one_deployment(
+def test_guard_redeploys_once_if_locks_block_rebalancing_two_voters_in_one_zone(
     cluster, monkeypatch, crowded, count
 ):
     placed(
@@ -123,12 +136,12 @@ def test_a_zone_that_the_locks_keep_crowded_gets_one_deployment(
         "createdAt": datetime.fromtimestamp(BEGAN, UTC),
     }
     monkeypatch.setattr(RollingAws, "_described", lambda *of: {**usual(*of), "events": [event]})
-    at = cluster("double")
-    at.wait(2 * HOUR)
-    assert len(executions(at)) == count
+    cli = cluster("double")
+    cli.wait(2 * HOUR)
+    assert len(executions(cli)) == count
     if crowded:
         assert (
             "arn:10.0.0.1 and arn:10.0.0.2 are in the same Availability Zone"
-            in at.world.first.given
+            in cli.world.first.given
         )
-        assert at.world.first.ended.at == "Deployed"
+        assert cli.world.first.ended.at == "Deployed"

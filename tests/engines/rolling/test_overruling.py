@@ -1,5 +1,10 @@
-"""The operator has the last word: ``unlock``, ``pause`` and ``resume``, and the advice that names
-them. The commands and the functions are real, and AWS and the nodes are simulated."""
+"""Tests the operator's overrides (``unlock``, ``pause`` and ``resume``), and the advice to use
+them.
+
+Setups such as ``static`` (one service per node, with static membership), ``double`` (one service at
+100/200) and ``deaf`` (ECS events are lost) are explained in ``terminal.py``. Revision 11 is the old
+one, and new ones start at 12. The first argument of ``run`` and ``json`` is the expected exit code.
+"""
 
 import re
 
@@ -15,31 +20,32 @@ pytestmark = pytest.mark.extended
 
 @pytest.fixture
 def cluster(tmp_path):
-    """The judge takes a voter without a lock for a defect, which here the operator wants."""
-    with terminal("static,outside", tmp_path) as at:
-        at.world.hub.looks = lambda: None
-        yield at
-        at.world.watcher.wrong.clear()
+    """A ``Terminal`` without invariant checks, which would fail on a deliberately unlocked
+    voter."""
+    with terminal("static,outside", tmp_path) as cli:
+        cli.world.hub.looks = lambda: None
+        yield cli
+        cli.world.watcher.wrong.clear()
 
 
 def advised(text):
     return re.search(r"`quorumshift (unlock [^`]+)`", text)[1]
 
 
-def test_a_fix_gets_in_by_the_command_that_the_message_and_status_name(cluster):
-    """No node says that the others are down, so the guard releases none by itself."""
+def test_advised_unlock_command_lets_a_fix_in_when_every_node_hangs(cluster):
+    """No node can confirm that the others are down, so the guard releases none automatically."""
     hang(cluster, "node-1", "node-2", "node-3")
     cluster.somebody_deploys()
     cluster.wait(120)
     command = advised(cluster.message("waits for nodes that are unreachable or not ready"))
     assert command == advised(cluster.json(0, "status")["next"]) == "unlock node-1 node-2 node-3"
     command = command.removesuffix(" node-3")
-    cluster.wait(1000)  # longer than a node may take
+    cluster.wait(1000)  # longer than the node timeout
     assert (cluster.revisions(), cluster.world.first.status) == (OLD, "RUNNING")
 
-    said = cluster.run(0, f"{command} --yes --initiator kim --reason hung")
-    assert "ECS will immediately stop 2 of the 3 nodes" in said
-    assert "data is on persistent volumes" in said
+    output = cluster.run(0, f"{command} --yes --initiator kim --reason hung")
+    assert "ECS will immediately stop 2 of the 3 nodes" in output
+    assert "data is on persistent volumes" in output
     cluster.wait(120)
     assert cluster.world.cluster.has_quorum()
     assert "kim unlocked node-1 and node-2 until" in cluster.message("nodes are unlocked")
@@ -59,10 +65,10 @@ def test_a_fix_gets_in_by_the_command_that_the_message_and_status_name(cluster):
     assert subjects(cluster).count("the guard is back") == 1
 
 
-def test_all_nodes_may_restart_together(cluster):
-    said = cluster.run(0, "unlock --all --for 20m --yes")
-    assert "No deployment is pending" in said
-    assert "persistent volumes" in said
+def test_unlock_all_lets_a_deployment_run_without_locks_until_it_expires(cluster):
+    output = cluster.run(0, "unlock --all --for 20m --yes")
+    assert "No deployment is pending" in output
+    assert "persistent volumes" in output
     cluster.wait(30)
     assert locked(cluster) == []
     cluster.somebody_deploys()
@@ -72,7 +78,7 @@ def test_all_nodes_may_restart_together(cluster):
     assert (len(locked(cluster)), subjects(cluster)[-1]) == (3, "the guard is back")
 
 
-def test_nothing_is_rolled_back_until_it_has_ended(cluster):
+def test_alarm_causes_no_rollback_until_the_unlock_expires(cluster):
     cluster.somebody_deploys()
     cluster.until(lambda: "12" in cluster.revisions())
     cluster.run(0, "unlock node-3 --for 10m --yes")
@@ -83,7 +89,7 @@ def test_nothing_is_rolled_back_until_it_has_ended(cluster):
     assert "rolled back (AlarmRang)" in subjects(cluster)
 
 
-def test_it_outlasts_a_tool_that_removes_the_tags(cluster):
+def test_unlock_survives_the_removal_of_the_service_tags(cluster):
     cluster.run(0, "unlock node-2 --yes")
     cluster.world.aws.service_tags["node-2"].clear()
     cluster.wait(700)
@@ -92,20 +98,20 @@ def test_it_outlasts_a_tool_that_removes_the_tags(cluster):
     assert list(cluster.json(0, "status")["unlock"]["tasks"]) == ["node-2", "node-3"]
 
 
-def test_it_needs_neither_the_table_nor_a_function_nor_a_node(cluster):
+def test_unlock_works_while_dynamodb_lambda_and_every_node_are_down(cluster):
     cluster.world.calls.outage("dynamodb", 7200)
     cluster.world.calls.outage("lambda", 120)
     hang(cluster, "node-1", "node-2", "node-3")
-    said = cluster.run(0, "unlock --all --yes")
-    assert "recorded only in the service tags" in said
-    assert "within ten minutes" in said
+    output = cluster.run(0, "unlock --all --yes")
+    assert "recorded only in the service tags" in output
+    assert "within ten minutes" in output
     for task in cluster.world.service.tasks:
         cluster.world.cluster.at(task.address).up = True
     cluster.wait(1300)
     assert locked(cluster) == []
 
 
-def test_a_tag_is_enough_as_the_manual_says(cluster):
+def test_service_tag_alone_starts_and_ends_an_unlock(cluster):
     tags = cluster.world.aws.service_tags["node-2"]
     tags[TAG] = f"until:{cluster.world.hub.now + 3600:.0f} tasks:all"
     cluster.wait(700)
@@ -117,15 +123,15 @@ def test_a_tag_is_enough_as_the_manual_says(cluster):
     assert subjects(cluster) == ["nodes are unlocked", "the guard is back"]
 
 
-def test_with_one_service_a_node_is_a_task_and_its_data_may_be_lost(tmp_path):
-    with terminal("double", tmp_path) as at:
-        at.world.hub.looks = lambda: None
-        first, *_ = at.world.service.tasks
-        assert "start empty and copy the data" in at.run(0, f"unlock {first.address} --yes")
-        at.wait(700)
-        assert [bool(task.locked_until) for task in at.world.service.tasks] == [False, True, True]
-        assert "DATA MAY BE PERMANENTLY LOST" in at.run(0, "unlock --all --yes")
-        at.world.watcher.wrong.clear()
+def test_unlock_in_a_shared_service_targets_one_task_and_warns_of_data_loss(tmp_path):
+    with terminal("double", tmp_path) as cli:
+        cli.world.hub.looks = lambda: None
+        first, *_ = cli.world.service.tasks
+        assert "start empty and copy the data" in cli.run(0, f"unlock {first.address} --yes")
+        cli.wait(700)
+        assert [bool(task.locked_until) for task in cli.world.service.tasks] == [False, True, True]
+        assert "DATA MAY BE PERMANENTLY LOST" in cli.run(0, "unlock --all --yes")
+        cli.world.watcher.wrong.clear()
 
 
 @pytest.mark.parametrize(
@@ -138,71 +144,71 @@ def test_with_one_service_a_node_is_a_task_and_its_data_may_be_lost(tmp_path):
         ("unlock --all", "add --yes"),
     ],
 )
-def test_bad_usage_releases_nothing(cluster, line, said):
+def test_invalid_unlock_arguments_release_no_lock(cluster, line, said):
     assert said in cluster.run(2, line)
     assert len(locked(cluster)) == 3
 
 
-def test_a_pause_holds_the_next_node_for_longer_than_a_node_may_take(tmp_path):
-    with terminal("static,outside,unbaked", tmp_path) as at:
-        assert "no deployment is rolling out" in at.run(4, "pause")
-        at.somebody_deploys()
-        at.until(lambda: "12" in at.revisions())
-        at.json(0, "pause --initiator kim --reason lunch")
-        at.wait(1000)
-        assert sorted(at.revisions()) == ["11", "11", "12"]
-        assert "paused: Paused by kim (lunch)" in at.run(0, "status")
-        at.json(0, "resume")
-        at.until_ended()
-        assert at.revisions() == NEW
+def test_pause_blocks_the_next_node_even_past_the_node_timeout(tmp_path):
+    with terminal("static,outside,unbaked", tmp_path) as cli:
+        assert "no deployment is rolling out" in cli.run(4, "pause")
+        cli.somebody_deploys()
+        cli.until(lambda: "12" in cli.revisions())
+        cli.json(0, "pause --initiator kim --reason lunch")
+        cli.wait(1000)
+        assert sorted(cli.revisions()) == ["11", "11", "12"]
+        assert "paused: Paused by kim (lunch)" in cli.run(0, "status")
+        cli.json(0, "resume")
+        cli.until_ended()
+        assert cli.revisions() == NEW
 
 
 def test_at_its_deadline_a_paused_deployment_is_held(tmp_path):
-    with terminal("static,outside,unbaked", tmp_path) as at:
-        at.somebody_deploys()
-        at.until(lambda: "12" in at.revisions())
-        at.run(0, "pause")
-        at.until_ended()
-        assert sorted(at.revisions()) == ["11", "11", "12"]
-        at.run(0, "resume --yes")
-        assert at.revisions() == NEW
+    with terminal("static,outside,unbaked", tmp_path) as cli:
+        cli.somebody_deploys()
+        cli.until(lambda: "12" in cli.revisions())
+        cli.run(0, "pause")
+        cli.until_ended()
+        assert sorted(cli.revisions()) == ["11", "11", "12"]
+        cli.run(0, "resume --yes")
+        assert cli.revisions() == NEW
 
 
-def test_one_rule_may_be_skipped_for_one_deployment(tmp_path):
-    with terminal("static,outside", tmp_path) as at:
-        assert "no deployment is in progress" in at.run(4, "resume --skip baking --yes")
-        at.somebody_deploys()
-        at.until(lambda: "12" in at.revisions())
-        at.wait(60)
-        began = at.world.hub.now
-        assert "could reach every node first" in at.run(0, "resume --skip baking --yes")
-        at.until_ended()
-        assert at.revisions() == NEW
-        assert at.world.hub.now - began < 200
-        assert at.world.watcher.wrong.pop("unbaked")
+def test_resume_skip_baking_ends_the_bake_of_the_running_deployment(tmp_path):
+    with terminal("static,outside", tmp_path) as cli:
+        assert "no deployment is in progress" in cli.run(4, "resume --skip baking --yes")
+        cli.somebody_deploys()
+        cli.until(lambda: "12" in cli.revisions())
+        cli.wait(60)
+        began = cli.world.hub.now
+        assert "could reach every node first" in cli.run(0, "resume --skip baking --yes")
+        cli.until_ended()
+        assert cli.revisions() == NEW
+        assert cli.world.hub.now - began < 200
+        assert cli.world.watcher.wrong.pop("unbaked")
 
 
 @pytest.mark.parametrize("shape", ["static", "double"])
-def test_an_alarm_from_before_the_deployment_does_not_keep_the_fix_out(tmp_path, shape):
-    with terminal(f"{shape},outside,unbaked", tmp_path) as at:
-        at.world.aws.alarms.add(ALARM)
-        at.wait(60)
-        at.somebody_deploys()
-        at.until_ended()
-        assert (at.revisions(), subjects(at)) == (NEW, ["started", "deployed"])
+def test_alarm_that_predates_an_external_deployment_does_not_block_it(tmp_path, shape):
+    with terminal(f"{shape},outside,unbaked", tmp_path) as cli:
+        cli.world.aws.alarms.add(ALARM)
+        cli.wait(60)
+        cli.somebody_deploys()
+        cli.until_ended()
+        assert (cli.revisions(), subjects(cli)) == (NEW, ["started", "deployed"])
 
 
-def test_an_alarm_that_fires_after_the_deployment_starts_but_before_its_execution_rolls_back(
+def test_alarm_between_the_deployments_start_and_its_execution_causes_a_rollback(
     tmp_path,
 ):
-    with terminal("double,outside,deaf", tmp_path) as at:
-        at.world.hub.after(60, lambda: at.world.aws.alarms.add(ALARM))
-        at.somebody_deploys()
-        at.until_ended()
-        assert (at.revisions(), subjects(at)[-1]) == (OLD, "rolled back (AlarmRang)")
+    with terminal("double,outside,deaf", tmp_path) as cli:
+        cli.world.hub.after(60, lambda: cli.world.aws.alarms.add(ALARM))
+        cli.somebody_deploys()
+        cli.until_ended()
+        assert (cli.revisions(), subjects(cli)[-1]) == (OLD, "rolled back (AlarmRang)")
 
 
-def test_a_lost_quorum_is_reported_within_a_minute_without_advice_that_would_refuse(cluster):
+def test_lost_quorum_is_reported_within_a_minute_without_advising_recover(cluster):
     hang(cluster, "node-1", "node-2")
     cluster.world.event("ECS Task State Change")
     cluster.wait(60)
@@ -211,19 +217,21 @@ def test_a_lost_quorum_is_reported_within_a_minute_without_advice_that_would_ref
     )
     cluster.wait(700)
     assert subjects(cluster).count("the Raft cluster has lost its quorum") == 1
-    said = " ".join((cluster.run(0, "status"), *(text for *_, text in cluster.world.aws.messages)))
-    assert "quorumshift recover" not in said
-    assert "unknown (no healthy tasks)" in said
+    output = " ".join(
+        (cluster.run(0, "status"), *(text for *_, text in cluster.world.aws.messages))
+    )
+    assert "quorumshift recover" not in output
+    assert "unknown (no healthy tasks)" in output
 
 
-def test_wait_gives_up_after_its_timeout_and_the_deployment_goes_on(tmp_path, monkeypatch):
-    with terminal("static,outside", tmp_path) as at:
+def test_wait_times_out_without_stopping_the_deployment(tmp_path, monkeypatch):
+    with terminal("static,outside", tmp_path) as cli:
 
         def deploy(*_, **__):
-            at.world.update_all(at.world.register("first"))
+            cli.world.update_all(cli.world.register("first"))
             return type("Ran", (), {"returncode": 0})
 
         monkeypatch.setattr("quorumshift.cli.commands.wait.subprocess.run", deploy)
-        assert "timed out (--timeout)" in at.run(1, "wait --timeout 2m deploy")
-        at.until_ended()
-        assert at.revisions() == NEW
+        assert "timed out (--timeout)" in cli.run(1, "wait --timeout 2m deploy")
+        cli.until_ended()
+        assert cli.revisions() == NEW

@@ -1,4 +1,5 @@
-"""The manual's filters and the guard's messages, on moto's SNS and DynamoDB."""
+"""Tests the manual's SNS filters and the commands that alerts advise, on moto's SNS and
+DynamoDB."""
 
 import json
 import re
@@ -37,7 +38,11 @@ def documented_options(heading):
 
 
 def filters():
-    return [json.loads(one["--attributes"]) for one in documented_options("Connect a pager")]
+    """Return the attributes of the manual's two subscriptions: for notifications, and for
+    alarms."""
+    return [
+        json.loads(options["--attributes"]) for options in documented_options("Connect a pager")
+    ]
 
 
 def subscribed(client, topic, attributes):
@@ -54,7 +59,7 @@ def subscribed(client, topic, attributes):
     return subjects
 
 
-def test_the_filters_pass_only_what_is_urgent_and_its_all_clear(client, store):
+def test_documented_filters_pass_only_urgent_alerts_and_their_resolutions(client, store):
     store.create_table()
     sns = client("sns")
     topic = sns.create_topic(Name=uuid.uuid4().hex)["TopicArn"]
@@ -71,7 +76,7 @@ def test_the_filters_pass_only_what_is_urgent_and_its_all_clear(client, store):
     assert alarms() == ["ALARM: node-unguarded", "OK: node-unguarded"]
 
 
-def test_the_same_filter_passes_only_urgent_blue_green_notifications(client):
+def test_pager_filter_passes_only_urgent_blue_green_notifications(client):
     sns = client("sns")
     topic = sns.create_topic(Name=uuid.uuid4().hex)["TopicArn"]
     pages = subscribed(client, topic, filters()[0])
@@ -103,7 +108,7 @@ def test_the_manual_has_each_event_with_its_severity():
     assert listed == {(kind.event, kind.severity) for kind in (*KINDS, OTHER)}
 
 
-def test_the_advised_options_create_a_table_that_the_guard_can_use(client):
+def test_advised_create_table_command_creates_a_usable_dynamodb_table(client):
     dynamodb = client("dynamodb")
     table = DynamoTable(dynamodb, guard_table(SETTINGS.store))
     with pytest.raises(NoTable) as raised:

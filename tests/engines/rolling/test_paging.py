@@ -1,4 +1,13 @@
-"""What reaches a pager, that each page is resolved, and that the commands say the same."""
+"""Tests which problems *page* (send a critical alert), that each alert resolves, and that
+``status`` agrees.
+
+``outage open`` is an alert, and ``outage over`` resolves it.
+
+Setups such as ``static`` (one service per node, with static membership), ``double`` (one service at
+100/200) and ``hold`` (a failed deployment is held) are explained in ``terminal.py``. Revision 11 is
+the old one, and new ones start at 12. The first argument of ``run`` and ``json`` is the expected
+exit code.
+"""
 
 import contextlib
 import json
@@ -26,7 +35,8 @@ pytestmark = pytest.mark.extended
 
 @pytest.fixture
 def cluster(tmp_path):
-    """Opens a terminal. Each of its messages must have a known event."""
+    """Return a function that opens a ``Terminal``. Afterwards, check that every notification had a
+    known event type."""
     with contextlib.ExitStack() as stack:
         opened = []
 
@@ -35,14 +45,16 @@ def cluster(tmp_path):
             return opened[-1]
 
         yield open_
-        for at in opened:
-            assert "other" not in {sent["event"] for sent in at.world.aws.attributes}, subjects(at)
+        for cli in opened:
+            assert "other" not in {sent["event"] for sent in cli.world.aws.attributes}, subjects(
+                cli
+            )
 
 
-def wake(at, *tasks):
+def wake(cli, *tasks):
     for task in tasks:
-        node(at, task).up = True
-    at.world.service.touch()
+        node(cli, task).up = True
+    cli.world.service.touch()
 
 
 def metric(output, name):
@@ -52,112 +64,112 @@ def metric(output, name):
 
 @pytest.mark.parametrize("fault", ["", CRASHES])
 def test_a_deployment_pages_nobody_even_if_it_is_rolled_back(cluster, fault):
-    at = cluster("static,outside", fault)
-    at.somebody_deploys()
-    at.wait(HOUR)
+    cli = cluster("static,outside", fault)
+    cli.somebody_deploys()
+    cli.wait(HOUR)
     severity, event = ("warning", "rolled-back") if fault else ("info", "deployed")
-    assert at.world.aws.attributes[-1] == {"severity": severity, "event": event, "guard": "shop"}
-    assert troubles(at) == []
+    assert cli.world.aws.attributes[-1] == {"severity": severity, "event": event, "guard": "shop"}
+    assert troubles(cli) == []
 
 
 @BOTH
 def test_each_loss_of_the_quorum_pages_and_is_resolved(cluster, shape):
-    at = cluster(shape)
-    at.wait(700)
-    tasks = followers(at)
+    cli = cluster(shape)
+    cli.wait(700)
+    tasks = followers(cli)
     for times in (1, 2):
         for task in tasks:
-            hang(at, task)
-        at.wait(900)
-        assert at.json(0, "status")["quorum"] is False
-        wake(at, *tasks)
-        at.wait(900)
-        assert troubles(at) == ["outage open", "outage over"] * times
-        assert "The cluster is available. 3 of 3" in at.message("")
-    at.world.watcher.wrong.clear()  # the test itself has taken the quorum
+            hang(cli, task)
+        cli.wait(900)
+        assert cli.json(0, "status")["quorum"] is False
+        wake(cli, *tasks)
+        cli.wait(900)
+        assert troubles(cli) == ["outage open", "outage over"] * times
+        assert "The cluster is available. 3 of 3" in cli.message("")
+    cli.world.watcher.wrong.clear()  # the test caused the quorum loss
 
 
 def test_an_unreachable_node_pages_and_is_never_called_down(cluster):
-    at = cluster("static")
-    at.wait(5)
-    hang(at, task := followers(at)[0])
-    at.wait(1200)
-    for text in (at.message("is not healthy"), at.run(0, "status")):
+    cli = cluster("static")
+    cli.wait(5)
+    hang(cli, task := followers(cli)[0])
+    cli.wait(1200)
+    for text in (cli.message("is not healthy"), cli.run(0, "status")):
         assert "unreachable" in text
         assert " down" not in text
-    wake(at, task)
-    at.wait(600)
-    assert troubles(at) == ["unhealthy open", "unhealthy over"]
+    wake(cli, task)
+    cli.wait(600)
+    assert troubles(cli) == ["unhealthy open", "unhealthy over"]
 
 
-def test_the_tolerance_is_a_metric_at_rest(cluster, capsys):
-    at = cluster("static")
-    at.wait(700)
-    for task in followers(at):
-        hang(at, task)
-        at.wait(600)
+def test_tolerance_metric_is_published_between_deployments(cluster, capsys):
+    cli = cluster("static")
+    cli.wait(700)
+    for task in followers(cli):
+        hang(cli, task)
+        cli.wait(600)
     assert metric(capsys.readouterr().out, "Tolerance") == [1, 0, -1]
-    at.world.watcher.wrong.clear()
+    cli.world.watcher.wrong.clear()
 
 
 def test_a_hold_only_warns_and_its_end_is_reported(cluster, capsys):
-    at = cluster("double,outside,hold", CRASHES)
-    at.somebody_deploys()
-    at.until(lambda: "still held" in subjects(at))
-    at.run(0, "stop --no-wait")
-    at.wait(HOUR)
-    assert troubles(at, "warning") == ["held open", "held open", "held over"]
-    assert "not-guarded open" not in troubles(at)
+    cli = cluster("double,outside,hold", CRASHES)
+    cli.somebody_deploys()
+    cli.until(lambda: "still held" in subjects(cli))
+    cli.run(0, "stop --no-wait")
+    cli.wait(HOUR)
+    assert troubles(cli, "warning") == ["held open", "held open", "held over"]
+    assert "not-guarded open" not in troubles(cli)
     assert {*metric(capsys.readouterr().out, "GuardGaps")} == {0}
 
 
-def test_after_a_late_failure_the_advice_has_its_reason_until_the_all_clear(cluster):
-    at = cluster("static")
-    at.run(0, DEPLOY)
-    hang(at, task := at.world.service.tasks[0])
-    at.until(lambda: troubles(at))
-    at.run(0, f"replace {task.set.group} --yes")
-    at.wait(60)
-    status = at.json(0, "status")
+def test_status_advises_rollback_after_a_post_deployment_failure_until_it_resolves(cluster):
+    cli = cluster("static")
+    cli.run(0, DEPLOY)
+    hang(cli, task := cli.world.service.tasks[0])
+    cli.until(lambda: troubles(cli))
+    cli.run(0, f"replace {task.set.group} --yes")
+    cli.wait(60)
+    status = cli.json(0, "status")
     assert (status["tolerance"], status["nextCommand"]) == (1, "quorumshift rollback")
     assert re.search(rf"Shortly after deployment \S+, {task.set.group} ", status["next"])
-    at.until(lambda: len(troubles(at)) > 1)
-    assert troubles(at) == ["failed-late open", "failed-late over"]
-    assert at.json(0, "status")["next"] == "nothing"
+    cli.until(lambda: len(troubles(cli)) > 1)
+    assert troubles(cli) == ["failed-late open", "failed-late over"]
+    assert cli.json(0, "status")["next"] == "nothing"
 
 
-def test_a_node_that_is_replaced_during_the_watch_has_not_failed(cluster):
-    at = cluster("double")
-    at.run(0, DEPLOY)
-    at.run(0, f"replace {at.world.service.staying[0].address} --yes --no-wait")
+def test_replacing_a_node_just_after_a_deployment_is_not_reported_as_a_failure(cluster):
+    cli = cluster("double")
+    cli.run(0, DEPLOY)
+    cli.run(0, f"replace {cli.world.service.staying[0].address} --yes --no-wait")
     for _ in range(8):
-        at.wait(90)
-        assert not re.search("rollback|replace", at.json(0, "status")["next"])
-    assert troubles(at) == []
+        cli.wait(90)
+        assert not re.search("rollback|replace", cli.json(0, "status")["next"])
+    assert troubles(cli) == []
 
 
-def test_a_deleted_table_is_named_with_a_command_that_mends_it(cluster):
-    at = cluster("static,outside")
-    at.wait(700)
-    aws = at.world.aws
+def test_deleted_dynamodb_table_is_reported_with_the_command_to_recreate_it(cluster):
+    cli = cluster("static,outside")
+    cli.wait(700)
+    aws = cli.world.aws
     working = dict(aws.operations["dynamodb"])
 
     def gone(**_):
         raise refusal("ResourceNotFoundException")
 
     aws.operations["dynamodb"].update(dict.fromkeys(working, gone))
-    at.world.update_all(at.world.register("first"))
-    at.wait(1200)
-    advice = at.json(0, "status")["next"]
+    cli.world.update_all(cli.world.register("first"))
+    cli.wait(1200)
+    advice = cli.json(0, "status")["next"]
     assert "The guard's DynamoDB table is missing" in advice
     command = advice.split("`")[1]
     assert shlex.split(command)[:3] == ["aws", "dynamodb", "create-table"]
-    assert command in at.message("is not guarded")
+    assert command in cli.message("is not guarded")
     aws.tables.items.clear()
     aws.operations["dynamodb"].update(working)
-    at.wait(HOUR)
-    assert at.revisions() == ["12"] * 3
-    assert troubles(at) == ["not-guarded open", "not-guarded over"]
+    cli.wait(HOUR)
+    assert cli.revisions() == ["12"] * 3
+    assert troubles(cli) == ["not-guarded open", "not-guarded over"]
 
 
 @pytest.mark.parametrize(
@@ -165,9 +177,9 @@ def test_a_deleted_table_is_named_with_a_command_that_mends_it(cluster):
     [("static,outside", "rolled back", []), ("static,outside,hold", "held", ["unhealthy open"])],
 )
 def test_a_canary_that_never_joins_pages_only_if_it_is_held(cluster, shape, ending, pages):
-    at = cluster(shape, "bad:joins@0")
-    at.wait(500)  # so that two scheduled health checks see the canary down
-    at.somebody_deploys()
-    at.wait(1400)
-    assert any(subject.startswith(ending) for subject in subjects(at))
-    assert troubles(at) == pages
+    cli = cluster(shape, "bad:joins@0")
+    cli.wait(500)  # so that two scheduled health checks see the canary down
+    cli.somebody_deploys()
+    cli.wait(1400)
+    assert any(subject.startswith(ending) for subject in subjects(cli))
+    assert troubles(cli) == pages

@@ -1,4 +1,8 @@
-"""An account's limits: the calls that all its clusters share, and a service's deployments."""
+"""Tests that the guard stays within AWS's rate quotas, deployment limits and payload limits.
+
+``static`` is one service per node, and ``double`` is one service at 100/200. The fault
+``bad:voter@0+60`` crashes each new voter after 60 seconds. See ``terminal.py``.
+"""
 
 import json
 from collections import Counter
@@ -17,14 +21,14 @@ QUOTAS = {
     ("get_task_protection", "update_task_protection"): 80,
     ("describe_alarms",): 9,
 }
-"""Calls that share a quota → how many a second (CloudWatch's "Quotas"; ECS API Reference, "Request
-throttling")."""
+"""Requests per second for each group of calls that shares a quota (CloudWatch's "Quotas"; ECS API
+Reference, "Request throttling")."""
 
 
 def ends(world):
-    ran = world.run()
-    assert (ran.wrong, ran.forced) == ((), "")
-    return [end for name, end in ran.ends.items() if name.startswith("deploy/")]
+    result = world.run()
+    assert (result.wrong, result.forced) == ((), "")
+    return [end for name, end in result.ends.items() if name.startswith("deploy/")]
 
 
 @pytest.mark.parametrize("shape", ["double", "static"])
@@ -38,15 +42,15 @@ def test_thirty_deployments_stay_within_each_quota(shape):
 
 
 @pytest.mark.parametrize(("faults", "end"), [("", "Deployed"), ("bad:voter@0+60", "RolledBack")])
-def test_no_decision_reads_the_log(faults, end):
+def test_only_the_final_verification_reads_cloudwatch_logs(faults, end):
     world = RollingWorld(read(faults, KINDS), engine="rolling:static,outside")
     assert ends(world) == [end]
     read_by = {one.by for one in world.calls.made if one.operation == "get_log_events"}
-    assert read_by <= {"VerifyOutcome", "VerifyRollback"}  # an older command's approval, to quote
+    assert read_by <= {"VerifyOutcome", "VerifyRollback"}  # they quote an older CLI's approval
 
 
 @pytest.mark.parametrize("shape", ["double", "stop-first"])
-def test_a_bad_version_is_rolled_back_when_ecs_takes_no_further_deployment(shape):
+def test_bad_version_is_rolled_back_even_at_the_ecs_deployment_limit(shape):
     world = RollingWorld(read("bad:voter@0+60", KINDS), engine=f"rolling:{shape},outside")
     world.service.most_deployments = 2
     assert ends(world) == ["RolledBack"]
@@ -58,18 +62,20 @@ def with_sidecars(world):
     ecs = world.aws.operations["ecs"]
     describe = ecs["describe_task_definition"]
 
-    def described(**given):
-        found = describe(**given)
+    def described(**request):
+        response = describe(**request)
         for name in ("aws-for-fluent-bit", "agent"):
             image = f"amazon/{name}@sha256:{'c' * 64}"
-            found["taskDefinition"]["containerDefinitions"].append({"name": name, "image": image})
-        return found
+            response["taskDefinition"]["containerDefinitions"].append(
+                {"name": name, "image": image}
+            )
+        return response
 
     ecs["describe_task_definition"] = described
 
 
 def size_on_aws(data):
-    """The ids of real tasks and deployments are longer."""
+    """Return the payload's size, allowing for the longer IDs of real tasks and deployments."""
     text = json.dumps(data, separators=(",", ":"))
     return len(text) + 66 * text.count('"arn:10.') + 17 * text.count('"ecs-svc/')
 

@@ -1,4 +1,4 @@
-"""Installing and removing the guard: the real template and function, in the embedded AWS."""
+"""Tests installing, updating and deleting the guard's real stack, on the simulated AWS."""
 
 from __future__ import annotations
 
@@ -23,8 +23,9 @@ SERVICES = ("zk-1", "zk-2", "zk-3")
 
 
 class Guarded:
-    """Three services and their guard. We lock two tasks, and the owner protects the third. The
-    tasks are no nodes, so an installation that expects ``nodes`` to be running fails."""
+    """Three services and their guard. The guard has locked two tasks, and someone else has
+    protected the third. The tasks run no Raft server, so installing with ``nodes="running"`` fails.
+    """
 
     def __init__(self, aws, engine, folder, nodes="new"):
         self.world, self.stage = aws.world, prepare_sample_service(aws.world, engine)
@@ -41,7 +42,7 @@ class Guarded:
                 launchType="FARGATE",
                 networkConfiguration=self.stage.network,
             )
-        until(lambda: all(self._is_steady(one) for one in self.services()))
+        until(lambda: all(self._is_steady(description) for description in self.services()))
         self.tasks = self.ecs.list_tasks(cluster=self.name)["taskArns"]
         aws.schedules.hold(f"{self.name}-keeper")
         self.assembly = shutil.copytree(assembly(ROLLING, {}, print), folder / "assembly")
@@ -51,12 +52,12 @@ class Guarded:
         self.stage.protect(self.tasks[2:])
 
     def _is_steady(self, service):
-        return any("steady state" in one["message"] for one in service["events"])
+        return any("steady state" in event["message"] for event in service["events"])
 
     def _adapt(self, nodes):
-        """Put in the names and ids that the stage has chosen."""
+        """Replace the template's sample names and IDs with those of the simulated account."""
         first, second = self.stage.subnets()
-        theirs = {
+        replacements = {
             "keeper-keeper": f"{self.name}-KEEPER",
             "keeper": self.name,
             "KEEPER": "keeper",
@@ -70,18 +71,22 @@ class Guarded:
         }
         for file in list(self.assembly.glob("*.json")):
             text = file.read_text()
-            for ours, its in theirs.items():
-                text = text.replace(ours, its)
+            for placeholder, actual in replacements.items():
+                text = text.replace(placeholder, actual)
             file.with_name(file.name.replace("keeper", self.name)).write_text(text)
 
     def services(self):
         return self.ecs.describe_services(cluster=self.name, services=SERVICES)["services"]
 
     def protected(self):
-        found = self.ecs.get_task_protection(cluster=self.name, tasks=self.tasks)["protectedTasks"]
-        return [one["protectionEnabled"] for one in found]
+        """Return whether each task has scale-in protection."""
+        protections = self.ecs.get_task_protection(cluster=self.name, tasks=self.tasks)[
+            "protectedTasks"
+        ]
+        return [protection["protectionEnabled"] for protection in protections]
 
     def update(self, change):
+        """Apply ``change`` to the template's resources, and update the stack."""
         file = self.assembly / f"{self.stack}.template.json"
         template = json.loads(file.read_text())
         change(template["Resources"])
@@ -95,9 +100,13 @@ class Guarded:
 
 @pytest.fixture
 def guarded(aws, engine, tmp_path):
-    made = Guarded(aws, engine, tmp_path)
-    yield made
-    made.delete_services(one["serviceName"] for one in made.services() if one["status"] == "ACTIVE")
+    installation = Guarded(aws, engine, tmp_path)
+    yield installation
+    installation.delete_services(
+        service["serviceName"]
+        for service in installation.services()
+        if service["status"] == "ACTIVE"
+    )
 
 
 def test_deleting_the_stack_releases_our_locks_and_leaves_the_services_as_they_were(guarded):
@@ -119,7 +128,7 @@ def test_a_first_installation_fails_unless_the_nodes_answer(aws, engine, tmp_pat
         Guarded(aws, engine, tmp_path, "running")
 
 
-def test_an_update_does_not_ask_the_nodes_even_if_it_adds_the_check(guarded):
+def test_stack_update_skips_the_reachability_check_even_if_it_adds_the_check(guarded):
     def add(resources):
         resources["Again"] = json.loads(json.dumps(resources["Reachable"]))
         for name in ("Again", "Reachable"):
@@ -129,7 +138,7 @@ def test_an_update_does_not_ask_the_nodes_even_if_it_adds_the_check(guarded):
     assert guarded.protected() == [True, True, True]
 
 
-def test_no_update_releases_a_lock_even_if_it_removes_the_resource(guarded):
+def test_stack_update_releases_no_lock_even_if_it_removes_the_vote_locks_resource(guarded):
     def change(resources):
         resources["VoteLocks"]["Properties"]["Service"] = "another"
 
@@ -146,7 +155,7 @@ def test_no_update_releases_a_lock_even_if_it_removes_the_resource(guarded):
     assert sum("Released 0 locks" in one["message"] for one in said) == 5  # two are checks
 
 
-def test_an_update_to_observing_fails_while_a_lock_of_ours_is_left(guarded):
+def test_update_to_observe_only_fails_while_the_guard_still_holds_locks(guarded):
     def observe(resources):
         resources["VoteLocks"]["Properties"]["Observes"] = "true"
 
@@ -157,7 +166,7 @@ def test_an_update_to_observing_fails_while_a_lock_of_ours_is_left(guarded):
     guarded.update(observe)
 
 
-def test_a_refused_release_fails_the_deletion_which_can_be_repeated(guarded):
+def test_stack_deletion_fails_if_unlocking_is_denied_and_can_be_retried(guarded):
     iam, lambdas = guarded.world.client("iam"), guarded.world.client("lambda")
     role = lambdas.get_function_configuration(FunctionName=f"{guarded.name}-release-locks")["Role"]
     policy = {"RoleName": role.rpartition("/")[2], "PolicyName": "denied"}
@@ -181,7 +190,7 @@ def test_the_stack_can_be_deleted_after_the_services(guarded):
     assert guarded.stack not in [one["StackName"] for one in listed]
 
 
-def test_the_pings_keep_the_releasing_function_active_and_release_nothing(guarded):
+def test_keep_alive_pings_invoke_the_release_function_without_releasing_locks(guarded):
     steps = guarded.world.client("stepfunctions")
     machines = {one["name"]: one for one in steps.list_state_machines()["stateMachines"]}
     arn = machines[f"{guarded.name}-pings"]["stateMachineArn"]

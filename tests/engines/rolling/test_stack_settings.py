@@ -1,4 +1,8 @@
-"""Task settings of a rolling service that our stacks created."""
+"""Tests ``deploy --apply-settings`` on a rolling service that quorumshift's stacks created.
+
+Setups such as ``double`` (one service at 100/200) are explained in ``terminal.py``. A version here
+is ``IMAGE+SETTINGS``. The first argument of ``run`` and ``json`` is the expected exit code.
+"""
 
 import re
 
@@ -13,7 +17,7 @@ APPLY = "deploy --apply-settings --yes"
 V2, V3 = (f"sha256:{number:064}" for number in (2, 3))
 
 
-def test_the_stack_takes_over_the_settings_and_a_rollback_leaves_them_pending(tmp_path):
+def test_stack_task_settings_are_deployed_and_become_pending_again_after_a_rollback(tmp_path):
     with terminal("double", tmp_path) as operator:
         world, source = operator.world, operator.world.aws.source
 

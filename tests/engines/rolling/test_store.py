@@ -1,4 +1,9 @@
-"""The guard's store, on moto's DynamoDB and CloudWatch Logs."""
+"""Tests the guard's store, on moto's DynamoDB and CloudWatch Logs.
+
+``store()`` opens it as a Lambda function does, and ``store(command=True)`` as the CLI does. Until
+the table exists, the CLI's store uses the log, so it also stands in for an older guard. ``RUNNING``
+and ``HELD`` are guard states with such a deployment of service ``s0``.
+"""
 
 import json
 import time
@@ -31,7 +36,7 @@ RUNNING = play().state
 HELD = play("stick mixed").state
 
 
-def test_of_two_writers_of_the_same_state_one_wins(store):
+def test_save_is_rejected_if_the_state_changed_since_it_was_read(store):
     store.create_table()
     assert store().save(GuardState(), RUNNING)
     assert not store().save(GuardState(), HELD)
@@ -41,7 +46,7 @@ def test_of_two_writers_of_the_same_state_one_wins(store):
     assert store().load() == replace(HELD, serial=2)
 
 
-def test_a_record_that_a_later_one_follows_is_kept(store):
+def test_earlier_deployment_record_is_kept_as_superseded(store):
     store.create_table()
     later = replace(RUNNING.record, id="r-later", after=RUNNING.record.id)
     store().save(GuardState(), RUNNING)
@@ -60,7 +65,7 @@ def test_without_a_table_a_function_fails_and_a_command_uses_the_log(store):
     assert store(command=True).load().record.status is RecordStatus.HELD
 
 
-def test_the_migration_keeps_the_hold_the_identity_and_the_notices(store):
+def test_migration_from_the_log_keeps_the_hold_cluster_identity_and_retirements(store):
     old, identity = store(command=True), Identity(cluster="c-1")
     notice = Retirement(time.time(), time.time() + 86_400, ("s0",))
     old.save(GuardState(), HELD)
@@ -88,7 +93,7 @@ def test_a_new_stack_takes_nothing_from_the_log_of_an_earlier_guard(store):
     assert store().load().record == RUNNING.record
 
 
-def test_what_an_old_function_writes_during_the_update_is_taken_in(store):
+def test_record_logged_by_an_old_lambda_function_during_the_upgrade_is_migrated(store):
     old = store(command=True)
     old.save(GuardState(), RUNNING)
     store.create_table()
@@ -105,10 +110,17 @@ def test_an_old_commands_approval_is_read_from_the_log(store):
 
 
 def with_newer_keys(stored):
-    """Add a key to the state, to its record, and to values deep in them."""
+    """Add a key from a future release to the state, its record and some nested values."""
     record, good = stored["record"], stored["good"]["s0"]
-    for one in (stored, record, record["mark"], record["targets"]["s0"], good, good["images"][0]):
-        one["ofTomorrow"] = [1]
+    for mapping in (
+        stored,
+        record,
+        record["mark"],
+        record["targets"]["s0"],
+        good,
+        good["images"][0],
+    ):
+        mapping["ofTomorrow"] = [1]
     return stored
 
 
@@ -141,7 +153,7 @@ def test_service_settings_survive_a_writer_that_drops_them(store):
     assert store().load() == replace(state, serial=2)
 
 
-def test_every_type_in_the_state_keeps_them():
+def test_every_dataclass_in_the_state_preserves_unknown_keys():
     def types_in(hint):
         inner = get_type_hints(hint).values() if is_dataclass(hint) else get_args(hint)
         return [hint, *(found for one in inner for found in types_in(one))]
@@ -151,7 +163,7 @@ def test_every_type_in_the_state_keeps_them():
     assert [one for one in stored if not issubclass(one, KeepsUnknownKeys)] == []
 
 
-def test_a_journal_keeps_them_in_the_values_that_stay(store):
+def test_appending_evidence_preserves_unknown_keys_in_existing_entries(store):
     store.create_table()
     newer = to_json(HookResult("Approval", True, "approved")) | {"ofTomorrow": 1}
     store().table.put("evidence/r-1", json.dumps([newer]), over=0)
@@ -160,7 +172,7 @@ def test_a_journal_keeps_them_in_the_values_that_stay(store):
 
 
 @pytest.mark.parametrize("is_old", [True, False])
-def test_a_denied_command_uses_the_log_only_if_the_guard_says_that_it_is_old(is_old):
+def test_cli_without_table_access_falls_back_to_the_log_only_for_an_old_guard(is_old):
     table = DynamoTable(Api("dynamodb", get_item=refusal("AccessDeniedException")), "guard")
     found = with_log_fallback(Store(table, None, "guard", SystemClock()), lambda: is_old)
     assert found.has_table is not is_old

@@ -1,4 +1,14 @@
-"""``quorumshift wait`` ends with the verdict on what its command has deployed."""
+"""Tests that ``quorumshift wait TOOL`` exits with the outcome of the deployment that the tool
+started.
+
+The tool is a fake named ``apply``. Exit code 1 means failed or held, and 3 means rolled back.
+
+Setups such as ``static`` (one service per node, with static membership), ``double`` (one service at
+100/200), ``hold`` (a failed deployment is held) and ``deaf`` (ECS events are lost) are explained in
+``terminal.py``. The fault ``bad:voter@0+8`` crashes each new voter after 8 seconds. Revision 11 is
+the old one, and new ones start at 12. The first argument of ``run`` and ``json`` is the expected
+exit code.
+"""
 
 import re
 from types import SimpleNamespace
@@ -25,30 +35,32 @@ pytestmark = pytest.mark.extended
         ("double,hold", "bad:voter@0+8", 0, 1, "Held"),
     ],
 )
-def test_it_ends_as_the_deployment_does(shape, faults, lasts, code, said, tmp_path, monkeypatch):
+def test_wait_exits_with_the_outcome_of_the_deployment(
+    shape, faults, lasts, code, said, tmp_path, monkeypatch
+):
     monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
-    with terminal(shape, tmp_path, faults) as at:
-        applying(at, monkeypatch, lasts=lasts)
-        assert re.search(said, at.run(code, "wait apply"))
-        assert set(at.revisions()) == {"12"} or code
+    with terminal(shape, tmp_path, faults) as cli:
+        applying(cli, monkeypatch, lasts=lasts)
+        assert re.search(said, cli.run(code, "wait apply"))
+        assert set(cli.revisions()) == {"12"} or code
 
 
-def test_a_version_that_ecs_rolled_back_unseen_is_no_success(tmp_path, monkeypatch):
-    with terminal("double,deaf", tmp_path, "bad:crashes@0") as at:
-        at.world.deeds.do(Fault("breaker", 0))
-        applying(at, monkeypatch)
-        assert "Deployed" not in at.run(3, "wait apply")
+def test_wait_reports_a_circuit_breaker_rollback_even_if_its_events_are_lost(tmp_path, monkeypatch):
+    with terminal("double,deaf", tmp_path, "bad:crashes@0") as cli:
+        cli.world.deeds.do(Fault("breaker", 0))
+        applying(cli, monkeypatch)
+        assert "Deployed" not in cli.run(3, "wait apply")
 
 
-def test_an_earlier_rollback_does_not_count_if_nothing_is_deployed(tmp_path, monkeypatch):
-    with terminal("double", tmp_path, "bad:crashes@0") as at:
-        at.somebody_deploys()
-        at.until_ended()
-        applying(at, monkeypatch, deploys=False)
-        assert at.json(0, "wait apply") == {"unchanged": True}
-        applying(at, monkeypatch, deploys=False, code=7)
-        assert "apply exited with code 7" in at.run(1, "wait apply")
-        assert at.json(1, "wait apply") == {"unchanged": True, "toolExitCode": 7}
+def test_wait_ignores_an_earlier_rollback_if_the_tool_deploys_nothing(tmp_path, monkeypatch):
+    with terminal("double", tmp_path, "bad:crashes@0") as cli:
+        cli.somebody_deploys()
+        cli.until_ended()
+        applying(cli, monkeypatch, deploys=False)
+        assert cli.json(0, "wait apply") == {"unchanged": True}
+        applying(cli, monkeypatch, deploys=False, code=7)
+        assert "apply exited with code 7" in cli.run(1, "wait apply")
+        assert cli.json(1, "wait apply") == {"unchanged": True, "toolExitCode": 7}
 
 
 @pytest.mark.parametrize(
@@ -58,40 +70,40 @@ def test_an_earlier_rollback_does_not_count_if_nothing_is_deployed(tmp_path, mon
         ("double", "bad:voter@0+8", 3, r"Rolled back to [^()]+ \(VoterCrashed\)"),
     ],
 )
-def test_a_tool_that_fails_still_gets_its_verdict(
+def test_wait_reports_the_deployments_outcome_even_if_the_tool_fails(
     shape, faults, code, verdict, tmp_path, monkeypatch
 ):
     monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
-    with terminal(shape, tmp_path, faults) as at:
-        applying(at, monkeypatch, lasts=3, code=255)
-        said = at.run(code, "wait apply")
+    with terminal(shape, tmp_path, faults) as cli:
+        applying(cli, monkeypatch, lasts=3, code=255)
+        said = cli.run(code, "wait apply")
     assert re.search(verdict, said)
     assert "quorumshift wait: apply exited with code 255" in said
 
 
 @pytest.mark.parametrize("code", [0, 7])
-def test_a_tool_that_deploys_nothing_during_a_hold_is_red_soon(code, tmp_path, monkeypatch):
-    with terminal("double,hold", tmp_path, "bad:voter@0+8") as at:
-        at.somebody_deploys()
-        at.until_ended()
-        applying(at, monkeypatch, deploys=False, code=code)
-        began = at.world.hub.now
-        assert "is still held" in at.run(1, "wait apply")
-        assert at.world.hub.now - began < 60
+def test_wait_fails_promptly_if_the_tool_deploys_nothing_during_a_hold(code, tmp_path, monkeypatch):
+    with terminal("double,hold", tmp_path, "bad:voter@0+8") as cli:
+        cli.somebody_deploys()
+        cli.until_ended()
+        applying(cli, monkeypatch, deploys=False, code=code)
+        began = cli.world.hub.now
+        assert "is still held" in cli.run(1, "wait apply")
+        assert cli.world.hub.now - began < 60
 
 
 @pytest.mark.slow
 def test_a_rerun_waits_for_a_deployment_whose_event_was_lost(tmp_path, monkeypatch):
-    with terminal("double,unbaked,deaf", tmp_path) as at:
-        at.world.update_all(at.world.register(FIRST))
-        at.wait(20)
-        applying(at, monkeypatch, deploys=False)
-        assert "Deployed" in at.run(0, "wait apply")
+    with terminal("double,unbaked,deaf", tmp_path) as cli:
+        cli.world.update_all(cli.world.register(FIRST))
+        cli.wait(20)
+        applying(cli, monkeypatch, deploys=False)
+        assert "Deployed" in cli.run(0, "wait apply")
 
 
-def test_a_last_service_that_ecs_shows_late_is_waited_for(tmp_path, monkeypatch):
-    with terminal("static,unbaked", tmp_path) as at:
-        ecs, hub, revision = at.world.service, at.world.hub, at.world.register(FIRST)
+def test_wait_includes_a_service_update_that_appears_after_the_tool_exits(tmp_path, monkeypatch):
+    with terminal("static,unbaked", tmp_path) as cli:
+        ecs, hub, revision = cli.world.service, cli.world.hub, cli.world.register(FIRST)
 
         def in_turn(*_, **__):
             ecs.update("node-1", revision)
@@ -101,101 +113,103 @@ def test_a_last_service_that_ecs_shows_late_is_waited_for(tmp_path, monkeypatch)
             return SimpleNamespace(returncode=0)
 
         monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=in_turn))
-        at.run(0, "wait apply")
-        assert at.revisions() == ["12"] * 3
+        cli.run(0, "wait apply")
+        assert cli.revisions() == ["12"] * 3
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("apart", [4, 200])
-def test_a_loop_that_outlasts_the_rollback_is_red_and_its_fix_gets_in(apart, tmp_path, monkeypatch):
+def test_wait_fails_if_a_serial_tool_outlasts_the_rollback_and_passes_for_its_fix(
+    apart, tmp_path, monkeypatch
+):
     def looping(version, pauses):
         def run(*_, **__):
-            revision = at.world.register(version)
-            for name, seconds in zip(at.world.service.counts, pauses, strict=True):
-                at.world.hub.sleep(seconds)
-                at.world.service.update(name, revision)
+            revision = cli.world.register(version)
+            for name, seconds in zip(cli.world.service.counts, pauses, strict=True):
+                cli.world.hub.sleep(seconds)
+                cli.world.service.update(name, revision)
             return SimpleNamespace(returncode=0)
 
         monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=run))
 
     monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
-    with terminal("static,outside,unbaked", tmp_path, "bad:crashes@0") as at:
+    with terminal("static,outside,unbaked", tmp_path, "bad:crashes@0") as cli:
         looping(FIRST, (0, 20, 400))
-        assert "is still in progress or held" in at.run(3, "wait apply")
-        at.wait(20)
+        assert "is still in progress or held" in cli.run(3, "wait apply")
+        cli.wait(20)
         looping("fix", (0, apart, apart))
-        at.run(0, "wait apply")
-        assert at.revisions() == ["13"] * 3
+        cli.run(0, "wait apply")
+        assert cli.revisions() == ["13"] * 3
 
 
 @pytest.mark.slow
-def test_a_version_that_an_operator_rolls_back_before_the_tool_ends_is_red(tmp_path, monkeypatch):
+def test_wait_fails_if_an_operator_rolls_back_before_the_tool_exits(tmp_path, monkeypatch):
     def rolling_back(*_, **__):
-        return SimpleNamespace(returncode=at.typed("rollback --yes")[0])
+        return SimpleNamespace(returncode=cli.typed("rollback --yes")[0])
 
     def undone(*_, **__):
-        at.world.update_all(at.world.register(FIRST))
-        at.world.hub.sleep(200)
+        cli.world.update_all(cli.world.register(FIRST))
+        cli.world.hub.sleep(200)
         return rolling_back()
 
     monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
-    with terminal("static,unbaked", tmp_path) as at:
+    with terminal("static,unbaked", tmp_path) as cli:
         monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=undone))
         assert re.search(
-            r"\(follow-.+\) succeeded, but .+ then rolled it back", at.run(3, "wait apply")
+            r"\(follow-.+\) succeeded, but .+ then rolled it back", cli.run(3, "wait apply")
         )
-        assert at.revisions() == ["11"] * 3
+        assert cli.revisions() == ["11"] * 3
         # A rollback that is the tool's whole job is a success.
         monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=rolling_back))
-        at.run(0, "wait apply")
+        cli.run(0, "wait apply")
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("faults", "code", "runs"), [("", 0, "12"), ("bad:crashes@0", 3, "11")])
-def test_a_retirement_that_the_tool_supersedes_does_not_decide(
+def test_wait_reports_the_tools_deployment_instead_of_a_superseded_retirement(
     faults, code, runs, tmp_path, monkeypatch
 ):
     def after_a_notice(*_, **__):
-        at.world.deeds.do(Fault("notice", 0))
-        at.world.hub.sleep(30)
-        at.world.update_all(at.world.register(FIRST))
+        cli.world.deeds.do(Fault("notice", 0))
+        cli.world.hub.sleep(30)
+        cli.world.update_all(cli.world.register(FIRST))
         return SimpleNamespace(returncode=0)
 
     monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
     monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=after_a_notice))
-    with terminal("static,unbaked", tmp_path, faults) as at:
-        assert at.json(code, "wait apply")["execution"].startswith("follow-")
-        assert set(at.revisions()) == {runs}
+    with terminal("static,unbaked", tmp_path, faults) as cli:
+        assert cli.json(code, "wait apply")["execution"].startswith("follow-")
+        assert set(cli.revisions()) == {runs}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("shape", ["static,hold", "double,hold"])
-def test_a_revert_that_ends_a_hold_is_green(shape, tmp_path, monkeypatch):
+def test_wait_succeeds_if_the_tool_ends_a_hold_by_reverting(shape, tmp_path, monkeypatch):
     def reverting(*_, **__):
-        at.world.update_all(OLD)
-        at.world.hub.sleep(10)
+        cli.world.update_all(OLD)
+        cli.world.hub.sleep(10)
         return SimpleNamespace(returncode=0)
 
     monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
     monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=reverting))
-    with terminal(shape, tmp_path, "bad:voter@0+8") as at:
-        at.somebody_deploys()
-        at.until_ended()
-        assert "Restored" in at.run(0, "wait apply")
-        assert set(at.revisions()) == {"11"}
+    with terminal(shape, tmp_path, "bad:voter@0+8") as cli:
+        cli.somebody_deploys()
+        cli.until_ended()
+        assert "Restored" in cli.run(0, "wait apply")
+        assert set(cli.revisions()) == {"11"}
 
 
 @pytest.mark.slow
-def test_a_fix_of_a_hold_that_its_tool_takes_back_is_red(tmp_path, monkeypatch):
+def test_wait_fails_if_the_tool_deploys_a_fix_for_a_hold_and_then_reverts_it(tmp_path, monkeypatch):
     def giving_up(*_, **__):
-        for revision in (at.world.register("fix"), OLD):
-            at.world.update_all(revision)
-            at.world.hub.sleep(60)
+        for revision in (cli.world.register("fix"), OLD):
+            cli.world.update_all(revision)
+            cli.world.hub.sleep(60)
         return SimpleNamespace(returncode=0)
 
     monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
     monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=giving_up))
-    with terminal("static,hold", tmp_path, "bad:voter@0+8") as at:
-        at.somebody_deploys()
-        at.until_ended()
-        at.run(3, "wait apply")
+    with terminal("static,hold", tmp_path, "bad:voter@0+8") as cli:
+        cli.somebody_deploys()
+        cli.until_ended()
+        cli.run(3, "wait apply")

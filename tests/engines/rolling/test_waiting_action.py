@@ -1,4 +1,13 @@
-"""The GitHub action waits for another step's deployment. tests/clients has the real AWS CLI."""
+"""Tests the GitHub action's ``wait: before`` and ``wait: after`` steps, which surround another
+step's deployment.
+
+``job.step`` returns the exit code and the ``ending`` output. ``tests/clients`` uses the real AWS
+CLI.
+
+Setups such as ``double`` (one service at 100/200), ``hold`` (a failed deployment is held) and
+``deaf`` (ECS events are lost) are explained in ``terminal.py``. The fault ``bad:voter@0+8`` crashes
+each new voter after 8 seconds.
+"""
 
 import pytest
 
@@ -20,59 +29,68 @@ from tests.engines.rolling.terminal import terminal
         ("double,hold", "bad:voter@0+8", "success", (1, "failed")),
     ],
 )
-def test_the_last_step_ends_as_wait_does(shape, faults, outcome, ends, tmp_path, monkeypatch):
-    with terminal(shape, tmp_path, faults) as at:
-        job = Job(at, monkeypatch)
+def test_after_step_exits_with_the_outcome_of_the_deployment(
+    shape, faults, outcome, ends, tmp_path, monkeypatch
+):
+    with terminal(shape, tmp_path, faults) as cli:
+        job = Job(cli, monkeypatch)
         assert job.step(wait="before") == (0, None)
-        at.world.update_all(at.world.register(FIRST))
+        cli.world.update_all(cli.world.register(FIRST))
         assert job.step(wait="after", outcome=outcome) == ends
         assert ("did not succeed (outcome: failure)" in job.log) == (outcome == "failure")
         assert ("::error" in job.log) == bool(ends[0])
 
 
-def test_a_version_that_ecs_rolled_back_unseen_fails_the_step(tmp_path, monkeypatch):
-    with terminal("double,deaf", tmp_path, "bad:crashes@0") as at:
-        at.world.deeds.do(Fault("breaker", 0))
-        job = Job(at, monkeypatch)
+def test_circuit_breaker_rollback_fails_the_after_step_even_if_events_are_lost(
+    tmp_path, monkeypatch
+):
+    with terminal("double,deaf", tmp_path, "bad:crashes@0") as cli:
+        cli.world.deeds.do(Fault("breaker", 0))
+        job = Job(cli, monkeypatch)
         job.step(wait="before")
-        at.world.update_all(at.world.register(FIRST))
+        cli.world.update_all(cli.world.register(FIRST))
         assert job.step(wait="after", outcome="success") == (3, "rolledBack")
 
 
-def test_an_earlier_deployment_ends_first_and_does_not_count(tmp_path, monkeypatch):
-    with terminal("double", tmp_path, "bad:crashes@0") as at:
-        at.somebody_deploys()
-        job = Job(at, monkeypatch)
+def test_before_step_waits_for_an_earlier_deployment_which_the_after_step_ignores(
+    tmp_path, monkeypatch
+):
+    with terminal("double", tmp_path, "bad:crashes@0") as cli:
+        cli.somebody_deploys()
+        job = Job(cli, monkeypatch)
         assert job.step(wait="before") == (0, None)
-        assert at.world.first.status == "FAILED"
+        assert cli.world.first.status == "FAILED"
         assert job.step(wait="after", outcome="success") == (0, "skipped")
         assert job.step(wait="after", outcome="skipped") == (1, "skipped")
 
 
 @pytest.mark.slow
-def test_a_rerun_during_a_hold_is_red_soon_and_a_fix_is_waited_for(tmp_path, monkeypatch):
-    with terminal("static,hold,unbaked", tmp_path, "bad:crashes@0") as at:
-        at.somebody_deploys()
-        at.until_ended()
-        job, began = Job(at, monkeypatch), at.world.hub.now
+def test_rerun_during_a_hold_fails_promptly_and_a_fix_succeeds(tmp_path, monkeypatch):
+    with terminal("static,hold,unbaked", tmp_path, "bad:crashes@0") as cli:
+        cli.somebody_deploys()
+        cli.until_ended()
+        job, began = Job(cli, monkeypatch), cli.world.hub.now
         job.step(wait="before")
         assert job.step(wait="after", outcome="success") == (1, "failed")
-        assert at.world.hub.now - began < 60
+        assert cli.world.hub.now - began < 60
         assert "is still held" in job.log
         job.step(wait="before")
-        at.world.update_all(at.world.register("fix"))
+        cli.world.update_all(cli.world.register("fix"))
         assert job.step(wait="after", outcome="success") == (0, "deployed")
 
 
-def test_a_guard_that_only_observes_fails_the_first_step(tmp_path, monkeypatch):
-    with terminal("double,observes", tmp_path) as at, pytest.raises(BadInput, match="observe-only"):
-        Job(at, monkeypatch).step(wait="before")
+def test_before_step_fails_for_an_observe_only_guard(tmp_path, monkeypatch):
+    with (
+        terminal("double,observes", tmp_path) as cli,
+        pytest.raises(BadInput, match="observe-only"),
+    ):
+        Job(cli, monkeypatch).step(wait="before")
 
 
-def test_an_older_guard_fails_the_first_step_and_then_there_is_no_verdict(tmp_path, monkeypatch):
+def test_both_steps_fail_if_the_guard_is_too_old(tmp_path, monkeypatch):
     monkeypatch.setattr("tasks.rolling.observe.ACTIVITY_SINCE", "unknown to it")
-    with terminal("double", tmp_path) as at:
-        job = Job(at, monkeypatch)
+    with terminal("double", tmp_path) as cli:
+        job = Job(cli, monkeypatch)
         with pytest.raises(BadInput, match="Upgrade the guard"):
             job.step(wait="before")
         with pytest.raises(BadInput, match="requires a successful 'wait: before' step"):
@@ -89,6 +107,6 @@ def test_an_older_guard_fails_the_first_step_and_then_there_is_no_verdict(tmp_pa
         ({"every_node": "yes"}, "every-node: 'yes' is not valid"),
     ],
 )
-def test_inputs_that_cannot_be_meant_are_refused(given, why):
+def test_invalid_action_inputs_are_rejected(given, why):
     with pytest.raises(BadInput, match=why):
         asked(inputs(**given))

@@ -29,8 +29,8 @@ class Toy(BlueGreen):
     def deployments(self, context, tasks):
         return ToyDeployments(context.client("ssm"))
 
-    def _unused(self, *given):
-        """Stands for what the tests never call."""
+    def _unused(self, *arguments):
+        """Stand in for the methods that the tests never call."""
 
     check_strategy = discovery = alarms = _unused
     starter = traffic_plan = test_route = production_route = handle_hook = _unused

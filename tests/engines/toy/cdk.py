@@ -12,4 +12,6 @@ class Resources(BlueGreenResources):
 
     def statements(self):
         parameter = self.arns.of("ssm", "parameter", "toy")
-        return {one: allow(one, parameter) for one in ("ssm:GetParameter", "ssm:PutParameter")}
+        return {
+            action: allow(action, parameter) for action in ("ssm:GetParameter", "ssm:PutParameter")
+        }
