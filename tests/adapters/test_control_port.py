@@ -1,4 +1,4 @@
-"""Which answers on the bootstrap port count."""
+"""Tests parsing the status that a task reports on its bootstrap port."""
 
 import pytest
 
@@ -22,6 +22,8 @@ from quorumshift.domain.recovery.bootstrap import TaskStatus
         (200, {"node": "n", "data": False, "fresh": "no"}, None),
     ],
 )
-def test_an_answer_that_is_not_valid_counts_as_none(monkeypatch, status, body, expected):
+def test_valid_task_status_is_parsed_and_invalid_status_becomes_none(
+    monkeypatch, status, body, expected
+):
     monkeypatch.setattr(bootstrap_port, "post", lambda *_: JsonResponse(status, body))
     assert bootstrap_port.BootstrapPort(2381).statuses(["a"]) == {"a": expected}

@@ -1,4 +1,4 @@
-"""The probe, against a server of our own."""
+"""Tests ``HttpProbe`` against a local HTTP server."""
 
 from __future__ import annotations
 
@@ -48,15 +48,15 @@ class Site(BaseHTTPRequestHandler):
             self.send_response(204)
             self.end_headers()
             return
-        well = self.path in ("/health", "/sealed?standbyok=true&code=200")
-        body = b"OK" if well else b"broken"
-        self.send_response(200 if well else 500)
+        healthy = self.path in ("/health", "/sealed?standbyok=true&code=200")
+        body = b"OK" if healthy else b"broken"
+        self.send_response(200 if healthy else 500)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
 
     def log_message(self, format: str, *args: object) -> None:
-        """Quiet."""
+        """Suppress request logging."""
 
 
 def serve(certificates: Path | None = None) -> Iterator[str]:
@@ -80,12 +80,13 @@ def site() -> Iterator[str]:
 
 
 USERS_NAME = "127.64.0.1"
-"""What stands for it: the certificate is for this name, and the server is at another."""
+"""Stands for the public hostname. The certificate is for this host, but the server is on
+another."""
 
 
 @pytest.fixture
 def secured(tmp_path: Path) -> Iterator[str]:
-    """A listener: its certificate is for what users call."""
+    """Yield the URL of an HTTPS server whose certificate is for ``PUBLIC_HOST``."""
     file = tmp_path / "listener.pem"
     file.write_bytes(certificate(USERS_NAME))
     yield from serve(file)
@@ -93,11 +94,11 @@ def secured(tmp_path: Path) -> Iterator[str]:
 
 @pytest.fixture
 def trusted(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The authority is one of the system's."""
+    """Make the test CA a trusted system CA."""
     monkeypatch.setenv("SSL_CERT_FILE", str(ca_file()))
 
 
-def test_only_200_to_299_is_an_answer(site: str) -> None:
+def test_get_succeeds_only_for_2xx_responses(site: str) -> None:
     probe = HttpProbe()
     assert probe.get(f"{site}/health").ok
     assert probe.get(f"{site}/sealed?standbyok=true&code=200").ok
@@ -107,7 +108,7 @@ def test_only_200_to_299_is_an_answer(site: str) -> None:
     assert "500 'broken'" in broken.text
 
 
-def test_a_status_is_told_as_it_is_and_a_slow_answer_is_none(site: str) -> None:
+def test_status_returns_the_http_code_or_zero_on_timeout(site: str) -> None:
     probe = HttpProbe()
     assert probe.status(f"{site}/health", 5).code == 200
     broken = probe.status(f"{site}/broken", 5)
@@ -117,7 +118,7 @@ def test_a_status_is_told_as_it_is_and_a_slow_answer_is_none(site: str) -> None:
     assert "no response" in slow.text
 
 
-def test_under_load_each_request_counts_from_when_it_was_due(site: str) -> None:
+def test_load_reports_request_count_failures_and_p99_latency(site: str) -> None:
     probe = HttpProbe()
     fine = probe.load(f"{site}/health", 100, 1)
     assert (fine.total, fine.failed) == (100, ())
@@ -135,14 +136,14 @@ def test_a_websocket_opens_only_with_the_right_handshake(site: str) -> None:
     assert not probe.websocket(f"{site}/health").ok
 
 
-def test_nobody_there_is_told_and_not_raised() -> None:
+def test_refused_connection_is_returned_as_a_failure_instead_of_raised() -> None:
     probe = HttpProbe(timeout=1)
     assert "no response (ConnectionRefusedError" in probe.get("http://127.0.0.1:1/health").text
     assert not probe.websocket("http://127.0.0.1:1/ws").ok
 
 
 @pytest.mark.usefixtures("trusted")
-def test_a_certificate_is_checked_for_the_name_that_users_call(secured: str) -> None:
+def test_certificate_is_verified_against_the_configured_host(secured: str) -> None:
     probe = HttpProbe(host=USERS_NAME)
     assert probe.get(f"{secured}/health").ok
     assert probe.websocket(f"{secured}/ws").ok

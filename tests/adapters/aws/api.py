@@ -1,7 +1,7 @@
-"""An AWS client whose answers a test gives, held to AWS's own model of the service.
+"""A fake AWS client with scripted responses, for operations that moto lacks.
 
-For operations that moto lacks. Parameters and answers are both checked against botocore's model,
-so that a misspelt key fails here and not in an account.
+Parameters and responses are validated against botocore's service model, so that a misspelt key
+fails here and not in a real account.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from quorumshift.adapters.aws.newer_fields import RAW
 
 
 def refusal(code: str, operation: str = "Operation", status: int = 400) -> Exception:
-    """An error as AWS raises it."""
+    """Return a ``ClientError`` whose message is "<code> was said"."""
     error: Exception = ClientError(
         {
             "Error": {"Code": code, "Message": f"{code} was said"},
@@ -33,13 +33,17 @@ def refusal(code: str, operation: str = "Operation", status: int = 400) -> Excep
 
 @functools.cache
 def model(service: str) -> Any:
-    """AWS's own description of a service; reading it takes a while."""
+    """Return botocore's model of a service. It is cached because loading is slow."""
     return botocore.session.get_session().get_service_model(service)
 
 
 class Api:
-    """``answers``: operation (snake case) → a value, an exception, or a function of the
-    parameters. ``calls``: what was asked, in order."""
+    """A fake client for one AWS service.
+
+    ``answers``: maps each operation (in snake case) to a response, an exception, or a function that
+    takes the parameters and returns either.
+    ``calls``: the operation and parameters of each call, in order.
+    """
 
     def __init__(self, service: str, **answers: Any) -> None:
         self._model = model(service)
@@ -51,7 +55,7 @@ class Api:
         self.calls: list[tuple[str, dict[str, Any]]] = []
 
     def asked(self, operation: str) -> list[dict[str, Any]]:
-        """The parameters of every call of one operation."""
+        """Return the parameters of every call to ``operation``."""
         return [parameters for name, parameters in self.calls if name == operation]
 
     def __getattr__(self, name: str) -> Any:
@@ -61,23 +65,25 @@ class Api:
             parameters.pop(RAW, None)
             validate_parameters(parameters, operation.input_shape)
             self.calls.append((name, parameters))
-            answer = self.answers[name]
-            if callable(answer):
-                answer = answer(**parameters)
-            if isinstance(answer, Exception):
-                raise answer
+            response = self.answers[name]
+            if callable(response):
+                response = response(**parameters)
+            if isinstance(response, Exception):
+                raise response
             if operation.output_shape is not None:
-                known = set(operation.output_shape.members)
-                assert set(answer) <= known, f"{name} never answers {set(answer) - known}"
-                validate_parameters(answer, operation.output_shape)
-            # What the client tells besides, of one that answers what its model knows alone.
-            return {**answer, RAW: answer} if "taskDefinition" in (answer or ()) else answer
+                output_fields = set(operation.output_shape.members)
+                assert set(response) <= output_fields, (
+                    f"{name} never answers {set(response) - output_fields}"
+                )
+                validate_parameters(response, operation.output_shape)
+            # Like the real client, also return the raw response. Here it has no extra fields.
+            return {**response, RAW: response} if "taskDefinition" in (response or ()) else response
 
         return call
 
 
 def build_environment(variables: list[dict[str, str]]) -> dict[str, Any]:
-    """The environment of a build, as CodeBuild tells it."""
+    """Return the ``environment`` field of a CodeBuild build."""
     return {
         "type": "LINUX_CONTAINER",
         "image": "aws/codebuild/standard:7.0",

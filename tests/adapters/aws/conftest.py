@@ -1,4 +1,4 @@
-"""Fixtures that several modules here use."""
+"""Provides the ``client`` fixture, which creates clients for moto's mock AWS by service name."""
 
 from __future__ import annotations
 

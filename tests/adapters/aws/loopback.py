@@ -1,4 +1,4 @@
-"""A server on loopback that botocore and the AWS CLI take for AWS; a test says what it answers."""
+"""A loopback HTTP server that gives scripted AWS responses to botocore and the AWS CLI."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from quorumshift.adapters.aws.client import Client
 
 @dataclass(frozen=True, slots=True)
 class Reply:
-    """What goes back. ``DROPPED`` stands for a connection that is closed without a word."""
+    """An HTTP response. The special value ``DROPPED`` closes the connection without responding."""
 
     body: bytes
     status: int = 200
@@ -36,12 +36,14 @@ PAGE = Reply(
 
 @contextlib.contextmanager
 def serving(answer: Callable[[str, bytes], Reply]) -> Iterator[str]:
-    """The server's URL. ``answer`` is given the operation's name and the request's body."""
+    """Run the server and yield its URL. ``answer`` receives the operation name and request body."""
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
             body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
-            reply = answer(_operation(self.headers.get("X-Amz-Target"), self.path, body), body)
+            reply = answer(
+                _parse_operation(self.headers.get("X-Amz-Target"), self.path, body), body
+            )
             if reply is DROPPED:
                 self.close_connection = True
                 return
@@ -55,7 +57,7 @@ def serving(answer: Callable[[str, bytes], Reply]) -> Iterator[str]:
         do_GET = do_POST
 
         def log_message(self, format: str, *arguments: Any) -> None:
-            """Nothing."""
+            """Suppress request logging."""
 
     server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     thread = threading.Thread(target=server.serve_forever, args=(0.01,))
@@ -69,7 +71,7 @@ def serving(answer: Callable[[str, bytes], Reply]) -> Iterator[str]:
 
 
 def client(service: str, url: str, limits: CallLimits | None = None) -> Client:
-    """The real client of one service, asking the server behind ``url``."""
+    """Return a real client for ``service`` that sends its requests to ``url``."""
     config = limits.config() if limits else Config(retries={"total_max_attempts": 2})
 
     def make() -> Any:
@@ -82,14 +84,16 @@ def client(service: str, url: str, limits: CallLimits | None = None) -> Client:
 
 @functools.cache
 def session() -> botocore.session.Session:
-    """One for all clients: each would read the models of its services anew. Made in a test, hence
-    after moto was imported, where the module does that."""
-    made = botocore.session.Session()
-    made.set_credentials("testing", "testing")
-    return made
+    """Return one session for all clients, so that service models are loaded only once.
+
+    It is created on first use in a test, and so after any import of moto.
+    """
+    shared_session = botocore.session.Session()
+    shared_session.set_credentials("testing", "testing")
+    return shared_session
 
 
-def _operation(target: str | None, path: str, body: bytes) -> str:
+def _parse_operation(target: str | None, path: str, body: bytes) -> str:
     if target:
         return target.rpartition(".")[2]
     (action,) = urllib.parse.parse_qs(body.decode("latin-1")).get("Action", [path])

@@ -1,4 +1,4 @@
-"""Which operations of AWS the adapters call, read from their text."""
+"""Finds the AWS operations that the product calls, by parsing its source code."""
 
 from __future__ import annotations
 
@@ -16,12 +16,14 @@ SERVICES = (
 
 
 def called() -> dict[str, str]:
-    """Every operation that the adapters call right there → where. Those of a sandbox are left out:
-    what it makes has names of its own, and is removed whatever happens."""
-    found: dict[str, str] = {}
+    """Map the name of every directly called method to one ``file:line`` that calls it.
+
+    The sandbox is excluded, because its resources have their own names and are always deleted.
+    """
+    locations: dict[str, str] = {}
     folders = ("adapters", "adopt", "doctor", "engines", "guard", "servers")
-    for path in (each for folder in folders for each in (ROOT / folder).rglob("*.py")):
+    for path in (source for folder in folders for source in (ROOT / folder).rglob("*.py")):
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
             if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute):
-                found[node.func.attr] = f"{path.name}:{node.lineno}"
-    return found
+                locations[node.func.attr] = f"{path.name}:{node.lineno}"
+    return locations

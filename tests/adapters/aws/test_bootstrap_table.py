@@ -1,4 +1,4 @@
-"""The record's adapter, against the embedded DynamoDB."""
+"""Tests storing the versioned bootstrap record in the simulated DynamoDB."""
 
 import contextlib
 import threading
@@ -14,14 +14,15 @@ from quorumshift.domain.recovery.bootstrap import BootstrapRecord, BootstrapStat
 
 @pytest.fixture
 def name(world):
-    made = f"bootstrap-{uuid.uuid4().hex}"
+    """Create an empty table and return its name."""
+    table_name = f"bootstrap-{uuid.uuid4().hex}"
     world.client("dynamodb").create_table(
-        TableName=made,
+        TableName=table_name,
         BillingMode="PAY_PER_REQUEST",
         KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}],
         AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}],
     )
-    return made
+    return table_name
 
 
 def record(version, cluster=""):
@@ -39,8 +40,9 @@ def test_only_the_next_version_is_stored(world, name):
     assert table.read() == record(2, "d")
 
 
-def test_concurrent_writers_agree(world, name, monkeypatch):
-    """If the stage lets two writes run at once, they meet between their read and their check."""
+def test_concurrent_writers_read_back_the_same_record(world, name, monkeypatch):
+    """If the simulator ran both writes at once, they would meet at the barrier, between reading the
+    item and checking the condition."""
     from moto.dynamodb.models import table as moto
 
     table, both = BootstrapTable(world.client("dynamodb"), name), threading.Barrier(2)
@@ -61,7 +63,7 @@ def test_concurrent_writers_agree(world, name, monkeypatch):
     assert both.broken, "two writes ran at once"
 
 
-def test_errors_name_the_table(world, name):
+def test_errors_include_the_table_name(world, name):
     client = world.client("dynamodb")
     with pytest.raises(Transient, match=r"in DynamoDB table absent \(ResourceNotFoundException"):
         BootstrapTable(client, "absent").read()

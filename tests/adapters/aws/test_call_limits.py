@@ -1,4 +1,4 @@
-"""How long a call takes when AWS does not answer, and what is not sent twice."""
+"""Tests the time limits on AWS calls, and which operations may be retried."""
 
 from __future__ import annotations
 
@@ -22,40 +22,40 @@ from tests.adapters.aws.loopback import DROPPED, Reply, client, serving
 from tests.adapters.aws.operations import SERVICES, called
 
 
-def test_an_api_that_never_answers_ends_the_call_in_time_and_says_so(
+def test_call_to_an_unresponsive_api_raises_transient_within_the_time_limit(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"):
         monkeypatch.setenv(name, "testing")
-    patience = CallLimits(connect=0.5, read=0.2, tries=3, longest=20)
-    with socket.create_server(("127.0.0.1", 0)) as mute:  # the kernel takes calls, nobody answers
-        made = botocore.session.get_session().create_client(
+    limits = CallLimits(connect=0.5, read=0.2, tries=3, longest=20)
+    with socket.create_server(("127.0.0.1", 0)) as mute:  # connects, but never responds
+        sdk_client = botocore.session.get_session().create_client(
             "sns",
             region_name="us-east-1",
             endpoint_url=f"http://127.0.0.1:{mute.getsockname()[1]}",
-            config=patience.config(),
+            config=limits.config(),
         )
         began = time.monotonic()
         with pytest.raises(Transient, match="AWS did not respond to publish"):
-            Client(lambda: made).publish(Message="a", TopicArn="arn:aws:sns:us-east-1:1:t")
+            Client(lambda: sdk_client).publish(Message="a", TopicArn="arn:aws:sns:us-east-1:1:t")
         took = time.monotonic() - began
         mute.setblocking(False)
-        for _ in range(patience.tries):
+        for _ in range(limits.tries):
             mute.accept()[0].close()
         with pytest.raises(BlockingIOError):
             mute.accept()
-    assert patience.tries * patience.read <= took <= patience.longest
+    assert limits.tries * limits.read <= took <= limits.longest
 
 
 class Always:
-    """A detector for which every error is a throttle, which makes for the longest pauses."""
+    """Treats every error as throttling, which produces the longest backoff."""
 
     def is_throttling_error_from_context(self, context: RetryContext) -> bool:
         return True
 
 
 @pytest.mark.parametrize("attempts", range(1, 9))
-def test_no_pause_of_botocores_is_longer_than_we_think(attempts: int) -> None:
+def test_max_backoff_seconds_matches_botocores_longest_delay(attempts: int) -> None:
     hours = AWSResponse("http://x", 503, {"x-amz-retry-after": "9999999"}, None)
     backoff = ExponentialBackoff(random=lambda: 1.0, throttling_detector=Always())
     context = RetryContext(attempts, http_response=hours, parsed_response={})
@@ -63,7 +63,8 @@ def test_no_pause_of_botocores_is_longer_than_we_think(attempts: int) -> None:
 
 
 class Slow:
-    """A clock that moves by what botocore sleeps and by what each try takes; AWS's answers."""
+    """A fake clock and endpoint. Each attempt takes ``seconds``, and then times out or, with
+    ``retry_after`` (in milliseconds), returns HTTP 503."""
 
     def __init__(self, seconds: float, retry_after: str | None) -> None:
         self.now = 1000.0
@@ -90,9 +91,9 @@ class Slow:
 @pytest.mark.parametrize(
     ("seconds", "retry_after", "tries"),
     [
-        (8.0, None, 3),  # taken, and not answered
+        (8.0, None, 3),  # connected, but no response
         (0.1, "60000", 3),  # asks for a minute, gets five seconds
-        (16.0, None, 2),  # three addresses that take nobody, or each limit used to its end
+        (16.0, None, 2),  # three unreachable addresses, or every timeout fully used
         (8.0, "60000", 2),
     ],
 )
@@ -103,10 +104,14 @@ def test_a_call_ends_in_time_however_long_aws_asks_to_wait(
     monkeypatch.setattr(botocore.endpoint, "time", slow)
     session = botocore.session.Session()
     session.set_credentials("testing", "testing")
-    made = session.create_client("sns", region_name="us-east-1", config=FUNCTION_LIMITS.config())
-    made.meta.events.register("before-send.sns", slow.answer)
+    sdk_client = session.create_client(
+        "sns", region_name="us-east-1", config=FUNCTION_LIMITS.config()
+    )
+    sdk_client.meta.events.register("before-send.sns", slow.answer)
     with pytest.raises(Transient, match="publish"):
-        Client(lambda: made, FUNCTION_LIMITS, slow.time).publish(Message="a", TopicArn="arn:t")
+        Client(lambda: sdk_client, FUNCTION_LIMITS, slow.time).publish(
+            Message="a", TopicArn="arn:t"
+        )
     assert slow.now - 1000.0 <= FUNCTION_LIMITS.longest
     assert slow.tries == tries
 
@@ -124,7 +129,7 @@ CREATE = {"applicationName": "a", "deploymentGroupName": "g"}
     ],
 )
 @pytest.mark.parametrize("reply", [DROPPED, Reply(b"", 503)])
-def test_after_a_lost_reply_only_what_can_be_done_twice_is_sent_again(
+def test_only_idempotent_calls_are_retried_after_a_lost_reply_or_503(
     operation: str, parameters: dict[str, Any], sent: int, reply: Reply
 ) -> None:
     asked: list[str] = []
@@ -139,7 +144,8 @@ def test_after_a_lost_reply_only_what_can_be_done_twice_is_sent_again(
     assert len(asked) == sent
 
 
-def test_what_aws_refused_for_now_was_not_done_and_is_sent_again() -> None:
+def test_throttled_create_deployment_is_retried() -> None:
+    """A throttled call had no effect, so a retry is safe."""
     replies = [
         Reply(json.dumps({"__type": "ThrottlingException"}).encode(), 400),
         Reply(b'{"deploymentId": "d-1"}'),
@@ -171,11 +177,11 @@ TWICE = {
     "update_service": f"{SETS}; one that deploys is sent once",
     "update_task_protection": SETS,
 }
-"""What the SDK may send twice, and why that does no harm."""
+"""The operations that the SDK may send twice, each with the reason why that is harmless."""
 READS = ("batch_get_", "describe_", "get_", "list_", "simulate_")
 
 
-def test_whatever_changes_something_may_arrive_twice_or_is_sent_once() -> None:
+def test_every_mutating_operation_is_listed_as_safe_to_retry_or_non_retryable() -> None:
     session = botocore.session.get_session()
     known = {
         xform_name(name): name

@@ -1,4 +1,7 @@
-"""Clients are built on first use, and failures that may pass are Transient."""
+"""Tests the AWS client wrapper: lazy creation, regions, credentials and error classification.
+
+``Transient`` is the error for failures that are worth retrying.
+"""
 
 from __future__ import annotations
 
@@ -43,12 +46,12 @@ def test_a_client_is_built_on_first_use_and_once() -> None:
         botocore.exceptions.EndpointConnectionError(endpoint_url="https://sns"),
     ],
 )
-def test_what_passes_is_transient(error: Exception) -> None:
+def test_throttling_server_and_network_errors_are_transient(error: Exception) -> None:
     with pytest.raises(Transient, match="publish"):
         Client(lambda: Api("sns", publish=error)).publish(Message="a")
 
 
-def test_what_does_not_pass_keeps_awss_words() -> None:
+def test_authorization_error_is_raised_unchanged() -> None:
     api = Api("sns", publish=refusal("AuthorizationErrorException", status=403))
     with pytest.raises(botocore.exceptions.ClientError, match="AuthorizationErrorException"):
         Client(lambda: api).publish(Message="a")
@@ -63,6 +66,7 @@ SESSION = "arn:aws:iam::123456789012:user/ada"
 
 @pytest.fixture(autouse=True)
 def profile(tmp_path, monkeypatch):
+    """Configure profile ``p`` as ``aws login`` would, and return the path of its cached token."""
     (tmp_path / "config").write_text(
         f"[profile p]\nregion = sa-east-1\nlogin_session = {SESSION}\n"
     )
@@ -85,7 +89,9 @@ def profile(tmp_path, monkeypatch):
         (None, "", "", "sa-east-1"),
     ],
 )
-def test_the_order_of_regions(monkeypatch, option, region, default, used):
+def test_region_precedence_is_option_then_environment_then_profile(
+    monkeypatch, option, region, default, used
+):
     monkeypatch.setenv("AWS_REGION", region)
     monkeypatch.setenv("AWS_DEFAULT_REGION", default)
     account = Account(NAMES, option, "p")
@@ -97,20 +103,20 @@ def test_a_profile_of_aws_login_signs_requests():
     assert "ADA" in sts.generate_presigned_url(ClientMethod="get_caller_identity")
 
 
-def test_a_login_that_is_gone_names_the_command(profile):
+def test_missing_login_token_error_suggests_aws_login(profile):
     profile.unlink()
     with pytest.raises(ObservationFailed, match="run `aws login` again"):
         Account(NAMES, None, "p").client("sts")
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_a_profile_that_windows_saved_is_explained(tmp_path, encoding):
+def test_config_file_with_a_byte_order_mark_gets_a_specific_error(tmp_path, encoding):
     (tmp_path / "config").write_text("[profile p]\nregion = sa-east-1\n", encoding)
     with pytest.raises(ObservationFailed, match="byte-order mark"):
         Account(NAMES, None, "p").client("ecs")
 
 
-# Something between us and AWS answers in its place: that is no answer.
+# Responses that come from a proxy or another intermediary instead of AWS.
 
 
 XHTML = Reply(b"<?xml version='1.0'?><html xmlns='http://www.w3.org/1999/xhtml'><body/></html>")
@@ -131,7 +137,7 @@ CALLS: list[tuple[str, str, dict[str, Any]]] = [
 
 
 FUNCTIONS_OWN = ("invoke", (XHTML, CUT, NOTHING))
-"""What a function answers is for its caller to read; only a page of HTML is none of its."""
+"""A Lambda function's payload is for its caller to parse, so the client only rejects HTML pages."""
 
 
 @pytest.mark.parametrize(
@@ -143,14 +149,14 @@ FUNCTIONS_OWN = ("invoke", (XHTML, CUT, NOTHING))
         if not (call[1] == FUNCTIONS_OWN[0] and reply in FUNCTIONS_OWN[1])
     ],
 )
-def test_a_strangers_answer_is_transient(
+def test_response_that_did_not_come_from_aws_is_transient(
     service: str, operation: str, parameters: dict[str, Any], reply: Reply
 ) -> None:
     with serving(lambda *_: reply) as url, pytest.raises(Transient, match="try again"):
         getattr(client(service, url), operation)(**parameters)
 
 
-def test_what_answered_is_quoted_and_not_at_length() -> None:
+def test_error_quotes_a_short_excerpt_of_a_non_aws_response() -> None:
     with serving(lambda *_: PAGE) as url, pytest.raises(Transient) as raised:
         client("codedeploy", url).list_deployments()
     assert "ListDeployments did not come from AWS (HTTP 200, text/html: '<!DOCTYPE" in str(
@@ -159,7 +165,7 @@ def test_what_answered_is_quoted_and_not_at_length() -> None:
     assert len(str(raised.value)) < 300
 
 
-def test_a_command_prints_one_line() -> None:
+def test_readable_errors_converts_a_non_aws_response_to_observation_failed() -> None:
     with (
         serving(lambda *_: PAGE) as url,
         pytest.raises(ObservationFailed, match="did not come from AWS"),
@@ -168,14 +174,14 @@ def test_a_command_prints_one_line() -> None:
         client("sts", url).get_caller_identity()
 
 
-def test_an_answer_without_what_is_read_from_it_is_transient() -> None:
+def test_reading_a_missing_response_field_raises_transient() -> None:
     with serving(lambda *_: Reply(b"{}")) as url:
         answer = client("codedeploy", url).get_deployment(deploymentId="d-1")
     with pytest.raises(Transient, match="response to get_deployment is missing deploymentInfo"):
         answer["deploymentInfo"]
 
 
-def test_a_query_services_answer_without_its_wrapper_is_transient() -> None:
+def test_xml_response_without_its_result_element_is_transient() -> None:
     with (
         serving(lambda *_: Reply(b"<PublishResponse/>")) as url,
         pytest.raises(Transient, match="cannot parse"),
@@ -183,12 +189,12 @@ def test_a_query_services_answer_without_its_wrapper_is_transient() -> None:
         client("sns", url).publish(TopicArn="arn:aws:sns:us-east-1:1:t", Message="m")
 
 
-def test_an_operation_that_answers_nothing_may_answer_nothing() -> None:
+def test_empty_body_is_accepted_for_an_operation_without_output() -> None:
     with serving(lambda *_: NOTHING) as url:
         client("logs", url).create_log_stream(logGroupName="g", logStreamName="s")
 
 
-def test_awss_own_refusals_pass() -> None:
+def test_genuine_aws_error_keeps_its_error_code() -> None:
     refused = Reply(b'{"__type": "DeploymentDoesNotExistException", "message": "no"}', 400)
     with (
         serving(lambda *_: refused) as url,

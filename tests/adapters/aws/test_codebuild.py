@@ -1,4 +1,7 @@
-"""CodeBuild as the product asks it: starting, looking, stopping."""
+"""Tests starting, describing and stopping CodeBuild builds.
+
+A *mark* is a token that identifies the execution that started a build.
+"""
 
 from __future__ import annotations
 
@@ -24,19 +27,19 @@ def builds(**answers: Any) -> tuple[CodeBuilds, Api]:
     return CodeBuilds(Client(lambda: api), "sample-build", f"{REGISTRY}/sample"), api
 
 
-def test_a_build_is_started_for_the_commit_under_the_mark() -> None:
-    ours, api = builds(start_build={"build": {"id": "sample-build:1"}})
-    assert ours.start(SOURCE, "mark") == "sample-build:1"
+def test_build_starts_at_the_commit_with_the_execution_mark_as_idempotency_token() -> None:
+    adapter, api = builds(start_build={"build": {"id": "sample-build:1"}})
+    assert adapter.start(SOURCE, "mark") == "sample-build:1"
     (asked,) = api.asked("start_build")
     assert (asked["sourceVersion"], asked["idempotencyToken"]) == ("0a1b2c3", "mark")
-    # The tag is the buildspec's to make, from the commit that is really there.
+    # No image tag is passed: the buildspec derives it from the commit that was checked out.
     assert [each["value"] for each in asked["environmentVariablesOverride"]] == ["mark"]
 
 
-def test_a_project_of_another_repository_is_not_built() -> None:
-    ours, api = builds()
+def test_start_fails_for_a_wrong_repository_missing_project_or_account_limit() -> None:
+    adapter, api = builds()
     with pytest.raises(InvalidRequest, match=r"builds https://g/a/b\.git, not x/y"):
-        ours.start(Source("x/y", "0a1b2c3"), "mark")
+        adapter.start(Source("x/y", "0a1b2c3"), "mark")
     with pytest.raises(InvalidRequest, match="no build project"):
         CodeBuilds(Client(lambda: api), "", "r").start(SOURCE, "mark")
     with pytest.raises(BuildFailed, match="project sample-build was not found"):
@@ -46,29 +49,38 @@ def test_a_project_of_another_repository_is_not_built() -> None:
 
 
 def ended(status: str, *phases: tuple[str, str, str], **more: Any) -> dict[str, Any]:
+    """Return a build description. Each phase is a (name, status, message) tuple."""
     return {
         "arn": f"arn:aws:codebuild:us-east-1:{ACCOUNT}:build/sample-build:1",
         "buildStatus": status,
         "phases": [
-            {"phaseType": name, "phaseStatus": how, "contexts": [{"message": said}] if said else []}
-            for name, how, said in phases
+            {
+                "phaseType": name,
+                "phaseStatus": phase_status,
+                "contexts": [{"message": message}] if message else [],
+            }
+            for name, phase_status, message in phases
         ],
         **more,
     }
 
 
-def test_a_failed_build_names_its_phase_and_its_log() -> None:
+def test_failed_build_reports_its_phase_reason_and_log_link() -> None:
     build = ended(
         "FAILED",
         ("INSTALL", "SUCCEEDED", ""),
         ("BUILD", "FAILED", "exit 2"),
         logs={"deepLink": "https://log", "streamName": "1"},
     )
-    ours, _ = builds(batch_get_builds={"builds": [build]})
-    seen = ours.describe("sample-build:1")
-    assert (seen.running, seen.succeeded) == (False, False)
-    assert (seen.phase, seen.failure_reason, seen.log) == ("BUILD", "exit 2", "https://log")
-    assert seen.image == ""
+    adapter, _ = builds(batch_get_builds={"builds": [build]})
+    described = adapter.describe("sample-build:1")
+    assert (described.running, described.succeeded) == (False, False)
+    assert (described.phase, described.failure_reason, described.log) == (
+        "BUILD",
+        "exit 2",
+        "https://log",
+    )
+    assert described.image == ""
 
 
 @pytest.mark.parametrize(
@@ -79,35 +91,35 @@ def test_a_failed_build_names_its_phase_and_its_log() -> None:
         ("FAULT", "CodeBuild had an internal error"),
     ],
 )
-def test_a_build_that_ended_otherwise_says_how(status: str, says: str) -> None:
+def test_stopped_timed_out_or_faulted_build_reports_the_reason(status: str, says: str) -> None:
     build = ended(status, ("BUILD", status, "60 min" if status == "TIMED_OUT" else ""))
-    seen = builds(batch_get_builds={"builds": [build]})[0].describe("b")
-    assert (seen.running, seen.succeeded, seen.phase) == (False, False, "BUILD")
-    assert seen.failure_reason.startswith(says)
+    described = builds(batch_get_builds={"builds": [build]})[0].describe("b")
+    assert (described.running, described.succeeded, described.phase) == (False, False, "BUILD")
+    assert described.failure_reason.startswith(says)
 
 
-def test_before_there_is_a_log_the_link_leads_to_the_build() -> None:
+def test_log_link_points_to_the_build_page_if_there_is_no_log_yet() -> None:
     """CodeBuild's own link then names the log group "null"."""
     nowhere = {"deepLink": "https://console/#logEvent:group=null;stream=null"}
     build = ended("FAILED", ("PROVISIONING", "FAILED", "no capacity"), logs=nowhere)
-    seen = builds(batch_get_builds={"builds": [build]})[0].describe("b")
-    assert seen.log.endswith(
+    described = builds(batch_get_builds={"builds": [build]})[0].describe("b")
+    assert described.log.endswith(
         f"/codebuild/{ACCOUNT}/projects/sample-build/build/sample-build%3A1/?region=us-east-1"
     )
 
 
-def test_the_image_of_a_build_is_the_digest_that_it_tells() -> None:
+def test_built_image_comes_from_the_exported_image_digest() -> None:
     digest = "sha256:" + "4" * 64
     told = [{"name": "IMAGE", "value": "r:c"}, {"name": "IMAGE_DIGEST", "value": digest}]
     build = ended("SUCCEEDED", resolvedSourceVersion="0a1b2c3d", exportedEnvironmentVariables=told)
-    seen = builds(batch_get_builds={"builds": [build]})[0].describe("b")
-    assert (seen.succeeded, seen.commit) == (True, "0a1b2c3d")
-    assert seen.image == f"{REGISTRY}/sample@{digest}"
+    described = builds(batch_get_builds={"builds": [build]})[0].describe("b")
+    assert (described.succeeded, described.commit) == (True, "0a1b2c3d")
+    assert described.image == f"{REGISTRY}/sample@{digest}"
     told[1]["value"] = "None"
     assert builds(batch_get_builds={"builds": [build]})[0].describe("b").image == ""
 
 
-def test_the_build_that_an_execution_left_is_stopped_and_no_other() -> None:
+def test_stop_only_stops_the_running_build_with_the_executions_mark() -> None:
     def started(build: str, status: str, mark: str) -> dict[str, Any]:
         variables = [{"name": "EXECUTION_MARK", "value": mark, "type": "PLAINTEXT"}]
         return {"id": build, "buildStatus": status, "environment": build_environment(variables)}
@@ -117,32 +129,32 @@ def test_the_build_that_an_execution_left_is_stopped_and_no_other() -> None:
         started("b:2", "IN_PROGRESS", "mark"),
         started("b:1", "FAILED", "over"),
     ]
-    ours, api = builds(
+    adapter, api = builds(
         list_builds_for_project={"ids": [each["id"] for each in known]},
         batch_get_builds={"builds": known},
         stop_build={},
     )
-    assert ours.stop("mark") == "b:2"
-    assert ours.stop("over") is None
-    assert ours.stop("nobody's") is None
+    assert adapter.stop("mark") == "b:2"
+    assert adapter.stop("over") is None
+    assert adapter.stop("nobody's") is None
     assert [asked["id"] for asked in api.asked("stop_build")] == ["b:2"]
     assert builds(list_builds_for_project={})[0].stop("mark") is None
     assert CodeBuilds(Client(lambda: Api("codebuild")), "", "r").stop("mark") is None
 
 
-def test_an_answer_without_its_list_is_no_answer() -> None:
-    """A proxy's page of JSON said that there was no such project, and no such build."""
-    ours, _ = builds(batch_get_projects={}, batch_get_builds={})
+def test_response_without_its_projects_or_builds_list_is_transient() -> None:
+    """JSON from a proxy must not be taken to mean that the project or build doesn't exist."""
+    adapter, _ = builds(batch_get_projects={}, batch_get_builds={})
     with pytest.raises(Transient, match="is missing projects"):
-        ours.start(SOURCE, "mark")
+        adapter.start(SOURCE, "mark")
     with pytest.raises(Transient, match="is missing builds"):
-        ours.describe("b")
+        adapter.describe("b")
 
 
-def test_a_running_build_tells_its_phase() -> None:
+def test_running_build_reports_its_phase_and_missing_build_is_an_error() -> None:
     build = {"buildStatus": "IN_PROGRESS", "currentPhase": "BUILD", "sourceVersion": "c"}
-    seen = builds(batch_get_builds={"builds": [build]})[0].describe("b")
-    assert (seen.running, seen.phase) == (True, "BUILD")
+    described = builds(batch_get_builds={"builds": [build]})[0].describe("b")
+    assert (described.running, described.phase) == (True, "BUILD")
     with pytest.raises(BuildFailed, match="build b was not found"):
         builds(batch_get_builds={"builds": []})[0].describe("b")
 

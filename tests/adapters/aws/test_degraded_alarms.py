@@ -1,4 +1,4 @@
-"""Which alarms belong to the old version's target group."""
+"""Tests finding the alarms that watch only the old version's target group."""
 
 from unittest.mock import Mock
 
@@ -29,7 +29,13 @@ ALARMS = {
 @pytest.mark.parametrize(
     ("weights", "expected"), [((100, 0), ["old", "old ratio"]), ((90, 10), []), ((0, 0), [])]
 )
-def test_an_alarm_that_could_watch_the_new_version_is_never_ignored(weights, expected):
+def test_alarm_is_selected_only_if_all_its_metrics_watch_the_sole_serving_target_group(
+    weights, expected
+):
+    """``weights`` are the traffic weights of target groups ``a`` (old) and ``b`` (new).
+
+    Selected alarms can be ignored, so none of them may watch the new version.
+    """
     cloudwatch = Mock()
     alarms = [{"AlarmName": name, **alarm} for name, alarm in ALARMS.items()]
     cloudwatch.describe_alarms.return_value = {"MetricAlarms": alarms}

@@ -1,4 +1,4 @@
-"""Images behind the port: what is looked up, what is refused in time, and what may run."""
+"""Tests resolving and validating image references, and matching them to running digests."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ INDEX, PLATFORM, OTHER = ("sha256:" + digit * 64 for digit in "123")
 
 
 def images(*allow: str) -> tuple[EcrImages, Api]:
-    """Tag 7 is an image for two platforms; ``PLATFORM`` is one of them."""
+    """Return the adapter and its fake ECR client. ``allow`` lists other permitted repositories.
+
+    Tag 7 is a multi-platform image with digest ``INDEX``. ``PLATFORM`` is one platform's digest.
+    """
 
     def describe(imageIds: list[dict[str, str]], **_: Any) -> Any:
         if imageIds[0] in ({"imageTag": "7"}, {"imageDigest": INDEX}):
@@ -42,66 +45,69 @@ AS_PEOPLE_HAVE_THEM = {
     "111122223333.dkr-ecr.us-east-1.on.aws/app:7": "",
     f"ghcr.io/o/r:sha-1@{OTHER}": "is in repository ghcr.io/o/r",
     f"{OWN}:8": "was not found in repository app",
-    "app:7": "docker.io/library/app",  # the service's own only where a request says it
+    "app:7": "docker.io/library/app",  # means the ECR repository only in a request
 }
+"""Maps each image reference to its expected error, or to "" if it is accepted."""
 
 
 @pytest.mark.parametrize(("image", "refused"), AS_PEOPLE_HAVE_THEM.items())
-def test_what_serves_is_taken_or_refused_before_anything_starts(image: str, refused: str) -> None:
-    ours, api = images()
+def test_check_accepts_only_existing_images_in_the_services_repository(
+    image: str, refused: str
+) -> None:
+    adapter, api = images()
     if not refused:
-        ours.check(image)
-        assert ours.matches_digest(image, INDEX)
+        adapter.check(image)
+        assert adapter.matches_digest(image, INDEX)
         return
     with pytest.raises(InvalidRequest, match=refused):
-        ours.check(image)
+        adapter.check(image)
     assert all(asked["repositoryName"] == "app" for _, asked in api.calls)
 
 
 @pytest.mark.parametrize(
     "image", ["nginx:1.27", "public.ecr.aws/x/y:1.0", "ghcr.io/o/r:7"], ids=str
 )
-def test_what_is_allowed_needs_its_digest(image: str) -> None:
-    ours, api = images("docker.io/library/nginx", "public.ecr.aws/*", "ghcr.io/o/r")
+def test_image_from_an_allowed_external_repository_must_be_pinned_by_digest(image: str) -> None:
+    adapter, api = images("docker.io/library/nginx", "public.ecr.aws/*", "ghcr.io/o/r")
     with pytest.raises(InvalidRequest, match=r"specify it as .*@sha256:"):
-        ours.check(image)
+        adapter.check(image)
     pinned = f"{image}@{OTHER}"
-    ours.check(pinned)
-    assert ours.matches_digest(pinned, "")
-    assert ours.matches_digest(pinned, PLATFORM), (
+    adapter.check(pinned)
+    assert adapter.matches_digest(pinned, "")
+    assert adapter.matches_digest(pinned, PLATFORM), (
         "a runtime checks what it pulls against the digest"
     )
     assert not api.calls
 
 
-def test_a_request_for_another_repository_is_refused_and_nothing_is_asked() -> None:
-    ours, api = images("ghcr.io/o/*")
+def test_resolve_applies_the_repository_allowlist_without_calling_ecr() -> None:
+    adapter, api = images("ghcr.io/o/*")
     with pytest.raises(InvalidRequest, match=r"images from .*/app, ghcr\.io/o/\*"):
-        ours.resolve(f"evil.example/o/r@{OTHER}")
-    assert ours.resolve(f"ghcr.io/o/r:7@{OTHER}") == f"ghcr.io/o/r:7@{OTHER}"
+        adapter.resolve(f"evil.example/o/r@{OTHER}")
+    assert adapter.resolve(f"ghcr.io/o/r:7@{OTHER}") == f"ghcr.io/o/r:7@{OTHER}"
     assert not api.calls
 
 
-def test_the_host_that_was_named_stays_and_the_account_is_asked() -> None:
-    ours, api = images()
+def test_resolve_keeps_a_fips_hostname_and_passes_the_registry_id() -> None:
+    adapter, api = images()
     fips = "111122223333.dkr.ecr-fips.us-east-1.amazonaws.com/app"
-    assert ours.resolve(f"{fips}:7") == f"{fips}@{INDEX}"
+    assert adapter.resolve(f"{fips}:7") == f"{fips}@{INDEX}"
     assert api.asked("describe_images")[0]["registryId"] == "111122223333"
 
 
 @pytest.mark.parametrize("image", [f"{OWN}:7", f"{OWN}@{INDEX}"])
-def test_the_digest_of_one_platform_is_of_the_index(image: str) -> None:
-    ours, api = images()
-    assert ours.matches_digest(image, INDEX)
+def test_multi_platform_image_matches_its_index_and_platform_digests(image: str) -> None:
+    adapter, api = images()
+    assert adapter.matches_digest(image, INDEX)
     assert not api.asked("batch_get_image")
-    assert ours.matches_digest(image, PLATFORM)
-    assert not ours.matches_digest(image, OTHER)
+    assert adapter.matches_digest(image, PLATFORM)
+    assert not adapter.matches_digest(image, OTHER)
 
 
-def test_a_digest_that_ecs_does_not_tell_is_known_where_it_is_pinned() -> None:
-    ours, _ = images()
-    assert ours.matches_digest(f"{OWN}@{INDEX}", "")
-    assert not ours.matches_digest(f"{OWN}:7", "")
+def test_unreported_digest_matches_only_an_image_pinned_by_digest() -> None:
+    adapter, _ = images()
+    assert adapter.matches_digest(f"{OWN}@{INDEX}", "")
+    assert not adapter.matches_digest(f"{OWN}:7", "")
 
 
 @pytest.mark.parametrize(
@@ -112,23 +118,23 @@ def test_a_digest_that_ecs_does_not_tell_is_known_where_it_is_pinned() -> None:
     ],
 )
 def test_an_image_that_cannot_be_pulled_from_the_archive_is_refused(status: str, says: str) -> None:
-    ours, api = images()
+    adapter, api = images()
     detail = {"imageDigest": INDEX, "imageStatus": status}
     api.answers["describe_images"] = {"imageDetails": [detail]}
     with pytest.raises(InvalidRequest, match=says):
-        ours.resolve("7")
+        adapter.resolve("7")
     with pytest.raises(InvalidRequest, match=says):
-        ours.check(f"{OWN}@{INDEX}")
+        adapter.check(f"{OWN}@{INDEX}")
     detail["imageStatus"] = "ACTIVE"
-    assert ours.resolve("7") == f"{OWN}@{INDEX}"
+    assert adapter.resolve("7") == f"{OWN}@{INDEX}"
 
 
-def test_a_policy_that_cannot_list_platforms_takes_the_image_for_another() -> None:
-    """That of 0.1.0 lacks BatchGetImage, and `rollback` must go on working with it."""
-    ours, api = images()
+def test_only_the_index_digest_matches_if_batch_get_image_is_denied() -> None:
+    """The IAM policy of 0.1.0 lacks BatchGetImage, and `rollback` must still work with it."""
+    adapter, api = images()
     api.answers["batch_get_image"] = refusal("AccessDeniedException")
-    assert ours.matches_digest(f"{OWN}:7", INDEX)
-    assert not ours.matches_digest(f"{OWN}:7", PLATFORM)
+    assert adapter.matches_digest(f"{OWN}:7", INDEX)
+    assert not adapter.matches_digest(f"{OWN}:7", PLATFORM)
 
 
 # Tags become digests, in moto.
@@ -140,19 +146,19 @@ ACCOUNT = "123456789012"
 REGISTRY = f"{ACCOUNT}.dkr.ecr.us-east-1.amazonaws.com"
 
 
-def manifest(text: str) -> str:
+def manifest(version: str) -> str:
     return json.dumps(
         {
             "schemaVersion": 2,
             "mediaType": "application/vnd.oci.image.manifest.v1+json",
             "config": {"mediaType": "x", "size": 1, "digest": "sha256:" + "0" * 64},
             "layers": [],
-            "annotations": {"version": text},
+            "annotations": {"version": version},
         }
     )
 
 
-def test_a_tag_becomes_a_digest_however_it_is_written(client: Any) -> None:
+def test_every_form_of_image_reference_resolves_to_the_digest_uri(client: Any) -> None:
     ecr = client("ecr")
     ecr.create_repository(repositoryName="sample")
     image = ecr.put_image(
@@ -165,7 +171,7 @@ def test_a_tag_becomes_a_digest_however_it_is_written(client: Any) -> None:
         assert images.resolve(text) == whole
 
 
-def test_an_image_that_is_not_there_is_an_invalid_request(client: Any) -> None:
+def test_missing_image_is_an_invalid_request(client: Any) -> None:
     ecr = client("ecr")
     ecr.create_repository(repositoryName="sample")
     images = EcrImages(ecr, f"{REGISTRY}/sample")

@@ -1,4 +1,4 @@
-"""What the hooks keep in CloudWatch Logs."""
+"""Tests storing hook results in the evidence log, and reading task logs from CloudWatch Logs."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.adapters.aws.api import Api
 CHECK = HookResult("AfterInstall", True, "3 tasks", {"term": 7})
 
 
-def test_evidence_is_read_back_in_order_and_the_first_answer_counts(client: Any) -> None:
+def test_hook_results_are_read_in_order_and_each_hooks_first_result_wins(client: Any) -> None:
     logs = client("logs")
     logs.create_log_group(logGroupName="/quorumshift/sample/evidence")
     log = EvidenceLog(logs, "/quorumshift/sample/evidence", SystemClock())
@@ -28,7 +28,7 @@ def test_evidence_is_read_back_in_order_and_the_first_answer_counts(client: Any)
     assert log.read("d-1") == (CHECK, HookResult("BeforeAllowTraffic", False, "boom"))
 
 
-def test_a_stranger_in_the_evidence_is_passed_over(client: Any) -> None:
+def test_log_events_that_are_not_hook_results_are_skipped(client: Any) -> None:
     logs = client("logs")
     logs.create_log_group(logGroupName="/g")
     log = EvidenceLog(logs, "/g", SystemClock())
@@ -39,7 +39,7 @@ def test_a_stranger_in_the_evidence_is_passed_over(client: Any) -> None:
     assert log.read("d-1") == (CHECK,)
 
 
-def test_too_much_evidence_keeps_its_reason(client: Any) -> None:
+def test_oversized_hook_result_drops_its_details_but_keeps_its_reason(client: Any) -> None:
     logs = client("logs")
     logs.create_log_group(logGroupName="/g")
     log = EvidenceLog(logs, "/g", SystemClock())
@@ -47,8 +47,8 @@ def test_too_much_evidence_keeps_its_reason(client: Any) -> None:
     assert log.read("d-1") == (HookResult("AfterInstall", False, "why"),)
 
 
-def test_a_clock_that_is_behind_does_not_make_a_later_answer_the_first() -> None:
-    """CloudWatch Logs sorts by the time that the writer names."""
+def test_first_hook_result_is_chosen_by_ingestion_time() -> None:
+    """CloudWatch Logs sorts by the writer's timestamp, and a writer's clock may be behind."""
     first, later = HookResult("Approval", True, "ada"), HookResult("Approval", False, "bob")
     events = [
         {"timestamp": 1000, "ingestionTime": 9000, "message": json.dumps(to_json(later))},
@@ -62,33 +62,36 @@ def test_a_clock_that_is_behind_does_not_make_a_later_answer_the_first() -> None
     assert log.read("d-1") == (first,)
 
 
-# What a stopped task wrote: from its container to the report, over the stage's CloudWatch Logs.
+# Reading a stopped task's output from the simulated CloudWatch Logs.
 
 
 __all__ = ["engine", "service"]
 
 
-def test_what_a_stopped_task_wrote_can_be_read(service: SampleService) -> None:
+def test_read_tail_returns_a_stopped_tasks_output_or_explains_its_absence(
+    service: SampleService,
+) -> None:
     logs = service.world.client("logs")
     logs.create_log_group(logGroupName=service.name)
     options = {"awslogs-group": service.name, "awslogs-stream-prefix": "tiny"}
     configured = {"logDriver": "awslogs", "options": options}
     service.create(behaviour="exit", logConfiguration=configured)
     stopped = until(lambda: service.tasks(desiredStatus="STOPPED"))[0]["taskArn"]
-    written = TaskLogs(logs, contents(service), "app")
-    assert until(lambda: written.read_tail(stopped.rpartition("/")[2]) == "told to exit")
-    assert written.read_tail("another").startswith("(could not read the logs: ")
+    task_logs = TaskLogs(logs, contents(service), "app")
+    assert until(lambda: task_logs.read_tail(stopped.rpartition("/")[2]) == "told to exit")
+    assert task_logs.read_tail("another").startswith("(could not read the logs: ")
     logs.create_log_stream(logGroupName=service.name, logStreamName="tiny/app/silent")
-    assert written.read_tail("silent") == "(no log output)"
+    assert task_logs.read_tail("silent") == "(no log output)"
 
 
-def test_a_log_that_is_elsewhere_is_named(service: SampleService) -> None:
+def test_read_tail_reports_the_log_driver_if_logs_are_not_in_cloudwatch(
+    service: SampleService,
+) -> None:
     service.create(desired=0)
-    written = TaskLogs(service.world.client("logs"), contents(service), "app")
-    assert written.read_tail("any") == "(logs are not in CloudWatch Logs; the log driver is None)"
+    task_logs = TaskLogs(service.world.client("logs"), contents(service), "app")
+    assert task_logs.read_tail("any") == "(logs are not in CloudWatch Logs; the log driver is None)"
 
 
 def contents(service: SampleService) -> dict[str, Any]:
-    """Of the service's task definition."""
     revision = service.described()["taskDefinition"]
     return dict(service.ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"])

@@ -1,5 +1,7 @@
-"""What a first installation says if its functions fail. ``tests/engines/rolling/test_removal.py``
-has the real ends."""
+"""Tests the error messages of an installation or update whose Lambda functions fail.
+
+``tests/engines/rolling/test_removal.py`` has the end-to-end tests.
+"""
 
 import json
 from unittest.mock import Mock
@@ -24,7 +26,9 @@ from quorumshift.domain.errors import Transient
         ({"errorType": "MissingResource", "errorMessage": "no secret"}, False, ""),
     ],
 )
-def test_a_first_installation_says_what_its_functions_cannot_reach(answer, nodes, said):
+def test_first_installation_reports_why_its_lambda_function_failed(answer, nodes, said):
+    """``nodes`` is whether the function must also reach the nodes. ``said`` is part of the expected
+    message, or "" if the failure is ignored."""
     payload = Mock(read=lambda: json.dumps(answer))
     lambdas = Mock(invoke=lambda **_: {"FunctionError": "Unhandled", "Payload": payload})
     why = why_unreached(lambdas, "observe", Mock(now=lambda: 0), 0, nodes=nodes)
@@ -32,7 +36,7 @@ def test_a_first_installation_says_what_its_functions_cannot_reach(answer, nodes
     assert bool(why) == bool(said)
 
 
-def test_an_update_that_cannot_reach_dynamodb_names_the_free_endpoint():
+def test_update_that_cannot_reach_dynamodb_suggests_a_gateway_endpoint():
     down = Mock(get_item=Mock(side_effect=Transient("no reply from AWS")))
     with pytest.raises(Transient) as raised:
         DynamoTable(down, "guard").get("state")

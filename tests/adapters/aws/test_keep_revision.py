@@ -1,4 +1,7 @@
-"""The custom resource's responses. ``tests/usecases/test_stack_settings.py`` tests its copies."""
+"""Tests the ``keep_revision`` custom resource's responses to CloudFormation.
+
+``tests/usecases/test_stack_settings.py`` tests the revisions that it copies.
+"""
 
 import json
 from unittest.mock import Mock

@@ -1,4 +1,4 @@
-"""Where the two listeners send requests."""
+"""Tests reading where the load balancer's production and test listeners send requests."""
 
 from __future__ import annotations
 
@@ -32,12 +32,15 @@ def route(listeners: list[dict[str, Any]]) -> ListenerRoute:
 
 
 def listener(port: int, **weights: int) -> dict[str, Any]:
-    groups = [{"TargetGroupArn": f"arn:{name}", "Weight": n} for name, n in weights.items()]
+    """Return a listener that forwards to the named target groups with the given weights."""
+    groups = [
+        {"TargetGroupArn": f"arn:{name}", "Weight": weight} for name, weight in weights.items()
+    ]
     action = {"Type": "forward", "ForwardConfig": {"TargetGroups": groups}}
     return {"Port": port, "LoadBalancerArn": "arn:lb", "DefaultActions": [action]}
 
 
-def test_where_users_are_led_is_read_with_weights_and_healthy_targets() -> None:
+def test_production_target_groups_are_read_with_weights_and_healthy_targets() -> None:
     arn = "arn:aws:elasticloadbalancing:us-east-1:1:targetgroup/{}/1"
     groups = [
         {"TargetGroupArn": arn.format(name), "Weight": weight}
@@ -55,15 +58,15 @@ def test_where_users_are_led_is_read_with_weights_and_healthy_targets() -> None:
             ]
         },
     )
-    ours = ListenerReader(Client(lambda: api), lambda: "arn:production")
-    assert ours.read_target_groups() == (
+    adapter = ListenerReader(Client(lambda: api), lambda: "arn:production")
+    assert adapter.read_target_groups() == (
         ForwardedGroup("app-blue", 0, ("10.0.0.0",)),
         ForwardedGroup("app-green", 100, ()),
     )
     assert api.asked("describe_listeners") == [{"ListenerArns": ["arn:production"]}]
     api.answers["describe_listeners"] = {"Listeners": []}
     with pytest.raises(MissingResource, match="arn:production was not found"):
-        ours.read_target_groups()
+        adapter.read_target_groups()
 
 
 @pytest.mark.parametrize(
@@ -88,9 +91,9 @@ def test_a_target_group_that_no_listener_uses_is_found_through_the_service():
     assert list(routing.groups.values()) == [ForwardedGroup("green", 0, (), ("10.0.0.1",))]
 
 
-def test_the_test_route_is_read_from_the_listener() -> None:
-    ours = route([listener(8080, one=100), listener(9090, one=0, two=1)])
-    assert ours.healthy_targets() == {"10.0.0.4"}
+def test_healthy_targets_come_from_the_listener_on_the_test_port() -> None:
+    adapter = route([listener(8080, one=100), listener(9090, one=0, two=1)])
+    assert adapter.healthy_targets() == {"10.0.0.4"}
     with pytest.raises(MissingResource, match="no test listener on port 9090"):
         route([listener(8080, one=100)]).healthy_targets()
 

@@ -1,4 +1,4 @@
-"""Reading the end of a log stream."""
+"""Tests reading the last lines of a CloudWatch Logs stream."""
 
 import itertools
 

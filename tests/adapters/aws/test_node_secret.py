@@ -1,4 +1,4 @@
-"""the nodes' secret: certificates, a user, or both."""
+"""Tests reading the nodes' credentials (certificates, a user, or both) from Secrets Manager."""
 
 from __future__ import annotations
 
@@ -19,16 +19,18 @@ PAIR = {"certificate": "PEM", "key": "hunter2"}
 USER = {"username": "root", "password": "hunter2"}
 
 
-def read(written: Any) -> NodeCredentials:
-    api = Api("secretsmanager", get_secret_value={"SecretString": json.dumps(written)})
+def read(secret: Any) -> NodeCredentials:
+    api = Api("secretsmanager", get_secret_value={"SecretString": json.dumps(secret)})
     return NodeSecret(api, "etcd")()
 
 
 @pytest.mark.parametrize("written", [{"ca": "PEM"}, PAIR, USER, {"ca": "PEM", **PAIR, **USER}])
-def test_each_part_may_be_there_alone(written: dict[str, str]) -> None:
-    found = read({**written, "comment": "ours"})
-    assert found == NodeCredentials(**written)
-    assert "hunter2" not in f"{found} {found!r}"
+def test_ca_key_pair_and_user_are_each_optional_and_secrets_are_not_printed(
+    written: dict[str, str],
+) -> None:
+    credentials = read({**written, "comment": "ours"})
+    assert credentials == NodeCredentials(**written)
+    assert "hunter2" not in f"{credentials} {credentials!r}"
 
 
 @pytest.mark.parametrize(
@@ -45,20 +47,22 @@ def test_each_part_may_be_there_alone(written: dict[str, str]) -> None:
         ("hunter2", "is not a JSON object; store a JSON object with one or more of the keys ca"),
     ],
 )
-def test_what_cannot_be_used_is_named_and_not_quoted(written: Any, said: str) -> None:
+def test_invalid_secret_error_explains_the_problem_without_leaking_values(
+    written: Any, said: str
+) -> None:
     with pytest.raises(MissingResource, match=f"the node credentials secret etcd {said}") as caught:
         read(written)
     assert "hunter2" not in "".join(traceback.format_exception(caught.value))
 
 
 @pytest.mark.parametrize("before", [USER, {"user": "unusable"}, None])
-def test_the_previous_version_comes_along_if_it_can_be_used(before):
+def test_previous_secret_version_is_included_if_it_is_valid(before):
     with mock_aws():
         client = boto3.client("secretsmanager", region_name="us-east-1")
         client.create_secret(Name="etcd", SecretString=json.dumps(before or PAIR))
         if before:
             client.put_secret_value(SecretId="etcd", SecretString=json.dumps(PAIR))
-        found = NodeSecret(client, "etcd")()
+        credentials = NodeSecret(client, "etcd")()
     previous = NodeCredentials(**USER) if before == USER else None
-    assert found == NodeCredentials(**PAIR, previous=previous)
-    assert "hunter2" not in repr(found)
+    assert credentials == NodeCredentials(**PAIR, previous=previous)
+    assert "hunter2" not in repr(credentials)

@@ -1,4 +1,4 @@
-"""Whatever AWS tells in pages is read to its last page, and only AWS says which one that is."""
+"""Tests that the adapters follow AWS pagination tokens to the last page, even past empty pages."""
 
 from __future__ import annotations
 
@@ -38,32 +38,33 @@ ONE_PAGE = {
     "describe_vpcs": BY_NAME,
     "list_tags_for_resource": "Application Auto Scaling tells all tags at once; others page them",
 }
-"""Operations with pages that are called once somewhere, and why that is enough."""
+"""Paginated operations that are called without ``paginate``, each with the reason why that is
+safe."""
 
 
 def paged(operations: Iterable[str]) -> set[str]:
-    """Those of them whose answer has a token, in any service."""
+    """Return the operations whose response has a pagination token in any service."""
     session = botocore.session.get_session()
-    found: set[str] = set()
+    paginated: set[str] = set()
     for service in SERVICES:
         model = session.get_service_model(service)
-        known = {xform_name(name): name for name in model.operation_names}
-        for operation in known.keys() & set(operations):
-            shape = model.operation_model(known[operation]).output_shape
+        api_names = {xform_name(name): name for name in model.operation_names}
+        for operation in api_names.keys() & set(operations):
+            shape = model.operation_model(api_names[operation]).output_shape
             members = {member.lower() for member in shape.members} if shape else set()
             if members & {"nexttoken", "nextmarker", "marker", "nextforwardtoken"}:
-                found.add(operation)
-    return found
+                paginated.add(operation)
+    return paginated
 
 
-def test_no_paged_operation_is_called_once() -> None:
+def test_paginated_operations_are_called_directly_only_if_listed_as_exceptions() -> None:
     where = called()
     once = {name: where[name] for name in paged(where)}
     assert once.keys() - ONE_PAGE.keys() == {"get_log_events"}, once  # tested below
     assert ONE_PAGE.keys() <= once.keys()
 
 
-def test_a_list_without_an_end_ends() -> None:
+def test_endless_pagination_raises_transient() -> None:
     def operation(**_: Any) -> dict[str, Any]:
         return {"items": [], "nextToken": "the same"}
 
@@ -72,15 +73,19 @@ def test_a_list_without_an_end_ends() -> None:
 
 
 def in_pages(key: str, items: list[Any], token: str = "nextToken", sent: str = "") -> Any:
-    """Nothing, then ``items``, then nothing once more."""
+    """Return a fake operation with three pages: an empty one, ``items``, and another empty one.
 
-    def answer(**asked: Any) -> dict[str, Any]:
+    ``token`` is the token's key in the response, and ``sent`` is its key in the request, if
+    different.
+    """
+
+    def answer(**parameters: Any) -> dict[str, Any]:
         pages: dict[str, dict[str, Any]] = {
             "": {key: [], token: "2"},
             "2": {key: items, token: "3"},
             "3": {key: []},
         }
-        return pages[asked.get(sent or token, "")]
+        return pages[parameters.get(sent or token, "")]
 
     return answer
 
@@ -223,7 +228,8 @@ def scaling() -> Any:
         (scaling, True),
     ],
 )
-def test_an_empty_page_is_not_the_last(read: Callable[[], Any], found: Any) -> None:
+def test_adapters_find_an_item_that_is_on_a_later_page(read: Callable[[], Any], found: Any) -> None:
+    """Each ``read`` function above calls one adapter, and should return ``found``."""
     assert read() == found
 
 
@@ -235,7 +241,7 @@ def log_of(pages: Iterator[dict[str, Any]]) -> EvidenceLog:
     return EvidenceLog(Client(lambda: api), "/g", SystemClock())
 
 
-def test_a_hooks_no_behind_an_empty_page_is_read() -> None:
+def test_failed_hook_result_after_an_empty_page_is_read() -> None:
     line = '{"name": "AfterInstall", "passed": false, "reason": "10.0.0.4 took a vote"}'
     pages: list[dict[str, Any]] = [
         {"events": [], "nextForwardToken": "f/1"},
@@ -245,8 +251,8 @@ def test_a_hooks_no_behind_an_empty_page_is_read() -> None:
     assert log_of(iter(pages)).read("d-1") == (NO,)
 
 
-def test_what_a_task_wrote_behind_an_empty_page_is_read() -> None:
-    """It is read from its end."""
+def test_task_output_after_an_empty_page_is_read() -> None:
+    """Task logs are read backwards from the end."""
     told = iter([{"events": [], "nextBackwardToken": "b/1"}, {"events": [{"message": "no port"}]}])
     api = Api("logs", get_log_events=lambda **_: next(told))
     options = {"awslogs-group": "/g", "awslogs-stream-prefix": "a"}
@@ -255,7 +261,7 @@ def test_what_a_task_wrote_behind_an_empty_page_is_read() -> None:
     assert logs.read_tail("1") == "no port"
 
 
-def test_a_log_without_an_end_ends() -> None:
+def test_endless_evidence_log_raises_transient() -> None:
     endless = ({"events": [], "nextForwardToken": f"f/{number}"} for number in range(10**6))
     with pytest.raises(Transient, match=r"returned more than \d+ pages"):
         log_of(endless).read("d-1")

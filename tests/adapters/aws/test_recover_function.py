@@ -1,4 +1,4 @@
-"""The calls of ``quorumshift recover``, through the real botocore."""
+"""Tests how ``quorumshift recover`` invokes its Lambda function."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ from tests.adapters.aws.api import Api, refusal
 NAMES = load(ETCD.configuration).names
 
 
-def test_the_step_that_cannot_be_undone_is_not_sent_again_after_a_lost_reply(
+def test_lost_reply_is_retried_for_plan_but_not_for_recover(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """Lambda runs the function to its end, whether the caller still listens or not."""
+    """A recovery can't be undone, and Lambda finishes it even if the caller has disconnected."""
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "nobody")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "nothing")
     monkeypatch.setattr("botocore.retries.standard.ExponentialBackoff.delay_amount", lambda *_: 0)
@@ -49,7 +49,7 @@ def test_lambda_runs_one_recovery_at_a_time() -> None:
     assert [spec.reserved for spec in SPECS if spec.name == RECOVER] == [1]
 
 
-def test_a_second_recovery_is_told_to_wait_for_the_first() -> None:
+def test_throttled_invocation_reports_that_another_recovery_is_running() -> None:
     api = Api("lambda", invoke=refusal("TooManyRequestsException", status=429))
     function = RecoverFunction(Client(lambda: api), NAMES)
     for ask in (function.plan, lambda: function.recover("2")):

@@ -1,4 +1,4 @@
-"""What was made for a question goes again, or is named."""
+"""Tests that the sandbox's temporary AWS resources are deleted, or reported as leftovers."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from quorumshift.probe.sandbox.infrastructure import CLEANUP_TIMEOUT_SECONDS, Re
 from tests.usecases.fake_clock import Clock
 
 
-def test_what_cannot_be_removed_is_tried_for_long_and_then_named(
+def test_undeletable_resource_is_retried_until_the_timeout_and_then_reported(
     client: Callable[[str], Any],
 ) -> None:
     iam, clock = client("iam"), Clock(0)
@@ -35,8 +35,10 @@ def test_what_cannot_be_removed_is_tried_for_long_and_then_named(
     assert [role["RoleName"] for role in iam.list_roles()["Roles"]] == ["held"]
 
 
-def test_what_the_sdk_has_asked_for_twice_is_removed(client: Callable[[str], Any]) -> None:
-    """The first reply was lost, and the second one says that it is there already."""
+def test_resource_that_already_exists_after_an_sdk_retry_is_deleted(
+    client: Callable[[str], Any],
+) -> None:
+    """The first attempt created the role, but its reply was lost."""
     iam = client("iam")
 
     def make() -> None:
@@ -53,7 +55,9 @@ def test_what_the_sdk_has_asked_for_twice_is_removed(client: Callable[[str], Any
     assert iam.list_roles()["Roles"] == []
 
 
-def test_what_aws_has_refused_to_make_is_not_removed(client: Callable[[str], Any]) -> None:
+def test_resource_that_existed_before_the_first_attempt_is_not_deleted(
+    client: Callable[[str], Any],
+) -> None:
     """It may be somebody else's."""
     iam = client("iam")
     iam.create_role(RoleName="theirs", AssumeRolePolicyDocument="{}")

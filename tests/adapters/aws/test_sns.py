@@ -1,4 +1,4 @@
-"""Messages through SNS."""
+"""Tests publishing notifications to SNS."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from quorumshift.adapters.aws.sns import SnsNotifier
 from tests.adapters.aws.api import Api
 
 
-def test_a_message_is_cut_to_what_sns_takes() -> None:
+def test_subject_and_message_are_sanitized_and_truncated_for_sns() -> None:
     api = Api("sns", publish={"MessageId": "1"})
     SnsNotifier(Client(lambda: api), "arn:topic").publish(
         "é\n" + "x" * 200, "\ud800" + "y" * 99_999

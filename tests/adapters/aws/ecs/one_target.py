@@ -1,7 +1,7 @@
-"""Application Auto Scaling with at most one scalable target: what it is suspended from, its tags.
+"""A fake Application Auto Scaling API with at most one scalable target.
 
-Not moto's: that asks moto's ECS for the service, and where an embedded AWS runs in this process,
-another ECS stands in its place. And moto knows no tags of targets.
+moto's version doesn't support tags on targets. It also looks the service up in moto's ECS, which is
+replaced when the simulated AWS runs in this process.
 """
 
 from __future__ import annotations
@@ -15,8 +15,12 @@ ARN = "arn:aws:application-autoscaling:us-east-1:123456789012:scalable-target/12
 
 
 class OneTarget:
-    """``suspended``: the names that are on; ``None``: the service does not scale. ``tells_arn``:
-    whether its description does."""
+    """A scalable target, and the fake client (``api``) that manages it.
+
+    ``suspended``: the ``SuspendedState`` flags that are set, or ``None`` if the service has no auto
+    scaling.
+    ``tells_arn``: whether DescribeScalableTargets includes the target's ARN.
+    """
 
     def __init__(self, *suspended: str, scales: bool = True, tells_arn: bool = True) -> None:
         self.suspended: set[str] | None = set(suspended) if scales else None

@@ -1,4 +1,4 @@
-"""What AWS tells of a task definition and the SDK does not know goes into the next revision."""
+"""Tests that task definition fields unknown to the SDK are copied into the next revision."""
 
 from __future__ import annotations
 
@@ -38,23 +38,26 @@ NEWER = (
 
 
 class Ecs:
-    """ECS that is newer than the SDK. ``keeps``: what RegisterTaskDefinition makes of a request."""
+    """An ECS API that is newer than the SDK.
+
+    ``keeps`` maps a RegisterTaskDefinition request to the stored revision, or to an error reply.
+    """
 
     def __init__(self, keeps: Any) -> None:
         self._keeps = keeps
         self.sent: list[dict[str, Any]] = []
 
     def __call__(self, operation: str, body: bytes) -> Reply:
-        asked = json.loads(body)
+        request = json.loads(body)
         if operation == "DescribeTaskDefinition":
             return reply({"taskDefinition": REVISION, "tags": [{"key": "team", "value": "snake"}]})
         if operation == "ListTaskDefinitions":
             return reply({"taskDefinitionArns": [LIVE]})
-        self.sent.append(asked)
-        kept = self._keeps(asked)
-        if isinstance(kept, Reply):
-            return kept
-        return reply({"taskDefinition": {**kept, "taskDefinitionArn": LIVE + "2"}})
+        self.sent.append(request)
+        stored = self._keeps(request)
+        if isinstance(stored, Reply):
+            return stored
+        return reply({"taskDefinition": {**stored, "taskDefinitionArn": LIVE + "2"}})
 
 
 def reply(document: dict[str, Any], status: int = 200) -> Reply:
@@ -63,11 +66,11 @@ def reply(document: dict[str, Any], status: int = 200) -> Reply:
 
 def registered(ecs: Ecs) -> str:
     with serving(ecs) as url:
-        ours = EcsTaskDefinitions(client("ecs", url), "app", "app", lambda: LIVE, tuple)
-        return ours.with_image("new@sha256:" + "1" * 64)[0]
+        definitions = EcsTaskDefinitions(client("ecs", url), "app", "app", lambda: LIVE, tuple)
+        return definitions.with_image("new@sha256:" + "1" * 64)[0]
 
 
-def test_fields_that_are_newer_than_the_sdk_are_carried_at_every_depth() -> None:
+def test_fields_unknown_to_the_sdk_are_copied_at_every_depth() -> None:
     ecs = Ecs(lambda asked: asked)
     assert registered(ecs) == LIVE + "2"
     (sent,) = ecs.sent
@@ -81,7 +84,7 @@ def test_fields_that_are_newer_than_the_sdk_are_carried_at_every_depth() -> None
 
 
 def without(asked: dict[str, Any]) -> dict[str, Any]:
-    """What an ECS makes of it that passes over what it is not told by its own model."""
+    """Return the revision that ECS would store if it ignored the unknown fields."""
     container = {"name": "app", "image": "new"}
     return {"family": asked["family"], "containerDefinitions": [container]}
 
@@ -90,7 +93,7 @@ REFUSED = reply({"__type": "ClientException", "message": "Unknown parameter"}, 4
 
 
 @pytest.mark.parametrize("keeps", [without, lambda _: REFUSED])
-def test_what_aws_does_not_keep_is_refused_by_name(keeps: Any) -> None:
+def test_error_lists_the_unknown_fields_if_ecs_drops_or_rejects_them(keeps: Any) -> None:
     with pytest.raises(InvalidRequest) as raised:
         registered(Ecs(keeps))
     for name in NEWER:

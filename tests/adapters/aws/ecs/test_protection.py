@@ -1,4 +1,8 @@
-"""Locks on tasks that others may protect as well: what was is what is after."""
+"""Tests that locking and releasing a task preserves any task protection that others have set.
+
+Each lock is recorded in a task tag, with the previous protection's expiry. ``lock(tasks, 120)``
+locks for 120 minutes.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +29,7 @@ HOURS = 7200.0
 
 
 def without_cluster(task: str) -> str:
-    """How ECS names a task where it tells of its protection."""
+    """Return the task's ARN in the form that ECS's task protection API reports."""
     return task.replace("task/c/", "task/")
 
 
@@ -34,11 +38,16 @@ def refused(task: str, reason: str) -> dict[str, str]:
 
 
 class Tasks:
-    """ECS with these tasks: until when each is protected, and its tags. ``now``: epoch seconds."""
+    """A fake ECS that runs ``TASKS``. Pass ``t1=TIME`` to start with task 1 protected until then.
+
+    ``until``: when each task's protection expires, or ``None``.
+    ``now``: the time in epoch seconds. Each protection update takes one second.
+    ``ours``: the adapter under test.
+    """
 
     def __init__(self, **until: float) -> None:
         self.now = NOW
-        self.until = {task: until.get(f"t{at}") for at, task in enumerate(TASKS)}
+        self.until = {task: until.get(f"t{index}") for index, task in enumerate(TASKS)}
         self.tags: dict[str, dict[str, str]] = {task: {} for task in TASKS}
         self.api = Api(
             "ecs",
@@ -96,7 +105,7 @@ class Tasks:
         return {}
 
 
-def test_a_lock_and_its_end_ten_tasks_at_a_time() -> None:
+def test_tasks_are_locked_in_batches_of_ten_and_release_removes_protection_and_tags() -> None:
     ecs = Tasks()
     ecs.ours.lock(TASKS, 120)
     asked = ecs.api.asked("update_task_protection")
@@ -108,7 +117,7 @@ def test_a_lock_and_its_end_ten_tasks_at_a_time() -> None:
     assert not any(ecs.tags.values())
 
 
-def test_who_locked_nothing_unlocks_nothing() -> None:
+def test_release_leaves_tasks_that_were_never_locked_unchanged() -> None:
     ecs = Tasks(t0=NOW + 60, t1=NOW + 2 * HOURS)
     before = dict(ecs.until)
     ecs.ours.release(TASKS)
@@ -117,7 +126,7 @@ def test_who_locked_nothing_unlocks_nothing() -> None:
     assert not ecs.api.asked("untag_resource")
 
 
-def test_each_task_is_protected_afterwards_as_it_was() -> None:
+def test_release_restores_each_tasks_previous_protection() -> None:
     ecs = Tasks(t1=NOW + 1800, t2=NOW + 2 * HOURS, t3=NOW + 30)
     ecs.ours.lock(TASKS[:4], 120)
     assert ecs.until[TASKS[1]] == ecs.until[TASKS[0]] == NOW + 1 + HOURS
@@ -132,7 +141,7 @@ def test_each_task_is_protected_afterwards_as_it_was() -> None:
     assert not any(ecs.tags.values())
 
 
-def test_what_a_task_sets_for_itself_meanwhile_stays() -> None:
+def test_release_keeps_protection_that_the_task_set_while_locked() -> None:
     ecs = Tasks()
     ecs.ours.lock(TASKS[:1], 120)
     ecs.now = NOW + 600
@@ -146,8 +155,11 @@ def test_what_a_task_sets_for_itself_meanwhile_stays() -> None:
 
 @pytest.mark.parametrize("before", [None, NOW + 1800, NOW + 2 * HOURS])
 @pytest.mark.parametrize("deed", ["lock", "renew", "release"])
-def test_a_death_between_any_two_calls_loses_nothing(before: float | None, deed: str) -> None:
-    """Whatever comes next, a lock or its end: afterwards it is as it was."""
+def test_previous_protection_is_restored_after_a_crash_between_any_two_calls(
+    before: float | None, deed: str
+) -> None:
+    """``deed`` is the action that crashes. A release follows, with or without another lock
+    first."""
     for dies_at, next_deed in itertools.product(range(1, 8), ["lock", "release"]):
         ecs = Tasks()
         ecs.until[TASKS[0]] = before
@@ -174,34 +186,34 @@ def test_a_death_between_any_two_calls_loses_nothing(before: float | None, deed:
             assert before <= after <= before + 130
 
 
-def dying(answers: dict[str, Any], at: int) -> dict[str, Any]:
-    """The function dies before its ``at``-th call."""
+def dying(answers: dict[str, Any], call_number: int) -> dict[str, Any]:
+    """Wrap the responses so that the given call (from 1) raises ``MemoryError``, as a crash."""
     calls = itertools.count(1)
 
     def before(answer: Any) -> Any:
-        def call(**given: Any) -> Any:
-            if next(calls) == at:
+        def call(**parameters: Any) -> Any:
+            if next(calls) == call_number:
                 raise MemoryError
-            return answer(**given)
+            return answer(**parameters)
 
         return call
 
     return {name: before(answer) for name, answer in answers.items()}
 
 
-def test_a_budget_that_is_spent_refuses_the_change() -> None:
+def test_deployment_blocked_fails_the_lock_and_release_still_removes_its_tag() -> None:
     ecs = Tasks()
     blocked = {"failures": [refused(TASKS[3], "DEPLOYMENT_BLOCKED")]}
     ecs.api.answers["update_task_protection"] = blocked
     with pytest.raises(ChangeRefused, match="task 3: DEPLOYMENT_BLOCKED"):
         ecs.ours.lock(TASKS[3:4], 120)
-    ecs.api.answers["update_task_protection"] = {}  # the budget only limits what is protected
+    ecs.api.answers["update_task_protection"] = {}  # ECS only limits enabling protection
     ecs.ours.release(TASKS[3:4])
     assert not ecs.tags[TASKS[3]]
 
 
 @pytest.mark.parametrize("reason", ["MISSING", "TASK_NOT_VALID"])
-def test_a_task_that_is_gone_needs_no_release(reason: str) -> None:
+def test_missing_task_is_ignored_by_release_but_fails_a_lock(reason: str) -> None:
     ecs = Tasks()
     ecs.ours.lock(TASKS[:1], 120)
     answer = {"failures": [refused(TASKS[0], reason)]}
@@ -214,7 +226,7 @@ def test_a_task_that_is_gone_needs_no_release(reason: str) -> None:
         ecs.ours.lock(TASKS[:1], 120)
 
 
-def test_a_stopping_task_is_no_refusal_and_hides_none() -> None:
+def test_stopping_task_is_ignored_without_hiding_another_tasks_failure() -> None:
     ecs = Tasks()
     ecs.ours.lock(TASKS[:2], 120)
     failures = [refused(TASKS[0], "TASK_STOPPING_OR_STOPPED")]
@@ -226,7 +238,7 @@ def test_a_stopping_task_is_no_refusal_and_hides_none() -> None:
         ecs.ours.lock(TASKS[:2], 120)
 
 
-def test_a_stopped_task_that_takes_no_tag_does_not_hold_up_the_others() -> None:
+def test_stopped_task_that_cannot_be_tagged_does_not_block_other_tasks() -> None:
     ecs = Tasks()
     ecs.ours.lock(TASKS[:1], 120)
     said = "The specified task is stopped. Specify a running task and try again."
@@ -251,7 +263,7 @@ def test_a_stopped_task_that_takes_no_tag_does_not_hold_up_the_others() -> None:
 
 
 @pytest.mark.parametrize("operation", ["update_task_protection", "tag_resource"])
-def test_ecs_saying_no_is_a_refusal_and_a_throttle_is_not(operation: str) -> None:
+def test_client_error_refuses_the_lock_and_server_error_is_transient(operation: str) -> None:
     ecs = Tasks()
     ecs.api.answers[operation] = refusal("ClientException")
     with pytest.raises(ChangeRefused, match="ClientException was said"):
@@ -261,8 +273,8 @@ def test_ecs_saying_no_is_a_refusal_and_a_throttle_is_not(operation: str) -> Non
         ecs.ours.lock(TASKS[:1], 120)
 
 
-def test_without_its_record_nothing_is_locked() -> None:
-    """Nobody could tell such a lock from the task's own protection."""
+def test_task_is_not_locked_if_the_lock_tag_cannot_be_written() -> None:
+    """Without the tag, the lock would be indistinguishable from the task's own protection."""
     ecs = Tasks()
     ecs.api.answers["tag_resource"] = refusal("AccessDeniedException")
     with pytest.raises(ChangeRefused, match=f"cannot add the {TAG} tag to task 0"):
@@ -271,18 +283,18 @@ def test_without_its_record_nothing_is_locked() -> None:
 
 
 def held_back(ecs: Tasks, operation: str, meanwhile: Callable[[], None]) -> None:
-    """The next call of ``operation`` arrives only after ``meanwhile``."""
+    """Run ``meanwhile`` just before the next call to ``operation`` takes effect."""
     answer = ecs.api.answers[operation]
 
-    def late(**given: Any) -> Any:
+    def late(**parameters: Any) -> Any:
         ecs.api.answers[operation] = answer
         meanwhile()
-        return answer(**given)
+        return answer(**parameters)
 
     ecs.api.answers[operation] = late
 
 
-def test_a_late_untag_leaves_the_record_of_a_newer_lock() -> None:
+def test_delayed_untag_keeps_the_tag_of_a_newer_lock() -> None:
     ecs = Tasks()
     ecs.ours.lock(TASKS[:1], 120)
     held_back(ecs, "untag_resource", lambda: ecs.ours.lock(TASKS[:1], 120))
@@ -292,7 +304,7 @@ def test_a_late_untag_leaves_the_record_of_a_newer_lock() -> None:
     assert (ecs.until[TASKS[0]], ecs.tags[TASKS[0]]) == (None, {})
 
 
-def test_a_renewal_that_a_release_has_overtaken_keeps_a_record() -> None:
+def test_renewal_that_lands_after_a_concurrent_release_can_still_be_released() -> None:
     ecs = Tasks()
     ecs.ours.lock(TASKS[:1], 120)
     held_back(ecs, "update_task_protection", lambda: ecs.ours.release(TASKS[:1]))
@@ -303,8 +315,8 @@ def test_a_renewal_that_a_release_has_overtaken_keeps_a_record() -> None:
 
 
 @pytest.mark.parametrize("refuses", [False, True])
-def test_records_do_not_pile_up(refuses: bool) -> None:
-    """A task takes 50 tags."""
+def test_repeated_locking_does_not_accumulate_tags(refuses: bool) -> None:
+    """ECS allows 50 tags per task."""
     ecs = Tasks()
     if refuses:
         ecs.api.answers["update_task_protection"] = refusal("ClientException")
@@ -316,7 +328,7 @@ def test_records_do_not_pile_up(refuses: bool) -> None:
 
 
 @pytest.mark.parametrize("renewed", [False, True])
-def test_a_record_under_the_plain_key_is_read_and_removed(renewed: bool) -> None:
+def test_lock_tag_without_a_timestamp_in_its_key_is_read_and_removed(renewed: bool) -> None:
     ecs = Tasks(t0=NOW + HOURS)
     record = f"until:{NOW + HOURS:.0f} before:{NOW + 600:.0f}"
     ecs.tags[TASKS[0]] = {"quorumshift:lock": record, "quorumshift:locker": "theirs"}
@@ -327,7 +339,7 @@ def test_a_record_under_the_plain_key_is_read_and_removed(renewed: bool) -> None
     assert ecs.tags[TASKS[0]] == {"quorumshift:locker": "theirs"}
 
 
-def test_a_lock_that_is_released_between_two_reads_is_not_taken_for_somebody_elses():
+def test_lock_released_between_two_reads_is_not_listed_as_foreign_protection():
     ecs = Tasks(t1=NOW + HOURS)
     ecs.ours.lock(TASKS[:1], 60)
     reader = TaskLocks(Client(lambda: ecs.api), "c")

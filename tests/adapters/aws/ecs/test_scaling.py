@@ -1,4 +1,8 @@
-"""Scaling is suspended for a deployment, and restored to what it was by who suspended it."""
+"""Tests suspending auto scaling during a deployment, and restoring the previous state afterwards.
+
+The previous state is recorded in one tag per deployment on the scalable target. In the tests,
+``before`` is the set of scaling activities that were already suspended.
+"""
 
 from __future__ import annotations
 
@@ -24,58 +28,58 @@ from tests.adapters.aws.ecs.one_target import OneTarget
 
 IN, OUT, SCHEDULED = SUSPENSIONS
 ALL = set(SUSPENSIONS)
-STATES = [set(some) for many in range(4) for some in itertools.combinations(SUSPENSIONS, many)]
+STATES = [set(flags) for count in range(4) for flags in itertools.combinations(SUSPENSIONS, count)]
 
 
 def scaling(target: OneTarget) -> ServiceScaling:
     return ServiceScaling(target.api, "c", "s")
 
 
-def clean_up(ours: ServiceScaling) -> None:
-    """As the keeper does."""
-    while left := ours.suspended_for():
-        ours.resume(left)
+def clean_up(adapter: ServiceScaling) -> None:
+    """Undo every recorded suspension, as the periodic reconciler does."""
+    while deployment := adapter.suspended_for():
+        adapter.resume(deployment)
 
 
 @pytest.mark.parametrize("before", STATES)
 @pytest.mark.parametrize("tells_arn", [True, False])
-def test_what_was_suspended_before_is_what_is_suspended_after(
+def test_suspend_and_resume_are_idempotent_and_restore_the_previous_state(
     before: set[str], tells_arn: bool
 ) -> None:
     target = OneTarget(*before, tells_arn=tells_arn)
-    ours = scaling(target)
+    adapter = scaling(target)
     for deployment in ("d-1", "d-2"):
-        assert ours.suspend(deployment) is (before != ALL)
+        assert adapter.suspend(deployment) is (before != ALL)
         assert target.suspended == ALL
-        assert not ours.suspend(deployment), "twice is once"
-        assert ours.suspended_for() == deployment
-        assert ours.resume(deployment) is (before != ALL)
+        assert not adapter.suspend(deployment), "twice is once"
+        assert adapter.suspended_for() == deployment
+        assert adapter.resume(deployment) is (before != ALL)
         assert (target.suspended, target.tags) == (before, {})
-        assert not ours.resume(deployment)
-        assert ours.suspended_for() is None
+        assert not adapter.resume(deployment)
+        assert adapter.suspended_for() is None
 
 
 @pytest.mark.parametrize("before", STATES)
-def test_who_suspended_nothing_restores_nothing(before: set[str]) -> None:
-    """As on-call did before a request that is then refused."""
+def test_resume_without_an_earlier_suspend_changes_nothing(before: set[str]) -> None:
+    """For example, an operator suspended scaling, and a deployment request was then refused."""
     target = OneTarget(*before)
     assert not scaling(target).resume("d-1")
     assert target.suspended == before
     assert target.api.asked("register_scalable_target") == []
 
 
-def test_a_deployment_that_was_overtaken_restores_nothing() -> None:
+def test_only_the_latest_deployment_restores_scaling() -> None:
     target = OneTarget(OUT)
-    ours = scaling(target)
-    ours.suspend("d-1")  # and whoever should have restored it has died
-    ours.suspend("d-2")
-    assert not ours.resume("d-1")
+    adapter = scaling(target)
+    adapter.suspend("d-1")  # d-1 then crashes without resuming
+    adapter.suspend("d-2")
+    assert not adapter.resume("d-1")
     assert target.suspended == ALL
-    assert ours.resume("d-2")
+    assert adapter.resume("d-2")
     assert target.suspended == {OUT}, "what was before the first"
 
 
-def test_what_somebody_let_go_on_meanwhile_goes_on() -> None:
+def test_resume_does_not_suspend_an_activity_that_an_operator_enabled_meanwhile() -> None:
     target = OneTarget(OUT, SCHEDULED)
     scaling(target).suspend("d-1")
     target.suspended = {IN, SCHEDULED}  # somebody needed more tasks
@@ -85,8 +89,10 @@ def test_what_somebody_let_go_on_meanwhile_goes_on() -> None:
 
 @pytest.mark.parametrize("deed", ["suspend", "resume"])
 @pytest.mark.parametrize("before", STATES)
-def test_a_death_between_any_two_calls_loses_nothing(before: set[str], deed: str) -> None:
-    """Whatever comes next, suspend or restore: in the end it is as it was before."""
+def test_previous_state_is_restored_after_a_crash_between_any_two_calls(
+    before: set[str], deed: str
+) -> None:
+    """``deed`` is the method that crashes."""
     for dies_at in range(1, 5):
         target = OneTarget(*before)
         if deed == "resume":
@@ -106,15 +112,15 @@ def die() -> None:
     raise MemoryError
 
 
-def interrupt(target: OneTarget, at: int, what: Callable[[], object]) -> None:
-    """Let this happen before the ``at``-th call from now on."""
+def interrupt(target: OneTarget, at: int, action: Callable[[], object]) -> None:
+    """Run ``action`` before the given API call, counting from 1 for the next call."""
     calls = itertools.count(1)
 
     def before(answer: Any) -> Any:
-        def call(**given: Any) -> Any:
+        def call(**parameters: Any) -> Any:
             if next(calls) == at:
-                what()
-            return answer(**given)
+                action()
+            return answer(**parameters)
 
         return call
 
@@ -123,10 +129,10 @@ def interrupt(target: OneTarget, at: int, what: Callable[[], object]) -> None:
 
 @pytest.mark.parametrize("before", STATES)
 @pytest.mark.parametrize("at", range(1, 6))
-def test_a_suspension_that_outlives_its_stop_is_never_left_without_a_record(
+def test_previous_state_is_restored_if_resume_runs_in_the_middle_of_suspend(
     before: set[str], at: int
 ) -> None:
-    """A stop ends no function. So whoever cleans up may do so between any two of its calls."""
+    """Stopping a deployment doesn't stop a running Lambda function, so cleanup can overlap it."""
     target = OneTarget(*before)
     interrupt(target, at, lambda: scaling(target).resume("d-1"))
     scaling(target).suspend("d-1")
@@ -136,10 +142,10 @@ def test_a_suspension_that_outlives_its_stop_is_never_left_without_a_record(
 
 @pytest.mark.parametrize("before", STATES[:-1])
 @pytest.mark.parametrize("at", range(1, 5))
-def test_a_suspension_that_arrives_while_it_is_restored_is_undone(
+def test_delayed_suspension_that_takes_effect_during_resume_is_undone(
     before: set[str], at: int
 ) -> None:
-    """AWS was slow to carry it out, and the function that asked for it is gone."""
+    """AWS applies the suspension late, after the Lambda function that requested it has exited."""
     target = OneTarget(*before)
     target.tags = {f"{TAG}d-1": Suspension("d-1", frozenset(before)).format_tag_value()}
     interrupt(target, at, lambda: setattr(target, "suspended", set(ALL)))
@@ -150,43 +156,47 @@ def test_a_suspension_that_arrives_while_it_is_restored_is_undone(
 Deed = Callable[[ServiceScaling], object]
 
 
-def in_every_order(make: Callable[[], OneTarget], *deeds: Deed) -> Iterator[OneTarget]:
-    """The target after the deeds, once for each order of their calls. The reply to a removal is
-    lost, so the SDK sends it again."""
+def in_every_order(make_target: Callable[[], OneTarget], *actions: Deed) -> Iterator[OneTarget]:
+    """Yield the resulting target for each possible order of the actions' API calls.
+
+    UntagResource is applied twice, as if its response were lost and the SDK retried.
+    """
     main = getcurrent()
 
-    def call(answer: Any, times: int, **given: Any) -> Any:
+    def call(answer: Any, times: int, **parameters: Any) -> Any:
         for _ in range(times):
             main.switch()
-            told = answer(**given)
-        return told
+            response = answer(**parameters)
+        return response
 
     orders: list[list[int]] = [[]]
     while orders:
-        order, target = orders.pop(), make()
+        order, target = orders.pop(), make_target()
         api = {
             name: partial(call, answer, 2 if name == "untag_resource" else 1)
             for name, answer in target.api.answers.items()
         }
-        bodies = [greenlet(deed) for deed in deeds]
-        for body in bodies:
-            body.switch(ServiceScaling(SimpleNamespace(**api), "c", "s"))
-        for turn in order:
-            bodies[turn].switch()
-        while waiting := [at for at, body in enumerate(bodies) if not body.dead]:
+        workers = [greenlet(action) for action in actions]
+        for worker in workers:
+            worker.switch(ServiceScaling(SimpleNamespace(**api), "c", "s"))
+        for worker_index in order:
+            workers[worker_index].switch()
+        while waiting := [index for index, worker in enumerate(workers) if not worker.dead]:
             orders += [[*order, other] for other in waiting[1:]]
             order.append(waiting[0])
-            bodies[waiting[0]].switch()
+            workers[waiting[0]].switch()
         yield target
 
 
 @pytest.mark.parametrize("before", [set(), {SCHEDULED}, ALL], ids=len)
 @pytest.mark.parametrize("first", ["resume", "suspend"])
-def test_two_deployments_in_any_order_of_their_calls_lose_nothing(
+def test_previous_state_is_restored_for_every_interleaving_of_two_deployments(
     before: set[str], first: str
 ) -> None:
-    """One ends, or begins, while the next one begins. The first one removed the record of the
-    second, and scaling stayed suspended for ever (seed 39729)."""
+    """One deployment ends or starts while the next one starts.
+
+    If the first removed the second's tag, scaling would stay suspended forever (seed 39729).
+    """
 
     def make() -> OneTarget:
         target = OneTarget(*before)
@@ -194,22 +204,25 @@ def test_two_deployments_in_any_order_of_their_calls_lose_nothing(
             ServiceScaling(SimpleNamespace(**target.api.answers), "c", "s").suspend("d-1")
         return target
 
-    deeds = (lambda ours: getattr(ours, first)("d-1"), lambda ours: ours.suspend("d-2"))
-    for target in in_every_order(make, *deeds):
+    actions = (
+        lambda adapter: getattr(adapter, first)("d-1"),
+        lambda adapter: adapter.suspend("d-2"),
+    )
+    for target in in_every_order(make, *actions):
         clean_up(ServiceScaling(SimpleNamespace(**target.api.answers), "c", "s"))
         assert (target.suspended, target.tags) == (before, {})
 
 
-def test_a_service_that_does_not_scale_is_left_alone() -> None:
+def test_service_without_auto_scaling_is_not_modified() -> None:
     target = OneTarget(scales=False)
-    ours = scaling(target)
-    assert not ours.suspend("d-1")
-    assert not ours.resume("d-1")
-    assert ours.suspended_for() is None
+    adapter = scaling(target)
+    assert not adapter.suspend("d-1")
+    assert not adapter.resume("d-1")
+    assert adapter.suspended_for() is None
     assert [name for name, _ in target.api.calls] == ["describe_scalable_targets"] * 3
 
 
-def test_a_record_that_cannot_be_read_is_reported_and_changes_nothing() -> None:
+def test_malformed_suspension_tag_is_reported_and_left_in_place() -> None:
     target = OneTarget(IN)
     target.tags = {f"{TAG}d-1": "by hand"}
     assert scaling(target).suspended_for() == "d-1"
@@ -222,7 +235,8 @@ def test_a_record_that_cannot_be_read_is_reported_and_changes_nothing() -> None:
     assert (target.suspended, target.tags) == ({IN}, {f"{TAG}d-1": "by hand"})
 
 
-def test_a_new_field_of_a_record_is_skipped() -> None:
+def test_unknown_field_in_a_suspension_tag_is_ignored() -> None:
+    """``by:x`` is the unknown field. ``before:i`` means that scale-in was already suspended."""
     target = OneTarget(*ALL)
     target.tags = {f"{TAG}d-1": "by:x before:i"}
     assert scaling(target).resume("d-1")
@@ -230,7 +244,7 @@ def test_a_new_field_of_a_record_is_skipped() -> None:
 
 
 @pytest.mark.parametrize("before", STATES)
-def test_a_record_survives_the_way_through_a_tag(before: set[str]) -> None:
+def test_suspension_round_trips_through_a_tag(before: set[str]) -> None:
     record = Suspension("d-ABC123DEF", frozenset(before))
     assert parse_suspensions({record.format_tag_key(): record.format_tag_value()}) == {
         "d-ABC123DEF": record

@@ -1,4 +1,8 @@
-"""Colours, addresses, health and locks, as ECS tells them."""
+"""Tests how ``EcsService`` reads the colours, addresses, health and locks of tasks from ECS.
+
+``roster(deployment)`` lists the tasks, coloured relative to that deployment; ``None`` means no
+deployment. Task set ``ecs-svc/1`` is blue, and ``ecs-svc/2`` is the green one of ``d-1``.
+"""
 
 from __future__ import annotations
 
@@ -61,12 +65,13 @@ def service(
     status: str = "ACTIVE",
     health_check: bool = True,
 ) -> tuple[EcsService, Api]:
+    """Return the adapter and its fake ECS client. Only task 1 is protected, until ``UNTIL``."""
     tasks = {"RUNNING": running, "STOPPED": stopped or []}
-    every = {one["taskArn"]: one for one in running + (stopped or [])}
+    tasks_by_arn = {task["taskArn"]: task for task in running + (stopped or [])}
     check = {"healthCheck": {"command": ["CMD", "true"]}} if health_check else {}
 
     def list_tasks(desiredStatus: str, nextToken: str = "", **_: Any) -> dict[str, Any]:
-        arns = [one["taskArn"] for one in tasks[desiredStatus]]
+        arns = [task["taskArn"] for task in tasks[desiredStatus]]
         if not nextToken and len(arns) > 2:  # two pages
             return {"taskArns": arns[:2], "nextToken": "more"}
         return {"taskArns": arns[2:] if nextToken else arns}
@@ -84,7 +89,7 @@ def service(
             ]
         },
         list_tasks=list_tasks,
-        describe_tasks=lambda tasks, **_: {"tasks": [every[arn] for arn in tasks]},
+        describe_tasks=lambda tasks, **_: {"tasks": [tasks_by_arn[arn] for arn in tasks]},
         get_task_protection={
             "protectedTasks": [
                 {"taskArn": f"{ARN}1", "protectionEnabled": True, "expirationDate": UNTIL},
@@ -98,11 +103,11 @@ def service(
     return EcsService(Client(lambda: api), "c", "sample", "app"), api
 
 
-def test_tasks_have_the_colour_of_their_task_set_and_their_locks() -> None:
+def test_roster_reports_each_tasks_address_colour_and_lock() -> None:
     record = LockRecord(UNTIL.timestamp()).text()
     first = {**task(1, "ecs-svc/1"), "tags": [{"key": TAG, "value": record}]}
-    ours, api = service([first, task(2, "ecs-svc/1"), task(4, "ecs-svc/2")])
-    roster = ours.roster("d-1")
+    adapter, api = service([first, task(2, "ecs-svc/1"), task(4, "ecs-svc/2")])
+    roster = adapter.roster("d-1")
     assert roster.tasks == (
         Task(f"{ARN}1", "10.0.0.1", Colour.BLUE, True, UNTIL.timestamp(), containers=("app",)),
         Task(f"{ARN}2", "10.0.0.2", Colour.BLUE, True, containers=("app",)),
@@ -112,10 +117,10 @@ def test_tasks_have_the_colour_of_their_task_set_and_their_locks() -> None:
     assert len(api.asked("list_tasks")) == 3
 
 
-def test_who_was_told_to_stop_may_still_answer() -> None:
-    """As at a Spot interruption; ECS lists such a task among the stopped ones."""
+def test_stopping_tasks_are_listed_separately_until_they_have_stopped() -> None:
+    """ECS lists such a task as stopped while it may still respond, as in a Spot interruption."""
     interrupted = task(2, "ecs-svc/1", desiredStatus="STOPPED", availabilityZone="eu-west-1a")
-    ours, _ = service(
+    adapter, _ = service(
         [task(1, "ecs-svc/1", desiredStatus="RUNNING", availabilityZone="eu-west-1b"), interrupted],
         stopped=[
             interrupted,
@@ -123,13 +128,13 @@ def test_who_was_told_to_stop_may_still_answer() -> None:
             task(4, "ecs-svc/1", desiredStatus="STOPPED", lastStatus="STOPPED"),
         ],
     )
-    roster = ours.roster(None)
+    roster = adapter.roster(None)
     assert [(one.address, one.zone) for one in roster.tasks] == [("10.0.0.1", "eu-west-1b")]
     assert roster.stopping == ("10.0.0.2", "10.0.0.3")
 
 
-def test_who_got_the_address_of_an_ended_task_is_told_apart_by_its_locks() -> None:
-    """Every vote is locked between deployments, and each lock leaves a tag."""
+def test_never_locked_task_that_reuses_a_stopped_tasks_address_is_marked_as_successor() -> None:
+    """Between deployments every voter is locked and tagged, so a task with neither is new."""
     record = [{"key": TAG, "value": LockRecord(1.0).text()}]
     ended = [
         {**task(number, "ecs-svc/1", lastStatus="STOPPED"), "taskArn": f"{ARN}{number}-before"}
@@ -141,45 +146,46 @@ def test_who_got_the_address_of_an_ended_task_is_told_apart_by_its_locks() -> No
         task(3, "ecs-svc/1", tags=record),
         task(4, "ecs-svc/1"),
     ]
-    ours, _ = service(running, stopped=[{**each, "desiredStatus": "STOPPED"} for each in ended])
-    assert [one.address for one in ours.roster(None).tasks if one.successor] == ["10.0.0.2"]
-    assert not any(one.successor for one in ours.roster("d-1").tasks)
+    adapter, _ = service(running, stopped=[{**each, "desiredStatus": "STOPPED"} for each in ended])
+    assert [one.address for one in adapter.roster(None).tasks if one.successor] == ["10.0.0.2"]
+    assert not any(one.successor for one in adapter.roster("d-1").tasks)
 
 
-def test_a_replaced_task_leaves_once_enough_others_are_ready() -> None:
+def test_task_being_replaced_is_marked_as_leaving_once_enough_others_are_ready() -> None:
+    """The service's tag records that task 1 is being replaced in a service of two tasks."""
     record = {"key": REPLACED, "value": "task:1 tasks:2 since:1790000000"}
     first, *others = (task(number, "ecs-svc/1") for number in (1, 2, 3))
-    ours, api = service([first, *others])
+    adapter, api = service([first, *others])
     told = api.answers["describe_services"]
     api.answers["describe_services"] = {"services": [{**told["services"][0], "tags": [record]}]}
-    roster = ours.roster(None)
+    roster = adapter.roster(None)
     assert [one.leaving for one in roster.tasks] == [True, False, False]
     assert roster.replacement == Replacement("1", 2, 1_790_000_000.0)
-    assert not any(one.leaving for one in ours.roster("d-1").tasks), "a deployment replaces all"
+    assert not any(one.leaving for one in adapter.roster("d-1").tasks), "a deployment replaces all"
     others[0]["healthStatus"] = "UNHEALTHY"
-    assert not any(one.leaving for one in ours.roster(None).tasks)
+    assert not any(one.leaving for one in adapter.roster(None).tasks)
 
 
-def test_ecs_tells_which_tasks_aws_may_take_back() -> None:
-    ours, _ = service(
+def test_fargate_spot_tasks_are_marked_as_spot() -> None:
+    adapter, _ = service(
         [
             task(1, "ecs-svc/1", capacityProviderName="FARGATE"),
             task(2, "ecs-svc/1", capacityProviderName="FARGATE_SPOT"),
         ]
     )
-    assert [one.spot for one in ours.roster(None).tasks] == [False, True]
+    assert [one.spot for one in adapter.roster(None).tasks] == [False, True]
 
 
-def test_a_protection_without_a_record_is_somebody_elses() -> None:
+def test_protection_without_a_lock_tag_is_reported_as_foreign() -> None:
     (seen,) = service([task(1, "ecs-svc/1")])[0].roster(None).tasks
     assert seen.locked_until == seen.foreign_until == UNTIL.timestamp()
 
 
-def test_green_stays_green_when_it_has_become_the_primary() -> None:
+def test_green_stays_green_for_its_deployment_after_becoming_the_primary_task_set() -> None:
     swapped = [{**BLUE, "status": "DRAINING"}, {**GREEN, "status": "PRIMARY"}]
-    ours, _ = service([task(1, "ecs-svc/1"), task(4, "ecs-svc/2")], sets=swapped)
-    assert [one.colour for one in ours.roster("d-1").tasks] == [Colour.BLUE, Colour.GREEN]
-    assert [one.colour for one in ours.roster(None).tasks] == [Colour.GREEN, Colour.BLUE]
+    adapter, _ = service([task(1, "ecs-svc/1"), task(4, "ecs-svc/2")], sets=swapped)
+    assert [one.colour for one in adapter.roster("d-1").tasks] == [Colour.BLUE, Colour.GREEN]
+    assert [one.colour for one in adapter.roster(None).tasks] == [Colour.GREEN, Colour.BLUE]
 
 
 LATER = {**GREEN, "id": "ecs-svc/3", "externalId": "d-2", "createdAt": UNTIL}
@@ -232,12 +238,12 @@ OLDEST = {"createdAt": UNTIL - timedelta(hours=2)}
         ),
     ],
 )
-def test_colours_are_relative_to_one_deployment(
+def test_task_colours_are_relative_to_the_requested_deployment(
     deployment: str | None, sets: list[dict[str, Any]], colours: list[str]
 ) -> None:
     running = [task(number, one["id"]) for number, one in enumerate(sets, 1)]
-    ours, _ = service(running, sets=sets)
-    assert [one.colour.value for one in ours.roster(deployment).tasks] == colours
+    adapter, _ = service(running, sets=sets)
+    assert [one.colour.value for one in adapter.roster(deployment).tasks] == colours
 
 
 @pytest.mark.parametrize(
@@ -250,11 +256,11 @@ def test_colours_are_relative_to_one_deployment(
         ({"lastStatus": "PENDING"}, True, False),
     ],
 )
-def test_ready_is_running_and_healthy_where_health_is_checked(
+def test_task_is_ready_when_running_and_passing_its_health_check_if_any(
     changes: dict[str, Any], health_check: bool, ready: bool
 ) -> None:
-    ours, _ = service([task(1, "ecs-svc/1", **changes)], health_check=health_check)
-    (seen,) = ours.roster(None).tasks
+    adapter, _ = service([task(1, "ecs-svc/1", **changes)], health_check=health_check)
+    (seen,) = adapter.roster(None).tasks
     assert seen.ready is ready
 
 
@@ -272,22 +278,22 @@ CHECKED = {"healthCheck": {"command": ["CMD", "true"]}}
         ({**CHECKED, "essential": False}, {}, ("UNKNOWN", "UNKNOWN"), False),
     ],
 )
-def test_a_sidecar_that_keeps_the_health_unknown_does_not_keep_the_task_from_being_ready(
+def test_container_health_checks_decide_readiness_when_task_health_is_unknown(
     app: dict[str, Any], sidecar: dict[str, Any], health: tuple[str, str], ready: bool
 ) -> None:
     defined = [{"name": "app", **app}, {"name": "sidecar", **sidecar}]
     told = [
         {"name": one["name"], "healthStatus": its} for one, its in zip(defined, health, strict=True)
     ]
-    ours, api = service([task(1, "ecs-svc/1", healthStatus="UNKNOWN", containers=told)])
+    adapter, api = service([task(1, "ecs-svc/1", healthStatus="UNKNOWN", containers=told)])
     api.answers["describe_task_definition"] = {"taskDefinition": {"containerDefinitions": defined}}
-    (seen,) = ours.roster(None).tasks
+    (seen,) = adapter.roster(None).tasks
     assert seen.ready is ready
 
 
-def test_a_task_without_an_address_is_not_there_yet() -> None:
-    ours, _ = service([task(1, "ecs-svc/1", attachments=[])])
-    assert ours.roster(None).tasks == ()
+def test_task_without_an_address_is_omitted_from_the_roster() -> None:
+    adapter, _ = service([task(1, "ecs-svc/1", attachments=[])])
+    assert adapter.roster(None).tasks == ()
 
 
 @pytest.mark.parametrize(
@@ -297,7 +303,7 @@ def test_a_task_without_an_address_is_not_there_yet() -> None:
         {"attachments": [{"details": [{"name": "ipv6Address", "value": "fd00::1"}]}]},
     ],
 )
-def test_a_task_with_an_ipv6_address_alone_is_refused(changes: dict[str, Any]) -> None:
+def test_running_ipv6_only_task_is_an_error(changes: dict[str, Any]) -> None:
     alone = task(1, "ecs-svc/1", **{"attachments": [], **changes})
     with pytest.raises(
         MissingResource, match=r"task 1 has only an IPv6 address.* dual-stack subnets"
@@ -308,13 +314,13 @@ def test_a_task_with_an_ipv6_address_alone_is_refused(changes: dict[str, Any]) -
 
 
 def test_a_task_of_no_known_task_set_has_no_colour() -> None:
-    ours, _ = service([task(1, "ecs-svc/9")])
-    assert ours.roster("d-1").tasks[0].colour is Colour.NONE
+    adapter, _ = service([task(1, "ecs-svc/9")])
+    assert adapter.roster("d-1").tasks[0].colour is Colour.NONE
 
 
-def test_what_green_runs_is_told_with_its_digest() -> None:
-    ours, _ = service([task(1, "ecs-svc/1"), task(4, "ecs-svc/2")])
-    (green,) = ours.running("d-1")
+def test_running_reports_the_revision_and_digest_of_green_tasks() -> None:
+    adapter, _ = service([task(1, "ecs-svc/1"), task(4, "ecs-svc/2")])
+    (green,) = adapter.running("d-1")
     assert (green.task_definition, green.digest) == (f"{DEFINITION}12", "sha256:2")
 
 
@@ -322,16 +328,16 @@ def test_what_green_runs_is_told_with_its_digest() -> None:
     ("status", "digests"),
     [("PROVISIONING", ["sha256:2"]), ("PENDING", ["sha256:2"]), ("RUNNING", ["sha256:2", ""])],
 )
-def test_a_green_task_that_has_pulled_nothing_yet_runs_nothing(
+def test_green_task_without_a_digest_is_omitted_until_it_is_running(
     status: str, digests: list[str]
 ) -> None:
     unpulled = [{"name": "app", "image": "sample:v2"}]
     new = task(5, "ecs-svc/2", lastStatus=status, containers=unpulled)
-    ours, _ = service([task(4, "ecs-svc/2"), new])
-    assert [one.digest for one in ours.running("d-1")] == digests
+    adapter, _ = service([task(4, "ecs-svc/2"), new])
+    assert [one.digest for one in adapter.running("d-1")] == digests
 
 
-def test_dead_green_tasks_are_told_with_reason_and_exit_code() -> None:
+def test_failures_lists_stopped_green_tasks_in_order_with_reason_and_exit_code() -> None:
     dead = [{"name": "app", "exitCode": 1, "reason": "OutOfMemory"}]
     late, early = datetime(2026, 1, 1, 2, tzinfo=UTC), datetime(2026, 1, 1, 1, tzinfo=UTC)
     stopped = [
@@ -339,8 +345,8 @@ def test_dead_green_tasks_are_told_with_reason_and_exit_code() -> None:
         task(4, "ecs-svc/2", stoppedReason="exited", stoppedAt=early, containers=dead),
         task(1, "ecs-svc/1", stoppedReason="blue", stoppedAt=late),
     ]
-    ours, _ = service([], stopped)
-    failures = ours.failures("d-1")
+    adapter, _ = service([], stopped)
+    failures = adapter.failures("d-1")
     assert [one.reason for one in failures] == ["exited: OutOfMemory", "second"]
     assert [one.exit_code for one in failures] == [1, None]
 
@@ -363,30 +369,33 @@ def test_dead_green_tasks_are_told_with_reason_and_exit_code() -> None:
         ("", "Host EC2 (instance i-0123456789abcdef0) terminated.", False),
     ],
 )
-def test_a_task_that_was_ended_on_purpose_is_no_failure(
+def test_only_crashes_failed_starts_and_failed_health_checks_count_as_failures(
     code: str, reason: str, counts: bool
 ) -> None:
     stopped = [task(4, "ecs-svc/2", stopCode=code, stoppedReason=reason)]
-    ours, _ = service([], stopped)
-    assert bool(ours.failures("d-1")) is counts
+    adapter, _ = service([], stopped)
+    assert bool(adapter.failures("d-1")) is counts
 
 
-def test_the_blueprint_is_the_primary_task_sets() -> None:
-    ours, _ = service([])
-    blueprint = ours.blueprint(8080)
+def test_blueprint_has_the_primary_task_sets_settings_and_the_services_platform_version() -> None:
+    """The blueprint holds the settings with which the next task set is created."""
+    adapter, _ = service([])
+    blueprint = adapter.blueprint(8080)
     assert blueprint.network == TaskNetwork(("subnet-1",), ("sg-1",), public_ip=False)
     assert blueprint.capacity == (Capacity("FARGATE_SPOT", 100, 1),)
     assert blueprint.platform_version == "LATEST", "what was set, not what it was by then"
-    assert ours.live() == f"{DEFINITION}11"
+    assert adapter.live() == f"{DEFINITION}11"
 
 
-def test_the_load_balancer_keeps_talking_to_the_proxy() -> None:
+def test_blueprint_keeps_a_proxy_container_as_the_load_balancer_target() -> None:
     front = [{"containerName": "proxy", "containerPort": 8080}]
-    ours, _ = service([], sets=[{"id": "ecs-svc/1", "status": "PRIMARY", "loadBalancers": front}])
-    assert ours.blueprint(8080).container == "proxy"
+    adapter, _ = service(
+        [], sets=[{"id": "ecs-svc/1", "status": "PRIMARY", "loadBalancers": front}]
+    )
+    assert adapter.blueprint(8080).container == "proxy"
 
 
-def test_what_must_exist_is_named() -> None:
+def test_inactive_service_or_missing_task_set_raises_missing_resource() -> None:
     with pytest.raises(
         MissingResource, match="no active service named sample was found in ECS cluster c"
     ):
@@ -396,9 +405,9 @@ def test_what_must_exist_is_named() -> None:
 
 
 def ended(number: int, minute: int, reason: str, task_set: str = "ecs-svc/1") -> dict[str, Any]:
-    at = datetime(2026, 1, 1, 1, minute, tzinfo=UTC)
+    stopping_at = datetime(2026, 1, 1, 1, minute, tzinfo=UTC)
     states = {"desiredStatus": "STOPPED", "lastStatus": "STOPPED"}
-    return task(number, task_set, stoppedReason=reason, stoppingAt=at, **states)
+    return task(number, task_set, stoppedReason=reason, stoppingAt=stopping_at, **states)
 
 
 SCALED = "Scaling activity initiated by (deployment ecs-svc/1)"
@@ -414,7 +423,7 @@ SCALED = "Scaling activity initiated by (deployment ecs-svc/1)"
         ([], None),
     ],
 )
-def test_a_scale_in_is_seen_unless_a_task_was_lost_since(
+def test_last_scale_in_time_is_reported_unless_a_task_has_crashed_since(
     stopped: list[dict[str, Any]], minute: int | None
 ) -> None:
     at = minute and datetime(2026, 1, 1, 1, minute, tzinfo=UTC).timestamp()
@@ -422,14 +431,14 @@ def test_a_scale_in_is_seen_unless_a_task_was_lost_since(
 
 
 @pytest.mark.parametrize("readable", [True, False])
-def test_new_fields_of_a_record_are_skipped_and_what_is_no_record_is_named(readable: bool) -> None:
+def test_unknown_tag_fields_are_ignored_and_malformed_tags_are_reported(readable: bool) -> None:
     lock = f"by:x before:- until:{UNTIL.timestamp():.0f}" if readable else "until:soon"
     record = "task:1 tasks:2 since:17 why:disk" if readable else "task:1"
-    ours, api = service([task(1, "ecs-svc/1", tags=[{"key": f"{TAG}:5", "value": lock}])])
+    adapter, api = service([task(1, "ecs-svc/1", tags=[{"key": f"{TAG}:5", "value": lock}])])
     (told,) = api.answers["describe_services"]["services"]
     tags = [{"key": REPLACED, "value": record}, {"key": "team", "value": "x"}]
     api.answers["describe_services"] = {"services": [{**told, "tags": tags}]}
-    roster = ours.roster(None)
+    roster = adapter.roster(None)
     assert (roster.tasks[0].foreign_until is None) is readable
     assert roster.replacement == (Replacement("1", 2, 17.0) if readable else None)
     named = (f"{REPLACED} of the service", f"{TAG}:5 of task 1")

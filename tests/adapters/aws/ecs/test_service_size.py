@@ -1,4 +1,4 @@
-"""The number of tasks of a service, and the record of a replaced node beside it."""
+"""Tests changing a service's desired count, and recording a node replacement in its tags."""
 
 from __future__ import annotations
 
@@ -19,29 +19,30 @@ FOUND = Replacement("0123abcd", 3, 1_790_000_000.0)
 
 
 def size(**answers: Any) -> tuple[EcsServiceSize, Api]:
+    """Return the adapter and its fake ECS client, for a service with a desired count of 3."""
     described = {"services": [{"serviceArn": ARN, "desiredCount": 3}]}
     api = Api("ecs", describe_services=described, **answers)
     return EcsServiceSize(Client(lambda: api), "c", "sample"), api
 
 
-def test_the_record_stands_in_a_tag_of_the_service() -> None:
-    ours, api = size(tag_resource={}, untag_resource={})
-    ours.remember(FOUND)
+def test_replacement_is_stored_in_and_removed_from_service_tags() -> None:
+    adapter, api = size(tag_resource={}, untag_resource={})
+    adapter.remember(FOUND)
     (wrote,) = (call["tags"] for call in api.asked("tag_resource"))
     keys = [f"{TAG}:1790000000000", TAG]
     assert [tag["key"] for tag in wrote] == keys
     for tag in wrote:
         assert record_of_replacement({"tags": [{"key": "team", "value": "x"}, tag]}) == FOUND
-    ours.forget(FOUND)
+    adapter.forget(FOUND)
     assert api.asked("untag_resource") == [{"resourceArn": ARN, "tagKeys": keys}]
 
 
 def test_a_late_removal_leaves_the_record_of_a_newer_replacement() -> None:
-    ours, api = size(tag_resource={}, untag_resource={})
+    adapter, api = size(tag_resource={}, untag_resource={})
     newer = Replacement(FOUND.task, 3, FOUND.since + 1)
-    ours.remember(replace(FOUND, since=FOUND.since + 0.5))  # the record has whole seconds
-    ours.remember(newer)
-    ours.forget(FOUND)
+    adapter.remember(replace(FOUND, since=FOUND.since + 0.5))  # the record has whole seconds
+    adapter.remember(newer)
+    adapter.forget(FOUND)
     tags = [tag for call in api.asked("tag_resource") for tag in call["tags"]]
     assert record_of_replacement({"tags": tags}) == newer
     (removal,) = api.asked("untag_resource")
@@ -50,25 +51,25 @@ def test_a_late_removal_leaves_the_record_of_a_newer_replacement() -> None:
 
 
 @pytest.mark.parametrize("tags", [[], [{"key": TAG, "value": "something else"}]])
-def test_without_our_record_no_node_is_replaced(tags: list[dict[str, str]]) -> None:
+def test_missing_or_malformed_tag_means_no_replacement(tags: list[dict[str, str]]) -> None:
     assert record_of_replacement({"tags": tags}) is None
 
 
-def test_without_the_record_nothing_begins() -> None:
-    ours, _ = size(tag_resource=refusal("AccessDeniedException"))
+def test_replacement_is_refused_if_its_tag_cannot_be_written() -> None:
+    adapter, _ = size(tag_resource=refusal("AccessDeniedException"))
     with pytest.raises(ChangeRefused, match="Nothing was changed"):
-        ours.remember(FOUND)
+        adapter.remember(FOUND)
 
 
-def test_the_number_changes_only_from_what_it_should_be() -> None:
-    ours, api = size(update_service={})
-    ours.change(4, 3)
+def test_desired_count_is_changed_only_if_it_has_the_expected_old_value() -> None:
+    adapter, api = size(update_service={})
+    adapter.change(4, 3)
     assert not api.asked("update_service")
-    ours.change(3, 4)
+    adapter.change(3, 4)
     assert api.asked("update_service") == [{"cluster": "c", "service": "sample", "desiredCount": 4}]
 
 
-def test_a_task_that_ecs_has_forgotten_is_stopped() -> None:
-    ours, api = size(stop_task=refusal("InvalidParameterException"))
-    ours.stop("0123abcd", "why")
+def test_stopping_a_task_unknown_to_ecs_is_not_an_error() -> None:
+    adapter, api = size(stop_task=refusal("InvalidParameterException"))
+    adapter.stop("0123abcd", "why")
     assert len(api.asked("stop_task")) == 1

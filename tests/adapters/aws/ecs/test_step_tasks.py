@@ -1,4 +1,4 @@
-"""Pre-deploy tasks in the simulated AWS, where their commands run as real processes."""
+"""Tests pre-deploy tasks in the simulated AWS, where their commands run as real processes."""
 
 import pytest
 
@@ -51,7 +51,7 @@ def test_a_command_gets_the_revisions_secrets_and_its_failure_quotes_the_log(ser
     assert "| 50\n| orders is locked" in tasks.quote_log(task)
 
 
-def test_the_task_starts_once_on_demand_and_outside_the_service(service, tasks):
+def test_pre_deploy_task_starts_once_on_on_demand_capacity_outside_the_service(service, tasks):
     revision = service.definition()
     arn = tasks.start(revision, ["sleep", "600"], "key")
 

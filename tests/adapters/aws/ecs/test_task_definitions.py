@@ -1,4 +1,8 @@
-"""Task definitions, in moto."""
+"""Tests registering and resolving task definition revisions, mostly against moto.
+
+The live revision is the one that the service runs. ``SuccessfulDeployment(3, 1)`` means that
+revision 3 replaced revision 1.
+"""
 
 from __future__ import annotations
 
@@ -72,7 +76,7 @@ COMPARED = (
 )
 
 
-def test_the_next_revision_is_the_live_one_with_another_image(client: Any) -> None:
+def test_new_revision_copies_the_live_revision_and_changes_only_the_image(client: Any) -> None:
     ecs = client("ecs")
     live = register(ecs)
     arn, registered = definitions(ecs, live).with_image(IMAGE)
@@ -94,9 +98,9 @@ def test_the_same_image_makes_no_new_revision(client: Any) -> None:
     assert len(ecs.list_task_definitions(familyPrefix=FAMILY)["taskDefinitionArns"]) == 1
 
 
-def test_tags_that_aws_itself_put_there_are_not_copied() -> None:
+def test_reserved_aws_tags_are_not_copied() -> None:
     """RegisterTaskDefinition refuses keys that begin with ``aws:``; CloudFormation adds three."""
-    ours = {"key": "team", "value": "snake"}
+    adapter = {"key": "team", "value": "snake"}
     revision = {
         "family": FAMILY,
         "containerDefinitions": [{"name": "app", "image": "sample:v1"}],
@@ -105,17 +109,17 @@ def test_tags_that_aws_itself_put_there_are_not_copied() -> None:
         "ecs",
         describe_task_definition={
             "taskDefinition": revision,
-            "tags": [{"key": "aws:cloudformation:stack-name", "value": "sample"}, ours],
+            "tags": [{"key": "aws:cloudformation:stack-name", "value": "sample"}, adapter],
         },
         list_task_definitions={"taskDefinitionArns": [f"arn:task-definition/{FAMILY}:1"]},
         register_task_definition={"taskDefinition": {"taskDefinitionArn": f"arn:{FAMILY}:2"}},
     )
     arn, registered = definitions(api, f"arn:task-definition/{FAMILY}:1").with_image(IMAGE)
     assert (arn, registered) == (f"arn:{FAMILY}:2", True)
-    assert api.asked("register_task_definition")[0]["tags"] == [ours]
+    assert api.asked("register_task_definition")[0]["tags"] == [adapter]
 
 
-def test_what_an_earlier_try_registered_is_found_again(client: Any) -> None:
+def test_retry_reuses_the_revision_that_the_first_attempt_registered(client: Any) -> None:
     ecs = client("ecs")
     live = register(ecs)
     first, registered = definitions(ecs, live).with_image(IMAGE)
@@ -123,59 +127,61 @@ def test_what_an_earlier_try_registered_is_found_again(client: Any) -> None:
     assert definitions(ecs, live).with_image(IMAGE) == (first, False)
 
 
-def test_names_are_resolved_within_the_family(client: Any) -> None:
+def test_resolve_accepts_current_previous_a_revision_name_and_an_arn(client: Any) -> None:
     ecs = client("ecs")
     oldest, older, live = (register(ecs, f"sample:v{n}") for n in (1, 2, 3))
-    ours = definitions(
+    adapter = definitions(
         ecs, live, SuccessfulDeployment(3, 1), SuccessfulDeployment(1)
     )  # the second was rolled back
-    assert ours.resolve("current") == live
-    assert ours.resolve("previous") == oldest
-    assert ours.resolve("sample:1") == oldest
-    assert ours.resolve(older) == older
+    assert adapter.resolve("current") == live
+    assert adapter.resolve("previous") == oldest
+    assert adapter.resolve("sample:1") == oldest
+    assert adapter.resolve(older) == older
 
 
-def test_what_is_not_there_is_an_invalid_request(client: Any) -> None:
+def test_resolve_rejects_a_missing_revision_or_another_family(client: Any) -> None:
     ecs = client("ecs")
     live = register(ecs)
-    ours = definitions(ecs, live)
+    adapter = definitions(ecs, live)
     with pytest.raises(
         InvalidRequest, match=r"'sample:9' was not found\. Recent revisions: sample:1"
     ):
-        ours.resolve("sample:9")
+        adapter.resolve("sample:9")
     with pytest.raises(InvalidRequest, match="another family; this service runs sample"):
-        ours.resolve("other:1")
+        adapter.resolve("other:1")
     with pytest.raises(InvalidRequest, match=r"no other revision that .* no older revisions"):
-        ours.resolve("previous")
+        adapter.resolve("previous")
     gone = register(ecs)
     ecs.deregister_task_definition(taskDefinition=gone)
-    assert not ours.is_active(ours.resolve(gone))
+    assert not adapter.is_active(adapter.resolve(gone))
 
 
-def test_a_container_that_is_not_there_is_named(client: Any) -> None:
+def test_missing_container_error_lists_the_existing_containers(client: Any) -> None:
     ecs = client("ecs")
     live = register(ecs)
     with pytest.raises(MissingResource, match=r"no container named web \(found: app, sidecar\)"):
         EcsTaskDefinitions(ecs, FAMILY, "web", lambda: live, tuple).with_image(IMAGE)
 
 
-def test_a_revision_from_before_an_irreversible_deployment_must_not_serve_again(
+def test_rollback_to_a_revision_before_an_irreversible_deployment_is_unsafe(
     client: Any,
 ) -> None:
     ecs = client("ecs")
     old, live = register(ecs, "sample:v1"), register(ecs, "sample:v2")
-    known = definitions(ecs, live, SuccessfulDeployment(2, 1, irreversible=True))
-    assert "sample:1 may not be able to read the current data" in known.why_rollback_is_unsafe(old)
-    assert known.why_rollback_is_unsafe(live) == ""
+    adapter = definitions(ecs, live, SuccessfulDeployment(2, 1, irreversible=True))
+    assert "sample:1 may not be able to read the current data" in adapter.why_rollback_is_unsafe(
+        old
+    )
+    assert adapter.why_rollback_is_unsafe(live) == ""
     assert definitions(ecs, live, SuccessfulDeployment(2, 1)).why_rollback_is_unsafe(old) == ""
 
 
-def test_a_live_revision_that_was_deregistered_is_copied_and_never_deployed(client: Any) -> None:
+def test_deregistered_live_revision_is_copied_even_if_the_image_is_unchanged(client: Any) -> None:
     ecs = client("ecs")
     live = register(ecs, IMAGE)
     ecs.deregister_task_definition(taskDefinition=live)
-    ours = definitions(ecs, live)
-    copy, registered = ours.with_image(IMAGE)
+    adapter = definitions(ecs, live)
+    copy, registered = adapter.with_image(IMAGE)
     assert registered
-    assert ours.contents(ours.resolve(copy)) == ours.contents(live)
-    assert ours.with_image(IMAGE) == (copy, False)
+    assert adapter.contents(adapter.resolve(copy)) == adapter.contents(live)
+    assert adapter.with_image(IMAGE) == (copy, False)

@@ -1,4 +1,8 @@
-"""Executions of the handover: one at a time, whoever starts, stops and resumes them."""
+"""Tests that only one handover execution runs at a time, whoever starts, stops or resumes it.
+
+``hand_back`` requests a reverse handover for a rollback. ``resume`` is how the watchdog Lambda
+function redrives a stopped execution.
+"""
 
 from __future__ import annotations
 
@@ -22,9 +26,10 @@ BACK = f"{STATES}execution:sample-handover:d-1-blue-"
 
 
 class Machine:
-    """Executions in memory, with Step Functions' rules for names, redrives and their tokens.
+    """In-memory executions that follow Step Functions' rules for names, redrives and tokens.
 
-    ``meanwhile``: is called before the operation with this number, counted from 0.
+    ``ours``: the adapter under test.
+    ``meanwhile``: maps an API call's number (from 0) to a function to run before that call.
     """
 
     def __init__(self) -> None:
@@ -43,10 +48,10 @@ class Machine:
     def start(self, stateMachineArn: str, name: str, input: str) -> Any:
         self.interrupt()
         arn = stateMachineArn.replace(":stateMachine:", ":execution:") + ":" + name
-        known = self.executions.get(arn)
-        if known and (known["status"] != "RUNNING" or known["input"] != input):
+        existing = self.executions.get(arn)
+        if existing and (existing["status"] != "RUNNING" or existing["input"] != input):
             return refusal("ExecutionAlreadyExists")
-        if not known:
+        if not existing:
             self.executions[arn] = {
                 "executionArn": arn,
                 "stateMachineArn": stateMachineArn,
@@ -58,12 +63,14 @@ class Machine:
         return {"executionArn": arn, "startDate": datetime.now(UTC)}
 
     def run(self, arn: str) -> None:
-        """From now on it runs, and it alone."""
+        """Mark the execution as running, and assert that no other execution is."""
         self.executions[arn]["status"] = "RUNNING"
         assert self.running() == [arn], "two handovers at once"
 
     def running(self) -> list[str]:
-        return [arn for arn, one in self.executions.items() if one["status"] == "RUNNING"]
+        return [
+            arn for arn, execution in self.executions.items() if execution["status"] == "RUNNING"
+        ]
 
     def describe(self, executionArn: str) -> Any:
         self.interrupt()
@@ -71,26 +78,27 @@ class Machine:
 
     def redrive(self, executionArn: str, clientToken: str) -> Any:
         self.interrupt()
-        found = self.executions[executionArn]
+        execution = self.executions[executionArn]
         if clientToken not in self.tokens:
-            if found["status"] in ("RUNNING", "SUCCEEDED") or "redriveStatus" in found:
+            if execution["status"] in ("RUNNING", "SUCCEEDED") or "redriveStatus" in execution:
                 return refusal("ExecutionNotRedrivable")
             self.tokens.add(clientToken)
-            found["redriveCount"] += 1
+            execution["redriveCount"] += 1
             self.run(executionArn)
         return {"redriveDate": datetime.now(UTC)}
 
     def interrupt(self) -> None:
         self.operations += 1
-        if act := self.meanwhile.pop(self.operations - 1, None):
-            act()
+        if action := self.meanwhile.pop(self.operations - 1, None):
+            action()
 
     def end(self, arn: str, status: str, cause: str = "") -> None:
         self.executions[arn].update(status=status, cause=cause)
 
 
-def test_a_handover_that_ended_a_moment_ago_is_still_the_watchdog_s() -> None:
-    """The keeper said no for one that the watchdog was about to resume."""
+def test_hook_counts_as_unanswered_only_if_its_handover_was_aborted_by_the_cutoff_time() -> None:
+    """The periodic reconciler must not fail a hook whose handover the watchdog is about to
+    resume."""
     machine = Machine()
     assert machine.ours.start("d-1", "hook-1", Colour.GREEN)
     ended = datetime(2026, 12, 1, 12, tzinfo=UTC)
@@ -103,7 +111,7 @@ def test_a_handover_that_ended_a_moment_ago_is_still_the_watchdog_s() -> None:
     assert machine.ours.find_unanswered_hook("d-2", ended.timestamp()) == ""
 
 
-def test_the_same_question_twice_is_one_handover() -> None:
+def test_repeated_start_for_the_same_hook_creates_one_execution() -> None:
     machine = Machine()
     assert machine.ours.start("d-1", "hook-1", Colour.GREEN)
     assert machine.ours.start("d-1", "hook-1", Colour.GREEN)
@@ -113,8 +121,8 @@ def test_the_same_question_twice_is_one_handover() -> None:
     assert len(machine.executions) == 1
 
 
-def test_blue_gets_its_votes_by_another_try_if_the_first_has_failed() -> None:
-    """ECS holds a deployment until they are there; without another try, for a day."""
+def test_failed_handover_to_blue_is_retried_in_a_new_execution() -> None:
+    """ECS waits until the blue tasks are voters. Without a retry, it would wait for a day."""
     machine, tried = Machine(), set[str]()
     for _ in range(3):
         assert machine.ours.start("d-1", "returned", Colour.BLUE)
@@ -127,10 +135,10 @@ def test_blue_gets_its_votes_by_another_try_if_the_first_has_failed() -> None:
     assert machine.running() == [f"{BACK}1"], "the tries of a rollback are its own"
 
 
-def test_votes_are_called_home_once_at_a_time_and_a_few_times_at_most() -> None:
+def test_reverse_handovers_run_one_at_a_time_up_to_the_attempt_limit() -> None:
     machine = Machine()
     machine.ours.start("d-1", "hook-1", Colour.GREEN)
-    machine.ours.hand_back("d-1")  # the one that runs turns back by itself
+    machine.ours.hand_back("d-1")  # the running handover reverses automatically
     assert len(machine.executions) == 1
     assert machine.ours.state("d-1") == ReverseHandovers(running=True)
     machine.end(GREEN, "FAILED", "blocked")
@@ -166,7 +174,7 @@ def test_a_handover_that_an_operator_has_redriven_is_not_redriven_again() -> Non
     assert machine.executions[GREEN]["redriveCount"] == 1
 
 
-def test_what_aws_does_not_redrive_is_not_resumed() -> None:
+def test_non_redrivable_execution_is_not_resumed() -> None:
     machine = Machine()
     machine.ours.start("d-1", "hook-1", Colour.GREEN)
     machine.end(GREEN, "ABORTED")
@@ -174,7 +182,7 @@ def test_what_aws_does_not_redrive_is_not_resumed() -> None:
     assert not machine.ours.resume("d-1", GREEN)
 
 
-def test_an_error_of_aws_is_not_hidden() -> None:
+def test_resume_propagates_access_denied() -> None:
     machine = Machine()
     machine.ours.start("d-1", "hook-1", Colour.GREEN)
     machine.end(GREEN, "ABORTED")
@@ -183,7 +191,7 @@ def test_an_error_of_aws_is_not_hidden() -> None:
         machine.ours.resume("d-1", GREEN)
 
 
-def test_one_is_not_resumed_beside_or_behind_another() -> None:
+def test_superseded_or_unknown_execution_is_not_resumed() -> None:
     machine = Machine()
     machine.ours.start("d-1", "hook-1", Colour.GREEN)
     machine.end(GREEN, "FAILED")
@@ -195,7 +203,7 @@ def test_one_is_not_resumed_beside_or_behind_another() -> None:
     assert machine.running() == []
 
 
-def test_calling_the_votes_home_resumes_what_was_stopped_before_it_starts_another() -> None:
+def test_hand_back_redrives_an_aborted_execution_once_before_starting_another() -> None:
     machine = Machine()
     machine.ours.start("d-1", "hook-1", Colour.GREEN)
     machine.end(GREEN, "ABORTED")
@@ -215,7 +223,7 @@ def test_calling_the_votes_home_resumes_what_was_stopped_before_it_starts_anothe
     assert machine.running() == []
 
 
-def test_an_attempt_that_aws_will_not_redrive_has_ended() -> None:
+def test_non_redrivable_reverse_handover_counts_as_ended_and_the_next_attempt_starts() -> None:
     machine = Machine()
     machine.ours.hand_back("d-1")
     machine.end(f"{BACK}1", "ABORTED", "by hand")
@@ -228,8 +236,11 @@ def test_an_attempt_that_aws_will_not_redrive_has_ended() -> None:
 @pytest.mark.parametrize("at", range(12))
 @pytest.mark.parametrize("dead", [GREEN, f"{BACK}1"])
 @pytest.mark.parametrize("first", ["resume", "hand back"])
-def test_watchdog_and_rollback_never_run_two_at_once(at: int, dead: str, first: str) -> None:
-    """Both act on the same end, one of them between any two calls of the other."""
+def test_concurrent_resume_and_hand_back_redrive_the_execution_once(
+    at: int, dead: str, first: str
+) -> None:
+    """Both react to the aborted execution ``dead``. One runs before the other's call number
+    ``at``."""
     machine = Machine()
     machine.ours.start("d-1", "hook-1", Colour.GREEN)
     if dead != GREEN:
@@ -245,7 +256,7 @@ def test_watchdog_and_rollback_never_run_two_at_once(at: int, dead: str, first: 
     machine.operations = 0
     machine.meanwhile[at] = acts[1]
     acts[0]()
-    if machine.meanwhile:  # it was over before
+    if machine.meanwhile:  # the first action finished before that call
         acts[1]()
     assert machine.running() == [dead]
     assert machine.executions[dead]["redriveCount"] == 1

@@ -1,4 +1,4 @@
-"""What Step Functions answers, read alike from an SDK and from the AWS CLI."""
+"""Tests parsing Step Functions executions and history events from the SDK and the AWS CLI."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from tests.adapters.aws.api import Api, refusal
         "2026-11-23T06:44:59.250Z",
     ],
 )
-def test_times_are_read_as_an_sdk_and_any_aws_cli_write_them(written: Any) -> None:
+def test_sdk_and_cli_timestamp_formats_convert_to_epoch_seconds(written: Any) -> None:
     assert to_epoch_seconds(written) == 1795416299.25
 
 
@@ -36,7 +36,7 @@ def event(kind: str, **details: Any) -> Event | None:
     return read_event({"id": 7, "type": kind, "timestamp": 1.5, **details})
 
 
-def test_a_state_left_has_the_data_that_it_left() -> None:
+def test_state_exited_event_includes_the_states_output() -> None:
     left = {"name": "PollBuild", "output": '{"build": {"status": "running"}}'}
     assert event("TaskStateExited", stateExitedEventDetails=left) == Event(
         7, 1.5, EventType.LEFT, "PollBuild", {"build": {"status": "running"}}
@@ -44,7 +44,7 @@ def test_a_state_left_has_the_data_that_it_left() -> None:
 
 
 @pytest.mark.parametrize("output", ['{"build": {"sta', "[1]", None])
-def test_data_that_was_cut_off_is_no_data(output: Any) -> None:
+def test_truncated_or_non_object_output_is_read_as_empty(output: Any) -> None:
     found = event("TaskStateExited", stateExitedEventDetails={"name": "X", "output": output})
     assert found is not None
     assert found.document == {}
@@ -58,13 +58,13 @@ def test_data_that_was_cut_off_is_no_data(output: Any) -> None:
         ("ExecutionAborted", EventType.ENDED, ""),
     ],
 )
-def test_an_event_without_an_error_is_named_where_it_is_a_try(
+def test_event_type_is_the_default_error_for_a_failed_task_but_not_an_ended_execution(
     kind: str, mark: EventType, error: str
 ) -> None:
     assert event(kind) == Event(7, 1.5, mark, error=error)
 
 
-def test_lambdas_wrapping_is_taken_off() -> None:
+def test_cause_is_extracted_from_lambdas_error_json() -> None:
     cause = '{"errorMessage": "nobody answers", "errorType": "Transient"}'
     failed = event(
         "LambdaFunctionFailed", lambdaFunctionFailedEventDetails={"error": "T", "cause": cause}
@@ -72,7 +72,7 @@ def test_lambdas_wrapping_is_taken_off() -> None:
     assert failed == Event(7, 1.5, EventType.FAILED, error="T", cause="nobody answers")
 
 
-def test_a_redrive_tells_its_number() -> None:
+def test_redrive_event_includes_the_redrive_count() -> None:
     details = {"redriveCount": 2}
     assert event("ExecutionRedriven", executionRedrivenEventDetails=details) == Event(
         7, 1.5, EventType.REDRIVEN, count=2
@@ -80,7 +80,7 @@ def test_a_redrive_tells_its_number() -> None:
 
 
 @pytest.mark.parametrize("kind", ["LambdaFunctionScheduled", "TaskSucceeded", "FromTomorrow"])
-def test_what_says_nothing_is_left_out(kind: str) -> None:
+def test_irrelevant_and_unknown_event_types_are_skipped(kind: str) -> None:
     assert event(kind) is None
 
 
@@ -94,21 +94,21 @@ def test_an_execution_is_the_same_from_an_sdk_and_from_the_cli() -> None:
     assert (read.started, read.stopped, read.request) == (5.0, 9.0, {"image": "v2"})
 
 
-# What the handovers of a deployment did, with AWS out of order in between.
+# Polling the histories of a deployment's handovers.
 
 
 MACHINE = "arn:aws:states:us-east-1:123456789012:stateMachine:app-handover"
 NOW = datetime.now(UTC)
 
 
-def history(**asked: Any) -> Any:
-    """There are the first two: to green, and back."""
-    if not str(asked["executionArn"]).endswith(("-green", "-blue-1")):
+def history(**parameters: Any) -> Any:
+    """Fake GetExecutionHistory. Only the handover and the first reverse handover exist."""
+    if not str(parameters["executionArn"]).endswith(("-green", "-blue-1")):
         return refusal("ExecutionDoesNotExist")
     return {"events": [{"id": 1, "type": "ExecutionStarted", "timestamp": NOW}]}
 
 
-def test_an_event_that_was_read_before_an_error_is_told_after_it() -> None:
+def test_events_read_before_an_error_are_returned_by_the_next_poll() -> None:
     def failing(**asked: Any) -> Any:
         missing = asked["executionArn"].endswith("blue-1")
         return Transient("no reply") if missing else history(**asked)
@@ -122,8 +122,8 @@ def test_an_event_that_was_read_before_an_error_is_told_after_it() -> None:
     assert histories.read_new_events("d-1") == []
 
 
-def test_each_look_asks_for_no_more_than_there_may_be() -> None:
-    """A page looks several times a second, and AWS counts the calls."""
+def test_poll_stops_at_the_first_handover_execution_that_does_not_exist() -> None:
+    """The web page polls several times a second, and AWS counts the calls."""
     api = Api("stepfunctions", get_execution_history=history)
     HandoverHistories(api, MACHINE).read_new_events("d-1")
     asked = [
