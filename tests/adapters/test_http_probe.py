@@ -161,18 +161,18 @@ def test_a_certificate_for_another_name_is_refused(secured: str, host: str) -> N
     assert Site.hosts == []
 
 
-def test_a_certificate_of_an_unknown_authority_is_refused(secured: str) -> None:
+def test_certificate_from_an_unknown_ca_is_refused(secured: str) -> None:
     reply = HttpProbe(host=USERS_NAME).get(f"{secured}/health")
     assert "the certificate is not trusted" in reply.text
     assert Site.hosts == []
 
 
 @pytest.mark.usefixtures("trusted")
-def test_who_speaks_no_tls_is_told_and_not_raised(site: str) -> None:
+def test_https_request_to_a_plaintext_server_is_returned_as_a_failure(site: str) -> None:
     reply = HttpProbe(timeout=2, host=USERS_NAME).get(f"{site.replace('http:', 'https:')}/health")
     assert "no response (SSLError" in reply.text
 
 
-def test_a_task_is_asked_by_its_own_address(site: str) -> None:
+def test_plain_http_uses_the_urls_address_as_the_host_header(site: str) -> None:
     assert HttpProbe(host=USERS_NAME).get(f"{site}/health").ok
     assert Site.hosts == [site.removeprefix("http://")]

@@ -1,4 +1,4 @@
-"""A client's key gets into TLS without a file on a disk."""
+"""Tests building TLS contexts from node credentials in memory, and rotating the credentials."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from quorumshift.domain.errors import MissingResource
 
 
 def test_a_key_is_read_by_a_python_without_memfd_create(monkeypatch: pytest.MonkeyPatch) -> None:
-    """conda-forge's has none (3.12 to 3.15)."""
+    """conda-forge's Python builds (3.12 to 3.15) lack ``os.memfd_create``."""
     monkeypatch.delattr("os.memfd_create", raising=False)
     ours, other = (trustme.CA().issue_cert("client") for _ in range(2))
     certificate = ours.cert_chain_pems[0].bytes().decode()
@@ -23,26 +23,28 @@ def test_a_key_is_read_by_a_python_without_memfd_create(monkeypatch: pytest.Monk
         build_tls_context(NodeCredentials(certificate=certificate, key=wrong))
 
 
-def test_a_bundle_of_authorities_may_name_them_in_any_script() -> None:
+def test_ca_bundle_may_contain_non_ascii_comments() -> None:
     bundle = f"# Főtanúsítvány\n{trustme.CA().cert_pem.bytes().decode()}"
     assert len(build_tls_context(NodeCredentials(ca=bundle)).get_ca_certs()) == 1
-    with pytest.raises(ssl.SSLError):  # and the system's do not take their place
+    with pytest.raises(ssl.SSLError):  # no fallback to the system CAs
         build_tls_context(NodeCredentials(ca="ő"))
 
 
-def test_a_key_with_a_passphrase_is_refused_and_nobody_is_asked() -> None:
+def test_key_with_a_passphrase_is_refused_without_prompting() -> None:
     ours = trustme.CA().issue_cert("client")
     key = serialization.load_pem_private_key(ours.private_key_pem.bytes(), None).private_bytes(
         serialization.Encoding.PEM,
         serialization.PrivateFormat.PKCS8,
         serialization.BestAvailableEncryption(b"not-a-secret"),
     )
-    known = NodeCredentials(certificate=ours.cert_chain_pems[0].bytes().decode(), key=key.decode())
+    credentials = NodeCredentials(
+        certificate=ours.cert_chain_pems[0].bytes().decode(), key=key.decode()
+    )
     with pytest.raises(MissingResource, match="not have a passphrase"):
-        Access(lambda: known, tls=True).refresh()
+        Access(lambda: credentials, tls=True).refresh()
 
 
-def test_a_rotation_is_read_at_once_when_it_is_expected():
+def test_expect_rotation_makes_the_next_refresh_reread_the_credentials():
     versions = [NodeCredentials(token="old")]
     access = Access(lambda: versions[-1])
     access.refresh()
@@ -54,7 +56,7 @@ def test_a_rotation_is_read_at_once_when_it_is_expected():
     assert (access.security.token, access.security.old_token) == ("Bearer new", "Bearer old")
 
 
-def test_a_previous_authority_that_cannot_be_read_is_left_out():
+def test_previous_ca_is_also_trusted_unless_it_is_malformed():
     new, old = (trustme.CA().cert_pem.bytes().decode() for _ in range(2))
     each = (NodeCredentials(ca=new, previous=NodeCredentials(ca=one)) for one in (old, "junk"))
     assert [len(build_tls_context(one).get_ca_certs()) for one in each] == [2, 1]

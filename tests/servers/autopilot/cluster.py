@@ -1,4 +1,7 @@
-"""Real Consul or Nomad servers on a loopback block of their own. No client agent ever runs."""
+"""Runs real Consul or Nomad servers on their own block of loopback addresses.
+
+No client agents are started.
+"""
 
 from __future__ import annotations
 
@@ -27,14 +30,14 @@ from tests.servers.bench import leader, until
 ROOT = Path(__file__).parents[3]
 AUTOPILOT = "operator/autopilot/configuration"
 MANAGEMENT = "2b778dd9-f5f1-6f29-b4b4-9a5fa948757a"
-"""The tests' own token."""
+"""The ACL token with all permissions."""
 
 
 def program(name, version=""):
-    """The server's binary. Skips the test if it is missing."""
+    """Return the path of the server's binary, or skip the test if it is missing."""
     folder = Path(os.environ.get("QUORUMSHIFT_TEST_SERVERS", ""), f"{name}-{version}", "bin")
-    found = shutil.which(name, path=folder if version else None)
-    return found or pytest.skip(f"{name} {version} is missing: run scripts/servers.sh")
+    path = shutil.which(name, path=folder if version else None)
+    return path or pytest.skip(f"{name} {version} is missing: run scripts/servers.sh")
 
 
 def consul(address, peers, slowness):
@@ -68,11 +71,18 @@ def nomad(address, peers, slowness):
 
 
 class AutopilotBench:
-    """A ``RaftBench`` of real servers. Autopilot removes no dead one, so that the tests can."""
+    """A ``RaftBench`` of real servers. ``control`` is the adapter under test.
+
+    Autopilot's dead server cleanup is disabled, so that the tests can remove dead servers.
+    """
 
     def __init__(self, name, directory, *, secured=False, version="", size=3, slowness=1, more=()):
-        """``secured``: with ACLs, and TLS with client certificates. ``slowness``: multiplies Raft's
-        timeouts. ``more``: options of each server that starts."""
+        """Start the servers.
+
+        ``secured``: enable ACLs, and TLS with client certificates.
+        ``slowness``: the multiplier for Raft's timeouts.
+        ``more``: extra configuration for each server that starts.
+        """
         self.more = dict(more)
         self._slowness = slowness
         self.name, self.kind = name, registry.server_kind(name)
@@ -87,16 +97,16 @@ class AutopilotBench:
             self.boot(address, self.voters)
 
     def access(self, token):
-        known = NodeCredentials(token=token)
+        credentials = NodeCredentials(token=token)
         if self._authority:
             issued = self._authority.issue_cert("client.example")
-            known = replace(
-                known,
+            credentials = replace(
+                credentials,
                 ca=self._authority.cert_pem.bytes().decode(),
                 certificate=issued.cert_chain_pems[0].bytes().decode(),
                 key=issued.private_key_pem.bytes().decode(),
             )
-        access = Access(lambda: known, tls=bool(self._authority))
+        access = Access(lambda: credentials, tls=bool(self._authority))
         access.refresh()
         return access
 
@@ -109,40 +119,40 @@ class AutopilotBench:
             body, first = {"BootstrapSecret": MANAGEMENT}, self.voters[0]
 
             def bootstrapped():
-                """It succeeds only once, and that answer may have come too late."""
+                """Bootstrap succeeds only once and may time out, so test the token instead."""
                 self.call(first, "POST", "acl/bootstrap", body)
                 return self.call(first, "GET", "acl/tokens")
 
             until(self, "ACLs", bootstrapped)
         self.wait_whole(self.voters)
-        # The first leader takes writes before it has stored them, and answers 500 until then.
+        # The first leader accepts writes early, but returns 500 until it stores these settings.
         until(self, "Autopilot's settings", lambda: self.call(self.voters[0], "GET", AUTOPILOT))
         if self.name == "nomad":
             until(self, "the keyring", self._has_key)
 
     def _has_key(self):
-        """Nomad's first leader makes it in the background, and refuses variables until then."""
+        """Return whether Nomad has created its encryption key. It rejects variables until then."""
         keys = self.call(self.voters[0], "GET", "operator/keyring/keys")
         return keys and keys.body
 
     def wait_whole(self, addresses):
-        """Wait until exactly these vote, and all know it."""
+        """Wait until exactly these servers are healthy voters and agree on the member list."""
 
         def whole():
             view = self.control.observe(addresses)
             ids = {member.raft_id for member in view.members}
-            well = [
-                one
-                for one in view.reports.values()
-                if one.voters == ids and not one.unhealthy_reason
+            healthy = [
+                report
+                for report in view.reports.values()
+                if report.voters == ids and not report.unhealthy_reason
             ]
             confirmed = view.membership is MemberListSource.CONFIRMED
-            return confirmed and leader(view) and len(well) == len(ids) == len(addresses)
+            return confirmed and leader(view) and len(healthy) == len(ids) == len(addresses)
 
         until(self, "a whole cluster", whole)
 
     def boot(self, address, peers=(), version=""):
-        """Start a server. Without ``peers`` it waits until somebody joins it."""
+        """Start a server. Without ``peers``, it waits to be joined to a cluster."""
         settings = {
             "data_dir": str(self.directory / address),
             "bind_addr": address,
@@ -164,11 +174,11 @@ class AutopilotBench:
         )
 
     def _secured(self, address):
-        authority, pair = self.directory / "ca.pem", self.directory / f"{address}.pem"
-        self._authority.cert_pem.write_to_path(authority)
+        ca_file, pair = self.directory / "ca.pem", self.directory / f"{address}.pem"
+        self._authority.cert_pem.write_to_path(ca_file)
         issued = self._authority.issue_cert(address)
         pair.write_bytes(issued.cert_chain_pems[0].bytes() + issued.private_key_pem.bytes())
-        files = {"ca_file": str(authority), "cert_file": str(pair), "key_file": str(pair)}
+        files = {"ca_file": str(ca_file), "cert_file": str(pair), "key_file": str(pair)}
         if self.name == "nomad":
             tls = {"http": True, "verify_https_client": True, **files}
             return {"acl": {"enabled": True}, "tls": tls}
@@ -182,22 +192,22 @@ class AutopilotBench:
         }
 
     def token(self, rules):
-        """A new token with these rules."""
-        at, name = self.voters[0], uuid.uuid4().hex
+        """Create an ACL token with these rules, and return its secret."""
+        address, name = self.voters[0], uuid.uuid4().hex
         policy = {"Name": name, "Rules": rules}
         if self.name == "nomad":
-            assert self.call(at, "PUT", f"acl/policy/{name}", policy)
+            assert self.call(address, "PUT", f"acl/policy/{name}", policy)
             token = {"Type": "client", "Policies": [name]}
         else:
-            # It begins with the ACL system of older versions, which has no policies.
-            until(self, "policies", lambda: self.call(at, "PUT", "acl/policy", policy))
+            # Consul starts in legacy ACL mode, which has no policies.
+            until(self, "policies", lambda: self.call(address, "PUT", "acl/policy", policy))
             token = {"Policies": [{"Name": name}]}
-        secret = self.call(at, "PUT", "acl/token", token).body["SecretID"]
+        secret = self.call(address, "PUT", "acl/token", token).body["SecretID"]
         self.wait_whole(self.voters)
         return secret
 
     def call(self, address, method, path, body=None, seconds=2.0):
-        """The response if it is 200; otherwise ``None``."""
+        """Call the HTTP API, and return the response, or ``None`` if the call fails."""
         request = (f"/v1/{path}", body or {}, seconds, self._access.security, method)
         try:
             response = http.post(address, self.port, *request, strict=False)
@@ -210,10 +220,11 @@ class AutopilotBench:
         return bool(self.call(via, "PUT", path, {"Items": {"value": value}}))
 
     def read(self, key, via):
-        found = self.call(via, "GET", f"kv/{key}?raw" if self.name == "consul" else f"var/{key}")
-        return found and found.body["Items"]["value"]
+        response = self.call(via, "GET", f"kv/{key}?raw" if self.name == "consul" else f"var/{key}")
+        return response and response.body["Items"]["value"]
 
     def spare(self, number):
+        """Return an address for an additional server."""
         return self._block.task(len(self.voters) + number)
 
     def crash(self, address):

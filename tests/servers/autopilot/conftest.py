@@ -1,3 +1,5 @@
+"""Fixtures that run real Consul and Nomad clusters."""
+
 import contextlib
 
 import pytest
@@ -7,6 +9,7 @@ from tests.servers.autopilot.cluster import AutopilotBench
 
 @pytest.fixture(scope="module", params=["consul", "nomad"])
 def name(request):
+    """Run the test once for Consul and once for Nomad."""
     return request.param
 
 
@@ -20,7 +23,7 @@ def shared(name, tmp_path_factory):
 
 @pytest.fixture
 def start(tmp_path):
-    """Starts a cluster for one test."""
+    """Yield a function that starts a cluster for the duration of one test."""
     with contextlib.ExitStack() as exits:
 
         def started(name, **options):

@@ -1,4 +1,8 @@
-"""The client against real Consul and Nomad servers."""
+"""Tests the Autopilot adapter against real Consul and Nomad servers.
+
+``bench`` is a running cluster, and ``bench.control`` is the adapter. A member list is ``CONFIRMED``
+if a quorum has committed it, and ``LOCAL`` if it is only one server's view.
+"""
 
 import gzip
 import subprocess
@@ -24,7 +28,7 @@ from tests.servers.restore_script import script
 @pytest.mark.parametrize(
     "server", [pytest.param(one, marks=pytest.mark.seam(one)) for one in ("consul", "nomad")]
 )
-def test_the_list_is_confirmed_by_a_write_that_changes_no_setting(start, server):
+def test_member_list_is_confirmed_by_a_write_that_changes_no_setting(start, server):
     bench = start(server, size=1)
     (at,) = bench.voters
     settings, before = bench.call(at, "GET", AUTOPILOT).body, bench.control.observe([at])
@@ -35,7 +39,7 @@ def test_the_list_is_confirmed_by_a_write_that_changes_no_setting(start, server)
     assert view.reports[at].last_index > before.reports[at].last_index
     assert bench.call(at, "GET", AUTOPILOT).body == settings
     assert "bootstrap_expect" in " ".join(view.warnings)
-    # The others may be the real cluster.
+    # A lone server can't confirm the list, because the unreachable task may be the real cluster.
     assert bench.control.observe([at, bench.spare(0)]).membership is MemberListSource.LOCAL
 
 
@@ -49,12 +53,12 @@ def test_the_list_is_confirmed_by_a_write_that_changes_no_setting(start, server)
         contract.test_the_leader_is_not_removed,
     ],
 )
-def test_the_contract_without_changes(shared, case):
+def test_adapter_passes_the_contract_tests_that_leave_the_cluster_unchanged(shared, case):
     case(shared)
 
 
 @pytest.mark.slow
-def test_another_product_is_refused_by_name(shared):
+def test_wrong_dialect_is_reported_as_unsupported(shared):
     other = {"consul": "nomad", "nomad": "consul"}[shared.name]
     kind = registry.server_kind(other)
     view = AutopilotRaft(kind, shared.port, Access(), kind.full_capabilities).observe(shared.voters)
@@ -72,12 +76,12 @@ def test_another_product_is_refused_by_name(shared):
         contract.test_without_quorum_nothing_is_confirmed_and_nothing_changes,
     ],
 )
-def test_the_contract_with_crashes(start, name, case):
+def test_adapter_passes_the_contract_tests_that_crash_servers(start, name, case):
     case(start(name))
 
 
 @pytest.mark.slow
-def test_a_removal_that_is_not_committed_is_not_confirmed(start, name):
+def test_member_list_with_an_uncommitted_removal_is_not_confirmed(start, name):
     """The leader's lease lasts two seconds, in which it lists the removal and claims to lead."""
     bench = start(name, slowness=4)
     before = bench.control.observe(bench.voters)
@@ -103,7 +107,7 @@ READ_ONLY = {
 
 @pytest.mark.slow
 def test_a_removed_consul_leaves_even_if_connecting_is_slow(start, monkeypatch):
-    """As with TLS from a small function. A server that stays is added again."""
+    """TLS from a small Lambda function is slow. A server that doesn't leave is added again."""
     bench, connect = start("consul"), http.connect
     view = bench.control.observe(bench.voters)
     old = next(one for one in bench.voters if one != leader(view))
@@ -118,7 +122,7 @@ def test_a_removed_consul_leaves_even_if_connecting_is_slow(start, monkeypatch):
 
 
 @pytest.mark.slow
-def test_a_server_is_replaced_with_tls_and_the_least_rights(start, name, tmp_path):
+def test_server_is_replaced_with_tls_and_minimal_acl_permissions(start, name, tmp_path):
     bench = start(name, secured=True)
     via, new = bench.voters, bench.spare(0)
     no_changes = READ_ONLY[name].replace('"read"', '"write"', 1)
@@ -184,7 +188,7 @@ def test_the_command_that_recover_prints_restores_a_snapshot(start, name, tmp_pa
 
 
 @pytest.mark.slow
-def test_a_non_voter_is_a_voter_with_a_complaint_and_a_lone_leader_is_left_out(start, name):
+def test_non_voter_is_an_unhealthy_member_and_a_separate_cluster_is_excluded(start, name):
     bench = start(name)
     via, new, lone = bench.voters, bench.spare(0), bench.spare(1)
     settings = {**bench.call(via[0], "GET", AUTOPILOT).body, "LastContactThreshold": "1ns"}
@@ -209,7 +213,9 @@ def test_a_non_voter_is_a_voter_with_a_complaint_and_a_lone_leader_is_left_out(s
 
 
 @pytest.mark.slow
-def test_raft_check_changes_members_and_names_the_traps(start, name, capsys):
+def test_raft_check_adds_and_removes_a_server_and_warns_about_leave_on_terminate(
+    start, name, capsys
+):
     bench = start(name)
     bench.boot(bench.spare(0))
     urls = [f"{address}:{bench.port}" for address in bench.voters]
@@ -224,7 +230,7 @@ def test_raft_check_changes_members_and_names_the_traps(start, name, capsys):
 
 
 @pytest.mark.slow
-def test_a_nomad_that_skips_releases_is_unhealthy_and_the_others_are_not(start):
+def test_nomad_server_more_than_two_releases_ahead_is_unhealthy(start):
     bench = start("nomad", version="1.7.7")
     near, far = bench.spare(0), bench.spare(1)
     bench.boot(near, version="1.9.7")

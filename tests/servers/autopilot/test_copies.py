@@ -1,4 +1,8 @@
-"""The copies of Consul and Nomad are compared, and a snapshot gives a new cluster the data."""
+"""Tests comparing the data on Consul and Nomad servers, and restoring their snapshots.
+
+Each server's keys are listed twice. In the result, ``odd`` holds the servers that differ from the
+others, and ``unread`` holds those that couldn't be compared.
+"""
 
 import itertools
 import json
@@ -18,14 +22,14 @@ from tests.servers.autopilot.cluster import LEAST, program
 from tests.servers.bench import leader, until
 
 ADDRESS = ("ADDR", "HTTP_ADDR")
-"""How the variable ends in which Nomad, and Consul, look for the server."""
+"""The suffixes of the environment variables that hold Nomad's and Consul's server address."""
 
 
 @given(
     st.lists(st.sampled_from("abc"), max_size=8),
     st.lists(st.tuples(st.integers(0, 8), st.integers(0, 8)), min_size=2, max_size=5),
 )
-def test_sound_copies_never_differ_wherever_they_are_read(log, points):
+def test_replicas_of_the_same_log_never_differ_at_any_read_index(log, points):
     """Each entry of the log creates a key, or deletes it."""
 
     def at(index):
@@ -37,20 +41,32 @@ def test_sound_copies_never_differ_wherever_they_are_read(log, points):
 
 
 def reads(**servers):
-    """Each server's two reads, as "INDEX KEYS"."""
-    listed = {
-        at: [Listing(int(one.split()[0]), frozenset(one.split()[1])) for one in own.split(",")]
-        for at, own in servers.items()
+    """Compare servers, given two reads of each.
+
+    ``x="2 ab, 4 abcd"`` means that server x had keys a and b at Raft index 2, and a to d at index
+    4.
+    """
+    listings = {
+        server: [
+            Listing(int(text.split()[0]), frozenset(text.split()[1])) for text in pair.split(",")
+        ]
+        for server, pair in servers.items()
     }
-    return reading_of("keys", [{at: own[n] for at, own in listed.items()} for n in (0, 1)])
+    return reading_of(
+        "keys",
+        [
+            {server: pair[round_index] for server, pair in listings.items()}
+            for round_index in (0, 1)
+        ],
+    )
 
 
-def test_what_changes_meanwhile_is_left_out():
+def test_keys_that_change_between_the_reads_are_not_a_difference():
     reading = reads(x="2 ab, 4 abcd", y="1 a, 3 abc", z="3 abc, 5 bcd")
     assert (reading.differs, reading.unread) == (False, {})
 
 
-def test_a_copy_that_lacks_a_key_at_the_same_index_is_odd_and_one_behind_is_unread():
+def test_replica_missing_a_key_differs_and_a_lagging_replica_is_not_compared():
     assert reads(x="3 abc, 4 abcd", y="2 ab, 3 abc", z="3 bc, 5 bcde").odd == {"z"}
     behind = reads(x="3 abc, 3 abc", y="3 abc, 3 abc", z="1 a, 1 a")
     assert (behind.differs, [*behind.unread]) == (False, ["z"])
@@ -61,12 +77,14 @@ def saved(bench, address, query=""):
     """Have this server save a snapshot, and return the folder in which it keeps it."""
     path = f"{bench.kind.snapshot}{query}"
     assert bench.call(address, "GET", path, seconds=30)
-    folders = (one.parent for one in (bench.directory / address).rglob("state.bin"))
-    return max(folders, key=lambda one: int(one.name.split("-")[1]))
+    folders = (file.parent for file in (bench.directory / address).rglob("state.bin"))
+    return max(folders, key=lambda folder: int(folder.name.split("-")[1]))
 
 
 @pytest.mark.slow
-def test_load_is_no_difference_and_a_copy_that_lost_keys_is_named(start, name, tmp_path):
+def test_compare_tolerates_concurrent_writes_and_identifies_a_replica_that_lost_keys(
+    start, name, tmp_path
+):
     bench = start(name)
     first = leader(bench.control.observe(bench.voters))
     odd = next(one for one in bench.voters if one != first)
@@ -114,7 +132,7 @@ def test_load_is_no_difference_and_a_copy_that_lost_keys_is_named(start, name, t
 
 
 @pytest.mark.slow
-def test_keys_that_are_hidden_or_too_many_are_not_compared(start, monkeypatch):
+def test_keys_are_not_compared_without_read_permission_or_above_the_size_limit(start, monkeypatch):
     bench = start("consul", secured=True, size=1)
     assert bench.write("key", "1", bench.voters[0])
     for more, expected in (("", "unsupported"), ('\nkey_prefix "" { policy = "read" }', "agree")):
@@ -126,7 +144,7 @@ def test_keys_that_are_hidden_or_too_many_are_not_compared(start, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("server", "version"), [("consul", ""), ("nomad", ""), ("nomad", "1.7.7")])
-def test_a_snapshot_restores_into_a_new_cluster_or_a_warning_says_why_not(
+def test_snapshot_restores_into_a_new_cluster_unless_a_keyring_warning_was_reported(
     start, tmp_path, server, version
 ):
     old, new = (start(server, size=1, version=version) for _ in range(2))

@@ -1,4 +1,7 @@
-"""Real servers whose options restrict what we call: each is named, and no token is blamed."""
+"""Tests real Consul and Nomad servers with options that restrict the adapter's calls.
+
+Errors must mention the responsible option instead of blaming the ACL token.
+"""
 
 import contextlib
 import socket
@@ -23,7 +26,9 @@ pytestmark = pytest.mark.slow
         ("block_endpoints", "/v1/operator/raft"),
     ],
 )
-def test_consul_refuses_by_an_option(tmp_path, option, value):
+def test_consul_refusal_mentions_the_http_config_option_instead_of_the_token(
+    tmp_path, option, value
+):
     more = {"http_config": {option: [value]}}
     with contextlib.closing(AutopilotBench("consul", tmp_path, size=1, more=more)) as bench:
         until(bench, "a refusal", lambda: bool(bench.control.observe(bench.voters).unsupported))
@@ -48,25 +53,25 @@ def test_consul_refuses_by_an_option(tmp_path, option, value):
         ("nomad", {"region": "eu", "ports": {"rpc": 4657}}),
     ],
 )
-def test_options_of_place_and_port_hide_no_member(start, name, more):
+def test_all_members_are_found_with_a_custom_datacenter_region_or_port(start, name, more):
     bench = start(name, more=more)
     view = bench.control.observe(bench.voters)
     assert {one.address for one in view.members} == set(bench.voters)
     assert (view.unknown, view.unsupported) == ((), ())
 
 
-def test_a_blocked_snapshot_stops_nothing_else(start):
+def test_blocked_snapshot_endpoint_fails_snapshots_but_not_observations(start):
     bench = start("consul", size=1, more={"http_config": {"block_endpoints": ["/v1/snapshot"]}})
     assert bench.control.observe(bench.voters).unsupported == ()
     with pytest.raises(SnapshotFailed, match="block_endpoints"):
         list(AutopilotSnapshots(bench.kind, bench.port, Access()).snapshot(bench.voters[0], 9))
 
 
-def test_nomads_limit_of_connections_is_named_and_may_pass(start):
+def test_nomad_connection_limit_is_reported_as_a_temporary_problem(start):
     bench = start("nomad", size=1, more={"limits": {"http_max_conns_per_client": 3}})
     (at,) = bench.voters
     with contextlib.ExitStack() as others:
-        for _ in range(30):  # one that has just been closed may still count, and keep ours out
+        for _ in range(30):  # a just-closed connection may still count and block a new one
             others.enter_context(socket.create_connection((at, bench.port)))
             if (view := bench.control.observe([at])).unknown:
                 break
@@ -74,7 +79,7 @@ def test_nomads_limit_of_connections_is_named_and_may_pass(start):
     assert view.unsupported == ()
 
 
-def test_a_removed_nomad_that_still_runs_is_named(start):
+def test_removed_nomad_server_that_is_still_running_causes_a_warning(start):
     bench = start("nomad", slowness=4)
     view = bench.control.observe(bench.voters)
     gone = next(one for one in bench.voters if one != leader(view))
@@ -83,7 +88,7 @@ def test_a_removed_nomad_that_still_runs_is_named(start):
     assert f"{gone} was removed from the cluster but is still running" in warnings
 
 
-def test_a_server_that_asks_for_no_vote_is_not_promised_one(start):
+def test_server_configured_as_non_voting_is_reported_as_unhealthy(start):
     bench = start("consul")
     via, new = bench.voters, bench.spare(0)
     settings = {**bench.call(via[0], "GET", AUTOPILOT).body, "LastContactThreshold": "1ns"}

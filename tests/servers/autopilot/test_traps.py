@@ -1,4 +1,4 @@
-"""What is refused without a running server: versions, settings, and answers of other programs."""
+"""Tests the checks of Consul's versions, settings and API responses, without a real server."""
 
 import contextlib
 import gzip
@@ -18,8 +18,14 @@ HERE = "127.0.0.1"
 
 
 def verdicts(container, serving=None):
-    found = CONSUL.check_container(container, serving or container)
-    return ["refused" if one.blocks_deployment else "unsure" for one in found if one.fix]
+    """Check a new container against the current one (``serving``).
+
+    Return "refused" for each finding that blocks the deployment, and "unsure" for each warning.
+    """
+    findings = CONSUL.check_container(container, serving or container)
+    return [
+        "refused" if finding.blocks_deployment else "unsure" for finding in findings if finding.fix
+    ]
 
 
 @pytest.mark.parametrize(
@@ -35,7 +41,9 @@ def verdicts(container, serving=None):
         ("example.com/consul:3.0.0", "example.com/consul:1.0.0", []),
     ],
 )
-def test_versions_of_the_official_image(old, new, expected):
+def test_risky_version_change_of_the_official_image_is_refused_or_gets_a_warning(
+    old, new, expected
+):
     assert verdicts({"image": new}, {"image": old}) == expected
 
 
@@ -51,7 +59,9 @@ def test_versions_of_the_official_image(old, new, expected):
         ("agent", '{"bootstrap":true}', True),
     ],
 )
-def test_new_tasks_must_not_bootstrap_by_themselves(command, variable, refused):
+def test_settings_that_let_new_tasks_bootstrap_their_own_cluster_are_refused(
+    command, variable, refused
+):
     environment = [{"name": "CONSUL_LOCAL_CONFIG", "value": variable}]
     container = {"command": command.split(), "environment": environment}
     assert verdicts(container) == ["refused"] * refused
@@ -76,12 +86,15 @@ def status(build="1.7.3:", leaves=True, **raft):
 
 @contextlib.contextmanager
 def serving(*reads, write=False):
-    """Yield the port of a server that answers one read after the other, and the last for ever."""
-    left = list(reads)
+    """Yield a fake server's port. GETs return ``reads`` in order, and then repeat the last one.
+
+    ``write`` is the response to a PUT. The adapter's test write normally returns ``False``.
+    """
+    remaining = list(reads)
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self):
-            self.answer(left.pop(0) if left[1:] else left[0])
+            self.answer(remaining.pop(0) if remaining[1:] else remaining[0])
 
         def do_PUT(self):
             self.rfile.read(int(self.headers.get("Content-Length", 0)))
@@ -122,11 +135,11 @@ def observe(*reads, without=("transfer",), managed=True, **options):
         (b"<html>", "does not look like a Consul server"),
     ],
 )
-def test_what_cannot_be_worked_with_is_refused_by_name(answer, refusal):
+def test_old_version_old_protocol_or_unrecognized_response_is_unsupported(answer, refusal):
     assert refusal in " ".join(observe(answer).unsupported)
 
 
-def test_a_transfer_needs_a_release_that_has_one():
+def test_leadership_transfer_requires_consul_1_15():
     assert "raft.without" in observe(status("1.14.9"), without=()).unsupported[0]
     assert observe(status("1.15.0"), without=()).unsupported == ()
 
@@ -141,13 +154,16 @@ def test_a_transfer_needs_a_release_that_has_one():
         (status(latest_configuration="[]"), False, MemberListSource.LOCAL),
     ],
 )
-def test_nothing_may_change_around_the_write(second, write, membership):
+def test_member_list_is_confirmed_only_if_raft_state_is_unchanged_after_a_valid_write(
+    second, write, membership
+):
+    """The adapter reads the status, sends a test write, and reads the status again (``second``)."""
     assert observe(status(), second, write=write).membership is membership
 
 
 @pytest.mark.parametrize("leaves", [False, True])
 @pytest.mark.parametrize("managed", [False, True])
-def test_servers_should_leave_when_they_are_stopped(managed, leaves):
+def test_disabled_leave_on_terminate_causes_a_warning(managed, leaves):
     assert bool(observe(status(leaves=leaves), managed=managed).warnings) is not leaves
 
 

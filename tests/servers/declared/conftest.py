@@ -1,3 +1,5 @@
+"""Fixtures for the tests of declared servers."""
+
 import pytest
 
 from quorumshift.servers.kafka import Kafka

@@ -1,4 +1,4 @@
-"""TODO"""
+"""A local HTTP server that stands in for a declared server's node."""
 
 from __future__ import annotations
 
@@ -31,9 +31,9 @@ class Node(BaseHTTPRequestHandler):
         self.server.key = self.headers["X-Key"]
         if self.path == "/dropped":
             return
-        status, kind, text = ANSWERS.get(self.path.partition("?")[0], self.server.otherwise)
+        status, content_type, text = ANSWERS.get(self.path.partition("?")[0], self.server.otherwise)
         self.send_response(status)
-        self.send_header("Content-Type", kind)
+        self.send_header("Content-Type", content_type)
         self.end_headers()
         self.wfile.write(text.encode())
 
@@ -45,6 +45,15 @@ class Node(BaseHTTPRequestHandler):
 
 @contextlib.contextmanager
 def serving():
+    """Run the server and yield it, with these extra attributes:
+
+    ``address``: its host and port.
+    ``asked``: the method, path, body and Authorization header of each request.
+    ``key``: the last request's X-Key header.
+    ``otherwise``: the status, content type and body for unknown paths.
+
+    A request for ``/dropped`` gets no response.
+    """
     with ThreadingHTTPServer(("127.0.0.1", 0), Node) as server:
         server.asked, server.otherwise = [], (404, JSON, "{}")
         server.address = f"127.0.0.1:{server.server_port}"

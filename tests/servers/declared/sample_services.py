@@ -1,4 +1,4 @@
-"""TODO"""
+"""Fake AWS accounts with ECS services, for testing ``init`` and ``doctor`` on declared servers."""
 
 import json
 import re
@@ -9,16 +9,18 @@ from tests.engines.rolling.configuration_files import NODES
 
 
 def printed(account, file):
-    page = run(account, file, "doctor")[1]
-    (lines,) = re.findall(r"in containerDefinitions:\n((?: +\{.*\n)+)", page)
+    """Run ``doctor``, and return the container definitions that it prints and its whole output."""
+    output = run(account, file, "doctor")[1]
+    (lines,) = re.findall(r"in containerDefinitions:\n((?: +\{.*\n)+)", output)
     assert not re.search(r"[$%]\{", lines), "Terraform would fill that in"
-    return json.loads(f"[{lines}]"), " ".join(page.split())
+    return json.loads(f"[{lines}]"), " ".join(output.split())
 
 
 ALL = f"main/{','.join(NODES)}"
 
 
 def running(image, port):
+    """Return an account with one service per node, each of which runs ``image``."""
     account = RollingAccount(*NODES)
     for name in NODES:
         account.app_of(name).update(image=image, portMappings=[{"containerPort": port}])
@@ -26,9 +28,13 @@ def running(image, port):
 
 
 def one_service(count=3, image="acme/own:1", ports=(), least=66, most=100, **container):
+    """Return an account whose service ``db`` runs ``count`` nodes.
+
+    ``least`` and ``most`` are its ``minimumHealthyPercent`` and ``maximumPercent``.
+    """
     account = RollingAccount("db")
-    mapped = [{"containerPort": port} for port in ports]
-    account.app_of("db").update(image=image, portMappings=mapped, environment=[])
+    port_mappings = [{"containerPort": port} for port in ports]
+    account.app_of("db").update(image=image, portMappings=port_mappings, environment=[])
     account.app_of("db").update(container)
     account.services["db"]["desiredCount"] = count
     account.services["db"]["deploymentConfiguration"].update(

@@ -1,4 +1,8 @@
-"""A server without HTTP: what its containers mean, and what ``init`` and ``doctor`` say of them."""
+"""Tests declared servers that are checked by sidecar containers instead of over HTTP.
+
+The health of the ``ready``, ``spare`` and ``leader`` sidecars shows whether a node is ready, is
+safe to stop, and is the leader. A report's ``needed`` is the reason why the node must not stop.
+"""
 
 import subprocess
 
@@ -35,22 +39,23 @@ def old(*, healthy=True):
 
 
 def new(*healthy):
+    """Return a task at address "new" in which only the named sidecars are healthy."""
     return Task("", "new", Colour.GREEN, True, healthy=healthy, containers=(*TABLE.containers,))
 
 
 @pytest.mark.parametrize("healthy", [True, False])
-def test_a_task_from_before_the_containers_is_as_healthy_as_ecs_says(healthy):
+def test_task_without_sidecars_falls_back_to_its_ecs_health_status(healthy):
     found = reports(old(healthy=healthy), new())
     assert bool(found["old"].unhealthy_reason) == (not healthy)
     assert found["new"].unhealthy_reason
 
 
-def test_a_task_from_before_the_containers_is_spared_on_the_word_of_those_that_have_them():
+def test_task_without_sidecars_may_stop_unless_another_tasks_spare_sidecar_fails():
     assert reports(old())["old"].needed == reports(old(), new("ready", "spare"))["old"].needed == ""
     assert "spare container as healthy on new" in reports(old(), new("ready"))["old"].needed
 
 
-def test_a_node_leads_only_if_that_container_is_healthy():
+def test_node_is_the_leader_only_if_its_leader_sidecar_is_healthy():
     tasks = (old(), new("ready"), new("ready", "leader"))
     assert [reports(task)[task.address].leader for task in tasks] == [None, None, "new"]
 
@@ -59,7 +64,7 @@ def test_a_node_leads_only_if_that_container_is_healthy():
     ("image", "port"),
     [("redis:7.4", 6379), ("valkey/valkey:9.0", 6379), ("mongo:8.0", 27017), ("kafka:4.1", 9092)],
 )
-def test_doctor_is_content_with_the_containers_that_it_prints(file, image, port):
+def test_doctor_passes_once_its_suggested_sidecars_are_added(file, image, port):
     account = running(image, port)
     account.init(file, ALL)
     containers, _ = printed(account, file)
@@ -75,7 +80,7 @@ def test_doctor_is_content_with_the_containers_that_it_prints(file, image, port)
     assert "deployment/containers" not in checks
 
 
-def test_no_plain_secret_is_printed(file):
+def test_suggested_sidecars_do_not_include_plaintext_secrets(file):
     account = running("redis:7.4", 6379)
     for name in NODES:
         account.app_of(name).update(
@@ -88,7 +93,7 @@ def test_no_plain_secret_is_printed(file):
     assert "password to each container as REDISCLI_AUTH" in page
 
 
-def test_on_a_bridge_a_container_gets_a_link_and_memory_of_its_own(file):
+def test_suggested_sidecar_gets_a_link_and_a_memory_reservation_in_bridge_mode(file):
     account = running("redis:7.4", 6379)
     account.init(file, ALL)
     for definition in account.definitions.values():
@@ -119,11 +124,11 @@ def test_on_a_bridge_a_container_gets_a_link_and_memory_of_its_own(file):
         ("", False),
     ],
 )
-def test_a_sign_of_life_is_told_from_a_question(command, only_alive):
+def test_liveness_commands_are_distinguished_from_readiness_checks(command, only_alive):
     assert is_liveness_command(command) is only_alive
 
 
-def test_a_ping_is_not_drafted_as_ready_and_fails_doctor_in_an_older_file(file):
+def test_init_and_doctor_do_not_accept_a_ping_as_the_readiness_check(file):
     account = one_service(ports=(7000,), healthCheck=PING)
     agent = {"name": "datadog", "image": "agent:7", "healthCheck": {"command": ["CMD", "health"]}}
     account.definitions["db"]["containerDefinitions"].append(agent)
@@ -142,7 +147,7 @@ def test_a_ping_is_not_drafted_as_ready_and_fails_doctor_in_an_older_file(file):
 
 
 @pytest.mark.parametrize(("image", "is_stored"), [("kafka:4.1", False), ("mongo:8.0", True)])
-def test_the_key_for_the_leader_is_stored_only_if_it_is_used(file, image, is_stored):
+def test_leader_container_key_is_stored_only_if_the_preset_uses_it(file, image, is_stored):
     running(image, 1).init(file, ALL)
     stored = as_stored(load(file))
     assert ("leader_container" in stored) is is_stored
@@ -160,13 +165,13 @@ def test_the_key_for_the_leader_is_stored_only_if_it_is_used(file, image, is_sto
         ("mongodb", "mongo:8.0.1", "mongo:8.0.23", False),
     ],
 )
-def test_which_upgrades_go_one_way(server, before, after, one_way):
+def test_irreversible_upgrades_are_recognized_from_image_tags(server, before, after, one_way):
     versions = (Version("", (Image("app", image),)) for image in (before, after))
     assert IRREVERSIBLE_UPGRADES[server].covers(*versions) is one_way
 
 
 @pytest.mark.parametrize("version", program.Version)
-def test_the_check_of_the_selftest_is_drafted_as_ready(file, version):
+def test_init_uses_the_selftest_health_check_which_fails_only_for_the_bad_version(file, version):
     node, _ = program.Program("shell", 0).build_task_definition("db", version)[
         "containerDefinitions"
     ]

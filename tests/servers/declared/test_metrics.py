@@ -1,4 +1,4 @@
-"""``members`` can read a node count from Prometheus metrics."""
+"""Tests that ``raft.declared.members`` can read a node count from Prometheus metrics."""
 
 import pytest
 

@@ -1,4 +1,5 @@
-"""An index without replicas keeps its node if the next revision moves the data directory."""
+"""Tests that a node with an unreplicated index stays if the next revision moves its data
+directory."""
 
 import pytest
 
@@ -20,7 +21,9 @@ OLD = Storage({"/data": "volume"}, ("/data/old",), "search")
         ("healthy", "/data/new", False),
     ],
 )
-def test_only_a_move_of_unreplicated_data_waits(preset, situation, directory, must_stay):
+def test_node_must_stay_only_if_it_has_unreplicated_data_and_the_directory_changes(
+    preset, situation, directory, must_stay
+):
     change = StorageChange(OLD, OLD._replace(directories=(directory,)))
     task = Task("", NODE, Colour.BLUE, True, 1.0, storage_change=change)
     nodes = ReplayedNodes(declaration_of(preset), responses_in(preset, situation))
@@ -28,7 +31,7 @@ def test_only_a_move_of_unreplicated_data_waits(preset, situation, directory, mu
     assert bool(report.needed) == report.loses_data == must_stay
 
 
-def test_a_preset_that_drains_its_nodes_runs_the_same_check_after_the_drain(preset):
+def test_preset_for_empty_disks_checks_for_unreplicated_shards_after_draining(preset):
     draining = declaration_of(preset, empty_disks=True)
     assert HAS_NO_ONLY_COPY in draining.drained.splitlines()
     assert not keeps_shards_in_place(draining)

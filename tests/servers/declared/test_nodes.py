@@ -1,4 +1,9 @@
-"""A declaration against real HTTP servers: the client, and ``quorumshift raft check``."""
+"""Tests ``[raft.declared]`` checks and ``quorumshift raft check`` against a local HTTP server.
+
+The server's responses are in ``fake_node.py``; for example, ``/ready`` returns 200, ``/busy`` 503
+and ``/secret`` 401. The ``spare`` check asks whether a node is safe to stop, and a report's
+``needed`` is the reason why it isn't. The check syntax is described in docs/servers/any-server.md.
+"""
 
 from __future__ import annotations
 
@@ -33,8 +38,8 @@ def node():
 
 
 def client(node, credentials=NodeCredentials, **keys):
-    port, can = node.server_port, KIND.full_capabilities
-    return DeclaredNodes(Declaration(**keys), port, Access(credentials), can)
+    port, capabilities = node.server_port, KIND.full_capabilities
+    return DeclaredNodes(Declaration(**keys), port, Access(credentials), capabilities)
 
 
 @pytest.mark.parametrize(
@@ -70,14 +75,14 @@ def client(node, credentials=NodeCredentials, **keys):
         ("/wrong", "unknown path"),
     ],
 )
-def test_a_node_is_ready_only_by_the_declared_answer(node, ready, complaint):
+def test_node_is_healthy_only_if_the_response_matches_the_ready_check(node, ready, complaint):
     said = client(node, ready=ready).observe([node.address]).reports[node.address].unhealthy_reason
     assert bool(said) == bool(complaint), said
     assert complaint in said, said
 
 
 @pytest.mark.parametrize(("spare", "needed"), [("/ready", False), ("/busy", True), ("/x", True)])
-def test_only_a_yes_spares_a_node(node, spare, needed):
+def test_node_may_stop_only_if_its_spare_check_passes(node, spare, needed):
     view = client(node, ready="/ready", spare=spare).observe([node.address])
     assert bool(view.reports[node.address].needed) == needed
 
@@ -108,20 +113,20 @@ def test_container_health_needs_no_request_and_no_secret(node):
     ("known", "header"),
     [({"username": "a", "password": "b"}, "Basic YTpi"), ({"token": "t"}, "Bearer t")],
 )
-def test_the_secret_is_sent(node, known, header):
+def test_credentials_are_sent_in_the_authorization_header(node, known, header):
     client(node, lambda: NodeCredentials(**known), ready="/ready").observe([node.address])
     assert node.asked[0][3] == header
 
 
 @pytest.mark.parametrize(("path", "sent"), [("/ready", 1), ("/secret", 2)])
-def test_its_previous_version_is_sent_only_after_a_refusal(node, path, sent):
+def test_previous_credentials_are_tried_only_after_a_401(node, path, sent):
     known = NodeCredentials("", "", "", "a", "b", previous=NodeCredentials("", "", "", "a", "c"))
     client(node, lambda: known, ready=path).observe([node.address])
     assert [one[3] for one in node.asked] == ["Basic YTpi", "Basic YTpj"][:sent]
 
 
 @pytest.mark.seam("declared")
-def test_drain_goes_to_its_node_and_done_to_the_first_that_takes_it(node):
+def test_drain_is_sent_to_the_node_and_done_to_the_first_reachable_node(node):
     keys = {"drain": 'PUT /ready {"at": "{address}"}', "done": "POST /empty"}
     nodes = client(node, ready="/ready", **keys)
     nodes.drain(node.address, [])
@@ -131,12 +136,12 @@ def test_drain_goes_to_its_node_and_done_to_the_first_that_takes_it(node):
 
 
 @pytest.mark.parametrize(("path", "error"), [("/busy", Transient), ("/wrong", ChangeRefused)])
-def test_a_request_that_fails_is_named(node, path, error):
+def test_failed_done_request_error_includes_the_key_and_the_request(node, path, error):
     with pytest.raises(error, match=f"raft.declared.done: POST {path} returned"):
         client(node, ready="/ready", done=f"POST {path}").done([node.address])
 
 
-def test_a_no_of_spare_has_the_servers_own_reason(node):
+def test_failed_spare_check_quotes_the_servers_reason(node):
     nodes = client(node, ready="/ready", spare="/critical unless queues[].name")
     assert '["jobs"]' in nodes.observe([node.address]).reports[node.address].needed
 
@@ -145,7 +150,9 @@ def test_a_no_of_spare_has_the_servers_own_reason(node):
     ("healthy", "containers", "needed"),
     [(("spare",), ("spare",), False), ((), ("spare",), True), ((), (), False)],
 )
-def test_spare_may_come_from_a_container_that_the_task_has(node, healthy, containers, needed):
+def test_unhealthy_spare_container_blocks_a_stop_only_if_the_task_has_that_container(
+    node, healthy, containers, needed
+):
     task = Task("a", node.address, Colour.BLUE, True, healthy=healthy, containers=containers)
     view = client(node, ready="/ready", spare_container="spare").observe_tasks([task])
     assert bool(view.reports[node.address].needed) == needed
@@ -162,24 +169,30 @@ def test_spare_may_come_from_a_container_that_the_task_has(node, healthy, contai
         ({"a": "x"}, "", ""),
     ],
 )
-def test_a_node_that_is_alone_or_elsewhere_is_named(answers, locked, outside):
+def test_find_stray_nodes_returns_nodes_that_are_alone_or_in_another_cluster(
+    answers, locked, outside
+):
+    """``answers`` maps each node to the member count, member list or cluster ID that it reports.
+
+    ``locked`` and ``outside`` (the expected result) have one letter per node.
+    """
     assert "".join(sorted(find_stray_nodes(answers, locked))) == outside
 
 
-def test_a_token_may_have_a_header_of_its_own(node):
+def test_token_header_replaces_the_authorization_header(node):
     nodes = client(node, lambda: NodeCredentials(token="t"), ready="/ready", token_header="X-Key")
     nodes.observe([node.address])
     assert (node.key, node.asked[0][3]) == ("t", None)
 
 
 @pytest.mark.parametrize(("ours", "sent"), [("true", ["/empty?id=leader"]), ("false", [])])
-def test_done_is_left_out_unless_its_condition_holds(node, ours, sent):
+def test_done_is_sent_only_if_done_if_passes(node, ours, sent):
     keys = {"id": "/state#/role", "done": "POST /empty?id={id}"}
     client(node, ready="/ready", done_if=f"/state#/ok = {ours}", **keys).done([node.address])
     assert [path for method, path, *_ in node.asked if method == "POST"] == sent
 
 
-def test_a_leader_hands_over_and_is_not_drained_while_it_leads(node):
+def test_leader_counts_as_undrained_and_drain_sends_the_handover_request(node):
     nodes = client(node, ready="/ready", leader="/state#/role = leader", handover="POST /empty")
     assert nodes.observe([node.address]).reports[node.address].undrained == "is still the leader"
     nodes.drain(node.address, [])
@@ -193,7 +206,7 @@ def test_a_leader_hands_over_and_is_not_drained_while_it_leads(node):
         *(("*.test", False), ("*.other.test", False), ("a.test,b.test", False)),
     ],
 )
-def test_each_node_may_have_a_certificate_of_its_own(node, name, trusted):
+def test_tls_name_matches_certificates_by_wildcard_or_list(node, name, trusted):
     authority, tls = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     authority.issue_cert("db-1.shop.test").configure_cert(tls)
     accept = node.get_request
@@ -212,10 +225,13 @@ def test_each_node_may_have_a_certificate_of_its_own(node, name, trusted):
         asyncio.run(connect())
 
 
-def check(node, tmp_path, capsys, table, *more):
+def check(node, tmp_path, capsys, table, *arguments):
+    """Return the exit code and output of ``raft check`` for a ``[raft.declared]`` table."""
     file = tmp_path / "api.toml"
     file.write_text(f'[raft]\ndialect = "declared"\n[raft.declared]\n{table}')
-    code = main(["raft", "check", "--dialect", "declared", "--api", str(file), node.address, *more])
+    code = main(
+        ["raft", "check", "--dialect", "declared", "--api", str(file), node.address, *arguments]
+    )
     return code, " ".join("".join(capsys.readouterr()).split())
 
 
@@ -244,7 +260,7 @@ def check(node, tmp_path, capsys, table, *more):
         ('ready = "/ready"\ndone = "POST /on {x"', 1, "not valid JSON"),
     ],
 )
-def test_raft_check_shows_each_request_and_names_each_mistake(
+def test_raft_check_prints_each_result_and_explains_configuration_errors(
     node, tmp_path, capsys, table, code, said
 ):
     ended, printed = check(node, tmp_path, capsys, table)
@@ -253,19 +269,19 @@ def test_raft_check_shows_each_request_and_names_each_mistake(
     assert "WARNING" not in printed, printed
 
 
-def test_a_ready_that_passes_for_any_path_gets_a_warning(node, tmp_path, capsys):
+def test_raft_check_warns_if_the_ready_check_passes_for_any_path(node, tmp_path, capsys):
     node.otherwise = ANSWERS["/ready"]
     assert "WARNING: GET /typo returned 200" in check(node, tmp_path, capsys, 'ready = "/typo"')[1]
 
 
 @pytest.mark.parametrize(("more", "sent"), [((), []), (["--change"], ["/empty", "/ready"])])
-def test_raft_check_drains_only_with_change(node, tmp_path, capsys, more, sent):
+def test_raft_check_drains_only_with_the_change_option(node, tmp_path, capsys, more, sent):
     table = 'ready = "/ready"\ndrain = "POST /empty"\ndone = "POST /ready"'
     assert check(node, tmp_path, capsys, table, *more)[0] == 0
     assert [path for method, path, *_ in node.asked if method == "POST"] == sent
 
 
-def test_raft_check_warns_of_a_container_beside_the_questions_that_it_tried(node, tmp_path, capsys):
+def test_raft_check_warns_that_container_checks_were_not_tested(node, tmp_path, capsys):
     code, said = check(node, tmp_path, capsys, 'ready = "/ready"\nspare_container = "spare"')
     assert code == 0
     assert "WARNING: not tested" in said
@@ -282,7 +298,7 @@ def test_raft_check_warns_of_a_container_beside_the_questions_that_it_tried(node
         ({}, {"state": "running", "tags": {"nofailover": True}}, ""),
     ],
 )
-def test_patroni_spares_no_node_in_a_pause_or_while_a_candidate_lags(
+def test_patroni_spare_check_fails_while_paused_or_while_a_failover_candidate_lags(
     node, cluster, replica, reason
 ):
     members = [{"name": "pg2", "role": "replica", "state": "streaming"} | replica]
@@ -296,14 +312,14 @@ def test_patroni_spares_no_node_in_a_pause_or_while_a_candidate_lags(
     assert reason in said.text
 
 
-def test_a_node_that_may_need_a_handover_is_kept_if_the_leader_check_gets_no_response(node):
+def test_node_must_stay_if_its_leader_check_gets_no_response(node):
     nodes = client(node, ready="/ready", leader="/dropped", handover="POST /empty")
     report = nodes.observe([node.address]).reports[node.address]
     assert report.needed.startswith("may be the leader: GET /dropped")
     assert not report.unhealthy_reason
 
 
-def test_a_refused_handover_has_the_servers_reason(node):
+def test_rejected_handover_error_quotes_the_servers_reason(node):
     node.otherwise = (412, HTML, "no good candidates")
     with pytest.raises(Transient, match="412 with 'no good candidates'"):
         client(node, leader="/ready", handover="POST /switchover").drain(node.address, [])

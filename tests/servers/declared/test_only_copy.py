@@ -1,4 +1,7 @@
-"""A configuration with the only-copy check of 0.4.0 to 0.6.0 gets a replacement that works."""
+"""Tests that a configuration with the broken OpenSearch check of 0.4.0 to 0.6.0 is offered a fix.
+
+The check is meant to keep a node running while it has the only copy of a shard.
+"""
 
 import re
 from dataclasses import replace
@@ -43,13 +46,14 @@ def output_of(file, monkeypatch, capsys):
 
 
 def paste(output, file):
+    """Copy the ``spare`` and ``drained`` checks from a command's output into the configuration."""
     for pattern in map(KEY.format, ("spare", "drained")):
         text = file.read_text()
         file.write_text(text.replace(re.search(pattern, text)[0], re.search(pattern, output)[0]))
 
 
 @pytest.mark.parametrize("command", ["doctor", "install --dry-run"])
-def test_the_printed_replacement_notices_the_only_copy(file, output_of, command):
+def test_suggested_checks_detect_the_only_copy_of_a_shard(file, output_of, command):
     output = output_of(command)
     assert FAILURE in output
 
@@ -62,7 +66,7 @@ def test_the_printed_replacement_notices_the_only_copy(file, output_of, command)
         assert nodes.run_checks("drained", NODE).passed is is_safe
 
 
-def test_an_edited_copy_is_recognized_and_keeps_its_own_checks(file, output_of):
+def test_broken_check_is_found_in_an_edited_preset_and_the_fix_keeps_custom_checks(file, output_of):
     own_check = '/backup unless "état"'
     edited = RELEASED.replace('server = "opensearch"', "").replace("shards.*[]", "shards.* []")
     file.write_text(edited.replace("spare = [", f"spare = [\n'{own_check}',"))

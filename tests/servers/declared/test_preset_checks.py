@@ -1,6 +1,7 @@
-"""Every check of every preset passes on one response and fails on another.
+"""Tests that every check of every preset passes on one response and fails on another.
 
-The checks are read from the presets, so a new check fails here until it has a row in ``TABLE``.
+The checks are read from the presets, so a new check fails here until it has a row in ``TABLE``. A
+*situation*, such as ``healthy``, is a named set of responses; see ``replay.py``.
 """
 
 import json
@@ -199,7 +200,8 @@ def test_an_http_check_fails_on_an_unexpected_response(check, folder):
 
 
 @for_each(check for check in CHECKS if check.key.endswith("_if"))
-def test_an_unexpected_response_is_an_error_instead_of_a_reason_to_skip_a_request(check):
+def test_unexpected_response_to_drain_if_or_done_if_is_an_error(check):
+    """The response must not be treated as a false condition, which would skip the request."""
     for body in UNEXPECTED_BODIES:
         assert not check.ask({check.question.path: (200, body)}).usable, body
 

@@ -1,5 +1,8 @@
-"""Simulated deployments with the presets that ``init`` writes. The servers' APIs are modelled on
-their documentation and bug reports."""
+"""Tests simulated deployments with the presets that ``init`` writes.
+
+Each function named after a server maps a simulated node's state to that server's responses,
+modelled on its documentation and bug reports.
+"""
 
 import json
 from dataclasses import replace
@@ -58,7 +61,12 @@ class ModelledNodes(Nodes):
 
 
 class Deployment(RollingWorld):
-    """Another tool deploys the second of two ``images``."""
+    """A simulation in which another tool deploys the second of two ``images``.
+
+    ``shape``: "static" for one service per node, or "pool" for one shared service.
+    ``faults``: a schedule for ``tests/crash/faults.py``. With ``bad:joins@0``, the new version
+    never joins the cluster; with ``bad:alarm@0``, it triggers an alarm.
+    """
 
     def __init__(self, folder, api, shape, faults="", images=("acme/db:1", "acme/db:2")):
         (file := folder / "quorumshift.toml").write_text(
@@ -82,7 +90,7 @@ class Deployment(RollingWorld):
         return revision
 
     def outcome(self):
-        """Run it. Returns how it ended, and how many of the original tasks still run."""
+        """Run the deployment, and return its final state and the number of original tasks left."""
         self.run()
         return self.first.ended.at, len(self._original & {*self.service.tasks})
 

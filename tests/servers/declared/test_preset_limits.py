@@ -1,4 +1,7 @@
-"""``init`` and ``doctor`` report what a preset doesn't check, and settings that it doesn't fit."""
+"""Tests that ``init`` and ``doctor`` report a preset's limits and incompatible server settings.
+
+A ``spare`` check or container reports whether a node is safe to stop.
+"""
 
 import os
 import re
@@ -30,9 +33,9 @@ def configured(image, port, command="", **variables):
 
 
 def init_and_doctor(account, file):
-    code, said = account.init(file, ALL)
+    code, output = account.init(file, ALL)
     assert code == 0
-    return " ".join(said.split()), doctor(account, file)
+    return " ".join(output.split()), doctor(account, file)
 
 
 def doctor(account, file):
@@ -40,7 +43,7 @@ def doctor(account, file):
 
 
 @pytest.mark.parametrize("name", sorted({*presets.list_names()} - {"patroni", "other"}))
-def test_init_and_doctor_say_what_is_not_checked(name, file, capsys):
+def test_init_and_doctor_report_each_presets_limits_and_experimental_status(name, file, capsys):
     main(["init", "--server", name, "--config", str(file.with_name("new.toml"))])
     from_scratch = capsys.readouterr().err
     account = running(f"{presets.read_signs(name)[0][0]}:1", 1)
@@ -62,7 +65,7 @@ def test_init_and_doctor_say_what_is_not_checked(name, file, capsys):
         ("cockroach", "spare_container"),
     ],
 )
-def test_a_file_without_a_new_key_only_gets_a_warning(name, key, file):
+def test_preset_copy_that_lacks_a_newer_key_gets_a_warning_but_no_failure(name, key, file):
     account = running(f"{name}:1", 1)
     account.init(file, ALL)
     failures = failed(account.doctor(file))
@@ -75,7 +78,8 @@ def test_a_file_without_a_new_key_only_gets_a_warning(name, key, file):
 @pytest.mark.parametrize(
     ("locked", "distrusted"), [("a", "b"), ("b", "a"), ("ab", "ab"), ("", "ab")]
 )
-def test_of_two_leaders_only_a_single_locked_one_is_trusted(locked, distrusted):
+def test_rival_leader_is_trusted_only_if_it_is_the_only_locked_leader(locked, distrusted):
+    """Nodes a and b both claim to lead. The parameters have one letter per node."""
     assert [*find_rival_leaders(["a", "b"], [*locked])] == [*distrusted]
 
 
@@ -83,6 +87,8 @@ def test_of_two_leaders_only_a_single_locked_one_is_trusted(locked, distrusted):
 def test_raft_check_finds_a_second_typesense_leader(
     second_state, is_split, file, monkeypatch, capsys
 ):
+    """Typesense reports state 1 for a leader and 4 for a follower."""
+
     def respond(self, method, address, path, body=None):
         state = 1 if address.startswith("127.0.0.1") else second_state
         return CallResult(False, path), 200, b'{"ok": true, "state": %d}' % state
@@ -141,7 +147,9 @@ LISTENERS = {
         ),
     ],
 )
-def test_a_setting_that_does_not_fit_is_reported(image, settings, fix, warning, file):
+def test_server_setting_that_conflicts_with_the_preset_gets_a_warning_until_fixed(
+    image, settings, fix, warning, file
+):
     for output in init_and_doctor(configured(image, 1, **settings), file):
         assert warning in output
     assert warning not in doctor(configured(image, 1, **settings | fix), file)
@@ -180,7 +188,9 @@ def spare_check(image, file):
     """Return a function that runs the printed check against stand-ins for the server's tools."""
     account, folder = running(image, 1), file.parent
     account.init(file, ALL)
-    spare = next(each for each in printed(account, file)[0] if each["name"] == "spare")
+    spare = next(
+        container for container in printed(account, file)[0] if container["name"] == "spare"
+    )
 
     def passes(tools, **variables):
         for name, script in tools.items():
@@ -193,7 +203,7 @@ def spare_check(image, file):
     return passes
 
 
-def test_kafka_waits_for_partitions_and_for_the_kraft_quorum(file):
+def test_kafka_spare_check_requires_replicated_partitions_and_caught_up_voters(file):
     def tools(caught_up=99_500, topics="true"):
         table = (
             "NodeId\tLogEndOffset\tLag\tLastFetchTimestamp\tLastCaughtUpTimestamp\tStatus\t\n"
@@ -214,7 +224,7 @@ def test_kafka_waits_for_partitions_and_for_the_kraft_quorum(file):
     assert not passes(secured)
 
 
-def test_cockroachdb_waits_until_no_store_has_under_replicated_ranges(file):
+def test_cockroachdb_spare_check_requires_zero_under_replicated_ranges(file):
     def metrics(*counts):
         lines = (f'ranges_underreplicated{{store="{n}"}} {count}' for n, count in enumerate(counts))
         return {"curl": "echo '# TYPE ranges_underreplicated gauge\n" + "\n".join(lines) + "'"}

@@ -1,4 +1,4 @@
-"""``init`` copies a preset, and ``doctor`` and the stack follow the declaration."""
+"""Tests how ``init`` chooses a preset, and how ``doctor`` and the stack use its declared checks."""
 
 from __future__ import annotations
 
@@ -28,7 +28,9 @@ __all__ = ["file"]
 @pytest.mark.parametrize(
     "name", [name for name in presets.list_names() if name not in registry.SERVERS]
 )
-def test_a_preset_loads_and_says_whether_it_has_run(name, file, capsys):
+def test_preset_loads_and_is_labelled_as_untested_if_no_real_server_test_covers_it(
+    name, file, capsys
+):
     assert main(["init", "--server", name, "--name", "db", "--config", str(file)]) == 0
     settings = Settings.unprovisioned(load(file))
     assert Settings.read(settings.environment()) == settings
@@ -66,7 +68,9 @@ def variable(name):
         ({"ports": (8080,), "command": ["serve", "--store", "etcd"]}, "", True),
     ],
 )
-def test_a_server_is_known_by_its_signs_and_a_guess_fails_doctor(file, signs, server, guessed):
+def test_init_detects_the_server_from_its_container_and_doctor_fails_on_a_guess(
+    file, signs, server, guessed
+):
     account = one_service(**signs)
     assert account.init(file, "main/db")[0] == 0
     raft = load(file).raft
@@ -75,7 +79,7 @@ def test_a_server_is_known_by_its_signs_and_a_guess_fails_doctor(file, signs, se
 
 
 @pytest.mark.parametrize("container", [{}, {"healthCheck": {"command": ["CMD", "check"]}}])
-def test_a_nat_is_asked_for_only_if_a_function_calls_the_nodes(file, container):
+def test_init_mentions_nat_only_if_the_lambda_functions_call_the_nodes(file, container):
     account = one_service(ports=(7000, 7001), **container)
     account.services["db"]["networkConfiguration"]["awsvpcConfiguration"]["assignPublicIp"] = (
         "ENABLED"
@@ -85,7 +89,7 @@ def test_a_nat_is_asked_for_only_if_a_function_calls_the_nodes(file, container):
 
 
 @pytest.mark.parametrize("server", ["valkey", "redis", "mongodb", "kafka"])
-def test_no_nat_is_asked_for_a_preset_without_http(file, server):
+def test_init_does_not_mention_nat_for_a_preset_without_http_checks(file, server):
     account = one_service(ports=(7000, 7001))
     network = account.services["db"]["networkConfiguration"]["awsvpcConfiguration"]
     network["assignPublicIp"] = "ENABLED"
@@ -94,7 +98,7 @@ def test_no_nat_is_asked_for_a_preset_without_http(file, server):
     assert "NAT" not in said + file.read_text()
 
 
-def test_an_unknown_server_is_asked_by_its_own_health_check(file):
+def test_init_uses_an_unknown_servers_container_health_check_for_readiness(file):
     account = one_service(ports=(7000, 7001), healthCheck={"command": ["CMD", "check"]})
     account.init(file, "main/db")
     drafted = load(file)
@@ -106,14 +110,17 @@ def test_an_unknown_server_is_asked_by_its_own_health_check(file):
     ("count", "least", "most", "fits"),
     [(2, 50, 100, True), (4, 100, 125, True), (30, 96, 100, True), (6, 100, 200, False)],
 )
-def test_one_service_may_have_any_size_and_one_task_more_at_most(file, count, least, most, fits):
+def test_doctor_accepts_a_shared_service_only_if_it_surges_by_at_most_one_task(
+    file, count, least, most, fits
+):
+    """``least`` and ``most`` are ``minimumHealthyPercent`` and ``maximumPercent``."""
     account = one_service(count, "rqlite/rqlite:8.30.0", (4001,), least, most)
     account.init(file, "main/db")
     assert (load(file).service.desired_count, load(file).pooled) == (count, True)
     assert ("deployment/percentages" not in failed(account.doctor(file))) == fits
 
 
-def test_more_than_thirty_nodes_are_refused_by_name(file):
+def test_init_refuses_more_than_thirty_nodes(file):
     code, said = one_service(31, "rqlite/rqlite:8.30.0").init(file, "main/db")
     assert code == 2
     assert "db: found 31 nodes" in said
@@ -121,7 +128,7 @@ def test_more_than_thirty_nodes_are_refused_by_name(file):
 
 
 @pytest.mark.parametrize("volume", [True, False])
-def test_opensearch_moves_its_shards_away_if_no_volume_keeps_them(file, volume):
+def test_opensearch_preset_drains_shards_only_if_there_is_no_volume(file, volume):
     account = one_service(image="opensearchproject/opensearch:3.5.0", ports=(9200,))
     if volume:
         account.definitions["db"]["volumes"] = [{"name": "data", "efsVolumeConfiguration": {}}]
@@ -133,12 +140,12 @@ def test_opensearch_moves_its_shards_away_if_no_volume_keeps_them(file, volume):
 
 
 @pytest.mark.parametrize("name", presets.list_names())
-def test_no_preset_of_today_is_outdated(name, file):
+def test_current_presets_are_not_reported_as_outdated(name, file):
     file.write_text(presets.render_example_file(name, "db"))
     assert why_outdated(load(file).raft.options) == ""
 
 
-def test_a_preset_of_an_earlier_release_is():
+def test_presets_from_earlier_releases_are_reported_as_outdated():
     assert why_outdated(load(ROOT / "tests/releases/0.3.0/declared.toml").raft.options)
     assert "paused" in why_outdated(Declaration(server="patroni", ready="/readiness"))
 
@@ -148,7 +155,8 @@ def test_a_patroni_preset_that_ignores_an_unknown_lag_is_outdated():
     assert "lag is unknown" in why_outdated(Declaration(server="patroni", spare=spare))
 
 
-def test_the_port_of_the_peers_does_not_pass_for_the_one_that_is_asked(file):
+def test_doctor_fails_if_the_peer_port_is_mapped_but_the_check_port_is_not(file):
+    """The Keycloak preset checks port 9000. Its peers use 7800."""
     account = one_service(image="quay.io/keycloak/keycloak:22.0", ports=(8080, 7800))
     account.init(file, "main/db")
     assert "9000" in failed(account.doctor(file))["Raft/server"]
@@ -158,7 +166,7 @@ def test_the_port_of_the_peers_does_not_pass_for_the_one_that_is_asked(file):
     assert "WARNING: no container maps port 8080" in account.doctor(file)["Raft/server"]["seen"]
 
 
-def test_a_node_needs_a_volume_unless_the_file_says_otherwise(file):
+def test_doctor_requires_a_volume_unless_empty_disk_is_set(file):
     account = running("acme/ledger:1", 8080)
     assert run(account, file, "init", "--from-service", ALL, "--server", "other")[0] == 0
     account.definitions["db-2"].pop("volumes")
@@ -167,7 +175,7 @@ def test_a_node_needs_a_volume_unless_the_file_says_otherwise(file):
     assert failed(account.doctor(file)) == {}
 
 
-def test_container_health_needs_the_container_and_no_way_into_the_vpc(file):
+def test_doctor_requires_the_ready_container_but_no_vpc_access_for_container_checks(file):
     account = running("apache/kafka:4.1.0", 9092)
     account.init(file, ALL)
     assert [*failed(account.doctor(file))] == ["deployment/ready"]
@@ -179,7 +187,7 @@ def test_container_health_needs_the_container_and_no_way_into_the_vpc(file):
 
 
 @pytest.mark.parametrize(("keys", "inside"), [(READY_BY_HTTP, True), (READY_BY_ECS, False)])
-def test_the_functions_are_in_the_vpc_only_if_they_call_a_node(keys, inside):
+def test_lambda_functions_are_in_the_vpc_only_if_they_call_the_nodes(keys, inside):
     template = guard(keys)
     assert any("VpcConfig" in one for one in functions(template).values()) == inside
     assert bool(template.of("AWS::EC2::SecurityGroup")) == inside

@@ -1,4 +1,4 @@
-"""Each spelling of a question that a release has taken keeps its meaning."""
+"""Tests that every HTTP check syntax that a release has accepted keeps its meaning."""
 
 import pytest
 
@@ -20,5 +20,7 @@ from quorumshift.servers.declared.http_checks import HttpCheck
         ("/state#/status = 'up, serving' | idle", "/state", "#/status", ["up, serving", "idle"]),
     ],
 )
-def test_a_question_is_split_where_its_values_begin(text, path, pointer, values):
+def test_http_check_is_parsed_into_path_json_pointer_and_expected_values(
+    text, path, pointer, values
+):
     assert HttpCheck.parse(text) == HttpCheck(path, pointer, tuple(values))

@@ -39,6 +39,7 @@ GRANTS = {
     "no_topics": _ON_CLUSTER,
     "no_topic_configs": [*_ON_CLUSTER, _ON_TOPICS[0]],
 }
+"""Each user's ACLs. ``guard`` has all required permissions, and each other user lacks some."""
 _SECURITY = "org.apache.kafka.common.security"
 
 
@@ -47,9 +48,9 @@ class RealCluster:
         self.folder = folder
         self.addresses = {node: block.task(node) for node in ROLES}
         self.processes = {}
-        authority = trustme.CA()
-        self.ca = authority.cert_pem.bytes().decode()
-        issued = authority.issue_cert(*self.addresses.values())
+        ca = trustme.CA()
+        self.ca = ca.cert_pem.bytes().decode()
+        issued = ca.issue_cert(*self.addresses.values())
         key = serialization.load_pem_private_key(issued.private_key_pem.bytes(), None)
         pkcs8 = key.private_bytes(
             serialization.Encoding.PEM,
@@ -82,6 +83,7 @@ class RealCluster:
 
     @contextlib.contextmanager
     def without(self, *nodes):
+        """Kill these nodes, and restart them when the context exits."""
         self.kill(*nodes)
         try:
             yield
@@ -91,17 +93,24 @@ class RealCluster:
             self.wait_for(is_whole)
 
     def connect(self, username="guard", mechanism="PLAIN", *, tls=True, **secret):
-        known = NodeCredentials(
+        credentials = NodeCredentials(
             **{"ca": self.ca, "username": username, "password": PASSWORD} | secret
         )
-        access = Access(lambda: known, tls=tls)
+        access = Access(lambda: credentials, tls=tls)
         client = KafkaClient(9092, 9093, KafkaOptions(sasl_mechanism=mechanism), access)
         return KafkaNodes(client, KIND.full_capabilities)
 
     def observe(self, nodes=None):
         tasks = [
-            Task(at, at, Colour.BLUE, ready=True, locked_until=1.0, volumes=("/proc/self/cwd",))
-            for at in self.addresses.values()
+            Task(
+                address,
+                address,
+                Colour.BLUE,
+                ready=True,
+                locked_until=1.0,
+                volumes=("/proc/self/cwd",),
+            )
+            for address in self.addresses.values()
         ]
         return (nodes or self.connect()).observe_tasks(tasks)
 
@@ -135,9 +144,11 @@ class RealCluster:
                 num_partitions=-1,
                 replication_factor=-1,
                 assignments=[kind.CreatableReplicaAssignment(partition_index=0, broker_ids=ids)],
-                configs=[kind.CreatableTopicConfig(name="min.insync.replicas", value=str(least))],
+                configs=[
+                    kind.CreatableTopicConfig(name="min.insync.replicas", value=str(min_in_sync))
+                ],
             )
-            for name, (ids, least) in topics.items()
+            for name, (ids, min_in_sync) in topics.items()
         ]
         response = self._change(CreateTopicsRequest(version=4, topics=wanted, timeout_ms=10_000))
         assert {topic.error_code for topic in response.topics} == {0}
@@ -205,7 +216,9 @@ class RealCluster:
 def list_releasable(view):
     """Return the addresses of the nodes that are ready and may stop."""
     return [
-        at for at, report in view.reports.items() if not (report.unhealthy_reason or report.needed)
+        address
+        for address, report in view.reports.items()
+        if not (report.unhealthy_reason or report.needed)
     ]
 
 

@@ -18,11 +18,11 @@ from quorumshift.servers.kafka import client
 
 FOLDER = Path(__file__).parents[2] / "testdata" / "kafka"
 _IS_RECORDING = bool(os.environ.get("QUORUMSHIFT_TEST_RECORD"))
-_FRAME = 8
+_HEADER_BYTES = 8
 """The bytes of a response's length and correlation ID."""
 
 
-def _name_request(request):
+def _make_request_key(request):
     """Return a request's API and version, and the body that follows its client ID."""
     api, version = int.from_bytes(request[4:6]), int.from_bytes(request[6:8])
     return f"{ApiKey(api).name} v{version} {request.partition(b'quorumshift')[2].hex()}"
@@ -36,7 +36,7 @@ class _Recorder:
         self.close = real.close
 
     def sendall(self, request):
-        self._request = _name_request(bytes(request))
+        self._request = _make_request_key(bytes(request))
         self._received = b""
         self._real.sendall(request)
 
@@ -44,7 +44,7 @@ class _Recorder:
         received = self._real.recv(size)
         self._received += received
         if not self._request.startswith("Sasl"):
-            self._responses[self._request] = self._received[_FRAME:].hex()
+            self._responses[self._request] = self._received[_HEADER_BYTES:].hex()
         return received
 
 
@@ -76,7 +76,7 @@ class _Player:
         self._request = bytes(request)
 
     def recv(self, size):
-        if (body := self._responses.get(_name_request(self._request))) is None:
+        if (body := self._responses.get(_make_request_key(self._request))) is None:
             raise TimeoutError
         response = self._request[8:12] + bytes.fromhex(body)
         return len(response).to_bytes(4) + response

@@ -1,4 +1,4 @@
-"""Simulated deployments that apply the Kafka adapter's rules to a modelled cluster."""
+"""Tests the Kafka adapter's rules in simulated deployments of a modelled cluster."""
 
 from dataclasses import replace
 
@@ -23,7 +23,13 @@ ALL = (1, 2, 3)
 
 
 class World(RollingWorld):
-    """Another tool deploys to three services."""
+    """A simulation in which another tool deploys to three services, with one broker each.
+
+    ``replicates(node, is_old)``: whether a broker is in sync on the old or new revision.
+    ``partitions``: partitions in addition to ``orders-0``, which has a replica on every broker.
+    ``log_dir``, ``new_log_dir``: the data directory of the old and the new revision. ``/data`` is
+    on a volume, and ``/ephemeral`` isn't.
+    """
 
     def __init__(self, replicates, partitions=(), log_dir="/data", new_log_dir=None):
         self.replicates = replicates
@@ -52,7 +58,10 @@ class World(RollingWorld):
 
     @property
     def untouched(self):
-        return [n for n, task in enumerate(self.original, 1) if task in self.service.tasks]
+        """The IDs of the brokers whose original task is still running."""
+        return [
+            node_id for node_id, task in enumerate(self.original, 1) if task in self.service.tasks
+        ]
 
     @property
     def notifications(self):
@@ -67,22 +76,28 @@ class ModelledNodes(KafkaNodes):
 
     def read_cluster(self, addresses, locked=()):
         world = self._world
-        ids = {task.set.group: n for n, task in enumerate(world.original, 1)}
+        ids = {task.set.group: node_id for node_id, task in enumerate(world.original, 1)}
         responding = self._raft.observe(addresses).reports
         up = {
             ids[task.set.group]: task for task in world.service.tasks if task.address in responding
         }
         in_sync = tuple(
-            n for n, task in up.items() if world.replicates(n, task.set.revision == OLD)
+            node_id
+            for node_id, task in up.items()
+            if world.replicates(node_id, task.set.revision == OLD)
         )
         servers = {
-            task.address: Server(n, True, (world.log_dir_of(task.set.revision),))
-            for n, task in up.items()
+            task.address: Server(node_id, True, (world.log_dir_of(task.set.revision),))
+            for node_id, task in up.items()
         }
         orders = Partition("orders", 0, ALL, in_sync, 2, leader=min(in_sync, default=1))
         return Cluster(
             servers,
-            {at: Failure("no response", responded=False) for at in addresses if at not in servers},
+            {
+                address: Failure("no response", responded=False)
+                for address in addresses
+                if address not in servers
+            },
             Quorum(min(up, default=1), 1, frozenset(ALL), dict.fromkeys(up, 0)),
             Metadata(frozenset(up), [orders, *world.partitions]),
         )
@@ -93,6 +108,7 @@ def old_broker_2_is_out_of_sync(node, is_old):
 
 
 ONLY_ON_2 = [Partition("scratch", 0, (2,), (2,), 1, leader=2)]
+"""A partition whose only replica is on broker 2."""
 
 
 def test_a_broker_that_cannot_replicate_does_not_block_its_own_rollback():
@@ -103,7 +119,7 @@ def test_a_broker_that_cannot_replicate_does_not_block_its_own_rollback():
     assert "deployment.node_minutes" in world.notifications
 
 
-def test_a_fix_reaches_an_out_of_sync_broker_whose_only_copy_is_on_a_volume():
+def test_deployment_replaces_an_out_of_sync_broker_whose_only_copy_is_on_a_volume():
     world = World(old_broker_2_is_out_of_sync, partitions=ONLY_ON_2)
     assert world.play() == "Deployed"
 
@@ -117,10 +133,14 @@ def test_an_out_of_sync_broker_keeps_its_lock_if_stopping_it_would_delete_the_on
     assert "quorumshift replace" not in world.notifications
 
 
-def test_unlock_is_recommended_and_works_when_a_spare_check_blocks_the_rollback(tmp_path):
-    """The released preset's ``spare`` check fails on every node while a bad broker runs."""
-    with terminal("static,declared,outside", tmp_path, "bad:alarm@0") as at:
-        world = at.world
+def test_unlock_is_recommended_and_works_if_a_spare_check_blocks_the_rollback(tmp_path):
+    """The released preset's ``spare`` (safe to stop) check fails everywhere while a bad broker
+    runs.
+
+    ``bad:alarm@0`` makes the new version trigger an alarm; see ``tests/crash/faults.py``.
+    """
+    with terminal("static,declared,outside", tmp_path, "bad:alarm@0") as cli:
+        world = cli.world
         healthy_state = world.server.state
 
         def list_bad_nodes():
@@ -131,14 +151,14 @@ def test_unlock_is_recommended_and_works_when_a_spare_check_blocks_the_rollback(
             return found and found | {"spare": not list_bad_nodes()}
 
         world.server.state = state
-        at.somebody_deploys()
-        at.until_ended()
+        cli.somebody_deploys()
+        cli.until_ended()
         (bad,) = list_bad_nodes()
         assert f"quorumshift unlock {bad}" in world.aws.messages[-1][2]
-        assert at.json(0, "status")["nextCommand"] == f"quorumshift unlock {bad}"
+        assert cli.json(0, "status")["nextCommand"] == f"quorumshift unlock {bad}"
         world.hub.looks = lambda: None  # the invariant checks don't expect an unlocked node
-        at.run(0, f"unlock {bad} --yes")
-        at.wait(300)
+        cli.run(0, f"unlock {bad} --yes")
+        cli.wait(300)
         assert list_bad_nodes() == []
         assert len(world.service.tasks) == 3
 
@@ -181,13 +201,13 @@ def test_unlock_is_not_recommended_when_a_rollback_waits_for_the_only_copy():
 
 
 class MovingAws(RollingAws):
-    def _definition(self, **given):
-        found = super()._definition(**given)
-        definition = found["taskDefinition"]
+    def _definition(self, **parameters):
+        response = super()._definition(**parameters)
+        definition = response["taskDefinition"]
         directory = "/data" if definition["taskDefinitionArn"] == OLD else "/data/new"
         variable = {"name": "KAFKA_LOG_DIRS", "value": directory}
         definition["containerDefinitions"][0]["environment"] = [variable]
-        return found
+        return response
 
 
 class MovingWorld(World):
@@ -203,7 +223,7 @@ def test_replicated_data_can_move_to_another_directory():
     assert MovingWorld().play() == "Deployed"
 
 
-def test_a_move_waits_at_the_broker_with_the_only_copy():
+def test_data_directory_change_waits_at_the_broker_with_a_partitions_only_copy():
     world = MovingWorld(partitions=ONLY_ON_2)
     assert world.play(minutes=25) is None
     assert 2 in world.untouched
@@ -211,7 +231,7 @@ def test_a_move_waits_at_the_broker_with_the_only_copy():
     assert "quorumshift unlock" not in world.notifications
 
 
-def test_a_replacement_whose_image_leaves_the_volume_is_rolled_back():
+def test_replacement_that_stores_data_outside_the_volume_is_rolled_back():
     world = World(lambda *_: True, new_log_dir="/ephemeral")
     assert world.play() == "RolledBack"
     assert world.untouched == [1, 3]
@@ -219,7 +239,8 @@ def test_a_replacement_whose_image_leaves_the_volume_is_rolled_back():
 
 
 @pytest.mark.parametrize("directory", ["/data/new", "/ephemeral"])
-def test_a_move_of_the_only_copy_that_no_revision_shows_is_rolled_back_at_once(directory):
+def test_undeclared_directory_change_of_the_only_copy_is_rolled_back_immediately(directory):
+    """The task definition doesn't show the change. Only the running broker reports it."""
     world = World(lambda *_: True, ONLY_ON_2, new_log_dir=directory)
     assert world.play(minutes=5) == "RolledBack"
     assert "node-2 uses another data directory" in world.notifications

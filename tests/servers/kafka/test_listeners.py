@@ -1,4 +1,4 @@
-"""The ports that ``init`` drafts, and the advice that depends on a node's roles."""
+"""Tests how Kafka's ports are detected, and which requirements depend on a node's roles."""
 
 import pytest
 

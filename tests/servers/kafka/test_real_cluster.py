@@ -1,4 +1,7 @@
-"""The Kafka adapter against real brokers and controllers, with TLS, SASL and ACLs."""
+"""Tests the Kafka adapter against real brokers and controllers, with TLS, SASL and ACLs.
+
+Node 1 is only a controller, nodes 2 and 3 have both roles, and node 4 is only a broker.
+"""
 
 import json
 
@@ -39,9 +42,9 @@ def test_every_role_is_read_with_tls_and_only_the_documented_permissions(cluster
 
 
 def test_the_controller_listener_can_be_plaintext_while_the_brokers_use_sasl_ssl(cluster):
-    known = NodeCredentials(ca=cluster.ca, username="guard", password=PASSWORD)
+    credentials = NodeCredentials(ca=cluster.ca, username="guard", password=PASSWORD)
     options = KafkaOptions(controller_sasl_mechanism="none", controller_plaintext=True)
-    client = KafkaClient(9092, PORTS["CONTROLLER"], options, Access(lambda: known, tls=True))
+    client = KafkaClient(9092, PORTS["CONTROLLER"], options, Access(lambda: credentials, tls=True))
     assert is_whole(cluster.observe(KafkaNodes(client, KIND.full_capabilities)))
 
 
@@ -59,7 +62,9 @@ def test_the_previous_password_is_used_during_a_rotation(cluster):
         ({"tls": False}, "check raft.tls and raft.secret"),
     ],
 )
-def test_wrong_credentials_are_explained_and_release_nothing(cluster, mistake, error):
+def test_wrong_credentials_make_the_cluster_unknown_without_leaking_the_password(
+    cluster, mistake, error
+):
     view = cluster.observe(cluster.connect(**mistake))
     assert view.membership is MemberListSource.UNKNOWN
     assert error in view.unknown[0]
@@ -81,7 +86,7 @@ def test_a_certificate_from_another_ca_is_rejected(cluster):
         ("no_topic_configs", "DescribeConfigs permission on topic"),
     ],
 )
-def test_a_missing_permission_is_named_and_releases_nothing(cluster, user, error):
+def test_missing_permission_is_reported_and_makes_the_cluster_unknown(cluster, user, error):
     with record(user, cluster.addresses):
         view = cluster.observe(cluster.connect(user))
     assert view.membership is MemberListSource.UNKNOWN

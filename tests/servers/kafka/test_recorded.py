@@ -1,4 +1,11 @@
-"""The whole adapter, on responses recorded from Kafka 4.4.0. ``cluster.py`` describes the nodes."""
+"""Tests the Kafka adapter against responses recorded from Kafka 4.4.0.
+
+Node 1 is only a controller, nodes 2 and 3 have both roles, and node 4 is only a broker. Topic
+``orders`` is on every broker, and ``scratch`` only on node 2. In ``broker_down``, node 4 is down
+and ``scratch`` is being reassigned to it. In ``controller_down``, node 1 is down.
+
+A report's ``needed`` is the reason why the node must not stop.
+"""
 
 import pytest
 from kafka.protocol.admin import DescribeConfigsResponse, DescribeQuorumResponse
@@ -22,8 +29,8 @@ def connect():
 
 def observe(responses, volumes=("/proc/self/cwd",), new=()):
     tasks = [
-        Task(at, at, Colour.BLUE, True, 1.0, volumes=volumes, unproven=at in new)
-        for at in ADDRESSES
+        Task(address, address, Colour.BLUE, True, 1.0, volumes=volumes, unproven=address in new)
+        for address in ADDRESSES
     ]
     with replay(responses):
         return connect().observe_tasks(tasks)
@@ -31,19 +38,21 @@ def observe(responses, volumes=("/proc/self/cwd",), new=()):
 
 def releasable(view):
     return [
-        at for at, report in view.reports.items() if not (report.unhealthy_reason or report.needed)
+        address
+        for address, report in view.reports.items()
+        if not (report.unhealthy_reason or report.needed)
     ]
 
 
 def edit(responses, address, kind, change):
     """Apply ``change`` to each of a broker's responses of one kind."""
-    own = responses[f"{address}:9092"]
-    for request, body in own.items():
+    broker_responses = responses[f"{address}:9092"]
+    for request, body in broker_responses.items():
         api, version, _ = request.split(" ")
         if kind.name == f"{api}Response":
             response = decode(kind, bytes.fromhex(body), version=int(version[1:]))
             change(response)
-            own[request] = response.encode(version=int(version[1:])).hex()
+            broker_responses[request] = response.encode(version=int(version[1:])).hex()
 
 
 def test_any_node_of_a_healthy_cluster_may_stop_and_the_active_controller_goes_last():
@@ -53,7 +62,7 @@ def test_any_node_of_a_healthy_cluster_may_stop_and_the_active_controller_goes_l
     assert [at for at, report in view.reports.items() if report.cannot_leave] == [leader]
 
 
-def test_a_topic_with_one_replica_is_named_in_a_warning():
+def test_warning_lists_topics_with_a_single_replica():
     (warning,) = observe(load("healthy")).warnings
     assert warning.endswith(": scratch")
 
@@ -64,7 +73,7 @@ def test_the_broker_with_the_only_copy_stays_if_it_has_no_volume():
     assert "only current copy of partition scratch-0" in view.reports[TWO].needed
 
 
-def test_the_partition_that_needs_a_broker_is_named():
+def test_broker_must_stay_if_a_partition_would_fall_below_min_insync_replicas():
     view = observe(load("broker_down"))
     assert releasable(view) == [ONE]
     assert "partition orders-0 would be below min.insync.replicas" in view.reports[TWO].needed
@@ -137,7 +146,7 @@ def test_an_unreadable_min_insync_replicas_is_not_replaced_by_a_default():
         assert "didn't return min.insync.replicas" in view.reports[address].unhealthy_reason
 
 
-def test_a_controller_that_leads_a_quorum_of_its_own_is_not_believed():
+def test_controller_that_leads_a_separate_quorum_is_ignored():
     responses = load("healthy")
     (request,) = (name for name in responses[f"{TWO}:9092"] if name.startswith("DescribeQuorum"))
     body = bytes.fromhex(responses[f"{TWO}:9092"][request])

@@ -1,4 +1,8 @@
-"""When a Kafka node is ready, and when it may stop. Node N has the address "N"."""
+"""Tests when a Kafka node is ready, and when it may stop.
+
+Node N has the address "N". A node *stays* if it must not be stopped. An ``unproven`` task is a new
+replacement.
+"""
 
 import math
 from dataclasses import replace
@@ -27,28 +31,37 @@ def partition(in_sync=ALL, replicas=ALL, minimum=2, topic="orders", leader=None,
 
 
 def cluster(*partitions, lag=None, failures=None, unfenced=ALL, voters=ALL):
+    """Return three brokers, led by node 1. ``lag`` maps node IDs to milliseconds behind the
+    leader."""
     failures = failures or {}
     return Cluster(
-        {str(n): Server(n, True, ("/data/kafka",)) for n in ALL if str(n) not in failures},
+        {
+            str(node_id): Server(node_id, True, ("/data/kafka",))
+            for node_id in ALL
+            if str(node_id) not in failures
+        },
         failures,
         Quorum(1, 5, frozenset(voters), dict.fromkeys(ALL, 0) | (lag or {})),
         Metadata(frozenset(unfenced), partitions),
     )
 
 
-def view(seen, volumes=("/data",), locked_until=1.0, **more):
+def view(state, volumes=("/data",), locked_until=1.0, **more):
     tasks = [
-        Task("", str(n), Colour.BLUE, True, locked_until, volumes=volumes, **more) for n in ALL
+        Task("", str(node_id), Colour.BLUE, True, locked_until, volumes=volumes, **more)
+        for node_id in ALL
     ]
-    return build_view(seen, tasks)
+    return build_view(state, tasks)
 
 
-def needed(found):
-    return [int(address) for address, report in found.reports.items() if report.needed]
+def needed(cluster_view):
+    return [int(address) for address, report in cluster_view.reports.items() if report.needed]
 
 
-def unready(found):
-    return [int(address) for address, report in found.reports.items() if report.unhealthy_reason]
+def unready(cluster_view):
+    return [
+        int(address) for address, report in cluster_view.reports.items() if report.unhealthy_reason
+    ]
 
 
 @pytest.mark.parametrize(
@@ -72,13 +85,15 @@ def unready(found):
         pytest.param(replace(cluster(), metadata=None), [1, 2, 3], [], id="no-metadata"),
     ],
 )
-def test_which_nodes_are_ready_and_which_must_stay(seen, not_ready, must_stay):
+def test_partition_and_quorum_state_decide_which_nodes_are_unready_or_must_stay(
+    seen, not_ready, must_stay
+):
     assert unready(view(seen)) == not_ready
     assert needed(view(seen)) == must_stay
 
 
 @pytest.mark.parametrize("volumes", [(), ("/logs",), ("/data/kaf",)])
-def test_the_only_copy_stays_unless_its_directory_is_on_a_volume(volumes):
+def test_broker_with_the_only_copy_stays_unless_its_directory_is_on_a_volume(volumes):
     seen = cluster(partition((2,), (2,), 1, "scratch"))
     assert needed(view(seen)) == []
     assert needed(view(seen, volumes)) == [2]
@@ -116,7 +131,7 @@ def test_two_tasks_with_one_node_id_are_not_ready():
     assert unready(view(replace(seen, servers=seen.servers | {"3": seen.servers["2"]}))) == [2, 3]
 
 
-def test_nodes_without_a_task_are_named_in_a_warning():
+def test_warning_lists_node_ids_without_a_task():
     assert "node IDs: 9" in str(view(cluster(voters=(1, 2, 9))).warnings)
 
 
@@ -126,13 +141,13 @@ ONLY_ON_2 = partition((2,), (2,), 1, "scratch")
 
 
 @pytest.mark.parametrize("failures", [{}, {"2": SILENT}], ids=["responding", "silent"])
-def test_the_only_copy_stays_if_the_next_revision_moves_its_directory(failures):
+def test_broker_with_the_only_copy_stays_if_the_next_revision_moves_its_directory(failures):
     found = view(cluster(partition(), ONLY_ON_2, failures=failures), storage_change=MOVE)
     assert needed(found) == [2]
     assert "/data/kafka to /data/new" in found.reports["2"].needed
 
 
-def test_a_replacement_that_left_its_volume_fails_and_does_not_block_a_revert():
+def test_replacement_with_data_outside_its_volume_is_unready_and_may_stop():
     seen = cluster(ONLY_ON_2)
     seen = replace(seen, servers=seen.servers | {"2": Server(2, True, ("/ephemeral",))})
     assert (unready(view(seen, unproven=True)), needed(view(seen, unproven=True))) == ([2], [])
@@ -143,7 +158,7 @@ def test_a_cluster_that_never_used_its_volumes_can_still_be_upgraded():
     assert unready(view(cluster(partition()), volumes=("/logs",), unproven=True)) == []
 
 
-def test_a_new_controller_is_checked_by_its_metadata_directory():
+def test_new_controller_is_unready_if_its_metadata_directory_is_not_on_a_volume():
     servers = {
         "1": Server(1, False, ("/data/kafka",)),
         "2": Server(2, False, ("/ephemeral",), metadata_dir="/data/kafka"),
@@ -167,10 +182,14 @@ PAIRS = [partition((1,), (1, 2), 1), partition((2, 3), (2, 3), 1), partition((1,
         pytest.param([partition((1,), disputed=(2,)), LED_BY_2], [2, 3], [1, 2], id="disputed"),
     ],
 )
-def test_a_leader_is_blamed_only_if_no_follower_reaches_it(partitions, not_ready, must_stay):
+def test_partition_leader_is_unready_only_if_no_follower_can_replicate_from_it(
+    partitions, not_ready, must_stay
+):
+    """In ``ALONE``, broker 1 leads and is the only in-sync replica. The other partitions show
+    whether the leader or its followers are at fault."""
     found = view(cluster(*partitions))
     assert (unready(found), needed(found)) == (not_ready, must_stay)
 
 
-def test_an_unreachable_leader_without_a_volume_keeps_the_only_current_copy():
+def test_unreachable_leader_without_a_volume_stays_if_it_has_the_only_current_copy():
     assert needed(view(cluster(ALONE, LED_BY_2), volumes=())) == [1]

@@ -1,4 +1,4 @@
-"""``init``, ``doctor`` and ``plan`` for Kafka, and what its stack contains."""
+"""Tests ``init``, ``doctor``, ``plan`` and the generated stack for Kafka."""
 
 import pytest
 
@@ -31,6 +31,7 @@ def file(tmp_path):
 
 
 def adopt(file, *, volume=True, **variables):
+    """Run ``init`` on six Kafka services, and return the fake account and the output."""
     account = RollingAccount(*NAMES)
     variables = {"LOG_DIRS": "/data/kafka"} | variables
     for name in NAMES:
@@ -43,9 +44,9 @@ def adopt(file, *, volume=True, **variables):
             ],
             mountPoints=[app["mountPoints"][0] | {"containerPath": "/data"}] if volume else [],
         )
-    code, said = account.init(file, f"main/{','.join(NAMES)}")
+    code, output = account.init(file, f"main/{','.join(NAMES)}")
     assert code == 0
-    return account, said
+    return account, output
 
 
 def list_failures(account, file):
@@ -57,10 +58,10 @@ def list_failures(account, file):
 
 
 def test_init_chooses_the_built_in_adapter_for_any_number_of_services(file):
-    account, said = adopt(file)
+    account, output = adopt(file)
     assert load(file).raft.dialect == "kafka"
     assert load(file).deployment.node_bake_seconds == 420
-    assert "to do" not in said
+    assert "to do" not in output
     assert list_failures(account, file) == []
 
 
@@ -84,12 +85,12 @@ def test_separate_controllers_need_to_map_only_their_own_port(file, port):
 
 
 def test_init_keeps_the_preset_for_brokers_that_use_zookeeper(file):
-    _, said = adopt(file, ZOOKEEPER_CONNECT="zookeeper:2181")
+    _, output = adopt(file, ZOOKEEPER_CONNECT="zookeeper:2181")
     assert load(file).raft.dialect == "declared"
-    assert "experimental" in said
+    assert "experimental" in output
 
 
-def test_the_starter_uses_the_built_in_adapter_and_its_keys_reach_lambda(file, capsys):
+def test_init_server_kafka_uses_the_built_in_adapter_and_its_options_reach_lambda(file, capsys):
     assert main(["init", "--server", "kafka", "--name", "log", "--config", str(file)]) == 0
     assert "preset" not in capsys.readouterr().err
     assert load(file).deployment.node_bake_seconds == 420
@@ -104,7 +105,7 @@ def test_several_nodes_in_one_service_are_rejected(file):
 
 
 @pytest.mark.parametrize("variable", ["LOG_DIRS", "METADATA_LOG_DIR"])
-def test_doctor_fails_if_the_data_is_beside_the_volume(file, variable):
+def test_doctor_fails_if_the_data_directory_is_outside_the_volume(file, variable):
     account, _ = adopt(file, **{variable: "/data/../var/kafka"})
     assert "is not on a persistent volume" in list_failures(account, file)[0]
 
@@ -133,7 +134,7 @@ def test_kafka_python_is_packaged_only_for_kafka(file, tmp_path):
     assert "kazoo==" in listed
 
 
-def test_plan_names_fragile_topics_and_puts_the_active_controller_last_in_any_zone():
+def test_plan_lists_unreplicated_topics_and_puts_the_active_controller_last():
     zones = {1: "a", 2: "a", 3: "a", 4: "b"}
     tasks = [
         Task(f"task/{n}", f"10.0.0.{n}", Colour.BLUE, True, 1e6, zone=zone, volumes=("/data",))

@@ -1,4 +1,4 @@
-"""Real NATS servers on a loopback block of their own."""
+"""Runs real NATS servers on their own block of loopback addresses."""
 
 from __future__ import annotations
 
@@ -32,15 +32,17 @@ RIGHTS = [
     f"{MOVE}.*.*",
     REMOVE,
 ]
-"""The least rights, as docs/servers/nats.md lists them."""
+"""The minimal publish permissions, as listed in docs/servers/nats.md."""
 STREAMS = {"three": 3, "one": 1}
+"""The name and replica count of each stream that ``create_streams`` creates."""
 
 
 def binary(release=""):
-    """The nats-server of this Debian release, or else the one on the PATH."""
+    """Return this Debian release's nats-server, or by default the one on the PATH. Skip if
+    missing."""
     folder = Path(os.environ.get("QUORUMSHIFT_TEST_SERVERS", ""), f"nats-server-{release}", "bin")
-    found = shutil.which("nats-server", path=folder if release else None)
-    return found or pytest.skip(f"nats-server {release} is missing: run scripts/servers.sh")
+    path = shutil.which("nats-server", path=folder if release else None)
+    return path or pytest.skip(f"nats-server {release} is missing: run scripts/servers.sh")
 
 
 async def ignore(_error):
@@ -48,8 +50,8 @@ async def ignore(_error):
 
 
 def user(name, publish=None):
-    rights = {"permissions": {"publish": publish, "subscribe": "_INBOX.>"}} if publish else {}
-    return {"user": name, "password": PASSWORD, **rights}
+    permissions = {"permissions": {"publish": publish, "subscribe": "_INBOX.>"}} if publish else {}
+    return {"user": name, "password": PASSWORD, **permissions}
 
 
 ACCOUNTS = {
@@ -59,15 +61,18 @@ ACCOUNTS = {
 
 
 class NatsBench:
-    """Three servers, as far a ``RaftBench`` as the reused cases need. ``options``: a server's
-    number → what is merged into its configuration."""
+    """Three servers, with as much of ``RaftBench`` as the reused contract tests need.
+
+    ``control``: the adapter under test.
+    ``options``: a function from a server's number to extra configuration for that server.
+    """
 
     def __init__(self, directory, program, *, secured=False, options=lambda _number: {}):
         self.directory, self.program, self.options = directory, program, options
         self._block, self._spawner, self.processes = take_block(), Spawner(), {}
         self.authority = Authority(directory) if secured else None
-        known = self.credentials("guard")
-        self.client = NatsClient(PORT, Access(lambda: known, tls=secured))
+        credentials = self.credentials("guard")
+        self.client = NatsClient(PORT, Access(lambda: credentials, tls=secured))
         self.control = NatsRaft(self.client, 250, managed=True)
         self.voters = tuple(self._block.task(number) for number in range(3))
         for address in self.voters:
@@ -88,7 +93,7 @@ class NatsBench:
             "cluster": {
                 "name": "test",
                 "listen": f"{address}:6222",
-                "routes": [f"nats://{one}:6222" for one in self.voters],
+                "routes": [f"nats://{voter}:6222" for voter in self.voters],
             },
             "accounts": ACCOUNTS,
             "system_account": "SYS",
@@ -112,30 +117,35 @@ class NatsBench:
         )
 
     def running(self):
-        return [at for at, process in list(self.processes.items()) if process.poll() is None]
+        return [
+            address for address, process in list(self.processes.items()) if process.poll() is None
+        ]
 
     def view(self):
         return self.control.observe(self.running())
 
     def wait_whole(self, members=3):
-        """Return the first view in which so many members and all groups are healthy."""
-        seen = []
+        """Wait until ``members`` servers and all Raft groups are healthy, and return that view."""
+        last_view = []
 
         def whole():
-            seen[:] = [view := self.view()]
-            well = not view.incomplete and not any(
-                r.unhealthy_reason for r in view.reports.values()
+            last_view[:] = [view := self.view()]
+            healthy = not view.incomplete and not any(
+                report.unhealthy_reason for report in view.reports.values()
             )
             counts = len(view.members) == len(view.reports) == members
             return (
-                view.membership is MemberListSource.CONFIRMED and counts and well and leader(view)
+                view.membership is MemberListSource.CONFIRMED
+                and counts
+                and healthy
+                and leader(view)
             )
 
         try:
             until(self, "a whole cluster", whole)
         except AssertionError:
-            raise AssertionError(f"not whole: {seen[0]}") from None
-        return seen[0]
+            raise AssertionError(f"not whole: {last_view[0]}") from None
+        return last_view[0]
 
     def create_streams(self):
         async def create(js):
@@ -149,15 +159,15 @@ class NatsBench:
         self.wait_whole()
 
     def do(self, work):
-        """What ``work`` returns for a JetStream context, once it succeeds."""
-        found = []
+        """Retry ``work`` with a JetStream context until it succeeds, and return its result."""
+        results = []
 
         async def noted(js):
-            found.append(await work(js))
+            results.append(await work(js))
             return True
 
         until(self, "an answer of JetStream", lambda: self.as_app(self.running()[0], noted))
-        return found[0]
+        return results[0]
 
     def fill(self, name, replicas, *, size=1, consumer=None, **config):
         """Create a stream with 50 messages. ``consumer``: the settings of the durable consumer
@@ -187,12 +197,12 @@ class NatsBench:
         return self.do(lambda js: js.consumer_info(stream, "billing")).ack_floor.stream_seq
 
     def copies(self, stream, consumer=""):
-        """Each server's own copy, by address."""
+        """Return each server's replica of a stream or consumer, by address."""
         return {
-            server.address: one
+            server.address: replica
             for server in self.client.servers(self.running(), {})
-            for one in server.replicas
-            if (one.stream, one.consumer) == (stream, consumer)
+            for replica in server.replicas
+            if (replica.stream, replica.consumer) == (stream, consumer)
         }
 
     def join(self, number=0):
@@ -202,10 +212,14 @@ class NatsBench:
         return self.spare(number)
 
     def depose(self, address):
-        """Have another server lead, as the planner does before a removal."""
+        """Move leadership away from this server, as the planner does before a removal."""
         view = self.view()
         if leader(view) == address:
-            other = next(i for at, i in ids(view).items() if at != address and at in view.reports)
+            other = next(
+                raft_id
+                for candidate, raft_id in ids(view).items()
+                if candidate != address and candidate in view.reports
+            )
             persist(self, lambda: self.control.transfer(other, self.running()))
         until(self, "another leader", lambda: leader(self.view()) not in (None, address))
 
@@ -217,12 +231,14 @@ class NatsBench:
         self.crash(address)
 
     def holder(self):
-        """The address of the server with the stream ``one``."""
-        (found,) = (at for at, report in self.view().reports.items() if report.sole_copies)
-        return found
+        """Return the address of the server that holds the single-replica stream."""
+        (holder,) = (
+            address for address, report in self.view().reports.items() if report.sole_copies
+        )
+        return holder
 
     def as_app(self, via, work):
-        """What ``work`` returns for a JetStream context; ``None`` if it fails."""
+        """Run ``work`` with a JetStream context as user ``app``. Return ``None`` if it fails."""
 
         async def run():
             tls = build_tls_context(self.credentials("app")) if self.authority else None
@@ -246,19 +262,19 @@ class NatsBench:
         return asyncio.run(run())
 
     def keys(self, stream):
-        """All keys in a stream."""
-        found = []
+        """Return the stream's subjects without their prefix."""
+        subjects = []
 
         async def read(js):
-            found[:] = (await js.stream_info(stream, subjects_filter=">")).state.subjects or ()
+            subjects[:] = (await js.stream_info(stream, subjects_filter=">")).state.subjects or ()
             return True
 
         until(self, "the stream's state", lambda: self.as_app(self.running()[-1], read))
-        return {subject.partition(".")[2] for subject in found}
+        return {subject.partition(".")[2] for subject in subjects}
 
     @contextlib.contextmanager
     def writing(self):
-        """Write to both streams meanwhile. Yields the acknowledged keys, by stream."""
+        """Write to both streams in the background, and yield the acknowledged keys by stream."""
         acknowledged, done = {name: set() for name in STREAMS}, threading.Event()
 
         async def load(js):

@@ -1,4 +1,4 @@
-"""Clusters of the oldest and the newest nats-server."""
+"""Fixtures that run real clusters of the oldest and the newest nats-server."""
 
 import contextlib
 
@@ -9,7 +9,7 @@ from tests.servers.nats.cluster import NatsBench, binary
 
 @pytest.fixture
 def start(tmp_path):
-    """Starts a cluster that ends with the test."""
+    """Yield a function that starts a cluster for the duration of one test."""
     with contextlib.ExitStack() as benches:
         yield lambda release="", **options: benches.enter_context(
             contextlib.closing(NatsBench(tmp_path, binary(release), **options))

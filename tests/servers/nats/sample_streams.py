@@ -1,4 +1,4 @@
-"""TODO"""
+"""Sample NATS streams, led by server a. ``ORDERS`` has three replicas, and ``LOG`` has one."""
 
 from dataclasses import replace
 
@@ -10,6 +10,7 @@ from quorumshift.servers.nats.replies import (
 
 
 def peer(name, **changes):
+    """Return a healthy, caught-up follower, with ``changes`` applied."""
     return replace(Peer(derive_raft_id(name), name, True, False, 0.5, 0), **changes)
 
 

@@ -1,4 +1,7 @@
-"""Real servers with TLS and users: who may observe them, and what is said if we may not."""
+"""Tests connecting to NATS with TLS and credentials, and the errors when that fails.
+
+``release`` is the Debian release whose nats-server is used.
+"""
 
 import json
 import ssl
@@ -21,7 +24,7 @@ from tests.servers.nats.cluster import PASSWORD, PORT
 
 @pytest.mark.slow
 @pytest.mark.parametrize("release", ["bookworm", "sid"])
-def test_what_is_wrong_with_user_or_certificates_is_said(start, release):
+def test_wrong_credentials_or_tls_settings_are_explained_without_leaking_passwords(start, release):
     bench = start(release, secured=True)
     before = bench.wait_whole()
     good = bench.credentials("guard")
@@ -54,8 +57,8 @@ def test_what_is_wrong_with_user_or_certificates_is_said(start, release):
 
 
 @pytest.mark.slow
-def test_that_tls_is_required_is_said_however_slowly_the_authorities_load(start, monkeypatch):
-    """Without our context, nats-py loads the system's for each connection."""
+def test_missing_raft_tls_is_reported_even_if_the_system_cas_load_slowly(start, monkeypatch):
+    """Unless it gets a TLS context, nats-py loads the system CAs for each connection."""
     bench, load = start(secured=True), ssl.create_default_context
     bench.wait_whole()
     client = NatsClient(PORT, Access(lambda: bench.credentials("guard")))
@@ -65,7 +68,9 @@ def test_that_tls_is_required_is_said_however_slowly_the_authorities_load(start,
 
 
 @pytest.mark.slow
-def test_raft_check_moves_leadership_and_names_the_stream_with_one_replica(start, tmp_path, capsys):
+def test_raft_check_transfers_leadership_and_reports_the_single_replica_stream(
+    start, tmp_path, capsys
+):
     bench = start(secured=True)
     bench.create_streams()
     (file := tmp_path / "secret.json").write_text(json.dumps(asdict(bench.credentials("guard"))))
@@ -82,7 +87,7 @@ def test_raft_check_moves_leadership_and_names_the_stream_with_one_replica(start
     "greeting",
     [b"", b"HTTP/1.1 400 Bad Request\r\n", b"INFO [\r\n", b"INFO []\r\n", b"INFO {}\r\nPONG\r\n"],
 )
-def test_a_stranger_is_unreachable(greeting):
+def test_server_with_an_invalid_nats_greeting_is_unreachable(greeting):
     def talk(connection):
         connection.sendall(greeting)
         while greeting and connection.recv(4096):
@@ -96,8 +101,8 @@ def test_a_stranger_is_unreachable(greeting):
     assert block.task(0) in view.unknown[0]
 
 
-def test_the_status_has_a_timeout_of_its_own():
-    """With a thousand streams, the status takes longer than the sign-in may."""
+def test_status_request_has_a_separate_timeout_from_the_login():
+    """With a thousand streams, the status request takes longer than the login timeout."""
 
     def talk(connection):
         connection.sendall(b'INFO {"server_id": "A", "version": "2.15.1"}\r\n')

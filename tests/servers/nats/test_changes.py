@@ -1,4 +1,7 @@
-"""The adapter against real servers: what it confirms, and that no change costs a stream.
+"""Tests leadership and membership changes on real NATS servers, which must not lose a stream.
+
+The ``bench`` fixture has the streams ``one`` and ``three``, named for their replica counts.
+``bench.holder()`` is the server that has ``one``. A Debian release name selects the NATS version.
 
 The contract suite's other cases need learners, or terms, which version 2.9 does not report.
 """
@@ -19,7 +22,7 @@ from tests.servers.nats.cluster import binary
 
 
 @pytest.mark.seam("nats")
-def test_all_servers_tell_one_story(start):
+def test_healthy_cluster_reports_consistent_members_and_rejects_invalid_changes(start):
     bench = start()
     view = bench.wait_whole()
     assert standings(view) == dict.fromkeys(bench.voters, RaftRole.VOTER)
@@ -27,7 +30,7 @@ def test_all_servers_tell_one_story(start):
     assert view.unknown == view.unsupported == ()
 
     control, via = bench.control, bench.voters
-    control.remove(NOBODY, [bench.spare(0), *via])  # as good as gone
+    control.remove(NOBODY, [bench.spare(0), *via])  # an unknown member counts as removed
     with pytest.raises(ChangeRefused, match=NOBODY):
         control.transfer(NOBODY, via)
     for nobody in ([bench.spare(0)], []):
@@ -40,7 +43,7 @@ def test_all_servers_tell_one_story(start):
 
 
 @pytest.mark.slow
-def test_one_request_moves_leadership_to_the_member_that_is_named(start):
+def test_transfer_moves_leadership_to_the_requested_member(start):
     bench = start()
     members = ids(bench.wait_whole())
     for at in (*bench.voters, *reversed(bench.voters)):
@@ -78,8 +81,8 @@ def test_a_restart_and_a_removal_keep_the_stream_with_one_replica(bench):
 
 
 @pytest.mark.slow
-def test_a_server_is_removed_only_when_its_process_has_ended(bench):
-    """Nobody reports its stream with one replica meanwhile."""
+def test_unresponsive_server_is_removed_only_after_its_process_exits(bench):
+    """While the server is frozen, no server reports its single-replica stream."""
     gone, control = bench.holder(), bench.control
     bench.depose(gone)
     members = ids(bench.wait_whole())
@@ -103,7 +106,7 @@ def test_a_server_is_removed_only_when_its_process_has_ended(bench):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("release", ["bookworm", "sid"])
-def test_an_uncommitted_list_is_not_confirmed(start, release):
+def test_uncommitted_member_list_is_not_confirmed(start, release):
     bench = start(release)
     view = bench.wait_whole()
     at, (one, two) = leader(view), followers(bench)
@@ -118,7 +121,8 @@ def test_an_uncommitted_list_is_not_confirmed(start, release):
 
 
 @pytest.mark.slow
-def test_a_version_to_which_no_stream_can_move_is_unhealthy(start):
+def test_new_server_is_unhealthy_if_its_version_skips_a_required_upgrade(start):
+    """Streams can't move from the old servers to that version."""
     bench = start("trixie")
     bench.wait_whole()
     bench.boot(new := bench.spare(0), binary("sid"))

@@ -1,4 +1,4 @@
-"""The starter's files, the rules for the configuration, and what ``doctor`` finds."""
+"""Tests the NATS starter files, configuration validation and ``doctor`` checks."""
 
 import re
 from dataclasses import replace
@@ -25,7 +25,7 @@ def file(tmp_path):
     return path
 
 
-def test_starter_and_page_name_the_rights_that_the_tests_run_with():
+def test_starter_and_manual_list_the_same_permissions_that_the_tests_use():
     for text in (FILES["nats.conf"].decode(), (ROOT / "docs/servers/nats.md").read_text()):
         assert re.findall(r"\$(?:SYS|JS)\.[A-Z.*]+", text) == RIGHTS
 
@@ -38,7 +38,7 @@ def test_starter_and_page_name_the_rights_that_the_tests_run_with():
         ({"raft.snapshot_days": 7}, "does not support snapshots"),
     ],
 )
-def test_what_cannot_work_is_refused(file, changed, says):
+def test_settings_that_nats_cannot_support_are_rejected(file, changed, says):
     assert load(file).raft.port == 4222
     with pytest.raises(InvalidConfiguration, match=says):
         load(file, changed)
@@ -53,7 +53,9 @@ def test_what_cannot_work_is_refused(file, changed, says):
         ("", "-js --name nats-1", ["server name"]),
     ],
 )
-def test_the_doctor_finds_the_traps_of_a_revision(file, health, command, fails):
+def test_doctor_fails_on_an_unsuitable_health_check_or_a_fixed_server_name(
+    file, health, command, fails
+):
     container = Container("nats", "nats", frozenset({4222}), None, {}, {}, health_command=health)
     described = {"command": command.split(), "portMappings": [{"containerPort": 4222}]}
     definition = Definition("", (container,), "", "", "", {"containerDefinitions": [described]})

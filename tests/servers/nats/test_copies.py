@@ -1,4 +1,8 @@
-"""The comparison of copies: damage is found, and load is not taken for damage."""
+"""Tests that comparing NATS replicas detects lost data, and isn't misled by concurrent writes.
+
+In a comparison, ``odd`` lists the servers that differ from the others, and ``can_spare`` returns
+whether a server may be removed.
+"""
 
 import asyncio
 import contextlib
@@ -24,30 +28,38 @@ AGREE, DIFFER, UNKNOWN = Agreement.AGREE, Agreement.DIFFER, Agreement.UNKNOWN
 def sampled(
     *rounds, earlier=(), version=(2, 15, 1), current=True, unready="", wanted=3, moving=True
 ):
-    """``rounds``: what the servers a, b, c, ... hold; ``None``: nothing. The first one leads.
-    ``current``, ``unready``: of the last one."""
+    """Return successive samples of one stream or consumer, led by server a.
 
-    def servers(held):
-        names = "abcd"[: len(held)]
-        peers = tuple(peer(one, current=current or one != names[-1]) for one in names[1:])
-        for name, one in zip(names, held, strict=True):
+    ``rounds``: for each sample, the state on servers a, b, c and so on; ``None`` means no replica.
+    ``current``, ``unready``: the status of the last server.
+    """
+
+    def servers(states):
+        names = "abcd"[: len(states)]
+        peers = tuple(
+            peer(follower, current=current or follower != names[-1]) for follower in names[1:]
+        )
+        for name, state in zip(names, states, strict=True):
             copy = Replica("APP", "orders", "", wanted, "a", peers, False)
-            if isinstance(one, ConsumerProgress):
-                copy = replace(copy, consumer="billing", progress=one, messages=Messages(first=11))
-            elif one:
-                copy = replace(copy, messages=one)
-            why, copies = unready * (name == names[-1]), (copy,) if one else ()
+            if isinstance(state, ConsumerProgress):
+                copy = replace(
+                    copy, consumer="billing", progress=state, messages=Messages(first=11)
+                )
+            elif state:
+                copy = replace(copy, messages=state)
+            why, copies = unready * (name == names[-1]), (copy,) if state else ()
             yield Server(
                 name, name, "", frozenset(), version, "", True, "a", 3, (), copies, why, None
             )
 
     samples = Samples(list(servers(rounds[0])), list(servers(earlier)), moving=moving)
-    for held in rounds[1:]:
-        samples.add(list(servers(held)))
+    for states in rounds[1:]:
+        samples.add(list(servers(states)))
     return samples
 
 
 def m(count, last=None, **more):
+    """Return the state of a replica with ``count`` messages, up to sequence number ``last``."""
     return Messages(count, 1, count if last is None else last, **more)
 
 
@@ -104,12 +116,14 @@ EMPTY, DONE = m(0), ConsumerProgress(30, 30)
         ),
     ],
 )
-def test_samples_are_judged(rounds, more, agreement, odd):
+def test_comparison_distinguishes_diverged_replicas_from_lagging_replicas(
+    rounds, more, agreement, odd
+):
     found = sampled(*rounds, **more).comparison()
     assert (found.agreement, found.odd, found.majority) == (agreement, tuple(odd), bool(odd))
 
 
-def test_two_empty_copies_do_not_outvote_the_whole_one():
+def test_no_server_may_be_removed_if_two_replicas_are_empty_and_one_has_data():
     samples = sampled(*[(EMPTY, EMPTY, m(50))] * 2)
     assert not any(map(samples.comparison().can_spare, "abc"))
     assert "Do not stop any node" in samples.comparison().sentence
@@ -125,7 +139,7 @@ def test_two_empty_copies_do_not_outvote_the_whole_one():
         ((EMPTY, m(50), m(50)), {}, ""),
     ],
 )
-def test_only_the_odd_copy_may_go_and_not_while_it_leads(held, more, spared):
+def test_if_replicas_differ_only_the_diverged_follower_may_be_removed(held, more, spared):
     assert "".join(filter(sampled(held, held, **more).can_spare, "abc")) == spared
 
 
@@ -133,7 +147,7 @@ def test_only_the_odd_copy_may_go_and_not_while_it_leads(held, more, spared):
     st.lists(st.sampled_from([(1, 0), (1, 1), (0, 1), (1, 5)]), min_size=1, max_size=40),
     st.lists(st.tuples(*[st.integers(0, 9)] * 3), min_size=1, max_size=6),
 )
-def test_copies_that_follow_one_log_agree_once_they_have_all_of_it(log, steps):
+def test_replicas_agree_once_they_have_applied_the_same_log(log, steps):
     """Each entry stores and removes messages, and each server applies them at its own pace."""
     states, reached, rounds = [EMPTY], (0, 0, 0), []
     for stored, removed in log:
@@ -200,7 +214,7 @@ def busy(bench):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("release", ["bookworm", "trixie", "sid"])
-def test_load_and_moves_raise_no_alarm(start, release):
+def test_replicas_agree_under_load_before_and_after_a_server_is_replaced(start, release):
     bench = start(release)
 
     def agreements():
@@ -221,7 +235,7 @@ def test_load_and_moves_raise_no_alarm(start, release):
 
 @pytest.mark.slow
 @pytest.mark.may_skip
-def test_an_empty_replica_that_calls_itself_current_is_found_and_costs_no_whole_one(start):
+def test_empty_replica_that_claims_to_be_current_is_detected_and_blocks_a_removal(start):
     """The operator moves a sealed stream, which the adapter itself would refuse."""
     bench = start("trixie")
     bench.fill("other", 3)

@@ -1,4 +1,4 @@
-"""The server's options that hide, restrict or change what we read: each works, or is named."""
+"""Tests that restrictive NATS server options either work or are mentioned in the error."""
 
 import base64
 import binascii
@@ -20,13 +20,13 @@ pytestmark = pytest.mark.slow
 
 
 def nkey(prefix):
-    """A public key of zeros."""
+    """Return an all-zero public NKey."""
     body = bytes([prefix]) + bytes(32)
     return base64.b32encode(body + binascii.crc_hqx(body, 0).to_bytes(2, "little")).decode()
 
 
 def callout(*exempt, **more):
-    """Nobody answers the callout."""
+    """Configure an auth callout that never responds, so that only ``exempt`` users can log in."""
     block = {"issuer": nkey(0), "account": "APP", "auth_users": list(exempt)}
     return {"authorization": {"auth_callout": block, **more}}
 
@@ -36,18 +36,18 @@ def system_user(entry, **more):
 
 
 def said(bench, raft, words):
-    """Wait until the view has these words, and return it."""
-    seen = []
+    """Wait until an observation reports an error that contains ``words``, and return it."""
+    last_view = []
 
     def names_it():
-        seen[:] = [view := raft.observe(bench.voters)]
+        last_view[:] = [view := raft.observe(bench.voters)]
         return words in " ".join((*view.unsupported, *view.unknown))
 
     try:
         until(bench, words, names_it)
     except AssertionError:
-        raise AssertionError(f"no word of {words}: {seen[0]}") from None
-    return seen[0]
+        raise AssertionError(f"no word of {words}: {last_view[0]}") from None
+    return last_view[0]
 
 
 @pytest.mark.parametrize(
@@ -66,12 +66,12 @@ def said(bench, raft, words):
         ({"max_subscription_tokens": 2}, "max_subscription_tokens"),
     ],
 )
-def test_an_option_that_shuts_us_out_is_named(start, options, name):
+def test_error_mentions_the_server_option_that_blocks_access(start, options, name):
     bench = start(options=lambda _: options, secured="tls" in options)
     assert said(bench, bench.control, name).membership is MemberListSource.UNKNOWN
 
 
-def test_a_server_with_too_many_clients_names_its_limit(start):
+def test_error_mentions_max_connections_when_the_server_is_full(start):
     bench = start(options=lambda _: {"max_connections": 1})
     bench.wait_whole()
     with contextlib.ExitStack() as others:
@@ -91,8 +91,8 @@ def test_a_server_with_too_many_clients_names_its_limit(start):
 
 
 @pytest.mark.parametrize("secured", [False, True])
-def test_a_server_is_replaced_under_the_options_that_work(start, secured):
-    """The first server still greets before TLS, as in the middle of such a change."""
+def test_server_is_replaced_with_supported_non_default_options(start, secured):
+    """With TLS, the first server lacks ``handshake_first``, as if it were being rolled out."""
 
     def options(number):
         shared = {"jetstream": {"domain": "hub", "key": "made-up"}, "max_payload": 1024}

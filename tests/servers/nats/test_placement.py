@@ -1,4 +1,9 @@
-"""What moves off a server, where it may go, and which moves are refused before they lose data."""
+"""Tests moving NATS streams off a server, and refusing moves that would fail or lose data.
+
+``ORDERS`` has replicas on servers a, b and c, and ``LOG`` only on a. Server d is new.
+``bench.fill(name, replicas)`` creates a stream with 50 messages, of which its consumer, if any,
+acknowledges 30.
+"""
 
 import signal
 from dataclasses import replace
@@ -20,20 +25,22 @@ from tests.servers.nats.cluster import ACCOUNTS
 from tests.servers.nats.sample_streams import LOG, ORDERS, peer
 
 ROOMY = {False: StorageUsage(1000, 0), True: StorageUsage(1000, 0)}
+"""Usage of the file store (key ``False``) and the memory store (key ``True``)."""
 BIG = replace(ORDERS, messages=Messages(count=1, size=600))
 BILLING = Replica("APP", "orders", "billing", 1, "a", (), False, progress=ConsumerProgress(30, 30))
 ZONES = {name: {"tags": {f"az:{name}"}, "unique_tag": "az"} for name in "abc"}
 OLD = {"version": (2, 10, 27)}
 
 
-def cluster(held, **changes):
-    """The server a, which holds this, and b and c. ``changes``: name → its fields."""
-    usual = Server("", "", "", frozenset(), (2, 15, 1), "", True, "a", 3, (), (), "", None)
+def cluster(replicas, **changes):
+    """Return servers a, b and c, with ``replicas`` on a. ``changes`` edits or adds servers by
+    name."""
+    template = Server("", "", "", frozenset(), (2, 15, 1), "", True, "a", 3, (), (), "", None)
     servers = [
-        replace(usual, **{"address": name, "name": name, "room": ROOMY, **changes.get(name, {})})
+        replace(template, **{"address": name, "name": name, "room": ROOMY, **changes.get(name, {})})
         for name in dict.fromkeys((*"abc", *changes))
     ]
-    return [replace(servers[0], replicas=tuple(held)), *servers[1:]]
+    return [replace(servers[0], replicas=tuple(replicas)), *servers[1:]]
 
 
 @pytest.mark.parametrize(
@@ -70,7 +77,7 @@ def cluster(held, **changes):
         ([replace(LOG, account="a.b")], {}, "a dot"),
     ],
 )
-def test_a_move_needs_a_place_and_must_lose_nothing(held, changes, says):
+def test_find_obstacles_explains_why_a_stream_cannot_move_safely(held, changes, says):
     members = cluster(held, **changes)
     streams = [one for one in held if not one.consumer]
     found = [" ".join(one) for one in find_obstacles(members[0], streams, members)]
@@ -78,12 +85,13 @@ def test_a_move_needs_a_place_and_must_lose_nothing(held, changes, says):
 
 
 @pytest.mark.parametrize(("zone", "stays"), [("a", False), ("b", True)])
-def test_only_the_server_in_the_new_one_s_zone_can_leave(zone, stays):
+def test_streams_are_pinned_unless_the_new_server_is_in_the_same_zone(zone, stays):
     members = cluster([ORDERS], **ZONES, d=ZONES[zone])
     assert has_pinned_streams(members[0], members) is stays
 
 
-def test_moves_under_way_count_against_the_batch_and_the_account():
+def test_moves_in_progress_count_against_the_batch_size_and_the_account_quota():
+    """A batch has ten moves. A stream with an extra replica is already moving."""
     moving = replace(BIG, peers=tuple(map(peer, "bcd")))
     assert choose_next_moves([moving] * 4 + [LOG] * 20) == [LOG] * 6
     limited = replace(BIG, quota=StorageUsage(9000, 7500))
@@ -92,7 +100,7 @@ def test_moves_under_way_count_against_the_batch_and_the_account():
 
 
 @pytest.mark.slow
-def test_on_volumes_only_what_is_in_memory_moves(start):
+def test_static_membership_drains_only_in_memory_data_before_a_restart(start):
     bench = start(options=lambda number: {"server_tags": ["disk:big"] * (number == 0) + ["any"]})
     bench.fill("pinned", 1, consumer={}, placement={"tags": ["disk:big"]})
     bench.fill("cache", 1, consumer={}, storage="memory")
@@ -112,7 +120,7 @@ def test_on_volumes_only_what_is_in_memory_moves(start):
 
 
 @pytest.mark.slow
-def test_a_consumer_with_one_replica_keeps_its_server_until_another_can_take_it(start):
+def test_single_replica_consumer_blocks_a_drain_until_a_new_server_joins(start):
     bench = start()
     bench.fill("orders", 3, consumer={"num_replicas": 1, "mem_storage": True})
     (at,) = bench.copies("orders", "billing")
@@ -130,7 +138,7 @@ def test_a_consumer_with_one_replica_keeps_its_server_until_another_can_take_it(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("release", ["bookworm", "trixie"])
-def test_an_old_version_moves_no_sealed_stream_and_no_consumer_with_one_replica(start, release):
+def test_old_versions_refuse_to_move_sealed_streams_and_single_replica_consumers(start, release):
     bench = start(release)
     bench.fill("log", 1, consumer={})
     bench.join()
@@ -150,7 +158,7 @@ def test_an_old_version_moves_no_sealed_stream_and_no_consumer_with_one_replica(
 
 
 @pytest.mark.slow
-def test_nothing_moves_to_a_server_without_room(start):
+def test_removal_is_refused_if_the_new_server_lacks_storage(start):
     small = {"jetstream": {"max_file_store": 1 << 20}}
     bench = start(options=lambda number: small if number == 3 else {})
     bench.fill("orders", 3, size=60_000)
@@ -161,7 +169,7 @@ def test_nothing_moves_to_a_server_without_room(start):
 
 
 @pytest.mark.slow
-def test_a_server_that_restarts_with_too_low_a_limit_has_no_room(start):
+def test_server_restarted_with_too_small_a_max_file_store_reports_no_space(start):
     bench = start()
     bench.fill("orders", 3, size=60_000)
     bench.options = lambda _: {"jetstream": {"max_file_store": 1 << 20}}
@@ -174,7 +182,7 @@ def test_a_server_that_restarts_with_too_low_a_limit_has_no_room(start):
 
 
 @pytest.mark.slow
-def test_no_move_takes_an_account_over_its_limit(start):
+def test_removal_is_refused_if_a_move_would_exceed_the_account_limit(start):
     limited = {**ACCOUNTS["APP"], "jetstream": {"max_file": 11_000_000}}
     bench = start(options=lambda _: {"accounts": {"APP": limited}})
     bench.fill("orders", 3, size=60_000)
@@ -189,7 +197,7 @@ def test_no_move_takes_an_account_over_its_limit(start):
 
 
 @pytest.mark.slow
-def test_with_unique_tag_the_server_in_the_new_one_s_zone_goes(start):
+def test_with_unique_tag_only_the_server_in_the_new_servers_zone_can_be_removed(start):
     def zone(number):
         return {"server_tags": [f"az:{min(number, 2)}"], "jetstream": {"unique_tag": "az"}}
 

@@ -1,4 +1,4 @@
-"""The starter's script and configuration, with the real server and names that resolve late."""
+"""Tests the NATS starter's script and configuration with real servers and delayed DNS records."""
 
 import contextlib
 import json
@@ -23,7 +23,7 @@ CLOCK = SimpleNamespace(pause=lambda: time.sleep(0.1))
 
 
 class Task:
-    """Has a disk and a resolver of its own."""
+    """A local stand-in for an ECS task, with its own directory and hosts file."""
 
     def __init__(self, folder, address, program):
         self.folder, self.address = folder, address
@@ -45,7 +45,8 @@ class Task:
         }
 
     def resolves(self, *tasks):
-        write_etc(self.folder / "etc", {NAME: [one.address for one in tasks]})
+        """Make the peers' DNS name resolve to ``tasks`` for this task."""
+        write_etc(self.folder / "etc", {NAME: [task.address for task in tasks]})
 
     @contextlib.contextmanager
     def running(self):
@@ -62,8 +63,8 @@ class Task:
 
     def is_healthy(self):
         command = ["start-server", "health"]
-        ran = subprocess.run(command, cwd=self.folder, env=self.variables, capture_output=True)
-        return ran.returncode == 0
+        result = subprocess.run(command, cwd=self.folder, env=self.variables, capture_output=True)
+        return result.returncode == 0
 
     def leader(self):
         with contextlib.suppress(OSError):
@@ -73,7 +74,7 @@ class Task:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("release", ["bookworm", "sid"])
-def test_first_tasks_that_find_only_themselves_are_healthy_and_later_form_one_cluster(
+def test_tasks_are_healthy_before_dns_lists_their_peers_and_then_form_one_cluster(
     release, tmp_path
 ):
     with contextlib.ExitStack() as stack:

@@ -1,4 +1,7 @@
-"""What follows from the servers' replies, in states that real servers hold only for a moment."""
+"""Tests building a cluster view from NATS replies, in states that are too brief on real servers.
+
+The stream ``ORDERS`` has three replicas, and ``LOG`` has one.
+"""
 
 from dataclasses import replace
 
@@ -21,19 +24,28 @@ SILENT = UnreachableReason("no answer")
 
 
 def view(*, managed=True, **changes):
-    """Of the servers a, b and c, led by a. ``changes``: name → its fields, or no status."""
-    usual = Server(
+    """Return the view of servers a, b and c (10.0.0.1 to 10.0.0.3), led by a.
+
+    ``changes`` maps a server's name to field overrides, to ``SILENT`` if it doesn't respond, or to
+    ``None`` if it has no task.
+    """
+    template = Server(
         "", "", "", frozenset(), (2, 14, 7), "n", True, "a", 3, (B, C), (ORDERS,), "", None
     )
     answers = {}
     for number, name in enumerate(dict.fromkeys((*"abc", *changes)), 1):
-        at, own = f"10.0.0.{number}", changes.get(name, {})
-        if own is not None:
-            answers[at] = own if own is SILENT else replace(usual, address=at, name=name, **own)
+        address, overrides = f"10.0.0.{number}", changes.get(name, {})
+        if overrides is not None:
+            answers[address] = (
+                overrides
+                if overrides is SILENT
+                else replace(template, address=address, name=name, **overrides)
+            )
     return build_view(answers, 250, managed=managed)
 
 
 def led(*peers, **changes):
+    """Return the overrides for a server that reports ``peers`` as the followers of ``ORDERS``."""
     return {"replicas": (replace(ORDERS, peers=peers, **changes),)}
 
 
@@ -48,7 +60,7 @@ def led(*peers, **changes):
         ({"a": {"peers": (B, C, peer("d"))}}, MemberListSource.LOCAL),
     ],
 )
-def test_a_majority_must_name_the_leader_and_count_as_it_does(changes, membership):
+def test_member_list_is_confirmed_only_if_a_majority_agrees_on_leader_and_size(changes, membership):
     assert view(**changes).membership is membership
 
 
@@ -68,7 +80,7 @@ def test_a_majority_must_name_the_leader_and_count_as_it_does(changes, membershi
         ({"a": {"replicas": ()}, "b": {"replicas": ()}, "c": SILENT}, "1 of the members"),
     ],
 )
-def test_every_group_must_be_whole(changes, says):
+def test_view_reports_streams_that_are_not_fully_replicated(changes, says):
     found = view(**changes).incomplete
     assert says in found[0] if says else found == ()
 
@@ -83,7 +95,13 @@ def test_every_group_must_be_whole(changes, says):
         (peer("c"), None, "c", "not one of the service's tasks"),
     ],
 )
-def test_a_running_task_is_never_taken_for_a_non_member(third, answer, address, says):
+def test_unresponsive_member_is_located_by_the_ip_in_its_name_or_reported_if_ambiguous(
+    third, answer, address, says
+):
+    """Otherwise, a running task could be mistaken for a non-member.
+
+    ``third`` is the leader's entry for the third server, and ``answer`` is that server's response.
+    """
     seen = view(a={"peers": (B, third)}, c=answer)
     assert seen.members[2].address == address
     assert says in seen.unknown[0] if says else seen.unknown == ()
@@ -106,13 +124,15 @@ BILLING = replace(ORDERS, consumer="billing", wanted=1, peers=(), progress=Consu
         (True, [LOG, replace(BILLING, stream="log")], False, "stream APP/log"),
     ],
 )
-def test_a_sole_copy_is_what_a_restart_would_lose(managed, held, temporary, lost):
+def test_sole_copies_lists_the_streams_and_consumers_that_a_restart_would_lose(
+    managed, held, temporary, lost
+):
     seen = view(managed=managed, a={"replicas": (ORDERS, *held), "temporary": temporary})
     assert seen.reports["10.0.0.1"].sole_copies == ((lost,) if lost else ())
 
 
 @pytest.mark.parametrize(("full", "named"), [("c", ["10.0.0.3"]), ("bc", [])])
-def test_a_full_server_has_no_room_unless_most_are_full(full, named):
+def test_full_server_is_reported_as_out_of_space_unless_most_servers_are_full(full, named):
     seen = view(**{name: {"room": {False: StorageUsage(100, 101)}} for name in full})
     assert [
         at for at, one in seen.reports.items() if "max_file_store" in one.no_space_reason
@@ -127,7 +147,7 @@ def test_a_full_server_has_no_room_unless_most_are_full(full, named):
         ({name: {"size": 0} for name in "abc"}, "No server is running clustered JetStream"),
     ],
 )
-def test_what_waiting_cannot_mend_is_unsupported(changes, says):
+def test_old_version_mixed_clusters_or_unclustered_jetstream_is_unsupported(changes, says):
     (limit,) = view(**changes).unsupported
     assert says in limit
 
@@ -149,7 +169,7 @@ def test_what_waiting_cannot_mend_is_unsupported(changes, says):
         ("2.10.0", "latest", False, "unknown"),
     ],
 )
-def test_a_change_of_the_image_is_judged(old, new, volume, verdict):
+def test_image_version_change_is_accepted_warned_about_or_refused(old, new, volume, verdict):
     container = {"image": f"public.ecr.aws/docker/library/nats:{new}", "mountPoints": [{}] * volume}
     found = KIND.check_container(container, {"image": f"nats:{old}"})
     said = ["refuses" if one.blocks_deployment else "warns" if one.fix else "ok" for one in found]
@@ -158,13 +178,13 @@ def test_a_change_of_the_image_is_judged(old, new, volume, verdict):
 
 def protect(first_server, **task_fields):
     """Return the first server's report. The others store their files on a volume."""
-    usual = {"store_dir": "/data/old"}
-    found = view(managed=False, a=usual | first_server, b=usual, c=usual)
+    on_volume = {"store_dir": "/data/old"}
+    cluster_view = view(managed=False, a=on_volume | first_server, b=on_volume, c=on_volume)
     tasks = [
         Task("", address, Colour.BLUE, True, volumes=("/data",), **task_fields)
-        for address in found.reports
+        for address in cluster_view.reports
     ]
-    return protect_data(found, tasks).reports["10.0.0.1"]
+    return protect_data(cluster_view, tasks).reports["10.0.0.1"]
 
 
 @pytest.mark.parametrize(
@@ -176,13 +196,15 @@ def protect(first_server, **task_fields):
         pytest.param(replace(LOG, in_memory=True), "/data/new", False, id="drained-anyway"),
     ],
 )
-def test_the_only_copy_stays_if_the_next_revision_moves_the_store(stream, directory, must_stay):
+def test_server_with_the_only_copy_must_stay_if_the_next_revision_moves_the_store(
+    stream, directory, must_stay
+):
     old = Storage({"/data": "volume"}, (), "nats")
     change = StorageChange(old, old._replace(directories=(directory,)))
     assert bool(protect({"replicas": (stream,)}, storage_change=change).needed) == must_stay
 
 
-def test_a_replacement_that_left_its_volume_fails_and_its_empty_streams_are_not_moved():
+def test_replacement_with_data_outside_its_volume_is_unhealthy_and_is_not_drained():
     misplaced = {"store_dir": "/ephemeral", "temporary": True, "replicas": (LOG,)}
     report = protect(misplaced, unproven=True)
     assert "stores its data in /ephemeral" in report.unhealthy_reason

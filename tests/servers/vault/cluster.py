@@ -1,4 +1,4 @@
-"""Real Vault servers on a loopback block of their own, sealed by the embedded AWS's KMS."""
+"""Runs real Vault servers on their own loopback addresses, auto-unsealed by the simulated KMS."""
 
 from __future__ import annotations
 
@@ -31,19 +31,23 @@ POLICY = starter.build_files("vault", "vault")["policy.hcl"].decode()
 
 
 def program(version=""):
-    """Vault's binary. Skips the test if it is missing."""
+    """Return the path of Vault's binary, or skip the test if it is missing."""
     folder = Path(os.environ.get("QUORUMSHIFT_TEST_SERVERS", ""), f"vault-{version}", "bin")
-    found = shutil.which("vault", path=folder if version else None)
-    return found or pytest.skip(f"vault {version} is missing: run scripts/servers.sh")
+    path = shutil.which("vault", path=folder if version else None)
+    return path or pytest.skip(f"vault {version} is missing: run scripts/servers.sh")
 
 
 class VaultBench:
-    """A ``RaftBench`` of real servers. Its ``control`` has only the starter's policy."""
+    """A ``RaftBench`` of real servers. The adapter, ``control``, has only the starter's policy."""
 
     reports_voters = False
 
     def __init__(self, world, directory, version="", *, secured=False, header=True):
-        """``secured``: TLS with client certificates. ``header``: nodes tell their ids."""
+        """Prepare a cluster without starting it.
+
+        ``secured``: enable TLS with client certificates.
+        ``header``: make the nodes report their IDs in a response header.
+        """
         program(version)
         self._endpoint, self._directory, self._version = world.endpoint, directory, version
         self.key = world.client("kms").create_key()["KeyMetadata"]["KeyId"]
@@ -54,7 +58,7 @@ class VaultBench:
         """More options for the listener of each node that starts."""
 
     def found(self, size=3):
-        """Initialise one node, and admit the others with the adapter."""
+        """Start a cluster: initialise one node, and add the others through the adapter."""
         first, *others = addresses = [self._block.task(number) for number in range(size)]
         self.boot(*addresses)
         shares = {"recovery_shares": 1, "recovery_threshold": 1}
@@ -76,9 +80,16 @@ class VaultBench:
     def wait_healthy(self, *addresses):
         def healthy():
             view = self.control.observe(addresses)
-            well = [at for at, one in view.reports.items() if one.term and not one.unhealthy_reason]
-            whole = len(well) == len(addresses) and view.membership is MemberListSource.CONFIRMED
-            return whole and leader(view) is not None
+            healthy_nodes = [
+                address
+                for address, report in view.reports.items()
+                if report.term and not report.unhealthy_reason
+            ]
+            all_healthy = (
+                len(healthy_nodes) == len(addresses)
+                and view.membership is MemberListSource.CONFIRMED
+            )
+            return all_healthy and leader(view) is not None
 
         until(self, "healthy voters", healthy)
 
@@ -99,20 +110,20 @@ class VaultBench:
         self._untouched = True
 
     def credentials(self, token=""):
-        known = NodeCredentials(token=token)
+        credentials = NodeCredentials(token=token)
         if not self._authority:
-            return known
+            return credentials
         issued = self._authority.issue_cert("client.example")
         return replace(
-            known,
+            credentials,
             ca=self._authority.cert_pem.bytes().decode(),
             certificate=issued.cert_chain_pems[0].bytes().decode(),
             key=issued.private_key_pem.bytes().decode(),
         )
 
     def client(self, token="", login=None):
-        known = self.credentials(token)
-        access = Access(lambda: known, tls=bool(self._authority), name=TLS_NAME)
+        credentials = self.credentials(token)
+        access = Access(lambda: credentials, tls=bool(self._authority), name=TLS_NAME)
         access.refresh()
         return VaultClient(8200, access, login)
 
@@ -120,9 +131,11 @@ class VaultBench:
         return VaultRaft(client, KIND.full_capabilities, managed=managed)
 
     def public(self, address, path, body=None):
+        """Call a node without a token, and return the response body."""
         return self.client().call_without_token(address, path, body, 30).body
 
     def admin(self, path, body=None):
+        """Call the active node with the root token."""
         return self.root.call_with_token(next(filter(self.is_active, self.voters)), path, body, 30)
 
     def token_with(self, policy, **more):
@@ -142,7 +155,7 @@ class VaultBench:
         return self._block.task(20 + number)
 
     def boot(self, *addresses, version="", seal="awskms", answers=True, **variables):
-        """``answers``: wait until they do."""
+        """Start a node at each address. If ``answers`` is true, wait until they respond."""
         self._untouched = False
         for address in addresses:
             disk = self._directory / "disks" / address
@@ -154,9 +167,9 @@ class VaultBench:
                 self._directory / f"{address}.log",
                 disk,
             )
-        asker = self.raft(self.client())
+        adapter = self.raft(self.client())
         if answers:
-            until(self, "their answers", lambda: not any(map(asker.why_unreachable, addresses)))
+            until(self, "their answers", lambda: not any(map(adapter.why_unreachable, addresses)))
 
     def _configuration(self, address, disk, seal):
         scheme, tls = "http", "tls_disable = true"

@@ -1,4 +1,4 @@
-"""What no real server here can be made to say, the traps of a container, and the configuration."""
+"""Tests Vault's adapter with fake responses, and its container and configuration checks."""
 
 from __future__ import annotations
 
@@ -40,19 +40,22 @@ def listing(*servers):
 
 @pytest.fixture
 def node():
-    """``node(answers)``: a client of one active node. A list of answers is used up in order."""
-    rights = (LISTED, f"{RAFT}/autopilot/state", f"{RAFT}/remove-peer", "sys/step-down")
-    said = {
+    """Yield a function that overrides a fake active node's responses by path, and returns a client.
+
+    A response is a body, a (status, body) tuple, or a list of those to return in order.
+    """
+    permitted_paths = (LISTED, f"{RAFT}/autopilot/state", f"{RAFT}/remove-peer", "sys/step-down")
+    responses = {
         "sys/seal-status": SEAL | {"cluster_id": "ours"},
         "sys/leader": LEADER,
-        "sys/capabilities-self": {"data": {path: ["root"] for path in rights}},
+        "sys/capabilities-self": {"data": {path: ["root"] for path in permitted_paths}},
         LISTED: listing(SERVER),
     }
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self):
             self.rfile.read(int(self.headers.get("Content-Length") or 0))
-            answer = said.get(self.path.removeprefix("/v1/"), {})
+            answer = responses.get(self.path.removeprefix("/v1/"), {})
             answer = answer.pop(0) if isinstance(answer, list) else answer
             status, answer = answer if isinstance(answer, tuple) else (200, answer)
             self.send_response(status)
@@ -65,7 +68,7 @@ def node():
             pass
 
     def client(answers):
-        said.update(answers)
+        responses.update(answers)
         return VaultClient(server.server_port, Access(lambda: NodeCredentials(token=TOKEN)))
 
     with ThreadingHTTPServer((HERE, 0), Handler) as server:
@@ -95,7 +98,9 @@ def observe(client):
         ),
     ],
 )
-def test_what_is_not_understood_or_not_committed_confirms_nothing(node, answers, why):
+def test_member_list_is_not_confirmed_after_a_bad_response_or_a_concurrent_change(
+    node, answers, why
+):
     view = observe(node(answers))
     assert view.membership is not MemberListSource.CONFIRMED
     assert why in view.unknown[0]
@@ -113,14 +118,14 @@ def test_what_is_not_understood_or_not_committed_confirms_nothing(node, answers,
         ({"type": "shamir"}, "uses a Shamir seal"),
     ],
 )
-def test_a_cluster_that_does_not_fit_is_refused_by_name(node, differs, why):
+def test_unsupported_version_storage_or_seal_is_reported(node, differs, why):
     (refusal,) = observe(
         node({"sys/seal-status": SEAL | differs | {"cluster_id": "a"}})
     ).unsupported
     assert why in refusal
 
 
-def test_a_node_that_does_not_tell_its_id_is_found_by_its_name(node, monkeypatch):
+def test_node_without_an_id_header_is_matched_by_resolving_its_hostname(node, monkeypatch):
     resolve = socket.getaddrinfo
     monkeypatch.setattr(socket, "getaddrinfo", lambda _, *more: resolve(HERE, *more))
     view = observe(node({LISTED: listing(SERVER | {"address": "one.internal:8201"})}))
@@ -142,12 +147,26 @@ def test_an_incomplete_snapshot_is_not_saved(node, archive):
 
 
 def survey(*versions):
-    """Voters of these versions; the first is active."""
+    """Return the statuses of voters that run these versions. IDs count from 0, and node 0 is
+    active."""
     nodes = tuple(
-        Status(f"10.0.0.{n}", str(n), version, "raft", "awskms", True, False, False, "ours", "0")
-        for n, version in enumerate(versions)
+        Status(
+            f"10.0.0.{index}",
+            str(index),
+            version,
+            "raft",
+            "awskms",
+            True,
+            False,
+            False,
+            "ours",
+            "0",
+        )
+        for index, version in enumerate(versions)
     )
-    return Survey(nodes, (), nodes[0], tuple(Peer(n.node_id, n.address, True) for n in nodes))
+    return Survey(
+        nodes, (), nodes[0], tuple(Peer(status.node_id, status.address, True) for status in nodes)
+    )
 
 
 @pytest.mark.parametrize(
@@ -155,12 +174,13 @@ def survey(*versions):
     [
         ("1.21.4 2.0.1 2.0.1", ""),
         ("2.0.1 2.0.1 2.0.0", "2"),
-        ("2.0.1 1.21.4 1.21.4", ""),  # an election overtook the upgrade, which must go on
+        ("2.0.1 1.21.4 1.21.4", ""),  # an election overtook the upgrade, which must continue
         ("2.0.1 1.21.4 1.21.4 2.0.1 2.0.1", "12"),
         ("2.0.1 3.0.0 2.0.1", "1"),
     ],
 )
-def test_which_static_members_are_unhealthy_for_their_version(versions, unhealthy):
+def test_static_member_with_a_downgraded_or_unsupported_version_is_unhealthy(versions, unhealthy):
+    """``unhealthy`` has one digit per expected node ID."""
     view = build_view(survey(*versions.split()), managed=False)
     assert (
         "".join(one.raft_id for one in view.reports.values() if one.unhealthy_reason) == unhealthy
@@ -168,14 +188,14 @@ def test_which_static_members_are_unhealthy_for_their_version(versions, unhealth
     assert view.unsupported == ()
 
 
-def test_a_task_that_was_initialised_by_mistake_is_no_member():
+def test_separately_initialised_task_is_reported_as_another_cluster():
     seen = survey("2.0.1", "2.0.1")
     own = replace(seen.statuses[0], address="10.0.0.9", node_id="9", cluster="separate cluster")
     view = build_view(replace(seen, statuses=(*seen.statuses, own)), managed=True)
     assert (view.membership, [*view.other_cluster]) == (MemberListSource.CONFIRMED, [own.address])
 
 
-def test_a_node_that_knows_of_its_removal_is_named():
+def test_node_that_reports_being_removed_causes_a_warning():
     seen = survey("2.0.1", "2.0.1")
     gone = Status("10.0.0.9", "9", "2.0.1", "raft", "awskms", True, True, True)
     (named,) = build_view(replace(seen, statuses=(*seen.statuses, gone)), managed=True).warnings
@@ -222,7 +242,9 @@ def checked(command):
         (checked("wget '0:8200/v1/sys/health?standbyok=true&sealedcode=204'"), "", False),
     ],
 )
-def test_the_traps_of_a_container(container, seen, refuses):
+def test_container_check_blocks_downgrades_and_dev_mode_and_warns_about_risky_settings(
+    container, seen, refuses
+):
     found = list(KIND.check_container(container, official("1.21.4")))
     assert [(seen in one.seen, one.blocks_deployment) for one in found] == (
         [(True, refuses)] if seen else []
@@ -240,7 +262,9 @@ def test_the_traps_of_a_container(container, seen, refuses):
         ),
     ],
 )
-def test_the_starter_loads_and_what_cannot_work_is_refused(tmp_path, overrides, why):
+def test_starter_configuration_loads_and_unsupported_settings_are_rejected(
+    tmp_path, overrides, why
+):
     file = tmp_path / starter.CONFIGURATION
     file.write_bytes(starter.build_files("vault", "secrets")[starter.CONFIGURATION])
     assert load(file).raft.options.role == "quorumshift"

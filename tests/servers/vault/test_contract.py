@@ -1,4 +1,7 @@
-"""Three real servers: the contract suite, and its cases for a Raft that promotes by itself."""
+"""Tests membership changes on three real Vault servers.
+
+It runs the shared contract tests, with variants for a server that promotes new nodes automatically.
+"""
 
 from __future__ import annotations
 
@@ -25,6 +28,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(scope="module")
 def founded(world, tmp_path_factory):
+    """Start a cluster once, and save its disks so that each test can restore them."""
     with contextlib.closing(VaultBench(world, tmp_path_factory.mktemp("vault"), OLD)) as bench:
         bench.found()
         bench.save()
@@ -37,7 +41,7 @@ def bench(founded):
     return founded
 
 
-def test_a_node_joins_and_the_leader_steps_down_and_is_sealed_for_good(bench):
+def test_leader_is_replaced_by_a_new_node_and_is_permanently_sealed(bench):
     control, new = bench.control, bench.spare(0)
     everybody = [*bench.voters, new]
     assert bench.write("before", "1", bench.voters[0])
@@ -68,7 +72,7 @@ def test_a_node_joins_and_the_leader_steps_down_and_is_sealed_for_good(bench):
     assert bench.read("before", new) == "1"
 
 
-def test_a_dead_follower_may_go_but_no_healthy_one(bench):
+def test_with_a_dead_follower_only_that_follower_can_be_removed(bench):
     control, (dead, healthy) = bench.control, followers(bench)
     members = ids(control.observe(bench.voters))
     bench.crash(dead)
@@ -78,8 +82,8 @@ def test_a_dead_follower_may_go_but_no_healthy_one(bench):
     assert set(ids(control.observe(bench.voters))) == set(bench.voters) - {dead}
 
 
-def test_a_standby_that_knows_the_leader_only_from_its_disk_does_not_follow_it(bench):
-    """So it is after a restart, until the node's name resolves to its new task."""
+def test_standby_that_only_remembers_the_leader_from_disk_is_not_counted_as_following(bench):
+    """This happens after a restart, until the node's name resolves to its new task."""
     control, (gone, healthy), moved = bench.control, followers(bench), bench.spare(0)
     before = control.observe(bench.voters)
     bench.move(gone, moved)
@@ -94,7 +98,7 @@ def test_a_standby_that_knows_the_leader_only_from_its_disk_does_not_follow_it(b
         control.remove(ids(before)[healthy], everybody)
 
 
-def test_a_list_that_was_never_committed_is_not_confirmed(bench):
+def test_uncommitted_member_list_is_not_confirmed(bench):
     control, (one, two) = bench.control, followers(bench)
     before = control.observe(bench.voters)
     last = leader(before)
@@ -117,7 +121,7 @@ def test_a_list_that_was_never_committed_is_not_confirmed(bench):
             change(whom, bench.voters)
 
 
-def test_no_older_version_is_put_in_charge(bench):
+def test_transfer_and_join_are_refused_if_an_older_version_could_become_active(bench):
     """Two standbys are upgraded in place, and one of them takes over."""
     control, via = bench.control, bench.voters
     static = bench.raft(bench.client(bench.token), managed=False)

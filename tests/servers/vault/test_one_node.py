@@ -1,4 +1,4 @@
-"""One real server: logins, rights, TLS, snapshots, and what is refused."""
+"""Tests logins, permissions, TLS and snapshots, starting from one real Vault server."""
 
 from __future__ import annotations
 
@@ -32,6 +32,7 @@ def bench(world, tmp_path_factory):
 
 @pytest.fixture
 def fresh(world, tmp_path):
+    """A cluster without TLS or node ID headers. ``found(size)`` starts it."""
     with contextlib.closing(VaultBench(world, tmp_path, header=False)) as bench:
         yield bench
 
@@ -42,14 +43,14 @@ def without(text):
 
 @slow
 @pytest.mark.seam("vault")
-def test_the_least_rights_confirm_the_list_over_tls(bench):
+def test_minimal_policy_is_enough_to_confirm_the_member_list_over_tls(bench):
     view = bench.control.observe([*bench.voters, bench.spare(9)])
     assert (view.membership, view.unknown, view.unsupported) == (MemberListSource.CONFIRMED, (), ())
     assert leader(view) == bench.voters[0]
 
 
 @slow
-def test_a_token_without_the_rights_is_refused_by_name(bench):
+def test_missing_invalid_or_underprivileged_token_is_refused_with_the_reason(bench):
     for token, refusal in (
         ("", "requires a token"),
         ("not-a-token", "rejected the token .*invalid token"),
@@ -68,7 +69,7 @@ def test_a_token_without_the_rights_is_refused_by_name(bench):
 
 
 @slow
-def test_the_functions_log_in_with_their_role_and_again_when_the_token_ends(
+def test_iam_login_is_repeated_after_revocation_and_login_failures_are_explained(
     bench, world, role, monkeypatch
 ):
     got = world.client("sts").assume_role(RoleArn=role, RoleSessionName="observe")["Credentials"]
@@ -108,14 +109,14 @@ def test_the_functions_log_in_with_their_role_and_again_when_the_token_ends(
 
 
 @slow
-def test_tls_that_does_not_fit_is_named(bench):
+def test_missing_tls_or_untrusted_certificate_is_reported(bench):
     for access, advice in ((Access(), "TLS is required by"), (Access(tls=True), "not trusted")):
         (refusal,) = bench.raft(VaultClient(8200, access)).observe(bench.voters).unsupported
         assert advice in refusal
 
 
 @slow
-def test_only_an_empty_node_with_a_new_id_and_the_same_seal_is_admitted(bench):
+def test_duplicate_node_id_different_seal_and_separate_cluster_are_detected(bench):
     twin, shamir, foreign = map(bench.spare, range(3))
     members = ids(bench.control.observe(bench.voters))
     bench.boot(twin, VAULT_RAFT_NODE_ID=members[bench.voters[0]])
@@ -151,7 +152,7 @@ def test_raft_check_joins_and_removes_a_spare_over_tls(bench, tmp_path, capsys):
 def test_a_snapshot_restores_into_a_new_cluster_and_a_sealed_vault_is_refused(
     fresh, world, tmp_path
 ):
-    """The nodes do not tell their ids."""
+    """The nodes don't report their IDs in a response header."""
     fresh.found(1)
     (at,) = fresh.voters
     assert fresh.write("key", "saved", at)

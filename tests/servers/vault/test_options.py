@@ -1,4 +1,5 @@
-"""Real servers whose options hide or restrict what we read: each works, or is named."""
+"""Tests that restrictive options of real Vault servers either work or are mentioned in the
+error."""
 
 from __future__ import annotations
 
@@ -21,7 +22,7 @@ def bench(world, tmp_path):
         yield bench
 
 
-def test_with_redacted_addresses_only_a_standby_that_gets_entries_follows(bench):
+def test_disconnected_standby_is_detected_even_with_redacted_addresses(bench):
     bench.listener_options = "redact_addresses = true\nredact_cluster_name = true"
     bench.found()
     view = bench.control.observe(bench.voters)
@@ -44,7 +45,7 @@ def test_with_redacted_addresses_only_a_standby_that_gets_entries_follows(bench)
     assert seen == f"{cut_off} was removed from the cluster but is still running"
 
 
-def test_what_a_listener_or_a_quota_refuses_is_named(bench):
+def test_error_mentions_the_listener_option_or_quota_that_blocks_requests(bench):
     bench.found(1)
     (at,) = bench.voters
 

@@ -1,4 +1,4 @@
-"""Real ZooKeeper servers on a loopback block of their own."""
+"""Runs real ZooKeeper servers on their own block of loopback addresses."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ PATH = f"{os.environ['PATH']}:/usr/share/zookeeper/bin"
 SERVER = shutil.which("zkServer.sh", path=PATH) or ""
 CHEAP = {
     "JVMFLAGS": "-Xmx64m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData "
-    "-Djdk.net.hosts.file=/etc/hosts",  # it asks no name server
+    "-Djdk.net.hosts.file=/etc/hosts",  # avoids DNS lookups
     "JMXDISABLE": "true",
 }
 DYNAMIC = ("reconfigEnabled=true", "skipACL=yes")
@@ -41,20 +41,32 @@ needs_zookeeper = pytest.mark.skipif(not SERVER, reason="zkServer.sh is not inst
 
 
 def whole_class_path(release=""):
-    """The variable that gives Debian's script the jars that it lacks for TLS and the AdminServer.
-    ``release``: the server is that of this Debian release, not the installed one."""
+    """Return the variables that add the jars that Debian's script lacks for TLS and the
+    AdminServer.
+
+    ``release`` selects that Debian release's ZooKeeper instead of the installed one.
+    """
     shared = Path("/usr/share/java")
     folder = Path(os.environ.get("QUORUMSHIFT_TEST_SERVERS", ""), f"zookeeper-{release}")
     if release and not folder.exists():
         pytest.skip(f"ZooKeeper of {release} is missing: run scripts/servers.sh")
-    own = [(folder if release else shared) / f"zookeeper{part}.jar" for part in ("-jute", "")]
-    more = [shared / f"{one}.jar" for one in ("netty-codec", "servlet-api", "jetty9-util-ajax")]
-    flags = f"-cp {os.pathsep.join(map(str, own + more))}"
+    server_jars = [
+        (folder if release else shared) / f"zookeeper{part}.jar" for part in ("-jute", "")
+    ]
+    extra_jars = [
+        shared / f"{name}.jar" for name in ("netty-codec", "servlet-api", "jetty9-util-ajax")
+    ]
+    flags = f"-cp {os.pathsep.join(map(str, server_jars + extra_jars))}"
     return {"SERVER_JVMFLAGS": flags} if SERVER.startswith("/usr/share/") else {}
 
 
 class Ensemble:
-    """A :class:`~tests.servers.bench.RaftBench` of real servers. ``options``: for ``zoo.cfg``."""
+    """A :class:`~tests.servers.bench.RaftBench` of real servers.
+
+    ``options``: extra lines for ``zoo.cfg``.
+    ``control``: the adapter under test.
+    ``lines``: each initial server's entry in the member list, by ID.
+    """
 
     def __init__(self, directory, *options, first_id=1, size=3):
         self.directory, self.options = directory, options
@@ -66,11 +78,12 @@ class Ensemble:
         self.control = ZooKeeperRaft(self.client)
         self.voters = tuple(self._block.task(number) for number in range(size))
         self.lines = {
-            str(first_id + number): f"{at}:2888:3888:participant;{at}:{PORT}"
-            for number, at in enumerate(self.voters)
+            str(first_id + number): f"{address}:2888:3888:participant;{address}:{PORT}"
+            for number, address in enumerate(self.voters)
         }
 
     def found(self):
+        """Start the initial voters, and wait until they have a leader."""
         for address, myid in zip(self.voters, self.lines, strict=True):
             self.configure(address, myid, self.lines)
             self.start(address)
@@ -89,10 +102,10 @@ class Ensemble:
         shutil.rmtree(home, ignore_errors=True)
         home.mkdir(parents=True)
         (home / "myid").write_text(myid)
-        usual = ("tickTime=500", "initLimit=40", "syncLimit=20", "admin.enableServer=false")
-        servers = (f"server.{one}={line}" for one, line in lines.items())
-        options = (one.format(at=address) for one in (*self.options, *more))
-        text = (*usual, "forceSync=no", "preAllocSize=64", f"dataDir={home}", *options, *servers)
+        defaults = ("tickTime=500", "initLimit=40", "syncLimit=20", "admin.enableServer=false")
+        servers = (f"server.{server_id}={line}" for server_id, line in lines.items())
+        options = (option.format(at=address) for option in (*self.options, *more))
+        text = (*defaults, "forceSync=no", "preAllocSize=64", f"dataDir={home}", *options, *servers)
         (home / "zoo.cfg").write_text("\n".join(text))
 
     def start(self, address):
@@ -105,21 +118,21 @@ class Ensemble:
         )
 
     def heal(self):
-        """Make it three running voters again, for the next test; its spares are new addresses."""
+        """Restore three running voters for the next test, and switch to unused spare addresses."""
         for address, process in self._processes.items():
             if process.poll() is None:
                 process.send_signal(signal.SIGCONT)
             elif address in self.voters:
                 self.start(address)
-        running = [at for at, process in self._processes.items() if process.poll() is None]
+        running = [host for host, process in self._processes.items() if process.poll() is None]
         until(self, "a leader", lambda: leader(self.control.observe(running)) is not None)
         view = self.control.observe(running)
-        voters = [one.address for one in view.members if one.role is RaftRole.VOTER]
-        self.voters = tuple(sorted(voters, key=lambda at: at != leader(view))[:3])
+        voters = [member.address for member in view.members if member.role is RaftRole.VOTER]
+        self.voters = tuple(sorted(voters, key=lambda host: host != leader(view))[:3])
         self.wait_whole()
         for address, raft_id in ids(view).items():
             if address not in self.voters:
-                persist(self, lambda one=raft_id: self.control.remove(one, self.voters))
+                persist(self, lambda member_id=raft_id: self.control.remove(member_id, self.voters))
         for address in set(running) - set(self.voters):
             self.crash(address)
         self._used += 6
@@ -128,11 +141,14 @@ class Ensemble:
         return self._block.task(self._used + number)
 
     def boot(self, address):
+        """Start a server that has already been added to the member list."""
         with self.client.session(self.voters[0], Deadline(10)) as session:
             session.call(Sync("/"))
-            listed = session.call(GetData("/zookeeper/config", None))[0].decode().split()
-        lines = dict(one.removeprefix("server.").split("=") for one in listed[:-1])
-        myid = next(one for one, line in lines.items() if line.startswith(f"{address}:"))
+            entries = session.call(GetData("/zookeeper/config", None))[0].decode().split()
+        lines = dict(entry.removeprefix("server.").split("=") for entry in entries[:-1])
+        myid = next(
+            server_id for server_id, line in lines.items() if line.startswith(f"{address}:")
+        )
         self.configure(address, myid, lines)
         self.start(address)
 
@@ -141,16 +157,23 @@ class Ensemble:
         self._processes[address].wait()
 
     def lose_writes(self, address):
-        """Make this follower lose every znode, and still be caught up: a server takes its zxid from
-        the name of its snapshot, and the first snapshot is empty."""
+        """Make a follower lose every znode while still appearing caught up.
+
+        A server takes its zxid from its snapshot's file name, so this renames the first, empty
+        snapshot.
+        """
         self.crash(address)
-        with self.client.session(next(at for at in self.voters if at != address), Deadline(5)) as s:
-            s.call(Sync("/"))
+        with self.client.session(
+            next(voter for voter in self.voters if voter != address), Deadline(5)
+        ) as session:
+            session.call(Sync("/"))
         folder = self.directory / address / "version-2"
-        first, *later = sorted(folder.glob("snapshot.*"), key=lambda one: int(one.suffix[1:], 16))
+        first, *later = sorted(
+            folder.glob("snapshot.*"), key=lambda snapshot: int(snapshot.suffix[1:], 16)
+        )
         for file in (*later, *folder.glob("log.*")):
             file.unlink()
-        first.rename(folder / f"snapshot.{s.zxid:x}")
+        first.rename(folder / f"snapshot.{session.zxid:x}")
         self.start(address)
         self.wait_whole()
 
@@ -160,15 +183,17 @@ class Ensemble:
         os.waitid(os.P_PID, process.pid, os.WSTOPPED)
 
     def losing_replies(self, address):
-        def talk(near):
-            with socket.create_connection((address, PORT)) as far:
+        """Return the address of a proxy to this server that drops the reply to a ``reconfig``."""
+
+        def talk(client):
+            with socket.create_connection((address, PORT)) as server:
                 changing = False
                 while True:
-                    source = select.select([near, far], [], [])[0][0]
+                    source = select.select([client, server], [], [])[0][0]
                     data = source.recv(65536)
-                    if not data or (changing and source is far):
+                    if not data or (changing and source is server):
                         return
-                    (far if source is near else near).sendall(data)
+                    (server if source is client else client).sendall(data)
                     changing = data[8:12] == struct.pack("!i", Reconfig.type) and len(data) > 32
 
         alias = f"{self._block.prefix}.{next(self._aliases)}"
@@ -176,6 +201,7 @@ class Ensemble:
         return alias
 
     def answer_at(self, address, talk):
+        """Run a fake server at ``address``, which passes each connection to ``talk``."""
         self._exits.enter_context(listening(address, talk, port=PORT))
 
     def write(self, key, value, via):

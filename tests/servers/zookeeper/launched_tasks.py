@@ -1,4 +1,4 @@
-"""TODO"""
+"""Runs real ZooKeeper servers through the launcher, as ECS tasks would."""
 
 from quorumshift import starter
 from tests.launcher.tasks import PYTHON, Launchers
@@ -14,12 +14,19 @@ class Tasks(Launchers):
 
     def spawn(self, variables, log, directory):
         ports = {"QUORUMSHIFT_RAFT_PORT": str(PORT), "QUORUMSHIFT_PEER_PORT": "2888"}
-        marked = {**variables, **CHEAP, **ports, "PATH": PATH, "FLEET": str(self.world.directory)}
+        environment = {
+            **variables,
+            **CHEAP,
+            **ports,
+            "PATH": PATH,
+            "FLEET": str(self.world.directory),
+        }
         self._reaper.watch(f"FLEET={self.world.directory}")
         command = [PYTHON, str(self.launcher), "zookeeper", "forceSync=no", "preAllocSize=64"]
-        return self.world.processes.program(command, marked, log, directory)
+        return self.world.processes.program(command, environment, log, directory)
 
     def found(self, raft, **environment):
+        """Bootstrap a three-node ensemble, and return its addresses once it has a leader."""
         addresses = [self.start(**environment) for _ in range(3)]
         self.bootstrap()
         until(lambda: len((view := raft.observe(addresses)).reports) == 3 and leader(view))

@@ -1,4 +1,4 @@
-"""Answers that no installed server gives."""
+"""Tests the ZooKeeper adapter with fake responses that the installed servers can't produce."""
 
 import contextlib
 
@@ -33,7 +33,11 @@ LEADER = SRVR.format("3.9.4", "leader")
         (LEADER, b"\0\0\0\1\0", "could not commit a test write", ""),
     ],
 )
-def test_an_odd_server_confirms_nothing(tmp_path, srvr, session, unknown, unsupported):
+def test_unsupported_or_broken_server_leaves_the_member_list_unknown(
+    tmp_path, srvr, session, unknown, unsupported
+):
+    """``srvr`` and ``session`` are the server's replies to that command and to a client session."""
+
     def talk(connection):
         connection.sendall(srvr.encode() if connection.recv(4096) == b"srvr" else session)
 
@@ -55,7 +59,7 @@ def test_an_odd_server_confirms_nothing(tmp_path, srvr, session, unknown, unsupp
         ("server.1=a:1:2 server.257=b:1:2 version=0", "IDs from 1 to 255"),
     ],
 )
-def test_a_member_list_that_cannot_be_used(text, why):
+def test_malformed_or_unsupported_member_list_is_rejected(text, why):
     with pytest.raises(ValueError, match=why):
         parse_ensemble(text)
 
@@ -73,12 +77,13 @@ def status(number, mode, epoch=1):
 
 
 def view_of(*statuses):
+    """Combine the statuses with one unreachable task."""
     return combine_answers(
-        {one.address: one for one in statuses} | {"10.0.0.9": UnreachableReason("down")}
+        {node.address: node for node in statuses} | {"10.0.0.9": UnreachableReason("down")}
     )[0]
 
 
-def test_members_that_are_listed_by_name_are_where_they_answer():
+def test_member_listed_by_hostname_gets_the_address_at_which_it_responds():
     view = view_of(status(1, "leader"), status(2, "follower"))
     assert [(one.address, one.role is RaftRole.VOTER) for one in view.members] == [
         ("10.0.0.1", True),
@@ -89,17 +94,17 @@ def test_members_that_are_listed_by_name_are_where_they_answer():
     assert view.unknown == (view.members[2].why_not_located(),)
 
 
-def test_a_follower_of_another_epoch_does_not_follow_this_leader():
+def test_follower_in_another_epoch_is_reported_without_a_leader():
     view = view_of(status(1, "leader"), status(2, "follower"), status(3, "follower", epoch=2))
     assert [report.leader for report in view.reports.values()] == ["1", "1", None]
 
 
-def test_two_leaders_leave_the_list_in_doubt():
+def test_two_leaders_are_reported_as_different_ensembles():
     view = view_of(status(1, "leader"), status(2, "leader", epoch=2), status(3, "follower"))
     assert "different ensembles" in view.unknown[0]
 
 
 @pytest.mark.parametrize(("static", "address"), [(True, "10.0.0.4"), (False, "fd00::4")])
-def test_only_a_static_server_is_where_it_answers_whatever_the_list_says(static, address):
+def test_responding_address_overrides_the_listed_ip_only_with_static_membership(static, address):
     answers = {one.address: one for one in (status(1, "leader"), status(4, "observer"))}
     assert combine_answers(answers, static=static)[0].members[3].address == address

@@ -1,4 +1,4 @@
-"""The configurations and the revisions that are refused."""
+"""Tests ZooKeeper's configuration validation and container checks."""
 
 import pytest
 
@@ -12,8 +12,8 @@ SERVERS = "server.1=a:2888:3888;2181 server.2=b:2888:3888;2181 server.3=c:2888:3
 
 
 def container(image="zookeeper:3.8.4", health=(), **variables):
-    given = {"ZOO_MY_ID": "2", "ZOO_SERVERS": SERVERS} | variables
-    environment = [{"name": name, "value": value} for name, value in given.items() if value]
+    merged = {"ZOO_MY_ID": "2", "ZOO_SERVERS": SERVERS} | variables
+    environment = [{"name": name, "value": value} for name, value in merged.items() if value]
     return {"image": image, "environment": environment, "healthCheck": {"command": health}}
 
 
@@ -31,7 +31,9 @@ def container(image="zookeeper:3.8.4", health=(), **variables):
         (container(health=["CMD", "zkServer.sh", "status"]), "ECS stops all", False),
     ],
 )
-def test_the_traps_of_a_revision(new, seen, refuses):
+def test_container_check_reports_risky_versions_ids_server_lists_and_health_checks(
+    new, seen, refuses
+):
     found = [
         (seen in one.seen, one.blocks_deployment) for one in KIND.check_container(new, container())
     ]
@@ -53,7 +55,7 @@ def test_the_traps_of_a_revision(new, seen, refuses):
         ("launcher = true", "launcher = true\nsnapshot_days = 1", "to an authenticated user"),
     ],
 )
-def test_a_file_that_cannot_work(tmp_path, old, new, why):
+def test_settings_that_zookeeper_cannot_support_are_rejected(tmp_path, old, new, why):
     file = tmp_path / starter.CONFIGURATION
     text = starter.build_files("zookeeper", "zk")[file.name].decode()
     file.write_text(text)
@@ -63,14 +65,14 @@ def test_a_file_that_cannot_work(tmp_path, old, new, why):
         load(file)
 
 
-def test_the_functions_may_call_the_admin_server_only_for_snapshots(tmp_path):
+def test_admin_server_port_is_opened_only_if_snapshots_are_enabled(tmp_path):
     file = tmp_path / starter.CONFIGURATION
     file.write_bytes(starter.build_files("zookeeper", "zk")[file.name])
     saves = {"raft.snapshot_days": 1, "raft.secret": "zk", "raft.zookeeper.admin_port": 8081}
     assert (load(file).snapshot_ports, load(file, saves).snapshot_ports) == ((), (8081,))
 
 
-def test_a_service_for_each_node_is_recognised_by_its_ports(tmp_path):
+def test_init_detects_static_zookeeper_from_the_ports_of_per_node_services(tmp_path):
     account, file = RollingAccount("zk-1", "zk-2", "zk-3"), tmp_path / starter.CONFIGURATION
     for name in ("zk-1", "zk-2", "zk-3"):
         account.app_of(name)["portMappings"] = [{"containerPort": one} for one in (2888, 2181)]

@@ -1,6 +1,6 @@
-"""The contract suite, and what differs from it, against one real ensemble with ``reconfig``.
+"""Runs the shared contract tests and ZooKeeper's variants on a real ensemble with ``reconfig``.
 
-The other cases of the suite need a leadership transfer, or a node that reports without a quorum.
+The other contract tests need a leadership transfer, or a node that reports without a quorum.
 """
 
 import contextlib
@@ -22,8 +22,8 @@ slow = pytest.mark.slow
 
 @pytest.fixture(scope="module")
 def ensemble(tmp_path_factory):
-    with contextlib.closing(Ensemble(tmp_path_factory.mktemp("zookeeper"), *DYNAMIC)) as made:
-        yield made.found()
+    with contextlib.closing(Ensemble(tmp_path_factory.mktemp("zookeeper"), *DYNAMIC)) as cluster:
+        yield cluster.found()
 
 
 @pytest.fixture
@@ -43,12 +43,12 @@ def bench(ensemble):
         pytest.param(contract.test_a_lost_reply_is_no_error_when_the_change_was_made, marks=slow),
     ],
 )
-def test_the_contract(bench, case):
+def test_adapter_passes_the_shared_contract_tests(bench, case):
     case(bench)
 
 
 @slow
-def test_a_node_joins_as_an_observer_and_a_removed_one_serves_on_as_no_member(bench):
+def test_node_joins_as_an_observer_and_a_removed_node_keeps_serving_as_a_non_member(bench):
     control, via, new = bench.control, bench.voters, bench.spare(0)
     assert bench.write("before", "1", via[0])
     control.admit(new, via)
@@ -60,7 +60,7 @@ def test_a_node_joins_as_an_observer_and_a_removed_one_serves_on_as_no_member(be
 
     bench.boot(new)
     persist(bench, lambda: control.promote(ids(view)[new], via))
-    until(bench, "its vote", lambda: _votes(control.observe(via).reports.get(new)))
+    until(bench, "its vote", lambda: _is_voter(control.observe(via).reports.get(new)))
     old = next(one for one in via if one != leader(view))
     control.remove(ids(view)[old], via)
 
@@ -71,12 +71,12 @@ def test_a_node_joins_as_an_observer_and_a_removed_one_serves_on_as_no_member(be
     assert bench.read("before", new) == "1"
 
 
-def _votes(report):
+def _is_voter(report):
     return report is not None and not report.learns
 
 
 @slow
-def test_a_change_that_was_planned_on_an_older_list_is_not_made(bench, monkeypatch):
+def test_change_based_on_a_stale_member_list_is_rejected(bench, monkeypatch):
     control, via = bench.control, bench.voters
     stale = control._nodes.observe(via)
     control.admit(bench.spare(0), via)
@@ -88,7 +88,7 @@ def test_a_change_that_was_planned_on_an_older_list_is_not_made(bench, monkeypat
 
 
 @slow
-def test_a_frozen_follower_may_go_but_costs_no_healthy_one(bench):
+def test_healthy_follower_is_not_removed_while_another_is_frozen(bench):
     """ZooKeeper itself would begin to remove the healthy one, and then commit nothing."""
     control, members = bench.control, ids(bench.control.observe(bench.voters))
     frozen, healthy = member_ids.followers(bench)
@@ -101,7 +101,7 @@ def test_a_frozen_follower_may_go_but_costs_no_healthy_one(bench):
 
 
 @slow
-def test_an_uncommitted_list_is_not_confirmed_though_srvr_says_leader(bench):
+def test_uncommitted_member_list_is_not_confirmed_even_if_srvr_reports_a_leader(bench):
     control = bench.control
     at, (one, two) = leader(control.observe(bench.voters)), member_ids.followers(bench)
     line = f"server.77={bench.spare(0)}:2888:3888:observer;{bench.spare(0)}:2181"

@@ -1,4 +1,7 @@
-"""The copies of real servers are compared: by digest if they allow the word, else by znodes."""
+"""Tests comparing the data on real ZooKeeper servers.
+
+The comparison uses digests if the ``hash`` command is allowed, and znode counts otherwise.
+"""
 
 import contextlib
 
@@ -14,9 +17,9 @@ from tests.servers.zookeeper.cluster import DYNAMIC, Ensemble, needs_zookeeper
 pytestmark = [needs_zookeeper, pytest.mark.slow]
 
 
-def creating(bench, at):
+def creating(bench, address):
     def create(number):
-        with bench.client.session(at, Deadline(30)) as session:
+        with bench.client.session(address, Deadline(30)) as session:
             request = Create(f"/{number}-", b"x", OPEN_ACL_UNSAFE, 2 + number % 2)  # also ephemeral
             session.send(request, 200)
             for _ in range(200):
@@ -26,7 +29,9 @@ def creating(bench, at):
 
 
 @pytest.mark.parametrize(("words", "what"), [("srvr", "number"), ("hash", "digest")])
-def test_sound_copies_agree_under_load_and_one_that_lost_znodes_is_odd(tmp_path, words, what):
+def test_replicas_agree_under_load_and_a_replica_that_lost_znodes_is_identified(
+    tmp_path, words, what
+):
     options = (*DYNAMIC, f"4lw.commands.whitelist={words}")
     with contextlib.closing(Ensemble(tmp_path, *options)) as bench:
         first = leader(bench.found().control.observe(bench.voters))

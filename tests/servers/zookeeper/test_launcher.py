@@ -1,4 +1,4 @@
-"""The packed launcher with real servers."""
+"""Tests the packaged ZooKeeper launcher, mostly with real servers."""
 
 import base64
 import contextlib
@@ -27,12 +27,12 @@ pytestmark = pytest.mark.extended
 
 @pytest.fixture
 def tasks(tmp_path):
-    with contextlib.closing(Tasks(tmp_path)) as made:
-        yield made
+    with contextlib.closing(Tasks(tmp_path)) as launchers:
+        yield launchers
 
 
 def join(raft, address, via):
-    """Return the node's id when it votes."""
+    """Add and promote a node, and return its ID once it is a voter."""
     raft.admit(address, via)
     raft_id = ids(raft.observe(via))[address]
 
@@ -48,7 +48,7 @@ def join(raft, address, via):
 
 @needs_zookeeper
 @pytest.mark.slow
-def test_a_task_waits_joins_is_removed_and_joins_again(tasks):
+def test_task_waits_to_be_added_and_rejoins_with_a_new_id_after_removal(tasks):
     raft = ZooKeeperRaft(ZooKeeperClient(PORT))
     via = tasks.found(raft, ZOO_CFG_EXTRA="skipACL=yes")
     new = tasks.start(ZOO_CFG_EXTRA="skipACL=yes")
@@ -72,7 +72,7 @@ def test_a_task_waits_joins_is_removed_and_joins_again(tasks):
 
 @needs_zookeeper
 @pytest.mark.slow
-def test_tls_and_a_user_who_may_only_write_the_member_list(tasks):
+def test_membership_changes_over_tls_need_only_write_access_to_the_config_znode(tasks):
     authority, password = trustme.CA(), os.urandom(8).hex()
     pem, issued = authority.cert_pem.bytes().decode(), authority.issue_cert("client.example")
     pair = issued.cert_chain_pems[0].bytes().decode(), issued.private_key_pem.bytes().decode()
@@ -118,12 +118,12 @@ def test_tls_and_a_user_who_may_only_write_the_member_list(tasks):
         (["start-foreground"], {}, "option 1 .* is not in key=value format"),
     ],
 )
-def test_options_that_are_the_launchers_are_refused(arguments, environment, why):
+def test_launcher_managed_or_malformed_options_are_refused(arguments, environment, why):
     with pytest.raises(LaunchError, match=why):
         read_options(arguments, environment)
 
 
-def test_only_an_observer_at_its_own_address_admits_a_task():
+def test_task_counts_as_admitted_only_if_its_exact_address_is_listed_as_an_observer():
     listing = MemberList(
         1, {"1": "10.0.0.1:1:2:participant;2181", "2": "10.0.0.22:1:2:observer;2181"}
     )

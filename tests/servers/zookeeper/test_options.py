@@ -1,4 +1,4 @@
-"""Options of a real server that hide what we read: each works, or is named."""
+"""Tests that restrictive ZooKeeper options either work or are mentioned in the error."""
 
 import contextlib
 
@@ -36,18 +36,18 @@ def wait_until_named(bench, option):
     until(bench, f"a message that names {option}", named)
 
 
-def test_required_sasl_is_refused_by_name(tmp_path):
+def test_required_sasl_is_reported_as_unsupported(tmp_path):
     with started(tmp_path, "sessionRequireClientSASLAuth=true", SASL) as bench:
         wait_until_named(bench, "sessionRequireClientSASLAuth")
         assert "does not support SASL" in static().observe(bench.voters).unsupported[0]
 
 
-def test_a_leader_that_serves_no_client_is_named(tmp_path):
+def test_error_mentions_leader_serves_if_the_leader_accepts_no_clients(tmp_path):
     with started(tmp_path, "leaderServes=no") as bench:
         wait_until_named(bench, "leaderServes=no")
 
 
-def test_a_required_user_local_sessions_and_no_digest_work(tmp_path):
+def test_adapter_works_with_enforced_auth_local_sessions_and_digests_disabled(tmp_path):
     options = (
         *("enforce.auth.enabled=true", "enforce.auth.schemes=sasl,digest", SASL),
         *("localSessionsEnabled=true", "digest.enabled=false", "4lw.commands.whitelist=*"),

@@ -1,4 +1,4 @@
-"""Snapshots from the AdminServer of real servers under the launcher."""
+"""Tests taking and restoring snapshots through the AdminServer of real ZooKeeper servers."""
 
 import contextlib
 import subprocess
@@ -31,26 +31,26 @@ ENABLED = {"ZOO_ADMINSERVER_ENABLED": "true", "ZOO_CFG_EXTRA": "skipACL=yes"}
 
 @pytest.fixture
 def tasks(tmp_path):
-    with contextlib.closing(Tasks(tmp_path)) as made:
-        yield made
+    with contextlib.closing(Tasks(tmp_path)) as launchers:
+        yield launchers
 
 
 def found(tasks, access, **variables):
-    """Return the addresses of an ensemble that has the znode /saved, the leader's first."""
+    """Start an ensemble with the znode ``/saved``, and return its addresses, leader first."""
     client = ZooKeeperClient(PORT, access)
     raft = ZooKeeperRaft(client, managed=False)
-    via = tasks.found(raft, **variables)
-    first = until(lambda: leader(raft.observe(via)))
-    with client.session(first, Deadline(30)) as session:
+    addresses = tasks.found(raft, **variables)
+    leader_address = until(lambda: leader(raft.observe(addresses)))
+    with client.session(leader_address, Deadline(30)) as session:
         session.call(Create("/saved", b"the value", OPEN_ACL_UNSAFE, 0))
-    return sorted(via, key=lambda one: one != first)
+    return sorted(addresses, key=lambda address: address != leader_address)
 
 
 def snapshot(access, address):
     return b"".join(AdminServer(ADMIN_PORT, access).snapshot(address, 60))
 
 
-def test_a_snapshot_can_be_restored_and_the_member_list_in_it_does_not_count(tasks, tmp_path):
+def test_snapshot_restores_data_but_its_stale_member_list_is_not_trusted(tasks, tmp_path):
     access, variables = Access(lambda: USER), ENABLED | whole_class_path("trixie")
     saved = snapshot(access, found(tasks, access, **variables)[0])
     (tmp_path / "new").mkdir()
@@ -90,7 +90,7 @@ def test_a_snapshot_restores_into_a_standalone_server(tasks, tmp_path, monkeypat
         assert alone.read("saved", at) == "the value"
 
 
-def test_with_tls_only_a_user_with_the_rights_gets_one(tasks):
+def test_snapshot_over_tls_requires_a_user_with_all_permissions_on_the_root(tasks):
     authority = trustme.CA()
     pem, issued = authority.cert_pem.bytes().decode(), authority.issue_cert("client.example")
     pair = issued.cert_chain_pems[0].bytes().decode(), issued.private_key_pem.bytes().decode()
@@ -112,7 +112,7 @@ def test_with_tls_only_a_user_with_the_rights_gets_one(tasks):
         snapshot(Access(lambda: USER), first)
 
 
-def test_a_version_without_the_command_is_named(tasks):
+def test_snapshot_from_an_older_server_reports_that_3_9_is_required(tasks):
     access = Access(lambda: USER)
     with pytest.raises(SnapshotFailed, match=r"ZooKeeper 3\.9 or later"):
         snapshot(access, found(tasks, access, **ENABLED, **whole_class_path())[0])

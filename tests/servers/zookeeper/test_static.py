@@ -1,4 +1,4 @@
-"""An ensemble as teams run it today: a static list, no ``reconfig``, and default options."""
+"""Tests a typical existing ZooKeeper ensemble: a static member list without ``reconfig``."""
 
 import contextlib
 
@@ -16,21 +16,23 @@ pytestmark = [needs_zookeeper, pytest.mark.slow]
 
 @pytest.fixture(scope="module")
 def bench(tmp_path_factory):
-    """With ids above 255, and with sessions that no quorum knows."""
+    """An ensemble with IDs above 255, and local sessions, which don't involve the quorum."""
     folder = tmp_path_factory.mktemp("zookeeper")
-    with contextlib.closing(Ensemble(folder, "localSessionsEnabled=true", first_id=1001)) as made:
-        made.control = ZooKeeperRaft(made.client, managed=False)
-        yield made.found()
+    with contextlib.closing(
+        Ensemble(folder, "localSessionsEnabled=true", first_id=1001)
+    ) as ensemble:
+        ensemble.control = ZooKeeperRaft(ensemble.client, managed=False)
+        yield ensemble.found()
 
 
-def test_it_is_read_without_any_option(bench):
+def test_static_ensemble_is_observed_with_confirmed_members_and_ids(bench):
     view = bench.control.observe(bench.voters)
     assert (view.membership, view.unknown, view.unsupported) == (MemberListSource.CONFIRMED, (), ())
     assert ids(view) == dict(zip(bench.voters, ("1001", "1002", "1003"), strict=True))
     assert {at: report.raft_id for at, report in view.reports.items()} == ids(view)
 
 
-def test_managed_membership_is_refused_by_name(bench):
+def test_managed_membership_is_refused_if_reconfig_is_disabled(bench):
     managed = ZooKeeperRaft(bench.client)
     (why,) = managed.observe(bench.voters).unsupported
     assert "reconfigEnabled=true" in why
@@ -43,7 +45,7 @@ def test_raft_check_passes(bench, capsys):
     assert main(["raft", "check", "--dialect", "zookeeper", *nodes]) == 0, capsys.readouterr()
 
 
-def test_a_node_without_the_list_is_another_cluster_and_with_it_rejoins_on_an_empty_disk(bench):
+def test_node_listing_only_itself_is_a_separate_cluster_and_rejoins_with_the_full_list(bench):
     assert bench.write("kept", "1", bench.voters[0])
     before = bench.control.observe(bench.voters)
     node = next(at for at in bench.voters if at != leader(before))
