@@ -1,4 +1,8 @@
-"""What a probe makes of one look at its deployment."""
+"""Tests how ``quorumshift probe`` interprets one observation of its sandbox deployment.
+
+``SandboxState`` takes the ECS status, the stage, the numbers of old and new tasks, and the new
+tasks' percentage of the traffic.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ from quorumshift.probe.questions import SandboxState, infer_rollback_order
         ("STOPPED ROLLBACK_SUCCESSFUL ROLLBACK_FAILED", True, True),
     ],
 )
-def test_each_status_of_ecs_tells_whether_it_is_over_and_has_turned(
+def test_ecs_status_determines_whether_the_deployment_has_ended_or_is_aborted(
     statuses: str, over: bool, turned: bool
 ) -> None:
     for status in statuses.split():
@@ -24,7 +28,7 @@ def test_each_status_of_ecs_tells_whether_it_is_over_and_has_turned(
         assert (seen.has_ended, seen.is_aborted) == (over, turned), status
 
 
-def test_a_look_names_stage_and_reason_if_there_are_any() -> None:
+def test_sandbox_state_text_includes_the_stage_and_reason_only_if_present() -> None:
     tasks = "old tasks 1, new tasks 2, 10% of traffic on new tasks"
     assert str(SandboxState("PENDING", "", 1, 2, 10)) == f"PENDING: {tasks}"
     stopped = SandboxState("STOPPED", "BAKE_TIME", 1, 2, 10, "an alarm")
@@ -35,7 +39,10 @@ def test_a_look_names_stage_and_reason_if_there_are_any() -> None:
     ("new", "share", "order"),
     [(1, 100, "ask-move-end"), (1, 0, "move-ask-end"), (0, 0, "move-end-ask")],
 )
-def test_what_a_held_rollback_has_done_comes_before_the_hooks(
+def test_rollback_order_is_inferred_from_the_tasks_and_traffic_while_a_hook_blocks(
     new: int, share: int, order: str
 ) -> None:
+    """``order`` is the order in which ECS calls the hook (``ask``), moves the traffic back
+    (``move``) and stops the new tasks (``end``). Whatever has already happened comes before the
+    hook."""
     assert infer_rollback_order(SandboxState("ROLLBACK_IN_PROGRESS", "", 1, new, share)) == order

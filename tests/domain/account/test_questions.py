@@ -1,4 +1,7 @@
-"""The questions for an account are settings of the embedded AWS."""
+"""Tests the questions that ``quorumshift probe`` asks about ECS's behaviour in an account.
+
+Each question corresponds to a field of ``Uncertain``, the simulator's settings for that behaviour.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ from awsstage.ecs.uncertain import Uncertain
 from quorumshift.probe.questions import PROTECTED, QUESTIONS
 
 
-def test_a_probe_knows_each_value_of_its_setting_and_what_it_means() -> None:
+def test_each_question_explains_every_value_of_its_simulator_setting() -> None:
     kinds = get_type_hints(Uncertain)
     for name, question in QUESTIONS.items():
         values = get_args(kinds[name]) or ("true", "false")
@@ -19,7 +22,7 @@ def test_a_probe_knows_each_value_of_its_setting_and_what_it_means() -> None:
         assert {value: question.explain_answer(value) for value in values} == meanings
 
 
-def test_no_answer_means_nothing() -> None:
+def test_an_empty_answer_has_no_explanation() -> None:
     assert PROTECTED.explain_answer("") == ""
 
 
@@ -30,7 +33,7 @@ def test_no_answer_means_nothing() -> None:
         {"protects_in_rollback": "false", "guards_rollback": "false"},
     ],
 )
-def test_each_half_of_the_unsafe_case_names_the_other_and_what_to_do(
+def test_answers_that_are_unsafe_together_each_recommend_the_other_probe(
     halves: dict[str, str],
 ) -> None:
     for name, other in permutations(halves):

@@ -1,4 +1,7 @@
-"""First descriptions: they can be read, say what is there, and guess nothing."""
+"""Tests the draft ``quorumshift.toml`` and the to-do list that are generated for a service.
+
+A draft must load, describe the service as it was read from AWS, and guess nothing.
+"""
 
 from __future__ import annotations
 
@@ -69,7 +72,7 @@ def read(text: str, folder: Path) -> Configuration:
 
 
 @pytest.mark.parametrize("name", ["orders", "a-very-long-name-of-25-cha"[:25], "x1"])
-def test_a_draft_from_nothing_can_be_read(name: str, tmp_path: Path) -> None:
+def test_draft_for_a_new_service_loads(name: str, tmp_path: Path) -> None:
     assert read(draft_new_service(name), tmp_path).service.name == name
 
 
@@ -94,7 +97,7 @@ def test_a_service_under_codedeploy_is_adopted_as_it_is(tmp_path: Path) -> None:
     assert [each.split(warning)[0] for each in list_to_dos(RUNS)] == ["DB_PASSWORD", "DB"]
 
 
-def test_beside_a_service_of_another_controller_one_is_made(tmp_path: Path) -> None:
+def test_draft_creates_a_new_service_if_the_existing_one_is_not_blue_green(tmp_path: Path) -> None:
     seen = replace(
         RUNS,
         controller="ECS",
@@ -114,7 +117,9 @@ def test_beside_a_service_of_another_controller_one_is_made(tmp_path: Path) -> N
 OF_ECS = replace(RUNS, controller="ECS", application="", deployment_group="")
 
 
-def test_a_service_whose_traffic_ecs_moves_is_adopted_with_hooks_and_alarms(tmp_path: Path) -> None:
+def test_an_ecs_blue_green_service_is_adopted_with_its_hook_roles_and_alarms(
+    tmp_path: Path,
+) -> None:
     role = "arn:aws:iam::123456789012:role/hooks"
     hooks = frozenset({("smoke", role), ("our-before-install", role)})
     seen = replace(OF_ECS, safeguards=Safeguards(hook_roles=hooks, alarms=("errors",)))
@@ -129,7 +134,9 @@ def test_a_service_whose_traffic_ecs_moves_is_adopted_with_hooks_and_alarms(tmp_
     assert list_to_dos(seen) == list_to_dos(RUNS)
 
 
-def test_what_stands_in_the_way_of_an_adoption_is_said(tmp_path: Path) -> None:
+def test_obstacles_to_adoption_come_first_in_the_to_do_list(tmp_path: Path) -> None:
+    """The obstacles are a missing test listener, hooks that quorumshift already installed, and one
+    listener for both test and production traffic."""
     assert list_to_dos(replace(OF_ECS, test=None))[0].startswith("adopt.test_listener: create")
     ours = frozenset((Names("any").function(hook), "arn:role") for hook in HOOKS)
     guarded = replace(OF_ECS, safeguards=Safeguards(hook_roles=ours))
@@ -139,7 +146,9 @@ def test_what_stands_in_the_way_of_an_adoption_is_said(tmp_path: Path) -> None:
     assert not read(draft_running_service(shared), tmp_path).adopt.blue_target_group
 
 
-def test_a_draft_takes_as_much_as_was_seen(tmp_path: Path) -> None:
+def test_drafting_handles_missing_listeners_one_target_group_and_many_hook_roles(
+    tmp_path: Path,
+) -> None:
     assert replace(OF_ECS, test=None, production=None).is_ours_to_deploy
     assert "\nblue_target_group" not in draft_running_service(replace(RUNS, groups=RUNS.groups[:1]))
     roles = tuple(f"arn:aws:iam::123456789012:role/{name}" for name in "abcdefgh")
@@ -150,7 +159,7 @@ def test_a_draft_takes_as_much_as_was_seen(tmp_path: Path) -> None:
     assert (found.adopt.hook_roles, found.raft.admin_api) == (roles, None)
 
 
-def test_a_health_check_on_another_port_leaves_the_trial_to_say() -> None:
+def test_a_separate_health_check_port_is_drafted_and_listed_as_a_to_do() -> None:
     seen = replace(RUNS, health_port=8001)
     assert "health_port = 8001" in draft_running_service(seen)
     assert any("the health check uses a different port" in each for each in list_to_dos(seen))
@@ -163,7 +172,7 @@ def test_no_secret_gets_into_a_draft() -> None:
         assert "a:b@c" not in text
 
 
-def test_what_was_not_seen_is_said_and_not_guessed() -> None:
+def test_unknown_and_invalid_settings_become_to_dos_instead_of_guesses() -> None:
     secured = RunningListener(
         f"{LISTENER}/f2f7dc8efc522ab2", 443, True, "arn:aws:acm:eu-west-1:1:x"
     )
@@ -195,11 +204,13 @@ def test_what_was_not_seen_is_said_and_not_guessed() -> None:
         ("注文", "service"),
     ],
 )
-def test_the_root_of_all_names_has_the_letters_that_names_may_have(service: str, name: str) -> None:
+def test_short_name_turns_any_service_name_into_a_valid_resource_prefix(
+    service: str, name: str
+) -> None:
     assert short_name(service) == name
 
 
-def test_a_secret_that_cannot_be_copied_is_left_to_do() -> None:
+def test_a_parameter_store_secret_is_listed_as_a_to_do() -> None:
     assert (
         "KEY: this secret was not copied because it is in Parameter Store. Store it in Secrets "
         "Manager, and add it to [adopt.secrets]"
@@ -207,7 +218,7 @@ def test_a_secret_that_cannot_be_copied_is_left_to_do() -> None:
     assert not any("TOKEN" in each for each in left)
 
 
-def test_what_was_not_read_is_empty_and_claims_nothing() -> None:
+def test_optional_fields_of_a_running_service_default_to_empty() -> None:
     assert not RunningService("", "", "").is_ours_to_deploy
     nothing = RunningService("", "", ""), RunningContainer("", 0), RunningListener("", 0)
     for seen in (*nothing, Safeguards()):
@@ -218,7 +229,7 @@ def test_what_was_not_read_is_empty_and_claims_nothing() -> None:
     ("container", "known"),
     [(None, {}), (RunningContainer("app", 80, "", (80,)), {"container": "app", "port": 80})],
 )
-def test_a_draft_has_no_key_for_what_was_not_read(
+def test_draft_omits_the_settings_that_were_not_read_from_aws(
     container: RunningContainer | None, known: dict[str, Any]
 ) -> None:
     seen = RunningService("shop", "orders", "ECS", 3, container=container)
@@ -244,14 +255,16 @@ def test_a_draft_has_no_key_for_what_was_not_read(
         ("contest", {"Environment": ""}, "prod"),
     ],
 )
-def test_the_environment_is_that_of_the_service(cluster, tags, name):
+def test_environment_name_comes_from_tags_then_the_cluster_name_then_defaults_to_prod(
+    cluster, tags, name
+):
     described = {"tags": [{"key": key, "value": value} for key, value in tags.items()]}
     drafted = draft_running_service(replace(RUNS, cluster=cluster, described=described))
     assert tomllib.loads(drafted)["environment"] == {"name": name}
 
 
 @pytest.mark.parametrize("server", ["", *starter.list_servers()])
-def test_every_draft_has_the_teams_tables_to_fill_in(server, tmp_path):
+def test_every_draft_loads_with_its_environment_and_notifications_filled_in(server, tmp_path):
     text = (
         starter.build_files(server, "shop")[starter.CONFIGURATION].decode()
         if server
@@ -298,19 +311,21 @@ WITH_SECRETS = RunningContainer("app", 8000, secrets={"A": SECRET, "B": f"{SECRE
         ),
     ],
 )
-def test_a_key_is_written_only_where_it_counts(
+def test_optional_keys_are_drafted_only_where_they_apply(
     changed: dict[str, Any], key: str, value: Any
 ) -> None:
+    """``changed`` modifies the running service. A ``value`` of ``None`` means that the key is
+    omitted."""
     table, name = key.split(".")
     assert tomllib.loads(draft_running_service(replace(RUNS, **changed)))[table].get(name) == value
 
 
-def test_providers_are_written_in_the_order_of_their_names() -> None:
+def test_capacity_providers_are_sorted_by_name() -> None:
     text = draft_running_service(replace(RUNS, capacity={"FARGATE_SPOT": 3, "FARGATE": 1}))
     assert "capacity_providers = { FARGATE = 1, FARGATE_SPOT = 3 }" in text.splitlines()
 
 
-def test_a_second_security_group_is_left_to_do() -> None:
+def test_a_second_security_group_adds_a_to_do() -> None:
     assert list_to_dos(replace(RUNS, security_groups=("sg-1", "sg-2"))) == (
         *list_to_dos(RUNS),
         "adopt.tasks_security_group: the tasks have several security groups, and the first was "

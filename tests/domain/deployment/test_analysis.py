@@ -1,4 +1,13 @@
-"""The rules of the canary analysis; ``tests/tasks/test_analysis.py`` has whole deployments."""
+"""Tests the canary analysis, which evaluates metric checks during a blue/green traffic shift.
+
+A check passes or fails after a *run* of consecutive minutes with the same result. ``Comparison``
+takes the check's name, its condition and the length of that run. ``ObservedStep(10, 60, 120, 0)``
+means that green had 10% of the traffic from second 60 to second 120, first observed after 0 s of
+waiting. ``PassingRun(180, 7)`` ends with the data point at second 180, and was observed after 7 s
+of waiting. ``ok`` is ``None`` while a check is undecided.
+
+``tests/tasks/test_analysis.py`` covers whole deployments.
+"""
 
 from __future__ import annotations
 
@@ -22,21 +31,22 @@ from tests.adapters.aws.api import model
 
 
 def said(percent: float, *, passed: bool = True, name: str = "Metrics") -> HookResult:
+    """Build a check result that was recorded with ``percent`` of the traffic on green."""
     return HookResult(name, passed, "", {"greenPercent": percent})
 
 
-def test_only_its_own_yes_with_all_users_lets_the_votes_move() -> None:
+def test_analysis_passes_only_when_the_metrics_pass_with_all_traffic_on_green() -> None:
     others = (said(50), said(100, passed=False), said(100, name="AllowTraffic"))
     assert not has_passed(others)
     assert has_passed((*others, said(100)))
 
 
-def test_it_is_over_after_any_no_and_after_the_last_yes() -> None:
+def test_analysis_ends_after_any_failure_or_a_pass_at_full_traffic() -> None:
     found = (None, said(50), said(50, passed=False), said(100))
     assert [Analysis(0, result=one).is_over for one in found] == [False, False, True, True]
 
 
-def test_each_step_is_kept_with_the_first_and_the_last_look_at_it() -> None:
+def test_each_traffic_step_records_when_it_was_first_and_last_observed() -> None:
     analysis = Analysis(0)
     for look, green in enumerate((0, 1, 1, 20, 50, 50, 50), start=1):
         rollout = Deployment("d-1", DeploymentStatus.RUNNING, traffic=Traffic(100 - green, green))
@@ -55,13 +65,17 @@ HOLDS = "green.n < percent"
 def at_ten(
     *values: float, waited: int = 0, good: PassingRun | None = None
 ) -> tuple[Answer, PassingRun]:
-    """A value a minute since green has 10 %; three in a row decide, and the last is not whole."""
-    series = {"green.n": {60.0 * at: value for at, value in enumerate(values, start=1)}}
+    """Evaluate ``CONDITION`` on one value per minute, with 10% of the traffic on green.
+
+    Three consecutive minutes decide, and the last value is ignored because its minute is
+    incomplete. ``good`` is the previous passing run.
+    """
+    series = {"green.n": {60.0 * minute: value for minute, value in enumerate(values, start=1)}}
     analysis = Analysis(0, (ObservedStep(10, 60, 6000, 0),), {"n": good} if good else {})
     return evaluate_metric_check(Comparison("n", HOLDS, 3), series, analysis, waited)
 
 
-def test_an_answer_shows_the_last_minute_of_its_row() -> None:
+def test_metric_check_reports_the_values_of_the_last_complete_minute() -> None:
     shown = f"{HOLDS}, where green.n = {{}}, percent = 10".format
     assert at_ten(1, 2, 3, 99, waited=7) == (Answer(True, shown(3)), PassingRun(180, 7))
     assert at_ten(11, 12, 13, 0)[0] == Answer(
@@ -73,7 +87,7 @@ def test_an_answer_shows_the_last_minute_of_its_row() -> None:
     )
 
 
-def test_only_a_newer_good_row_gives_a_check_more_time() -> None:
+def test_passing_run_is_updated_only_when_a_newer_minute_passes() -> None:
     assert at_ten(1, 1, 1, 1, waited=9, good=PassingRun(180, 7))[1] == PassingRun(180, 7)
     assert at_ten(1, 1, 1, 1, 1, waited=9, good=PassingRun(180, 7))[1] == PassingRun(240, 9)
 
@@ -81,7 +95,7 @@ def test_only_a_newer_good_row_gives_a_check_more_time() -> None:
 @pytest.mark.parametrize(
     ("percent", "began", "ok"), [(100, 60, True), (100, 120, False), (50, 120, None)]
 )
-def test_only_the_last_step_needs_a_whole_row_of_its_own_in_time(
+def test_only_the_final_traffic_step_times_out_without_a_full_passing_run(
     percent: int, began: int, ok: bool | None
 ) -> None:
     analysis = Analysis(0, (ObservedStep(10, 0, 0, 0), ObservedStep(percent, began, 600, 0)))
@@ -89,25 +103,26 @@ def test_only_the_last_step_needs_a_whole_row_of_its_own_in_time(
     assert evaluate_metric_check(Comparison("n", HOLDS, 2), series, analysis, 600)[0].ok is ok
 
 
-def test_a_minute_at_which_a_step_was_still_seen_is_not_judged_by_the_next() -> None:
+def test_last_minute_of_a_traffic_step_is_evaluated_with_that_steps_percentage() -> None:
+    """The value 20 fails the condition at 10%, but would pass it at 50%."""
     analysis = Analysis(0, (ObservedStep(10, 60, 120, 0), ObservedStep(50, 180, 180, 0)))
     series = {"green.n": dict.fromkeys((60.0, 120.0, 180.0), 20)}
     assert evaluate_metric_check(Comparison("n", HOLDS, 2), series, analysis, 0)[0].ok is False
 
 
-# How a team names a metric, and says what must hold of it.
+# Parsing metrics and conditions.
 
 
 GREEN = ("targetgroup/two/2", "app/lb/1", "12")
 
 
-def test_a_metric_of_the_load_balancer_is_that_of_the_colours_group() -> None:
+def test_a_load_balancer_metric_gets_target_group_dimensions_automatically() -> None:
     found = parse_metric("AWS/ApplicationELB RequestCount Sum").fill_placeholders(GREEN)
     group = {"TargetGroup": "targetgroup/two/2", "LoadBalancer": "app/lb/1"}
     assert found == Metric("AWS/ApplicationELB", "RequestCount", "Sum", group)
 
 
-def test_any_other_has_the_dimensions_that_it_names() -> None:
+def test_a_custom_metric_has_only_the_dimensions_that_are_specified() -> None:
     found = parse_metric("Orders 'Time to pay' p99.9 Task=orders:{revision}").fill_placeholders(
         GREEN
     )
@@ -125,7 +140,7 @@ def test_any_other_has_the_dimensions_that_it_names() -> None:
         ("Orders Paid Sum Colour={colour}", "can only use the placeholders {targetGroup}"),
     ],
 )
-def test_what_is_no_metric(text: str, why: str) -> None:
+def test_an_invalid_metric_is_rejected_with_a_reason(text: str, why: str) -> None:
     with pytest.raises(ValueError, match=why):
         parse_metric(text)
 
@@ -148,7 +163,9 @@ def test_what_is_no_metric(text: str, why: str) -> None:
         ("green.t < IF(blue.none < 10, 4, 4)", None),
     ],
 )
-def test_what_holds(text: str, holds: bool | None) -> None:
+def test_condition_evaluates_to_true_false_or_none_if_undefined(
+    text: str, holds: bool | None
+) -> None:
     assert Condition(text).evaluate({"green.t": 3, "blue.t": 2, "percent": 10}) is holds
 
 
@@ -168,21 +185,21 @@ def test_what_holds(text: str, holds: bool | None) -> None:
         ("FILL(green.t) < 1", "is not supported"),
     ],
 )
-def test_what_is_no_condition(text: str, why: str) -> None:
+def test_an_invalid_condition_is_rejected_with_a_reason(text: str, why: str) -> None:
     with pytest.raises(ValueError, match=why):
         Condition(text)
 
 
 @pytest.mark.parametrize("statistic", model("cloudwatch").shape_for("Statistic").enum)
-def test_every_statistic_of_cloudwatch_is_known(statistic: str) -> None:
+def test_every_cloudwatch_statistic_is_accepted(statistic: str) -> None:
     assert parse_metric(f"Orders Paid {statistic}").statistic == statistic
 
 
-def test_the_metrics_of_a_condition_are_named_once_and_in_order() -> None:
+def test_condition_lists_its_metrics_sorted_and_without_duplicates() -> None:
     names = [f"green.{letter}" for letter in "qwertyuiop"]
     assert Condition(f"{' + '.join(names)} > green.q").names == sorted(names)
 
 
-def test_no_placeholder_is_left_without_a_value() -> None:
+def test_filling_placeholders_with_too_few_values_fails() -> None:
     with pytest.raises(ValueError, match="shorter"):
         parse_metric("Orders Paid Sum Task={revision}").fill_placeholders(GREEN[:2])

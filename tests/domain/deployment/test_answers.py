@@ -1,4 +1,5 @@
-"""Which answer of a hook counts."""
+"""Tests which result counts when a hook reports several, and which deployment controls the
+voters."""
 
 from __future__ import annotations
 
@@ -15,11 +16,11 @@ from quorumshift.domain.deployment.progress import (
 )
 
 
-def answer(green: float, reason: str, *, passed: bool = True) -> HookResult:
-    return HookResult("BeforeAllowTraffic", passed, reason, build_step_evidence(green))
+def answer(green_percent: float, reason: str, *, passed: bool = True) -> HookResult:
+    return HookResult("BeforeAllowTraffic", passed, reason, build_step_evidence(green_percent))
 
 
-def test_the_first_answer_counts_until_the_traffic_takes_a_step() -> None:
+def test_first_hook_result_counts_until_the_next_traffic_step() -> None:
     first, again = answer(0, "first"), answer(0, "again", passed=False)
     other = HookResult("AfterInstall", True, "green is healthy")
     assert select_effective_results((first, other, again)) == (first, other)
@@ -27,24 +28,24 @@ def test_the_first_answer_counts_until_the_traffic_takes_a_step() -> None:
     assert select_effective_results((first, other, again, later)) == (later, other)
 
 
-def test_a_no_stays() -> None:
+def test_a_failed_hook_result_is_not_replaced_by_a_later_pass() -> None:
     no = answer(10, "at 10 %", passed=False)
     assert select_effective_results((answer(0, "first"), no, answer(20, "at 20 %"))) == (no,)
 
 
-def test_only_a_no_replaces_a_yes_that_was_logged_as_unsent() -> None:
+def test_an_unsent_pass_is_replaced_only_by_a_failure() -> None:
     unsent = HookResult("BeforeAllowTraffic", True, "first", {"unsent": True})
     no = answer(0, "no", passed=False)
     assert select_effective_results((unsent, answer(0, "again"))) == (unsent,)
     assert select_effective_results((unsent, no)) == (no,)
 
 
-def test_a_logged_answer_tells_its_step() -> None:
+def test_a_hook_result_is_matched_to_its_traffic_step_by_percentage() -> None:
     logged = HookResult("AllowTraffic", True, "", {"greenPercent": 10})
     assert (is_from_step(logged, 10), is_from_step(logged, 20)) == (True, False)
 
 
-# To which rollout votes and locks belong.
+# Which deployment controls the voters and their locks.
 
 
 @pytest.mark.parametrize(
@@ -79,7 +80,7 @@ def test_a_logged_answer_tells_its_step() -> None:
         ),
     ],
 )
-def test_votes_belong_to_a_rollout_until_it_succeeds_or_another_starts(
+def test_deployment_loses_control_once_it_succeeds_or_has_ended_and_another_runs(
     progress: DeploymentStatus, another: str, says: str
 ) -> None:
     assert explain_lost_control(Deployment("d-1", progress), another) == says

@@ -1,4 +1,9 @@
-"""An approval in the evidence, which the functions and the command both read."""
+"""Tests how approvals are stored in the evidence log, and when a rollback becomes impossible.
+
+Both the Lambda functions and the CLI read the approvals. ``cluster()`` is an observation of the
+healthy blue voters b1 to b3, and g1, g2 and so on are green tasks (see
+tests/domain/cluster_builder.py).
+"""
 
 from __future__ import annotations
 
@@ -30,7 +35,7 @@ from quorumshift.domain.execution_state import DeployState
 from tests.domain.cluster_builder import cluster
 
 
-def test_the_question_and_the_answer_are_logged_as_every_release_reads_them() -> None:
+def test_a_traffic_approval_is_logged_in_the_format_that_every_release_reads() -> None:
     asked = add_approval_request(
         HookResult(TRAFFIC.stage, True, "Fine.", {"requests": 9}), "hook-1"
     )
@@ -56,13 +61,14 @@ def test_a_handover_approval_is_logged_in_the_format_that_every_release_reads() 
     assert find_approval((asked, yes), TRAFFIC) == find_approval(()) == Approval(TRAFFIC)
 
 
-# From which moment an irreversible deployment cannot be undone.
+# When an irreversible deployment can no longer be rolled back.
 
 
 GREEN = ("g1", "g2", "g3")
 
 
 def rollout(stage: StageStatus) -> Deployment:
+    """Build a running deployment whose handover stage has the status ``stage``."""
     stages = (DeploymentStage("AfterAllowTraffic", stage),)
     return Deployment("d-1", DeploymentStatus.RUNNING, stages, irreversible=True)
 
@@ -79,7 +85,7 @@ def rollout(stage: StageStatus) -> Deployment:
         (StageStatus.FAILED, GREEN, False),
     ],
 )
-def test_it_is_final_once_the_last_old_voter_has_left(
+def test_irreversible_deployment_is_past_rollback_once_the_last_blue_voter_has_left(
     stage: StageStatus, voters: tuple[str, ...], final: bool
 ) -> None:
     seen = cluster(green=GREEN, voters=voters)
@@ -88,7 +94,7 @@ def test_it_is_final_once_the_last_old_voter_has_left(
     assert not is_past_rollback(replace(rollout(stage), progress=DeploymentStatus.STOPPED), seen)
 
 
-def test_while_the_votes_move_an_unknown_voter_may_be_an_old_one() -> None:
+def test_an_unconfirmed_member_list_allows_rollback_until_the_handover_is_done() -> None:
     moving = rollout(StageStatus.RUNNING)
     assert not is_past_rollback(moving, None)
     for membership in (MemberListSource.LOCAL, MemberListSource.UNKNOWN):
@@ -97,7 +103,7 @@ def test_while_the_votes_move_an_unknown_voter_may_be_an_old_one() -> None:
         assert is_past_rollback(rollout(StageStatus.DONE), seen)
 
 
-def test_the_same_revision_again_can_always_be_undone() -> None:
+def test_deployment_is_irreversible_only_if_requested_and_the_revision_changes() -> None:
     def is_irreversible(data):
         return DeployState.read(data).irreversible
 
@@ -111,7 +117,7 @@ def test_the_same_revision_again_can_always_be_undone() -> None:
 
 
 @pytest.mark.parametrize("irreversible", [True, False])
-def test_what_the_engine_does_not_stop_any_more_is_final(irreversible: bool) -> None:
+def test_an_unstoppable_deployment_is_past_rollback(irreversible: bool) -> None:
     ending = Deployment(
         "d-1", DeploymentStatus.RUNNING, irreversible=irreversible, unstoppable=True
     )
@@ -119,7 +125,7 @@ def test_what_the_engine_does_not_stop_any_more_is_final(irreversible: bool) -> 
     assert is_past_rollback(ending, None)
 
 
-def test_it_must_go_on_if_too_few_blue_tasks_are_seen_after_the_handover() -> None:
+def test_stopping_is_unsafe_if_too_few_blue_tasks_remain_after_the_handover() -> None:
     seen = cluster(green=GREEN, voters=GREEN)
     nodes = (replace(one, task=None) if one.address in ("b1", "b2") else one for one in seen.nodes)
     few = replace(seen, nodes=tuple(nodes))

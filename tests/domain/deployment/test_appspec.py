@@ -1,4 +1,4 @@
-"""The AppSpec is complete, because CodeDeploy drops what is left out."""
+"""Tests the generated AppSpec, which must be complete because CodeDeploy drops omitted settings."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ ARN = "arn:aws:ecs:eu-west-1:123456789012:task-definition/sample:12"
 HOOKS = {"BeforeInstall": "sample-before-install", "AfterInstall": "sample-after-install"}
 
 
-def test_the_new_task_set_runs_like_the_live_one() -> None:
+def test_appspec_includes_the_services_platform_network_capacity_and_hooks() -> None:
     blueprint = Blueprint(
         container="app",
         port=8080,
@@ -56,7 +56,7 @@ def test_the_new_task_set_runs_like_the_live_one() -> None:
     }
 
 
-def test_tasks_without_a_public_address_get_none() -> None:
+def test_public_ip_is_disabled_by_default() -> None:
     spec = build_app_spec(
         ARN, Blueprint("app", 80, None, TaskNetwork(("subnet-1",), ()), ()), HOOKS
     )
@@ -64,17 +64,17 @@ def test_tasks_without_a_public_address_get_none() -> None:
     assert network["AwsvpcConfiguration"]["AssignPublicIp"] == "DISABLED"
 
 
-def test_defaults_of_aws_stay_defaults() -> None:
+def test_appspec_omits_unset_platform_network_and_capacity_settings() -> None:
     spec = build_app_spec(ARN, Blueprint("app", 80, None, None, ()), HOOKS)
     properties = spec["Resources"][0]["TargetService"]["Properties"]
     assert set(properties) == {"TaskDefinition", "LoadBalancerInfo"}
 
 
-def test_the_votes_are_handed_over_at_the_last_stage_that_is_asked_for() -> None:
+def test_handover_runs_in_the_last_hook() -> None:
     assert ASKED[-1] == HANDOVER_STAGE
 
 
-def test_fargates_providers_have_no_base_and_no_weight_unless_they_are_given() -> None:
+def test_capacity_provider_base_and_weight_default_to_zero() -> None:
     """As in the Amazon ECS API Reference, CapacityProviderStrategyItem."""
     blueprint = Blueprint("app", 80, None, None, (Capacity(ON_DEMAND, base=3), Capacity(SPOT, 1)))
     properties = build_app_spec(ARN, blueprint, HOOKS)["Resources"][0]["TargetService"][

@@ -1,4 +1,8 @@
-"""What ECS is told about a service that our stacks did not create for it."""
+"""Tests the settings that the ``ecs`` engine sends to ECS for a service that it didn't create.
+
+``routes`` returns the load balancer settings to update, and ``guarded`` adds quorumshift's hooks,
+alarms and circuit breaker to a deployment configuration.
+"""
 
 from __future__ import annotations
 
@@ -32,12 +36,13 @@ def rule(listener: str) -> list[str]:
     return [f"{listener}/rule"]
 
 
-def adopted(**more: str) -> dict[str, Any]:
-    advanced = {"alternateTargetGroupArn": "arn:two", "productionListenerRule": RULE, **more}
+def adopted(**overrides: str) -> dict[str, Any]:
+    """Describe an ECS blue/green service, with ``overrides`` in its ``advancedConfiguration``."""
+    advanced = {"alternateTargetGroupArn": "arn:two", "productionListenerRule": RULE, **overrides}
     return {"loadBalancers": [{"targetGroupArn": "arn:one", "advancedConfiguration": advanced}]}
 
 
-def test_ecs_begins_with_the_group_that_serves_and_is_told_so_once() -> None:
+def test_moving_from_codedeploy_starts_with_the_serving_target_group_and_is_idempotent() -> None:
     first = {"loadBalancers": [{"targetGroupArn": "arn:one", "containerPort": 80}]}
     serves = {"targetGroupArn": "arn:two", "containerPort": 80}
     sets = [{"status": "DRAINING", **first}, {"status": "PRIMARY", "loadBalancers": [serves]}]
@@ -54,7 +59,7 @@ def test_ecs_begins_with_the_group_that_serves_and_is_told_so_once() -> None:
     assert MOVED.routes(told, rule) == MOVED.routes(routed, rule) == {}
 
 
-def test_alarms_tasks_that_stop_and_silent_hooks_roll_a_deployment_back() -> None:
+def test_rollback_is_enabled_for_alarms_the_circuit_breaker_and_hook_timeouts() -> None:
     told = MOVED.guarded({}, "sample-")
     validate_parameters(told, model("ecs").shape_for("DeploymentConfiguration"))
     assert told["alarms"] == {"alarmNames": ["slow"], "enable": True, "rollback": True}
@@ -68,7 +73,7 @@ def test_alarms_tasks_that_stop_and_silent_hooks_roll_a_deployment_back() -> Non
     }
 
 
-def test_an_adopted_service_keeps_its_rule_and_gets_one_for_tests() -> None:
+def test_an_adopted_service_keeps_its_production_rule_and_gets_a_test_rule() -> None:
     told = MOVED.routes(adopted(roleArn="arn:its"), rule)
     assert told == adopted(roleArn="arn:traffic", testListenerRule="arn:test/rule")
 
@@ -89,12 +94,14 @@ def test_an_adopted_service_keeps_its_rule_and_gets_one_for_tests() -> None:
         (adopted(), 2, "receives traffic from 2 rules on arn:test"),
     ],
 )
-def test_users_must_come_the_way_that_is_watched(service: Any, rules: int, why: str) -> None:
+def test_deployment_is_refused_if_the_services_routing_differs_from_the_configuration(
+    service: Any, rules: int, why: str
+) -> None:
     with pytest.raises(DeploymentRefused, match=f"^the service {why}.* Nothing was deployed$"):
         MOVED.routes(service, lambda listener: rule(listener) * rules)
 
 
-def test_what_the_service_has_of_its_own_stays_and_ours_is_there_once() -> None:
+def test_existing_hooks_and_settings_are_kept_and_our_hooks_are_added_once() -> None:
     breaker = {"enable": False, "resetOnHealthyTask": False}
     has = {"lifecycleHooks": [ITS_OWN, PAUSE], "deploymentCircuitBreaker": breaker, "more": 1}
     told = MOVED.guarded(has, "sample-")
@@ -104,7 +111,7 @@ def test_what_the_service_has_of_its_own_stays_and_ours_is_there_once() -> None:
     assert (hook_roles(has), hook_roles({})) == ({("smoke:live", "arn:its")}, set())
 
 
-def test_the_first_deployment_takes_no_alarm_away() -> None:
+def test_only_the_first_deployment_is_refused_if_it_would_drop_enabled_alarms() -> None:
     alarms = {"alarmNames": ["errors", "slow", "full"], "enable": True}
     with pytest.raises(DeploymentRefused, match="no longer be monitored by errors, full\\. List"):
         MOVED.guarded({"alarms": alarms, "lifecycleHooks": [ITS_OWN]}, "sample-")

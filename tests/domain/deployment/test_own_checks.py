@@ -1,4 +1,5 @@
-"""What counts as an answer of a team's own check, and when they are asked."""
+"""Tests how the results of custom checks (``[[checks]]``) are evaluated, and when the checks
+run."""
 
 from __future__ import annotations
 
@@ -37,11 +38,15 @@ SO_FAR = HookResult(BETWEEN_STEPS, True, "", {"kept": 1})
         (404, 404, True),
     ],
 )
-def test_a_path_must_answer_as_it_is_wanted(status: int, wanted: int, ok: bool | None) -> None:
+def test_http_check_passes_on_the_expected_status_or_on_any_2xx_by_default(
+    status: int, wanted: int, ok: bool | None
+) -> None:
+    """A ``status`` of 0 means no response, which leaves the check undecided. A ``wanted`` of 0
+    means that no status is configured."""
     assert evaluate_http_status(status, wanted, "seen") == Answer(ok, "seen")
 
 
-def test_a_reason_is_one_line_that_is_not_too_long() -> None:
+def test_check_reason_is_collapsed_to_one_line_and_truncated() -> None:
     assert (
         parse_function_response('{"ok": false, "reason": "a\\n\\nCommands:"}').reason
         == "a Commands:"
@@ -52,7 +57,7 @@ def test_a_reason_is_one_line_that_is_not_too_long() -> None:
     assert cut == fits[:-1] + "…"
 
 
-def test_what_counts_is_yes_or_no() -> None:
+def test_a_late_or_missing_answer_is_finalized_as_a_failure_with_a_reason() -> None:
     assert finalize_answer(Answer(True, "40 orders"), 5, late=False) == Answer(True, "40 orders")
     assert finalize_answer(Answer(True), 5, late=False) == Answer(True)
     assert finalize_answer(Answer(False), 5, late=True) == Answer(False, "no reason was returned")
@@ -63,7 +68,7 @@ def test_what_counts_is_yes_or_no() -> None:
     assert silent == Answer(False, "no valid response within 5 s (a timeout)")
 
 
-def test_only_a_no_of_the_teams_checks_is_theirs() -> None:
+def test_a_hook_failure_is_attributed_to_custom_checks_only_if_a_check_failed() -> None:
     yes, no = Answer(True, "fine"), Answer(False, "slow")
     passed = add_check_results(SO_FAR, {"a": yes, "b": yes}, 10)
     refused = add_check_results(SO_FAR, {"a": yes, "b": no}, 10)
@@ -77,7 +82,7 @@ def test_only_a_no_of_the_teams_checks_is_theirs() -> None:
     assert not is_custom_check_failure(replace(passed, passed=False))
 
 
-def test_somebody_elses_deployment_has_no_revision_that_we_know() -> None:
+def test_check_event_has_defaults_when_the_revision_and_traffic_are_unknown() -> None:
     told = build_check_event(
         "orders", "shop", "https://green", replace(ROLLOUT, revision=None, traffic=None)
     )
@@ -105,12 +110,12 @@ def test_custom_checks_are_due_once_at_each_traffic_step_except_the_last() -> No
     assert not are_checks_due(at(20), (add_check_results(SO_FAR, {"a": Answer(False)}, 10),))
 
 
-def test_an_answer_needs_no_reason() -> None:
+def test_reason_is_optional_in_a_check_functions_response() -> None:
     assert parse_function_response('{"ok": true}') == Answer(True, "")
 
 
 @pytest.mark.parametrize("passed", [True, False])
-def test_what_was_logged_between_two_steps_is_read(passed: bool) -> None:
+def test_a_logged_check_result_is_recognized_and_the_checks_do_not_run_again(passed: bool) -> None:
     evidence = {"greenPercent": 10, "ownChecks": [{"name": "a", "ok": False}]}
     logged = HookResult("AllowTraffic", passed, "", evidence)
     assert is_custom_check_failure(logged) is not passed

@@ -1,4 +1,11 @@
-"""Decisions after a look at a rollout."""
+"""Tests the decision and the metrics that follow each poll of a blue/green deployment.
+
+The decision is ``wait`` (keep polling), ``danger`` (stop the deployment), ``failed`` (it has
+already ended) or ``succeeded``. In a poll, ``at`` is the clock time and ``waited`` is how long the
+state machine has waited, both in seconds. The handover runs in the AfterAllowTraffic stage.
+``cluster()`` is an observation of the healthy blue voters b1 to b3, and g1, g2 and so on are green
+tasks (see tests/domain/cluster_builder.py).
+"""
 
 from __future__ import annotations
 
@@ -62,6 +69,7 @@ DIED = TaskFailure("arn:t", "Essential container in task exited", 1)
 
 
 def seen(**changes: Any) -> DeploymentObservation:
+    """Build a poll of a running deployment and a healthy cluster."""
     healthy = cluster()
     base = DeploymentObservation(
         at=1000.0,
@@ -75,28 +83,30 @@ def seen(**changes: Any) -> DeploymentObservation:
 
 
 def sick(at: float = 1000.0, **changes: Any) -> DeploymentObservation:
+    """Build a poll at which two of the three voters are down."""
     broken = cluster(down=("b2", "b3"), at=at)
     return seen(at=at, cluster=broken, verdict=assess_health(broken, POLICY), **changes)
 
 
-def follow(*looks: DeploymentObservation) -> DeploymentObservation:
+def follow(*polls: DeploymentObservation) -> DeploymentObservation:
+    """Assess the polls in order, and return the last one with its assessment."""
     previous = None
-    for look in looks:
-        previous = add_assessment(look, previous, POLICY)
+    for poll in polls:
+        previous = add_assessment(poll, previous, POLICY)
     assert previous is not None
     return previous
 
 
-def decision(look: DeploymentObservation) -> tuple[str, str]:
-    assert look.assessment is not None
-    return look.assessment.decision.value, look.assessment.error
+def decision(poll: DeploymentObservation) -> tuple[str, str]:
+    assert poll.assessment is not None
+    return poll.assessment.decision.value, poll.assessment.error
 
 
-def test_a_rollout_that_goes_on_is_waited_for() -> None:
+def test_polling_continues_while_a_healthy_deployment_runs() -> None:
     assert decision(follow(seen())) == ("wait", "")
 
 
-def test_a_success_counts_whatever_else_is_seen() -> None:
+def test_success_takes_precedence_over_an_unhealthy_cluster_and_the_deadline() -> None:
     ended = replace(RUNNING, progress=DeploymentStatus.SUCCEEDED)
     assert (
         assess_deployment(sick(deployment=ended, waited=9999), POLICY).decision
@@ -105,11 +115,13 @@ def test_a_success_counts_whatever_else_is_seen() -> None:
 
 
 @pytest.mark.parametrize(("desired", "limit"), [(1, 3), (3, 3), (6, 3), (7, 4), (9, 5)])
-def test_half_of_the_tasks_but_at_least_three_may_stop(desired: int, limit: int) -> None:
+def test_task_failure_limit_is_half_the_desired_count_but_at_least_three(
+    desired: int, limit: int
+) -> None:
     assert failure_limit(desired) == limit
 
 
-def test_a_rollout_is_stopped_if_green_does_not_start() -> None:
+def test_deployment_is_stopped_after_three_green_tasks_fail() -> None:
     assert decision(follow(seen(failures=(DIED,) * 2))) == ("wait", "")
     look = follow(seen(failures=(DIED,) * 3))
     assert decision(look) == ("danger", "TasksDoNotStart")
@@ -117,30 +129,30 @@ def test_a_rollout_is_stopped_if_green_does_not_start() -> None:
     assert "Essential container in task exited, exit code 1" in look.assessment.cause
 
 
-def test_after_the_deadline_the_rollout_is_stopped() -> None:
+def test_deployment_is_stopped_at_its_deadline() -> None:
     look = follow(seen(waited=3600))
     assert decision(look) == ("danger", "DeadlinePassed")
     assert look.assessment is not None
     assert "during AllowTraffic, with 30% of traffic on green" in look.assessment.cause
 
 
-def test_a_broken_cluster_is_danger_once_it_lasts_a_stabilisation_time() -> None:
+def test_deployment_is_stopped_if_the_cluster_is_unhealthy_for_the_stabilisation_time() -> None:
     assert decision(follow(sick(1000))) == ("wait", "")
     assert decision(follow(sick(1000), sick(1001))) == ("wait", "")
     assert decision(follow(sick(1000), sick(1003))) == ("danger", "ClusterInDanger")
 
 
 def blue_goes(left: int) -> DeploymentObservation:
-    """Green votes, one of it has just died, and so many blue tasks still run."""
+    """Build a poll at which green votes, g1 has just died, and ``left`` blue tasks still run."""
     green = ("g1", "g2", "g3")
-    found = cluster(("b1", "b2", "b3")[:left], green, voters=green, down=("g1",))
-    found = replace(found, desired=3)
+    observation = cluster(("b1", "b2", "b3")[:left], green, voters=green, down=("g1",))
+    observation = replace(observation, desired=3)
     done = replace(RUNNING, stages=(DeploymentStage("AfterAllowTraffic", StageStatus.DONE),))
-    return seen(deployment=done, cluster=found, verdict=assess_health(found, POLICY))
+    return seen(deployment=done, cluster=observation, verdict=assess_health(observation, POLICY))
 
 
-def test_while_blue_ends_only_the_deadline_counts() -> None:
-    """Its votes would go back to tasks that no longer exist."""
+def test_only_the_deadline_stops_a_deployment_once_most_blue_tasks_are_gone() -> None:
+    """A rollback would return the votes to tasks that no longer exist."""
     ringing = (Alarm("5xx", firing=True, reason="so"),)
 
     def later(look: DeploymentObservation) -> tuple[str, str]:
@@ -161,7 +173,7 @@ def test_an_ignored_alarm_does_not_stop_the_rollout() -> None:
     assert follow(*looks).alarms == ringing
 
 
-def test_a_healthy_look_ends_the_problem() -> None:
+def test_a_healthy_poll_resets_the_unhealthy_timer() -> None:
     assert decision(follow(sick(1000), seen(at=1001), sick(1003))) == ("wait", "")
 
 
@@ -192,14 +204,16 @@ def test_during_the_handover_the_cluster_may_be_unhealthy_for_longer() -> None:
         ({"checks": (HookResult("AfterInstall", False, "no"),)}, "CheckFailed"),
     ],
 )
-def test_the_engine_has_a_minute_to_act_by_itself(changes: dict[str, Any], error: str) -> None:
+def test_engine_gets_a_minute_to_react_to_an_alarm_or_failed_hook_before_the_stop(
+    changes: dict[str, Any], error: str
+) -> None:
     looks = [seen(waited=waited, **changes) for waited in (15, 30, 45, 60, 75)]
     assert decision(follow(*looks[:4])) == ("wait", "")
     assert decision(follow(*looks)) == ("danger", error)
 
 
-def test_the_votes_wait_for_a_person_for_a_quarter_of_an_hour() -> None:
-    """By the clock or by the waits, whichever is up first."""
+def test_handover_approval_times_out_after_15_minutes_unless_approved_or_rejected() -> None:
+    """The timeout is measured by the clock and by the time waited, whichever expires first."""
     asked = seen(
         checks=(build_handover_approval_request("hook-2", 1000),), at=1000, waited=60, deadline=9000
     )
@@ -221,7 +235,7 @@ def ended(by: EndedBy, **changes: Any) -> DeploymentObservation:
     return follow(seen(deployment=stopped, **changes))
 
 
-def test_a_rollout_that_another_one_replaced_names_it() -> None:
+def test_a_replaced_deployment_fails_with_the_id_of_its_replacement() -> None:
     look = follow(
         seen(deployment=replace(RUNNING, progress=DeploymentStatus.STOPPED, replaced_by="d-9"))
     )
@@ -230,7 +244,7 @@ def test_a_rollout_that_another_one_replaced_names_it() -> None:
     assert "d-9, which quorumshift did not start" in look.assessment.cause
 
 
-def test_an_ended_rollout_is_explained_by_what_ended_it() -> None:
+def test_each_way_a_deployment_can_fail_has_an_error_a_cause_and_advice() -> None:
     said_no = HookResult("AfterInstall", False, "RuntimeError: boom")
     asked = add_approval_request(HookResult("AfterAllowTestTraffic", True, "Fine."), "hook-1")
     rejected = build_approval_decision(TRAFFIC, approved=False, who="ada", comment="too red")
@@ -256,7 +270,7 @@ def test_an_ended_rollout_is_explained_by_what_ended_it() -> None:
         assert look.assessment.advice
 
 
-def test_a_failed_hook_without_evidence_is_named_by_its_stage() -> None:
+def test_a_failed_hook_without_a_logged_result_is_reported_by_its_stage() -> None:
     stages = (DeploymentStage("AfterInstall", StageStatus.FAILED, "no reply"),)
     stopped = Deployment(
         "d-1", DeploymentStatus.FAILED, stages, ended_by=EndedBy.CHECK, message="failed"
@@ -265,7 +279,7 @@ def test_a_failed_hook_without_evidence_is_named_by_its_stage() -> None:
     assert meaning.cause == "stage AfterInstall failed: no reply; failed"
 
 
-def test_a_no_after_the_end_is_not_the_reason() -> None:
+def test_a_hook_failure_caused_by_the_stop_is_not_reported_as_the_cause() -> None:
     no = HookResult("AfterAllowTraffic", False, "the rollout was stopped", consequence=True)
     stages = (DeploymentStage("AfterAllowTraffic", StageStatus.FAILED, "no answer within an hour"),)
     timed_out = Deployment(
@@ -279,14 +293,14 @@ def test_a_no_after_the_end_is_not_the_reason() -> None:
     assert decision(follow(seen(checks=(no,)), seen(checks=(no,), waited=900))) == ("wait", "")
 
 
-def test_an_observation_survives_the_state_machine() -> None:
+def test_a_poll_round_trips_through_json() -> None:
     checks = (HookResult("BeforeInstall", True, "fine", {"term": 7, "voters": ["b1"]}),)
     look = follow(sick(1000, alarms=(Alarm("a", True),), checks=checks, failures=(DIED,)))
     assert from_json(DeploymentObservation, to_json(look)) == look
 
 
-def test_an_alarm_stops_an_irreversible_rollout_at_once_but_not_after_the_last_old_voter() -> None:
-    """The engine does not watch its alarms, so it gets no time to act on them."""
+def test_alarm_stops_an_irreversible_deployment_at_once_but_only_while_blue_votes() -> None:
+    """The engine doesn't watch an irreversible deployment's alarms, so it gets no time to react."""
     ringing = (Alarm("slow", True, "2 datapoints over 1.0"),)
     green = ("g1", "g2", "g3")
     moving = (DeploymentStage("AfterAllowTraffic", StageStatus.RUNNING),)
@@ -322,7 +336,7 @@ def test_a_larger_service_may_lose_more_green_tasks() -> None:
         (EndedBy.ENGINE, "Check whether the image caused the failure"),
     ],
 )
-def test_an_end_without_a_reason_says_where_to_look(by: EndedBy, advice: str) -> None:
+def test_a_failure_without_a_reason_from_aws_still_gets_advice(by: EndedBy, advice: str) -> None:
     meaning = assess_deployment(
         seen(deployment=Deployment("d-1", DeploymentStatus.FAILED, ended_by=by)), POLICY
     )
@@ -330,7 +344,7 @@ def test_an_end_without_a_reason_says_where_to_look(by: EndedBy, advice: str) ->
     assert meaning.advice.startswith(advice)
 
 
-def test_a_cluster_in_danger_is_explained_by_the_verdict_if_there_is_one() -> None:
+def test_unhealthy_cluster_cause_includes_the_health_verdict_if_available() -> None:
     look = follow(sick(1000), sick(1010))
     assert look.verdict is not None
     since = "the Raft cluster has been unhealthy for 10 s: "
@@ -346,7 +360,7 @@ def test_a_cluster_in_danger_is_explained_by_the_verdict_if_there_is_one() -> No
         (StageStatus.PENDING, False, "before the first stage"),
     ],
 )
-def test_the_stages_or_else_the_hooks_tell_how_far_it_came(
+def test_manual_stop_reports_the_last_completed_stage_or_passed_hook(
     install: StageStatus, passed: bool, where: str
 ) -> None:
     stages = (DeploymentStage("Install", install),)
@@ -355,7 +369,7 @@ def test_the_stages_or_else_the_hooks_tell_how_far_it_came(
     assert assess_deployment(look, POLICY).cause == f"the deployment was stopped manually ({where})"
 
 
-def test_counts_that_an_earlier_release_did_not_keep_begin_at_nothing() -> None:
+def test_counters_missing_from_an_earlier_releases_state_default_to_zero() -> None:
     known = to_json(follow(seen(missed=0, renewed=0)))
     earlier = {key: value for key, value in known.items() if key not in ("missed", "renewed")}
     assert to_json(from_json(DeploymentObservation, earlier)) == known
@@ -364,24 +378,26 @@ def test_counts_that_an_earlier_release_did_not_keep_begin_at_nothing() -> None:
 # Each poll prints a line in CloudWatch's embedded metric format.
 
 
-def look(seen: ClusterObservation | None, green: float | None = None) -> DeploymentObservation:
-    traffic = None if green is None else Traffic(100 - green, green)
+def look(
+    observation: ClusterObservation | None, green_percent: float | None = None
+) -> DeploymentObservation:
+    traffic = None if green_percent is None else Traffic(100 - green_percent, green_percent)
     return DeploymentObservation(
         at=1700000000.25,
         waited=30,
         deadline=3600,
         deployment=Deployment("d-1", DeploymentStatus.RUNNING, traffic=traffic),
-        cluster=seen,
-        verdict=None if seen is None else assess_health(seen, Policy()),
+        cluster=observation,
+        verdict=None if observation is None else assess_health(observation, Policy()),
     )
 
 
-def with_term(seen: ClusterObservation, term: int) -> ClusterObservation:
+def with_term(observation: ClusterObservation, term: int) -> ClusterObservation:
     nodes = tuple(
         replace(node, report=replace(node.report, term=term) if node.report else None)
-        for node in seen.nodes
+        for node in observation.nodes
     )
-    return replace(seen, nodes=nodes)
+    return replace(observation, nodes=nodes)
 
 
 def test_every_metric_that_is_declared_has_a_number_and_its_dimension() -> None:
@@ -402,7 +418,7 @@ def test_every_metric_that_is_declared_has_a_number_and_its_dimension() -> None:
     assert (document["Service"], document["Deployment"]) == ("orders", "d-1")
 
 
-def test_what_was_not_seen_is_no_metric() -> None:
+def test_metrics_without_data_are_omitted() -> None:
     document = build_poll_metrics("orders", look(None), None)
     (described,) = document["_aws"]["CloudWatchMetrics"]
     assert described["Metrics"] == []
@@ -417,11 +433,13 @@ def test_leader_changes_are_never_negative() -> None:
     assert document["LeaderChanges"] == 0
 
 
-def silent(seen: ClusterObservation) -> ClusterObservation:
-    return replace(seen, nodes=tuple(replace(node, report=None) for node in seen.nodes))
+def silent(observation: ClusterObservation) -> ClusterObservation:
+    return replace(
+        observation, nodes=tuple(replace(node, report=None) for node in observation.nodes)
+    )
 
 
-def test_an_unknown_term_makes_no_metric() -> None:
+def test_leader_changes_and_lag_are_omitted_without_node_reports() -> None:
     for now, before in (
         (cluster(), look(None)),
         (cluster(), look(silent(cluster()))),
@@ -432,7 +450,7 @@ def test_an_unknown_term_makes_no_metric() -> None:
     assert "Lag" not in build_poll_metrics("orders", look(silent(cluster())), None)
 
 
-def test_the_newest_term_counts_and_each_metric_has_its_unit() -> None:
+def test_leader_changes_use_the_highest_term_and_metrics_have_units() -> None:
     seen = with_term(cluster(), 7)
     first, *_ = with_term(cluster(), 9).nodes
     ahead = replace(seen, nodes=(first, *seen.nodes[1:]))
@@ -447,11 +465,11 @@ def test_the_newest_term_counts_and_each_metric_has_its_unit() -> None:
 # Polls that failed, as the state machine counts them.
 
 
-def test_the_counts_are_where_the_rendered_state_machine_looks_for_them() -> None:
+def test_failed_poll_counters_match_the_paths_in_the_state_machine() -> None:
     counts = re.findall(r"\$\.(\w+)\.looks", json.dumps(machine("deploy")))
     assert set(counts) == set(build_failed_poll_counters())
 
 
-def test_too_many_end_the_rollout_also_if_the_last_error_is_not_known() -> None:
+def test_reaching_the_failed_poll_limit_is_an_error_even_without_a_stored_cause() -> None:
     assert DeployState.read({"missed": {"looks": MAX_FAILED_POLLS - 1}}).error is None
     assert DeployState.read({"missed": {"looks": MAX_FAILED_POLLS}}).error == CaughtError()

@@ -1,4 +1,9 @@
-"""Weights and healthy targets say which revision serves."""
+"""Tests which revision is serving traffic, and which revision a rollback may return to.
+
+``ForwardedGroup`` takes a target group's name, weight and healthy targets.
+``SuccessfulDeployment(9, 7)`` means that revision 9 replaced revision 7, and histories are newest
+first.
+"""
 
 from __future__ import annotations
 
@@ -68,7 +73,9 @@ EMPTY = (
         ),
     ],
 )
-def test_who_serves(led: tuple[ForwardedGroup, ...], found: Serving) -> None:
+def test_serving_summary_follows_the_weights_and_healthy_targets(
+    led: tuple[ForwardedGroup, ...], found: Serving
+) -> None:
     assert summarize_serving(led, REVISIONS) == found
 
 
@@ -91,17 +98,17 @@ FIFTY = [SuccessfulDeployment(9, 9)] * 50
             9,
             [*[SuccessfulDeployment(9)] * 50, SuccessfulDeployment(9), SuccessfulDeployment(7)],
             7,
-        ),  # marks that tell less
+        ),  # metadata without the previous revision
         (
             2,
             [SuccessfulDeployment(2, 1)],
             1,
-        ),  # the first that was ever deployed, over what was there
+        ),  # the service's first deployment
         (
             7,
             [SuccessfulDeployment(7, 9), SuccessfulDeployment(9, 7)],
             9,
-        ),  # a way back can be undone
+        ),  # a rollback can be rolled back
         (
             7,
             [SuccessfulDeployment(9, 7), SuccessfulDeployment(7, 1)],
@@ -111,7 +118,7 @@ FIFTY = [SuccessfulDeployment(9, 9)] * 50
         (9, [], None),
     ],
 )
-def test_what_served_before(
+def test_previous_revision_is_the_last_different_revision_that_served(
     serving: int, deployed: list[SuccessfulDeployment], found: int | None
 ) -> None:
     assert find_previous_revision(serving, deployed) == found
@@ -127,19 +134,20 @@ def test_what_served_before(
             9,
             [SuccessfulDeployment(10, 9), SuccessfulDeployment(9, 7, irreversible=True)],
             None,
-        ),  # it wrote the data
+        ),  # revision 9 wrote the data
         (12, [SuccessfulDeployment(9, 7, irreversible=True)], None),  # registered since
-        (9, [SuccessfulDeployment(3, 9, irreversible=True)], 3),  # whatever the numbers say
+        (9, [SuccessfulDeployment(3, 9, irreversible=True)], 3),  # deployment order counts
         (7, [SuccessfulDeployment(9, 7), SuccessfulDeployment(7, 1)], None),
         (
             7,
             [SuccessfulDeployment(7, 9), SuccessfulDeployment(9, 7, irreversible=True)],
             None,
-        ),  # somebody converted it back
+        ),  # somebody converted the data back
         (7, [], None),
     ],
 )
-def test_no_way_leads_back_past_an_irreversible_deployment(
+def test_irreversible_deployment_since_the_rollback_target_is_found(
     target: int, deployed: list[SuccessfulDeployment], found: int | None
 ) -> None:
+    """``found`` is the revision that blocks a rollback to ``target``, if any."""
     assert find_irreversible_since(target, deployed) == found

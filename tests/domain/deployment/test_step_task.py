@@ -1,4 +1,4 @@
-"""The task definition of a pre-deploy command."""
+"""Tests the task definition that is built for a pre-deploy command."""
 
 import pytest
 

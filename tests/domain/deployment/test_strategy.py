@@ -1,4 +1,4 @@
-"""How ECS itself moves the traffic, by name."""
+"""Tests the ``ecs`` engine's traffic shift strategies, and how its stages map to CodeDeploy's."""
 
 from __future__ import annotations
 
@@ -36,7 +36,9 @@ ALL_AT_ONCE = Strategy(BLUE_GREEN, 100, 0)
         ("CodeDeployDefault.ECSCanary10Percent15Minutes", Strategy(CANARY, 10, 15)),
     ],
 )
-def test_a_strategy_has_a_name(text: str, found: Strategy) -> None:
+def test_strategy_is_parsed_from_its_short_form_or_a_codedeploy_name(
+    text: str, found: Strategy
+) -> None:
     assert parse_strategy(text) == found
 
 
@@ -72,13 +74,13 @@ def test_a_strategy_has_a_name(text: str, found: Strategy) -> None:
         ("Shop.Canary20Percent2Hours", "interval with `aws deploy get-deployment-config`"),
     ],
 )
-def test_what_ecs_does_not_have_is_refused_in_words(text: str, says: str) -> None:
+def test_an_unsupported_strategy_is_rejected_with_a_suggestion(text: str, says: str) -> None:
     with pytest.raises(ValueError, match=says):
         parse_strategy(text)
 
 
 @pytest.mark.parametrize("text", ["blue-green", "linear:30%/2m", "canary:15%/7m"])
-def test_ecs_moves_the_traffic_as_the_strategy_says(text: str) -> None:
+def test_strategy_steps_match_those_of_the_simulated_ecs(text: str) -> None:
     strategy = parse_strategy(text)
     moved, minute = [], 0.0
     for green, pause in configuration.parse_configuration(strategy.build_configuration()).steps:
@@ -87,24 +89,24 @@ def test_ecs_moves_the_traffic_as_the_strategy_says(text: str) -> None:
     assert [(float(step.green), float(step.minute)) for step in strategy.steps] == moved
 
 
-def test_blue_does_not_stay_unless_that_is_asked_for() -> None:
+def test_ecs_bake_time_defaults_to_zero() -> None:
     assert parse_strategy("blue-green").build_configuration() == {
         "strategy": "BLUE_GREEN",
         "bakeTimeInMinutes": 0,
     }
 
 
-def test_a_configuration_that_only_codedeploy_knows_is_never_too_long() -> None:
+def test_shift_duration_is_computed_or_zero_for_a_custom_codedeploy_configuration() -> None:
     assert (get_shift_minutes("linear:30%/2m"), get_shift_minutes("Our.OwnConfiguration")) == (6, 0)
 
 
-def test_the_risk_of_baking_names_its_time() -> None:
+def test_bake_warning_includes_the_duration() -> None:
     assert describe_bake_risk(7).startswith(
         "The blue tasks keep running for 7 min after the handover"
     )
 
 
-# ECS's stages, in the names that people know.
+# ECS's lifecycle stages are reported under CodeDeploy's names.
 
 
 ALL = (
@@ -113,7 +115,7 @@ ALL = (
 )
 
 
-def test_every_hook_has_a_stage_at_which_ecs_asks() -> None:
+def test_every_hook_maps_to_a_distinct_ecs_stage_that_supports_hooks() -> None:
     asked = [stage_of_hook(hook) for hook in HOOKS]
     assert len({*asked, *VOTE_RETURN_STAGES}) == len(HOOKS) + len(VOTE_RETURN_STAGES)
     assert {*asked, *VOTE_RETURN_STAGES} <= {*HOOK_STAGES}
@@ -133,7 +135,9 @@ def test_every_hook_has_a_stage_at_which_ecs_asks() -> None:
         ("CLEAN_UP", 8, None),
     ],
 )
-def test_how_far_the_stages_are(stage: str, done: int, running: str | None) -> None:
+def test_ecs_stage_determines_which_codedeploy_stages_are_done_or_running(
+    stage: str, done: int, running: str | None
+) -> None:
     found = infer_stage_statuses(stage)
     assert tuple(each.name for each in found) == ALL
     assert [each.status for each in found].count(StageStatus.DONE) == done
@@ -142,6 +146,6 @@ def test_how_far_the_stages_are(stage: str, done: int, running: str | None) -> N
     )
 
 
-def test_a_stage_of_tomorrow_is_told_as_it_is() -> None:
+def test_an_unknown_ecs_stage_is_reported_as_running_under_its_own_name() -> None:
     (found,) = infer_stage_statuses("PRE_BAKE")
     assert (found.name, found.status) == ("PRE_BAKE", StageStatus.RUNNING)

@@ -1,4 +1,4 @@
-"""The handover starts only if every route forwards to green alone."""
+"""Tests the check that every listener rule forwards only to green before the handover starts."""
 
 import pytest
 
@@ -7,7 +7,11 @@ from quorumshift.domain.deployment.traffic_shift import find_unshifted_traffic
 
 
 def rule(**weights):
-    return Routing("rule", (), {name: ForwardedGroup(name, n, ()) for name, n in weights.items()})
+    """Build a listener rule from target group weights. In these tests, ``a`` is blue and ``b`` is
+    green."""
+    return Routing(
+        "rule", (), {name: ForwardedGroup(name, weight, ()) for name, weight in weights.items()}
+    )
 
 
 def test_routes_that_forward_only_to_green_pass():
@@ -24,7 +28,7 @@ def test_routes_that_forward_only_to_green_pass():
         ([rule(b=1)], [], "ECS doesn't list a target group"),
     ],
 )
-def test_any_other_routing_prevents_the_handover(rules, green, reason):
+def test_routing_that_is_not_entirely_to_green_prevents_the_handover(rules, green, reason):
     assert reason in find_unshifted_traffic(rules, green)
 
 

@@ -1,14 +1,16 @@
-"""What ``plan`` says that ECS would do without a guard."""
+"""Tests how ``quorumshift plan`` describes what ECS would do without a guard."""
 
 import pytest
 
 from quorumshift.domain.deployment.percentages import Percentages, describe_unguarded_deployment
 
 
-def services(count, desired, low, high, static=False):
-    percent = {"minimumHealthyPercent": low, "maximumPercent": high}
+def services(service_count, desired, minimum_percent, maximum_percent, static=False):
+    """Build identical services with ``desired`` tasks each. ``static`` selects static
+    membership."""
+    percent = {"minimumHealthyPercent": minimum_percent, "maximumPercent": maximum_percent}
     service = {"desiredCount": desired, "deploymentConfiguration": percent}
-    return [Percentages(service, desired, static, votes_by_itself=False)] * count
+    return [Percentages(service, desired, static, votes_by_itself=False)] * service_count
 
 
 @pytest.mark.parametrize(
@@ -39,7 +41,7 @@ def services(count, desired, low, high, static=False):
         ((1, 3, 100, 100), "cannot start or stop any task", "would never finish."),
     ],
 )
-def test_it_follows_the_percentages(given, does, ends):
+def test_unguarded_deployment_is_predicted_from_the_minimum_and_maximum_percent(given, does, ends):
     text = describe_unguarded_deployment(services(*given))
     assert does in text
     assert text.endswith(ends)

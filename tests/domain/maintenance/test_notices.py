@@ -1,4 +1,4 @@
-"""Which tasks a notice of AWS Health concerns."""
+"""Tests how AWS Health task retirement notices are parsed and matched to tasks."""
 
 from __future__ import annotations
 
@@ -17,12 +17,14 @@ DATE = 1_692_227_931.0
 
 
 def read(resources=(), entities=(), **detail):
-    usual = {
+    """Parse a notice that arrives at time 5 for the services db-1 and db-2 in the ECS cluster
+    ``main``."""
+    defaults = {
         "eventTypeCode": "AWS_ECS_TASK_PATCHING_RETIREMENT",
         "startTime": "Wed, 16 Aug 2023 23:18:51 GMT",
-        "affectedEntities": [{"entityValue": one} for one in entities],
+        "affectedEntities": [{"entityValue": entity} for entity in entities],
     }
-    event = {"source": "aws.health", "resources": list(resources), "detail": usual | detail}
+    event = {"source": "aws.health", "resources": list(resources), "detail": defaults | detail}
     return parse_retirement(event, HOME, 5.0)
 
 
@@ -40,14 +42,14 @@ def read(resources=(), entities=(), **detail):
         (TASK, (), (TASK,)),
     ],
 )
-def test_each_form_is_read_in_each_field(name, services, tasks):
+def test_every_service_and_task_format_is_parsed_from_resources_and_entities(name, services, tasks):
     assert read([name]) == read([], [name]) == Retirement(5.0, DATE, services, tasks)
 
 
 @pytest.mark.parametrize(
     "name", ["main|web", "other|db-1", f"{ECS}:task/other/{TASK}", f"{ECS}:cluster/db-1", "", None]
 )
-def test_other_services_and_clusters_are_left_out(name):
+def test_notices_for_other_services_and_clusters_are_ignored(name):
     assert read([name], [name]) is None
 
 
@@ -71,7 +73,9 @@ def test_a_notice_counts_even_if_its_date_cannot_be_read(text, deadline):
     assert read(["main|db-1"], startTime=text).deadline == deadline
 
 
-def test_a_reminder_does_not_concern_the_successor_but_the_next_retirement_does():
+def test_a_replacement_task_is_retired_by_a_new_notice_but_not_by_a_reminder():
+    """``Retirement`` starts with the notice's arrival time, and a reminder repeats an earlier
+    deadline. The old task dates from time 5, and its replacement from time 20."""
     first, reminder = Retirement(10, DATE, ("db-1",)), Retirement(30, DATE, ("db-1",))
     later, by_id = Retirement(40, DATE + 9, ("db-1",)), Retirement(50, DATE, (), (TASK,))
     assert find_task_retirements([reminder, first], "old", "db-1", 5) == [first]

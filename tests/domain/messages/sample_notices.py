@@ -1,4 +1,4 @@
-"""TODO"""
+"""Provides sample notifications for each stage and outcome of a blue/green deployment."""
 
 from __future__ import annotations
 
@@ -20,8 +20,9 @@ CAUGHT = {"Error": "ClusterUnsafe", "Cause": json.dumps({"errorMessage": "1 of 3
 VERIFIED = {"reasons": ["3 of 3 voters are healthy"]}
 
 
-def told(**more: Any) -> DeployState:
-    return state(execution={"id": EXECUTION}, verification=VERIFIED, **more)
+def told(**overrides: Any) -> DeployState:
+    """Build the state of an execution that has a full ARN and has verified the cluster's health."""
+    return state(execution={"id": EXECUTION}, verification=VERIFIED, **overrides)
 
 
 UNDONE = told(observation=observed((SAID_NO,)), stop={"wasRunning": False})

@@ -1,4 +1,4 @@
-"""TODO"""
+"""Provides sample execution states for the tests of notification messages."""
 
 from __future__ import annotations
 
@@ -28,19 +28,21 @@ REQUEST = {
 read = DeployState.read
 
 
-def state(**more: Any) -> DeployState:
-    usual = {
+def state(**overrides: Any) -> DeployState:
+    """Build the state of an execution whose deployment d-1 replaces sample:11 with sample:12."""
+    defaults = {
         "request": REQUEST,
         "execution": {"id": "arn:execution"},
         "revision": {"from": f"{ARN}11", "to": f"{ARN}12", "image": "sample@sha256:1"},
         "deployment": {"id": "d-1"},
     }
-    return read(usual | more)
+    return read(defaults | overrides)
 
 
 def observed(checks: tuple[HookResult, ...]) -> dict[str, Any]:
-    rollout = Deployment(
+    """Return, as JSON, an assessed poll of a deployment that a hook has failed."""
+    deployment = Deployment(
         "d-1", DeploymentStatus.FAILED, ended_by=EndedBy.CHECK, message="hook failed"
     )
-    fresh = DeploymentObservation(1.0, 15, 3600, rollout, checks=checks)
-    return dict(to_json(add_assessment(fresh, None, Policy())))
+    poll = DeploymentObservation(1.0, 15, 3600, deployment, checks=checks)
+    return dict(to_json(add_assessment(poll, None, Policy())))

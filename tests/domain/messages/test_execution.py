@@ -1,4 +1,4 @@
-"""How an execution ended, from its status and the last state that it entered."""
+"""Tests how an execution's result is classified, and the links to the AWS console."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ TOUCHED = {"deployment": {"id": "d-1"}}
         ("TIMED_OUT", "VerifyRaft", {}, ExecutionResult.REFUSED),
     ],
 )
-def test_the_ending(
+def test_execution_result_follows_from_its_status_last_state_and_data(
     status: str, last: str, document: dict[str, Any], expected: ExecutionResult
 ) -> None:
     assert classify_execution(status, Position(last, document)) is expected
@@ -54,7 +54,9 @@ def test_the_ending(
         ("TIMED_OUT", False),
     ],
 )
-def test_whether_it_runs_and_since_when(status: str, running: bool) -> None:
+def test_execution_reports_whether_it_is_running_and_its_start_time(
+    status: str, running: bool
+) -> None:
     found = Execution("arn:e", "e", status, 1_790_000_000.75, None, {}, "", "")
     assert found.running is running
     assert found.since == "2026-09-21T14:13:20+00:00"
@@ -74,7 +76,9 @@ REST = "123456789012"
         ("aws-us-gov", "us-gov-west-1", "us-gov-west-1.console.amazonaws-us-gov.com"),
     ],
 )
-def test_each_partition_has_a_console_of_its_own(partition: str, region: str, host: str) -> None:
+def test_console_links_use_the_host_of_the_arns_partition(
+    partition: str, region: str, host: str
+) -> None:
     arn = f"arn:{partition}:states:{region}:{REST}:execution:sample-deploy:one"
     assert link_to_execution(arn) == (
         f"https://{host}/states/home?region={region}#/v2/executions/details/{arn}"
@@ -94,6 +98,6 @@ def test_each_partition_has_a_console_of_its_own(partition: str, region: str, ho
 @pytest.mark.parametrize(
     "arn", ["", "one", "arn:aws", "ARN:aws:x:r:1:z", f"arn:aws-iso:x:us-iso-east-1:{REST}:y:z"]
 )
-def test_an_unknown_partition_has_no_link(page: object, arn: str) -> None:
+def test_an_invalid_arn_or_unknown_partition_has_no_link(page: object, arn: str) -> None:
     assert callable(page)
     assert page(arn) == ""

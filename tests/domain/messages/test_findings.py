@@ -1,4 +1,7 @@
-"""Findings in the data of an execution, and the parts that reports read from it."""
+"""Tests how reports read an execution's JSON data (the *document*).
+
+A *finding* is one fact from the document, which a report prints as a line.
+"""
 
 from __future__ import annotations
 
@@ -22,9 +25,8 @@ Made = dict[str, Any]
 
 
 def only(document: Made) -> Finding:
-    """The only finding in a document."""
-    (found,) = list_findings(document)
-    return found
+    (finding,) = list_findings(document)
+    return finding
 
 
 def seen(**observation: Any) -> Made:
@@ -203,7 +205,9 @@ LINE = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
         ({"outcome": {"cause": "all is well"}}, "outcome", "outcome", "all is well"),
     ],
 )
-def test_each_thing_is_told_once(document: Made, kind: str, about: str, text: str) -> None:
+def test_each_part_of_the_execution_data_produces_exactly_one_finding(
+    document: Made, kind: str, about: str, text: str
+) -> None:
     found = only(document)
     assert (found.kind, found.subject, found.text) == (kind, about, text)
 
@@ -253,7 +257,7 @@ NODES = [
         ),
     ],
 )
-def test_a_finding_has_its_data(document: Made, data: Made) -> None:
+def test_a_finding_includes_the_data_it_was_built_from(document: Made, data: Made) -> None:
     assert only(document).data == data
 
 
@@ -262,7 +266,7 @@ def test_the_votes_are_counted_by_colour() -> None:
     assert (found.kind, found.subject, found.text) == ("votes", "votes", "1 blue, 2 green")
 
 
-def test_the_votes_are_told_in_order_whatever_colours_another_version_has() -> None:
+def test_vote_counts_are_sorted_by_colour_even_for_unknown_colours() -> None:
     letters = "qwertyuiop"
     nodes = [{"address": one, "colour": one, "standing": "voter"} for one in letters]
     assert list(only(seen(cluster={"nodes": nodes})).data) == sorted(letters)
@@ -284,12 +288,14 @@ def test_a_builds_log_is_a_finding_of_its_own() -> None:
         ({"ringing": False, "off": True}, False),
     ],
 )
-def test_a_quiet_alarm_is_no_news_at_first(alarm: Made, quiet: bool) -> None:
+def test_only_an_enabled_alarm_that_is_not_firing_is_initially_hidden(
+    alarm: Made, quiet: bool
+) -> None:
     assert only(seen(alarms=[{"name": "slow", **alarm}])).quiet_at_first is quiet
 
 
 @pytest.mark.parametrize("status", ["pending", "skipped", "unknown"])
-def test_a_stage_that_has_not_begun_is_no_finding(status: str) -> None:
+def test_a_stage_that_has_not_started_produces_no_finding(status: str) -> None:
     assert list_findings(rolled(stages=[{"name": "Install", "status": status}])) == ()
 
 
@@ -310,7 +316,7 @@ def test_missing_data_makes_no_finding(document: Made) -> None:
     assert list_findings(document) == ()
 
 
-def test_the_later_step_counts() -> None:
+def test_check_results_in_the_outcome_override_those_of_the_last_poll() -> None:
     check = {"name": "AfterInstall", "passed": True, "reason": "later"}
     document = {
         "observation": {"checks": [{**check, "passed": False, "reason": "before"}]},
@@ -320,7 +326,7 @@ def test_the_later_step_counts() -> None:
     assert read.list_check_results(document) == [check]
 
 
-# Each reader goes past what another version left in the place of what it needs.
+# The readers skip data that another release stored in a different shape.
 
 
 @pytest.mark.parametrize(
@@ -366,7 +372,7 @@ def test_rows_with_missing_keys_are_ignored(
     assert reader(at({"not": "a list"})) == []
 
 
-def test_a_rollback_is_what_was_seen_last() -> None:
+def test_rollback_traffic_and_nodes_override_those_of_the_last_poll() -> None:
     before = {"rollout": {"traffic": {"blue": 10, "green": 90}}, "cluster": {"nodes": NODES}}
     back = {"rollout": {"traffic": {"blue": 60, "green": 40}}, "cluster": {"nodes": NODES[:1]}}
     both = {"observation": before, "rollback": back}
@@ -384,7 +390,7 @@ def test_incomplete_traffic_is_ignored(weights: Made) -> None:
     assert read.get_traffic_split(rolled(traffic=weights)) == {}
 
 
-def test_the_verdict_is_the_latest_and_none_while_it_is_rolled_back() -> None:
+def test_health_verdict_is_the_latest_and_is_empty_during_a_rollback() -> None:
     now, after = {"decision": "wait"}, {"decision": "proceed"}
     assert read.get_health_verdict(seen(verdict=now)) == now
     assert read.get_health_verdict({**seen(verdict=now), "rollback": {}}) == {}
@@ -394,12 +400,12 @@ def test_the_verdict_is_the_latest_and_none_while_it_is_rolled_back() -> None:
 
 
 @pytest.mark.parametrize("said", [None, False, "true", 1])
-def test_alarms_count_unless_it_was_said_that_they_do_not(said: Any) -> None:
+def test_alarms_are_ignored_only_if_the_flag_is_exactly_true(said: Any) -> None:
     assert not read.ignores_all_alarms(rolled(ignoresAlarms=said))
     assert read.ignores_all_alarms(rolled(ignoresAlarms=True))
 
 
-def test_small_readers() -> None:
+def test_string_arn_and_build_readers_tolerate_malformed_values() -> None:
     assert read.get_strings({"reasons": ["a", 7]}, "reasons") == ["a", "7"]
     assert read.get_strings({"reasons": "a"}, "reasons") == []
     assert (arns.arn_suffix("arn:x/c/7"), arns.arn_suffix(None), arns.arn_suffix("7")) == (
@@ -412,9 +418,11 @@ def test_small_readers() -> None:
 
 @pytest.mark.parametrize("status", ["pending", "running", "done"])
 @pytest.mark.parametrize("said", [0, 1, 2])
-def test_an_approval_is_waited_for_in_its_stage_from_the_question_to_the_answer(
+def test_approval_is_pending_only_while_requested_undecided_and_its_stage_runs(
     status: str, said: int
 ) -> None:
+    """``said`` is the number of logged records: none, the request, or the request and the
+    decision."""
     stages = [{"name": "AfterAllowTraffic", "status": status}]
     checks = (
         build_handover_approval_request("", 0),
@@ -427,13 +435,14 @@ def test_an_approval_is_waited_for_in_its_stage_from_the_question_to_the_answer(
     assert View({**document, "stop": {}}).find_pending_approval() is None
 
 
-def test_making_room_is_told_if_a_deployment_was_in_the_way() -> None:
+def test_preemption_finding_needs_both_a_deployment_and_a_reason() -> None:
+    """The ``room`` key describes the deployment that this execution preempted."""
     room = {"deployment": "d-0", "reason": "d-0 is rolled back", "stopped": True}
     assert only({"room": room}) == Finding("deployment", "room", "d-0 is rolled back", room)
     for little in ({"deployment": "d-0"}, {"reason": "nothing is under way", "stopped": True}):
         assert list_findings({"room": little}) == ()
 
 
-def test_the_pauses_of_a_request_are_told_as_words() -> None:
+def test_requested_approvals_are_printed_as_a_comma_separated_list() -> None:
     told = list_findings({"request": {"approval": ["before-traffic", "before-handover"]}})
     assert "approval before-traffic, before-handover" in [one.text for one in told]

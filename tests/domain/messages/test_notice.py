@@ -1,4 +1,9 @@
-"""Messages to people: one form, with commands that can be typed and a link that can be followed."""
+"""Tests the subject, layout, suggested commands and console link of notifications.
+
+In the sample state, deployment d-1 replaces sample:11 with sample:12 (see samples.py).
+``build_leaderless_cluster(3, silent="b2", gone="b3")`` has the voters b1 to b3, of which b2 doesn't
+respond and b3's task has stopped.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +33,7 @@ from tests.domain.messages.samples import ARN, SAID_NO, SAYS, observed, state
 
 
 @pytest.mark.parametrize("which", MESSAGES)
-def test_a_message_can_be_read_by_a_person_and_followed_to_the_console(which: str) -> None:
+def test_every_message_has_a_subject_a_deployment_id_and_a_console_link(which: str) -> None:
     said = MESSAGES[which]()
     first, *rest = said.message.splitlines()
     assert first == said.subject == format_subject(said.subject)
@@ -63,7 +68,7 @@ def test_a_subject_is_valid_for_sns(text: str, subject: str) -> None:
 
 
 @pytest.mark.parametrize("which", MESSAGES)
-def test_its_commands_can_be_typed(which: str) -> None:
+def test_suggested_commands_are_accepted_by_the_cli_parser(which: str) -> None:
     lines = MESSAGES[which]().message.splitlines()
     commands = [line.split("  ")[1] for line in lines if line.startswith("  quorumshift ")]
     assert commands
@@ -77,7 +82,9 @@ def test_its_commands_can_be_typed(which: str) -> None:
 @pytest.mark.parametrize(
     ("running", "says"), [(True, "d-1 is being stopped"), (False, "d-1 has ended, and")]
 )
-def test_a_rollback_that_begins_says_why_and_who_ended_it(running: bool, says: str) -> None:
+def test_rolling_back_message_has_the_cause_deployment_status_and_target_revision(
+    running: bool, says: str
+) -> None:
     said = SAYS.rolling_back(
         DeployState.read({**UNDONE.data, "stop": {"wasRunning": running}}), Policy()
     )
@@ -95,7 +102,7 @@ def test_names_are_quoted_for_the_shell() -> None:
     assert shlex.split(line.partition("  follow")[0])[2] == "it's me"
 
 
-def test_a_message_needs_little_data() -> None:
+def test_failure_message_can_be_built_from_the_error_alone() -> None:
     bare = SAYS.failed(DeployState.read({"failure": CAUGHT}), "Nothing was touched", touched=False)
     assert bare.message.splitlines()[:3] == [
         "sample: failed (ClusterUnsafe)",
@@ -156,7 +163,7 @@ def test_a_message_has_every_fact_and_the_latest_evidence() -> None:
     assert said == Notification("sample: done", WHOLE, Event.DEPLOYED)
 
 
-def test_no_traffic_is_named_before_there_is_a_deployment() -> None:
+def test_traffic_line_is_omitted_before_a_deployment_exists() -> None:
     assert (
         "traffic:"
         not in compose_notification(
@@ -173,7 +180,7 @@ def test_revisions_that_are_not_known_are_called_old_and_new() -> None:
     assert text.endswith("before the old tasks stop, the deployment rolls back.")
 
 
-def test_a_message_without_an_executions_data_still_names_what_it_is_about() -> None:
+def test_notices_without_execution_state_identify_the_deployment_or_execution() -> None:
     for said, fact in (
         (
             build_approval_notice("sample", "d-1", "All is well.", "https://test", ""),
@@ -188,13 +195,13 @@ def test_a_message_without_an_executions_data_still_names_what_it_is_about() -> 
         assert said.message.split("\n\n")[1] == fact
 
 
-# What people read when the quorum is lost.
+# The notification for a lost quorum.
 
 
 LOGS = {"b1": (7, 1203), "b5": (7, 1204)}
 
 
-def test_it_says_what_is_left_who_has_the_longest_log_and_what_not_to_do() -> None:
+def test_lost_quorum_notice_lists_the_voters_the_longest_log_and_a_warning() -> None:
     message = build_quorum_lost_notice(
         "sample", lost(without_quorum(5, silent="b2", gone="b3 b4", logs=LOGS))
     )
@@ -210,7 +217,7 @@ def test_it_says_what_is_left_who_has_the_longest_log_and_what_not_to_do() -> No
     assert warning in message.message
 
 
-def test_only_a_quorum_that_can_come_back_is_said_to_come_back() -> None:
+def test_lost_quorum_notice_mentions_automatic_recovery_only_if_the_tasks_still_run() -> None:
     hope = "the quorum is restored automatically"
     assert (
         hope in build_quorum_lost_notice("sample", lost(without_quorum(3, silent="b2 b3"))).message
@@ -221,7 +228,7 @@ def test_only_a_quorum_that_can_come_back_is_said_to_come_back() -> None:
     )
 
 
-def test_the_commands_for_a_lost_quorum_can_be_typed() -> None:
+def test_lost_quorum_commands_are_accepted_by_the_cli_parser() -> None:
     lines = build_quorum_lost_notice(
         "sample", lost(without_quorum(3, gone="b2 b3"))
     ).message.splitlines()
@@ -231,7 +238,7 @@ def test_the_commands_for_a_lost_quorum_can_be_typed() -> None:
         build_parser().parse_args(shlex.split(command)[1:])
 
 
-def test_it_counts_the_voters_that_answer() -> None:
+def test_lost_quorum_notice_counts_the_voters_that_responded() -> None:
     for gone, says in (
         ("b2 b3 b4 b5", "1 of 5 voters responded"),
         ("b3 b4 b5", "2 of 5 voters responded"),
@@ -240,7 +247,7 @@ def test_it_counts_the_voters_that_answer() -> None:
         assert f": {says} (3 required)." in said.message
 
 
-def test_a_task_that_was_told_to_stop_still_runs() -> None:
+def test_a_stopping_task_is_described_as_running_rather_than_not_ready() -> None:
     found = lost(without_quorum(3, silent="b2 b3"))
     b2, b3 = (replace(node, ready=False) for node in found.unreachable)
     assert list(describe_voters(replace(found, unreachable=(b2, replace(b3, stopping=True)))))[

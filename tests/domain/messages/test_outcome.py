@@ -1,4 +1,9 @@
-"""The messages at the end of an execution: what happened, what was seen, what to do."""
+"""Tests the message that ends an execution: its error, cause and advice.
+
+In the sample state, deployment d-1 replaces sample:11 with sample:12 (see samples.py), and d-9 is
+someone else's deployment. ``touched`` means that the execution changed the service, and the
+``room`` key describes the preemption of an earlier deployment.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +58,7 @@ def test_a_replaced_deployment_is_not_called_rolled_back() -> None:
     assert "Traffic and any transferred votes return" not in before.message
 
 
-def test_evidence_that_came_late_still_explains_the_rollback() -> None:
+def test_a_hook_result_logged_after_the_last_poll_still_explains_the_rollback() -> None:
     late = state(observation=observed(()))
     assert SAYS.rolled_back(late, Policy()).error == "RolloutFailed"
     outcome = SAYS.rolled_back(
@@ -62,7 +67,7 @@ def test_evidence_that_came_late_still_explains_the_rollback() -> None:
     assert "AfterInstall failed: RuntimeError: boom" in outcome.cause
 
 
-def test_without_a_measurement_no_message_says_which_revision_serves() -> None:
+def test_rollback_message_reports_unmeasured_traffic_as_not_verified() -> None:
     outcome = SAYS.rolled_back(state(observation=observed((SAID_NO,))), Policy())
     assert "Traffic should be going to sample:11, but this was not verified" in outcome.cause
 
@@ -98,7 +103,7 @@ def test_every_form_of_a_caught_error_is_read(caught: dict[str, str], says: str)
         ("", False),
     ],
 )
-def test_a_deployment_may_still_come_when_nobody_answered_its_creation(
+def test_deployment_may_still_appear_only_if_the_create_call_got_no_response(
     error: str, unanswered: bool
 ) -> None:
     caught = {"failure": {"Error": error, "Cause": "late"}}
@@ -108,7 +113,7 @@ def test_a_deployment_may_still_come_when_nobody_answered_its_creation(
     assert not may_still_come({"verification": {}})
 
 
-def test_a_success_after_a_stop_says_why_it_was_stopped() -> None:
+def test_success_message_includes_the_reason_for_a_stop_that_came_too_late() -> None:
     seen = observed(())
     cause = seen["meaning"]["cause"].rstrip(". ")
     outcome = SAYS.deployed(state(stop={}, observation=seen))
@@ -123,7 +128,7 @@ def test_a_success_after_a_stop_says_why_it_was_stopped() -> None:
     assert "stop was requested" not in SAYS.deployed(state(observation=seen)).message
 
 
-def test_nothing_is_claimed_about_what_belongs_to_another_deployment() -> None:
+def test_message_makes_no_claim_about_traffic_after_another_deployment_takes_over() -> None:
     serving = {"serving": "sample:12 is serving all traffic (3 healthy targets)"}
     good = SAYS.deployed(state(outcome=serving), "d-9")
     assert "sample:12 was deployed. Deployment d-9 has taken over" in good.message
@@ -134,7 +139,7 @@ def test_nothing_is_claimed_about_what_belongs_to_another_deployment() -> None:
         assert "so traffic, voters, locks and scaling were not checked" in outcome.message
 
 
-def test_a_failure_tells_what_was_seen_before_it_and_what_can_be_done() -> None:
+def test_failure_message_includes_earlier_failures_and_suitable_commands() -> None:
     caught = {"Error": "ClusterUnsafe", "Cause": json.dumps({"errorMessage": "b2 is down."})}
     seen = observed((SAID_NO,))
     outcome = SAYS.failed(state(failure=caught, observation=seen), "It stands", touched=True)
@@ -147,18 +152,18 @@ def test_a_failure_tells_what_was_seen_before_it_and_what_can_be_done() -> None:
     assert "Before that" not in untouched.cause
 
 
-def test_a_rollback_without_any_look_says_so() -> None:
+def test_rollback_before_the_first_poll_has_an_unknown_error() -> None:
     outcome = SAYS.rolled_back(state(), Policy())
     assert outcome.error == "Unknown"
     assert "never polled" in outcome.cause
 
 
-def test_a_cause_is_no_longer_than_an_execution_can_end_with() -> None:
+def test_failure_cause_is_truncated_to_4000_characters() -> None:
     caught = {"Error": "X", "Cause": "w" * 9000}
     assert len(SAYS.failed(read({"failure": caught}), "", touched=False).cause) <= 4000
 
 
-def test_after_a_deployment_that_cannot_be_undone_nobody_is_told_to_go_back() -> None:
+def test_messages_for_an_irreversible_deployment_warn_and_suggest_no_rollback() -> None:
     one_way = state(request={**REQUEST, "irreversible": True})
     said = SAYS.deployed(one_way).message
     assert "It cannot be rolled back: sample:11 may be unable to read the data." in said
@@ -167,7 +172,7 @@ def test_after_a_deployment_that_cannot_be_undone_nobody_is_told_to_go_back() ->
     assert "quorumshift rollback" not in SAYS.deployed(state()).message
 
 
-def test_no_deployment_can_come_before_its_snapshot_is_saved() -> None:
+def test_no_deployment_can_appear_before_the_snapshot_is_saved() -> None:
     saving = {"failure": {"Error": "Transient"}, "verification": {}, "snapshot": True}
     assert not may_still_come(saving)
     assert may_still_come({**saving, "saved": {}})
@@ -182,10 +187,11 @@ def test_no_deployment_can_come_before_its_snapshot_is_saved() -> None:
         ({"taskDefinition": f"{ARN}11", "whenBusy": "skip"}, False),
     ],
 )
-def test_the_way_past_a_snapshot_is_named_only_where_it_can_be_meant(
+def test_no_snapshot_flag_is_suggested_only_when_a_rollbacks_snapshot_fails(
     asked: dict[str, str], hints: bool
 ) -> None:
-    """The schedule deploys ``current``, and a request with ``skip`` may not leave it out."""
+    """Scheduled deployments use ``current``, and ``whenBusy: skip`` can't be combined with skipping
+    the snapshot."""
     request = {"deploymentConfig": "any", **asked}
     saving = state(
         failure={"Error": "SnapshotFailed"}, verification={}, snapshot=True, request=request
@@ -197,14 +203,16 @@ def test_the_way_past_a_snapshot_is_named_only_where_it_can_be_meant(
 
 
 @pytest.mark.parametrize("replaced_by", [None, "d-9"])
-def test_advice_waits_for_the_end_of_the_rollback(replaced_by: str | None) -> None:
+def test_next_steps_are_suggested_only_once_the_rollback_has_finished(
+    replaced_by: str | None,
+) -> None:
     rollout = Deployment("d-1", DeploymentStatus.STOPPED, replaced_by=replaced_by)
     seen = state(observation=to_json(DeploymentObservation(1.0, 15, 3600, rollout)))
     assert "Next:" not in SAYS.rolling_back(seen, Policy()).message
     assert "Next:" in SAYS.rolled_back(seen, Policy()).message
 
 
-def test_what_made_a_poll_stop_the_rollout_stays_the_reason() -> None:
+def test_rollback_error_comes_from_the_polls_stored_assessment_if_present() -> None:
     late = DeploymentObservation(1.0, 3600, 3600, Deployment("d-1", DeploymentStatus.RUNNING))
     rang = replace(late, assessment=DeploymentAssessment(DeploymentDecision.DANGER, "AlarmRang"))
     for seen, error in ((late, "DeadlinePassed"), (rang, "AlarmRang")):
@@ -221,7 +229,9 @@ def test_what_made_a_poll_stop_the_rollout_stays_the_reason() -> None:
         ("DeploymentActive", "wait", ""),
     ],
 )
-def test_an_error_without_advice_of_its_own_gets_some(error: str, room: str, advice: str) -> None:
+def test_lambda_errors_and_a_competing_deployment_get_default_advice(
+    error: str, room: str, advice: str
+) -> None:
     known = {"failure": {"Error": error}, "room": {"decision": room}}
     said = SAYS.failed(read(known), "", touched=False).failure.advice
     assert said.startswith(advice) if advice else not said
@@ -238,7 +248,7 @@ def test_an_error_without_advice_of_its_own_gets_some(error: str, room: str, adv
         ({}, ", except that a running deployment may have been preempted"),
     ],
 )
-def test_who_deployed_nothing_is_told_what_was_stopped_for_it(
+def test_failure_before_any_change_mentions_the_preempted_deployment(
     known: dict[str, Any], but: str
 ) -> None:
     replacing = state(**known, request={**REQUEST, "whenBusy": "replace"})

@@ -1,4 +1,8 @@
-"""When a deployment has reached what somebody waits for: recorded executions, event by event."""
+"""Tests ``has_reached``, which decides whether a deployment has reached a *wait point*.
+
+A wait point is a stage or an approval that a user can wait for. Some tests replay recorded
+executions event by event.
+"""
 
 from __future__ import annotations
 
@@ -24,31 +28,31 @@ from tests.report.recorded import NAMES, recording
 
 
 def documents(name: str) -> Iterator[Any]:
-    """The execution's data after each event."""
+    """Yield the data of the recorded execution ``name`` after each event."""
     timeline = Timeline()
     for event in recording(name)["events"]:
-        if read := read_event(event):
-            timeline.add_event(read)
+        if parsed_event := read_event(event):
+            timeline.add_event(parsed_event)
             yield timeline.document
 
 
 def reached(name: str) -> list[tuple[str, ...]]:
-    """What had been reached, each time that it changed."""
-    found: list[tuple[str, ...]] = [()]
+    """Return the wait points that had been reached, with one entry for each change."""
+    history: list[tuple[str, ...]] = [()]
     for document in documents(name):
-        now = tuple(point for point in WAIT_POINTS if has_reached(document, point))
-        found += [now] * (now != found[-1])
-    return found
+        points = tuple(point for point in WAIT_POINTS if has_reached(document, point))
+        history += [points] * (points != history[-1])
+    return history
 
 
 def test_a_deployment_reaches_one_stage_after_the_other() -> None:
     grows = reached("deployed")
-    assert grows[-1] == WAIT_POINTS  # who comes late, for an approval too, does not wait for ever
+    assert grows[-1] == WAIT_POINTS  # so a wait that starts late still ends, even for an approval
     assert all(set(before) < set(after) for before, after in itertools.pairwise(grows))
 
 
 @pytest.mark.parametrize("name", sorted({*NAMES} - {"deployed"}))
-def test_what_is_rolled_back_has_reached_nothing(name: str) -> None:
+def test_a_rolled_back_deployment_ends_with_no_wait_point_reached(name: str) -> None:
     *before, last = reached(name)
     assert "BeforeInstall" in before[-1]
     assert last == ()
@@ -57,13 +61,14 @@ def test_what_is_rolled_back_has_reached_nothing(name: str) -> None:
 def waiting(
     *checks: HookResult, at: str = "POST_TEST_TRAFFIC_SHIFT", decision: str = "wait"
 ) -> dict[str, Any]:
-    """A deployment, by default in the stage in which a person is asked."""
+    """Build an execution's data at the ECS stage ``at``, by default the stage of the traffic
+    approval."""
     stages = infer_stage_statuses(at)
-    seen = {"rollout": {"stages": to_json(stages)}, "checks": to_json(checks)}
-    return {"observation": {**seen, "meaning": {"decision": decision}}}
+    observation = {"rollout": {"stages": to_json(stages)}, "checks": to_json(checks)}
+    return {"observation": {**observation, "meaning": {"decision": decision}}}
 
 
-def test_an_approval_is_waited_for_once_green_was_tried() -> None:
+def test_approval_point_is_reached_once_approval_is_requested_unless_rejected() -> None:
     """Earlier, `quorumshift approve` would be refused."""
     found = add_approval_request(
         HookResult(TRAFFIC.stage, True, "9 requests were answered."), "d-1/hook"
@@ -76,16 +81,16 @@ def test_an_approval_is_waited_for_once_green_was_tried() -> None:
     )
 
 
-def test_an_approval_is_not_waited_for_once_the_next_stage_has_begun() -> None:
+def test_approval_point_counts_as_reached_once_the_next_stage_has_begun() -> None:
     assert has_reached(waiting(at="PRE_PRODUCTION_TRAFFIC_SHIFT"), "approval")
 
 
-def test_what_is_about_to_be_stopped_or_was_stopped_has_reached_nothing() -> None:
+def test_a_stopping_or_stopped_deployment_has_reached_no_wait_point() -> None:
     assert not has_reached(waiting(decision="danger"), "Install")
     assert not has_reached({**waiting(), "stop": {}}, "Install")
 
 
-def test_the_approval_of_the_handover_is_a_point_of_its_own() -> None:
+def test_handover_approval_is_a_separate_wait_point_from_traffic_approval() -> None:
     last, point = "POST_PRODUCTION_TRAFFIC_SHIFT", "handover-approval"
     first = (
         add_approval_request(HookResult(TRAFFIC.stage, True, ""), ""),

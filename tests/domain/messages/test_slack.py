@@ -1,4 +1,4 @@
-"""Messages for Slack: within its limits, escaped, with links and columns."""
+"""Tests how notifications are formatted for Slack: size limits, escaping, links and code blocks."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from tests.domain.messages.sample_notices import EXECUTION, MESSAGES
 
 
 def texts(subject: str, message: str) -> list[str]:
+    """Build the Slack payload, check its structure, and return the text of each block."""
     blocks = build_slack_payload(subject, message)["blocks"]
     assert 1 <= len(blocks) <= MAX_BLOCKS
     assert {block["type"] for block in blocks} == {"section"}
@@ -24,7 +25,7 @@ def texts(subject: str, message: str) -> list[str]:
 
 
 @pytest.mark.parametrize("which", MESSAGES)
-def test_every_message_has_its_title_its_columns_and_its_link(which: str) -> None:
+def test_every_message_has_a_bold_title_a_code_block_and_a_console_link(which: str) -> None:
     said = MESSAGES[which]()
     title, *rest = texts(said.subject, said.message)
     assert title == f"*{said.subject}*"
@@ -55,7 +56,7 @@ def test_a_full_stop_does_not_belong_to_a_link() -> None:
     )
 
 
-def test_an_alarm_becomes_sentences() -> None:
+def test_cloudwatch_alarm_json_is_rendered_as_text_with_a_link() -> None:
     alarm = {
         "AlarmName": "sample-deploy-failed",
         "AlarmDescription": "An execution has failed.",
@@ -70,7 +71,7 @@ def test_an_alarm_becomes_sentences() -> None:
 
 
 @pytest.mark.parametrize("message", ["[1]", '{"a": 1}', "7", "plain", ""])
-def test_other_json_stays_as_it_is(message: str) -> None:
+def test_a_message_that_is_not_an_alarm_is_passed_through(message: str) -> None:
     assert texts("subject", message)[1:] == ([message] if message else [])
 
 
@@ -120,5 +121,5 @@ def test_every_text_stays_within_slacks_limits(text: str, before: str) -> None:
     assert len(texts(text, "m")[0]) <= MAX_SECTION_LENGTH
 
 
-def test_an_empty_message_has_a_title_all_the_same() -> None:
+def test_an_empty_message_gets_a_placeholder_title() -> None:
     assert texts("", " ") == ["*(empty message)*"]

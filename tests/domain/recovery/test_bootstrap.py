@@ -1,4 +1,11 @@
-"""The rules of the bootstrap that the crash matrix does not reach."""
+"""Tests the rules for bootstrapping a new cluster that the simulations in tests/crash don't reach.
+
+The stored ``BootstrapRecord(version, state, since)`` goes from WAITING through NAMED (the first
+voters are chosen) to RUNNING. Each of the tasks a, b and c reports a ``TaskStatus``: its process
+ID, whether it has Raft ``data``, and whether it's ``fresh`` (has never seen a cluster). ``None``
+means no response. A step may ``write`` a record, and sends the bootstrap request to the tasks in
+``send_to``.
+"""
 
 from dataclasses import replace
 
@@ -43,7 +50,7 @@ def with_c(**changes):
         (with_c(other_cluster="leads its own"), FRESH),
     ],
 )
-def test_a_cluster_from_before_the_record_is_recorded(seen, tasks):
+def test_an_existing_cluster_without_a_record_is_recorded_as_running(seen, tasks):
     assert decide_bootstrap_step(None, seen, tasks).write == BootstrapRecord(
         1, BootstrapState.RUNNING, 0
     )
@@ -62,13 +69,16 @@ def test_a_cluster_from_before_the_record_is_recorded(seen, tasks):
         (SEEN, FRESH | {"stopping": None}, "from stopping"),
     ],
 )
-def test_no_nodes_are_named_from_a_partial_view(seen, tasks, says):
+def test_first_voters_are_not_chosen_until_all_tasks_run_one_revision_and_respond(
+    seen, tasks, says
+):
     step = decide_bootstrap_step(WAITING, seen, tasks)
     assert (step.write, step.send_to) == (None, ())
     assert says in step.reason
 
 
-def test_the_last_named_node_is_not_started_without_the_others():
+def test_last_chosen_node_gets_no_bootstrap_request_before_the_others_accept():
+    """Tasks a and b now report different process IDs from those in the record."""
     tasks = FRESH | {name: TaskStatus("another", data=False, fresh=True) for name in "ab"}
     assert decide_bootstrap_step(NAMED, SEEN, tasks).send_to == ("a", "b")
 
@@ -85,7 +95,9 @@ def test_the_last_named_node_is_not_started_without_the_others():
         (None, FRESH, True, RecoveryDecision.WAIT),
     ],
 )
-def test_an_empty_cluster_is_the_last_resort(record, tasks, has_snapshot, decision):
+def test_recovery_bootstraps_an_empty_cluster_only_if_no_data_or_snapshot_is_left(
+    record, tasks, has_snapshot, decision
+):
     found = plan_recovery(SEEN, None)
     plan = plan_bootstrap(found, record, SEEN, tasks, has_snapshot=has_snapshot)
     assert plan.decision is decision
@@ -94,7 +106,7 @@ def test_an_empty_cluster_is_the_last_resort(record, tasks, has_snapshot, decisi
     )
 
 
-def test_a_cluster_that_was_scaled_to_zero_is_bootstrapped_anew_and_not_at_once_overdue():
+def test_a_cluster_scaled_to_zero_is_bootstrapped_again_with_a_restarted_timeout():
     record, later = build_scaled_to_zero_record(RUNNING, 5), replace(SEEN, at=9000)
     assert (record.version, record.state, record.since) == (4, BootstrapState.WAITING, 5)
     assert build_scaled_to_zero_record(record, 6) is build_scaled_to_zero_record(None, 6) is None

@@ -1,5 +1,10 @@
-"""What counts as a gap in the guard, and what the periodic reconciler does about a deployment of
-somebody else."""
+"""Tests how the periodic reconciler detects protection gaps and handles foreign deployments.
+
+A *gap* is a situation in which the quorum isn't protected, and a *foreign* deployment is one that
+quorumshift didn't start. ``fleet(3, 3, voters="b1 g1")`` is an observation of the blue tasks b1 to
+b3 and the green tasks g1 to g3, in which b1 and g1 vote. By default the blue tasks vote and b1
+leads (see tests/domain/strategies.py).
+"""
 
 from __future__ import annotations
 
@@ -27,17 +32,22 @@ FOREIGN = Deployment("d-9", DeploymentStatus.RUNNING)
 STOPPED = Deployment("d-9", DeploymentStatus.STOPPED)
 
 
-def held(seen: ClusterObservation, theirs: str = "", **left: float) -> ClusterObservation:
-    """With these seconds of protection left. ``theirs``: addresses that somebody else protects."""
+def held(
+    observation: ClusterObservation, theirs: str = "", **seconds_left: float
+) -> ClusterObservation:
+    """Lock each address for its ``seconds_left``. ``theirs`` lists the addresses whose protection
+    was set outside quorumshift."""
     nodes = [
-        replace(one, locked_until=NOW + left[one.address]) if one.address in left else one
-        for one in seen.nodes
+        replace(node, locked_until=NOW + seconds_left[node.address])
+        if node.address in seconds_left
+        else node
+        for node in observation.nodes
     ]
-    pinned = (
-        replace(one, foreign_until=one.locked_until) if one.address in theirs else one
-        for one in nodes
+    protected_nodes = (
+        replace(node, foreign_until=node.locked_until) if node.address in theirs else node
+        for node in nodes
     )
-    return replace(seen, nodes=tuple(pinned))
+    return replace(observation, nodes=tuple(protected_nodes))
 
 
 def nobody_answers(unready: str = "") -> ClusterObservation:
@@ -45,8 +55,10 @@ def nobody_answers(unready: str = "") -> ClusterObservation:
 
 
 def crowded(green: int = 0, desired: int = 3) -> ClusterObservation:
-    seen = fleet(4, green, desired=desired, voters="b1 b2 b3")
-    return held(seen, theirs="b4", b1=WHOLE, b2=WHOLE, b4=60)
+    """Build a cluster in which voter b3 is unlocked, while someone else protects the non-voter b4.
+    ECS protects at most ``desired`` tasks."""
+    observation = fleet(4, green, desired=desired, voters="b1 b2 b3")
+    return held(observation, theirs="b4", b1=WHOLE, b2=WHOLE, b4=60)
 
 
 CASES = {
@@ -67,21 +79,22 @@ CASES = {
     "no node answers": (held(nobody_answers(), b2=WHOLE), [("membership-unknown", None)]),
     "tasks are starting": (nobody_answers("b1 b2 b3"), []),
 }
+"""Each scenario's observation, and the expected gaps as (code, seconds until the deadline)."""
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_a_gap_and_its_deadline(case: str) -> None:
+def test_each_protection_gap_is_found_with_its_deadline(case: str) -> None:
     seen, expected = CASES[case]
     found = [(gap.code, gap.deadline and gap.deadline - NOW) for gap in find_gaps(seen, POLICY)]
     assert found == expected
 
 
 @pytest.mark.parametrize("case", ["an old lock", "others take a slot"])
-def test_locks_that_are_not_wanted_are_not_missed(case: str) -> None:
+def test_missing_or_stale_locks_are_not_gaps_when_reconcile_is_off(case: str) -> None:
     assert find_gaps(CASES[case][0], Policy(reconcile=False)) == ()
 
 
-def test_a_gap_says_what_to_do_and_by_when() -> None:
+def test_gap_message_includes_the_fix_and_the_deadline() -> None:
     assert ProtectionGap("x", "It broke", "mend it").sentence == "It broke. Act now: mend it."
     assert ProtectionGap("x", "It broke", "mend it", 90_000).sentence == (
         "It broke. Act before the first lock expires at 1970-01-02 01:00 UTC: mend it."
@@ -119,7 +132,7 @@ def test_a_deployment_without_hooks_is_stopped_only_if_that_is_safe_and_possible
         assert "no-hooks-d-9" in [gap.code for gap in find_periodic_gaps(left, POLICY)]
 
 
-def test_votes_go_back_when_a_foreign_deployment_is_rolled_back() -> None:
+def test_foreign_rollback_gets_reverse_handovers_up_to_the_limit_and_then_is_a_gap() -> None:
     seen = fleet(3, 3, voters="g1 g2 g3", leader="g1")
     facts = PeriodicObservation(
         seen, other="d-10", foreign=STOPPED, reverse_handovers=MAX_REVERSE_HANDOVERS - 1

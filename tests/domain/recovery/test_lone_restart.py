@@ -1,4 +1,10 @@
-"""When one voter may be started again alone, and what that costs."""
+"""Tests how ``quorumshift recover`` plans the recovery from a lost quorum.
+
+It can restart one voter as a single-node cluster, restore a snapshot, wait, or ask for manual
+recovery (``BY_HAND``). A plan's ``costs`` are its warnings about data loss.
+``build_leaderless_cluster(3, silent="b2", gone="b3")`` has the voters b1 to b3, of which b2 doesn't
+respond and b3's task has stopped.
+"""
 
 from __future__ import annotations
 
@@ -25,24 +31,29 @@ from tests.domain.cluster.lost_quorum import without_quorum
 from tests.domain.strategies import fleet
 
 LOGS = {"b1": (7, 1000), "b5": (7, 1003)}
+"""The term and last index of each surviving voter's log."""
 
 
-def with_new_tasks(seen: ClusterObservation, *addresses: str) -> ClusterObservation:
-    """Tasks that ECS has started instead of the lost ones. They do not vote."""
-    outside = fleet(1, 0, voters="").nodes[0]
-    new = [replace(outside, address=at, task=f"task/{at}") for at in addresses]
-    return replace(seen, nodes=(*seen.nodes, *new))
+def with_new_tasks(observation: ClusterObservation, *addresses: str) -> ClusterObservation:
+    """Add tasks that ECS started to replace the lost ones. They aren't members."""
+    non_member = fleet(1, 0, voters="").nodes[0]
+    new_nodes = [
+        replace(non_member, address=address, task=f"task/{address}") for address in addresses
+    ]
+    return replace(observation, nodes=(*observation.nodes, *new_nodes))
 
 
 LOST = with_new_tasks(without_quorum(5, gone="b2 b3 b4", logs=LOGS), "b6", "b7")
 EMPTY = {"b1": True, "b5": True, "b6": False, "b7": False}
 
 
-def plan(seen: ClusterObservation, **data: bool | None) -> RecoveryPlan:
-    return plan_recovery(seen, {**EMPTY, **data})
+def plan(observation: ClusterObservation, **has_data: bool | None) -> RecoveryPlan:
+    """Plan a recovery. ``b6=True`` means that task b6 reports having Raft data, and ``b6=None``
+    that it doesn't respond."""
+    return plan_recovery(observation, {**EMPTY, **has_data})
 
 
-def test_the_voter_with_the_longest_log_starts_again_alone() -> None:
+def test_voter_with_the_longest_log_is_restarted_as_a_single_node_cluster() -> None:
     found = plan(LOST)
     assert found.decision is RecoveryDecision.RESTART
     assert (found.address, found.raft_id) == ("b5", "id-b5")
@@ -52,7 +63,7 @@ def test_the_voter_with_the_longest_log_starts_again_alone() -> None:
     assert others == "b1 will discard its data and rejoin."
 
 
-def test_a_voter_that_aws_ends_soon_is_the_last_choice() -> None:
+def test_a_stopping_voter_is_restarted_only_if_no_other_survives() -> None:
     nodes = tuple(replace(node, stopping=node.address == "b5") for node in LOST.nodes)
     found = plan(replace(LOST, nodes=nodes))
     assert found.address == "b1"
@@ -65,8 +76,8 @@ def test_a_voter_that_aws_ends_soon_is_the_last_choice() -> None:
     assert plan(replace(LOST, nodes=alone)).address == "b1", "better than to lose it all"
 
 
-def test_a_voter_outside_the_service_is_left_to_a_person() -> None:
-    """It may have the longest log, and we can start tasks again, and nothing else."""
+def test_a_surviving_voter_outside_the_service_requires_manual_recovery() -> None:
+    """That voter may have the longest log, but quorumshift can only restart the service's tasks."""
     nodes = tuple(
         replace(node, task=None, colour=Colour.NONE) if node.address == "b5" else node
         for node in LOST.nodes
@@ -89,7 +100,7 @@ def test_a_voter_outside_the_service_is_left_to_a_person() -> None:
         ),
     ],
 )
-def test_nothing_is_done_while_a_quorum_may_be_there_or_come_back(
+def test_recovery_waits_while_a_quorum_may_exist_or_return(
     seen: ClusterObservation, data: dict[str, bool | None]
 ) -> None:
     found = plan(seen, **data)
@@ -106,10 +117,10 @@ def test_nothing_is_done_while_a_quorum_may_be_there_or_come_back(
         pytest.param("id-b1", "id-b1", RecoveryDecision.WAIT, id="its-leader-leads"),
     ],
 )
-def test_a_learner_of_the_lost_cluster_does_not_hold_the_way_back_up(
+def test_a_learner_delays_recovery_only_if_its_leader_is_still_leading(
     named: str, b1_follows: str | None, decision: RecoveryDecision
 ) -> None:
-    """It has data, and never forgets a leader by itself."""
+    """A learner has data, and keeps reporting its last leader (``named``) indefinitely."""
     report = MemberStatus("id-g1", 7, named, 990, 990)
     learner = replace(fleet(1, 1, learners="g1").nodes[1], report=report)
     b1, *others = LOST.nodes
@@ -126,12 +137,12 @@ def test_a_learner_of_the_lost_cluster_does_not_hold_the_way_back_up(
         assert "b1 and g1 will discard their data and rejoin." in found.costs
 
 
-def test_nothing_is_done_with_a_quorum() -> None:
+def test_no_recovery_is_planned_while_the_cluster_has_a_quorum() -> None:
     for seen in (fleet(3, 0), without_quorum(3, silent="b3")):
         assert plan(seen).decision is RecoveryDecision.NOTHING
 
 
-def test_a_service_that_does_not_offer_it_is_told_what_a_person_can_do() -> None:
+def test_a_service_without_a_recovery_port_is_referred_to_manual_recovery() -> None:
     found = plan_recovery(LOST, None)
     assert found.decision is RecoveryDecision.BY_HAND
     assert found.reason.endswith("see docs/reference/recovery.md.")
@@ -143,7 +154,7 @@ def test_a_service_that_does_not_offer_it_is_told_what_a_person_can_do() -> None
     [without_quorum(3, gone="b1 b2 b3"), replace(fleet(0, 0), membership=MemberListSource.UNKNOWN)],
     ids=["listed", "unknown"],
 )
-def test_only_a_snapshot_helps_if_nobody_is_left(seen: ClusterObservation) -> None:
+def test_plan_recommends_a_snapshot_if_no_voter_survives(seen: ClusterObservation) -> None:
     found = plan(seen)
     assert (found.decision, found.all_lost) == (RecoveryDecision.BY_HAND, True)
     assert "restore from a snapshot" in found.reason.lower()
@@ -154,12 +165,14 @@ ALL_LOST = with_new_tasks(without_quorum(3, gone="b1 b2 b3"), "b4", "b5")
 
 
 def restore(
-    seen: ClusterObservation = ALL_LOST,
+    observation: ClusterObservation = ALL_LOST,
     newest: SavedSnapshot | None = SNAPSHOT,
-    **data: bool | None,
+    **overrides: bool | None,
 ) -> RecoveryPlan:
-    said: dict[str, bool | None] = {"b4": False, "b5": False} | data
-    return plan_restore(plan_recovery(seen, said), seen, said, newest)
+    """Like ``plan_with_data``, but ``newest`` is the latest snapshot, and by default every voter is
+    lost."""
+    has_data: dict[str, bool | None] = {"b4": False, "b5": False} | overrides
+    return plan_restore(plan_recovery(observation, has_data), observation, has_data, newest)
 
 
 def test_if_no_voter_is_left_a_task_starts_from_the_last_snapshot() -> None:
@@ -176,7 +189,7 @@ def test_if_no_voter_is_left_a_task_starts_from_the_last_snapshot() -> None:
     assert restore(replace(ALL_LOST, nodes=ends)).address == "b5", "AWS ends the other one"
 
 
-def test_whoever_agrees_to_a_snapshot_reads_who_saved_it() -> None:
+def test_restore_plan_reports_whether_a_deployment_or_recover_saved_the_snapshot() -> None:
     reason = restore().reason
     assert "It was saved before execution one deployed anything." in reason
     assert "was a rollback, the snapshot includes the bad version's changes" in reason
@@ -189,7 +202,7 @@ def test_whoever_agrees_to_a_snapshot_reads_who_saved_it() -> None:
     assert "execution" not in reason
 
 
-def test_without_a_snapshot_or_a_task_only_a_person_can_help() -> None:
+def test_recovery_is_manual_without_a_snapshot_or_a_task_to_restore_it_on() -> None:
     for found in (restore(newest=None), restore(without_quorum(3, gone="b1 b2 b3"))):
         assert (found.decision, found.confirmation_key) == (RecoveryDecision.BY_HAND, "")
 
@@ -204,8 +217,9 @@ def test_a_snapshot_is_not_used_before_every_task_has_answered() -> None:
     assert "b5 does not report whether any Raft data is left" in found.reason
 
 
-def test_data_that_are_left_are_better_than_a_snapshot() -> None:
-    """Also if nobody could be asked who votes: the reason for that is what must be mended."""
+def test_a_snapshot_is_not_restored_while_a_task_still_has_data() -> None:
+    """This applies even if the member list couldn't be read. The plan then reports why, since
+    that's what needs fixing."""
     unread = replace(
         fleet(2, 0), nodes=(), membership=MemberListSource.UNKNOWN, unknown=("No secret.",)
     )
@@ -217,24 +231,26 @@ def test_data_that_are_left_are_better_than_a_snapshot() -> None:
     assert "No secret." in restore(seen, b4=True).reason
 
 
-def test_a_task_that_stays_is_the_first_choice() -> None:
+def test_a_snapshot_is_restored_on_a_blue_task_in_preference_to_a_green_task() -> None:
     b4, b5 = ALL_LOST.nodes[-2:]
     green = replace(b4, colour=Colour.GREEN)
     assert restore(replace(ALL_LOST, nodes=(green, b5))).address == "b5"
 
 
-def changed(seen: ClusterObservation, address: str, **fields: Any) -> ClusterObservation:
-    nodes = (replace(node, **fields) if node.address == address else node for node in seen.nodes)
-    return replace(seen, nodes=tuple(nodes))
+def changed(observation: ClusterObservation, address: str, **fields: Any) -> ClusterObservation:
+    nodes = (
+        replace(node, **fields) if node.address == address else node for node in observation.nodes
+    )
+    return replace(observation, nodes=tuple(nodes))
 
 
-def test_a_log_that_is_as_long_is_not_called_longer() -> None:
+def test_plan_does_not_warn_of_a_longer_log_when_the_logs_are_equal() -> None:
     found = plan(changed(without_quorum(5, gone="b2 b3 b4"), "b1", task=None, stopping=True))
     assert found.address == "b5"
     assert found.costs[1:] == ("b1 will discard its data and rejoin.",)
 
 
-def test_a_task_that_was_told_to_stop_counts_until_it_has_ended() -> None:
+def test_a_stopping_task_with_data_still_prevents_a_restart_or_restore() -> None:
     assert (
         plan(changed(LOST, "b6", task=None, stopping=True), b6=True).decision
         is RecoveryDecision.WAIT
@@ -243,7 +259,7 @@ def test_a_task_that_was_told_to_stop_counts_until_it_has_ended() -> None:
     assert restore(ending, b5=True).decision is RecoveryDecision.BY_HAND
 
 
-def test_a_silent_member_is_not_just_starting() -> None:
+def test_plan_reports_starting_tasks_only_if_no_member_is_unresponsive() -> None:
     assert plan(LOST, b6=None).starting
     member = with_new_tasks(without_quorum(5, silent="b1", gone="b2 b3 b4"), "b6")
     assert not plan(member, b6=None).starting
@@ -253,26 +269,29 @@ def test_a_snapshot_goes_to_a_task_that_is_ready() -> None:
     assert restore(changed(ALL_LOST, "b4", ready=False)).address == "b5"
 
 
-def with_learner(seen: ClusterObservation, follows: str | None) -> ClusterObservation:
-    """Its log is as long as the longest of the voters."""
+def with_learner(observation: ClusterObservation, follows: str | None) -> ClusterObservation:
+    """Add the learner g1, which reports ``follows`` as its leader. Its log is as long as the
+    longest voter's."""
     report = MemberStatus("id-g1", 7, follows, 1003, 1003)
     learner = replace(fleet(1, 1, learners="g1").nodes[1], report=report)
-    return replace(seen, nodes=(*seen.nodes, learner))
+    return replace(observation, nodes=(*observation.nodes, learner))
 
 
 @pytest.mark.parametrize("follows", [None, "id-unlisted"])
-def test_a_learner_without_a_known_leader_only_joins_again(follows: str | None) -> None:
+def test_a_learner_without_a_known_leader_discards_its_data_and_rejoins(
+    follows: str | None,
+) -> None:
     found = plan(with_learner(LOST, follows), g1=True)
     assert found.costs[1:] == ("b1 and g1 will discard their data and rejoin.",)
 
 
-def test_a_learner_may_be_part_of_a_cluster_if_it_or_its_running_leader_is_silent() -> None:
+def test_recovery_waits_if_a_learner_or_its_running_leader_is_unresponsive() -> None:
     seen = with_learner(without_quorum(5, gone="b1 b2 b3 b4"), "id-b2")
     for unclear in (changed(seen, "g1", report=None), changed(seen, "b2", stopping=True)):
         assert plan(unclear, g1=True, b2=False).decision is RecoveryDecision.WAIT
 
 
-def test_the_reason_says_who_was_seen_and_how_many() -> None:
+def test_plan_reason_describes_the_nodes_in_the_correct_singular_or_plural() -> None:
     for found, says in (
         (plan(fleet(3, 0, silent="b3")), "The cluster has a quorum: 2 of 3 voters responded."),
         (plan(fleet(0, 0)), "Cannot read the member list. No node responded. If"),

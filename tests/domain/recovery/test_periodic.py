@@ -1,4 +1,10 @@
-"""Decisions of the keeper."""
+"""Tests which actions the periodic reconciler chooses for a blue/green service.
+
+``PeriodicObservation`` takes the cluster and quorumshift's latest deployment. ``followed`` (the
+default) means that an execution is monitoring that deployment, ``other`` is another running
+deployment, and ``suspended_for`` is the deployment that suspended auto scaling. The ``ANSWER``
+action reports a hook's result, and ``CLEAN_UP`` resumes auto scaling.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +53,10 @@ SUCCEEDED = Deployment("d-1", DeploymentStatus.SUCCEEDED)
 def cluster(
     *green: str, left: float = POLICY.lock_minutes * 60, known: bool = True
 ) -> ClusterObservation:
-    """The three blue tasks and these green ones vote, and all are locked."""
+    """Build a cluster in which the blue tasks b1 to b3 and the ``green`` tasks all vote.
+
+    Their locks expire in ``left`` seconds. ``known`` is whether the member list could be read.
+    """
     nodes = tuple(
         Node(
             address=address,
@@ -59,21 +68,21 @@ def cluster(
         )
         for number, address in enumerate(("b1", "b2", "b3", *green))
     )
-    told = MemberListSource.CONFIRMED if known else MemberListSource.UNKNOWN
-    return ClusterObservation(at=1000, nodes=nodes, desired=3, membership=told)
+    membership = MemberListSource.CONFIRMED if known else MemberListSource.UNKNOWN
+    return ClusterObservation(at=1000, nodes=nodes, desired=3, membership=membership)
 
 
 ALONE = replace(POLICY, reconcile=False)
-"""The votes do not follow the tasks between deployments."""
+"""A policy that doesn't manage the voters between deployments."""
 
 
-def actions(facts: PeriodicObservation, policy: Policy = POLICY) -> set[PeriodicAction]:
-    return set(choose_periodic_actions(facts, policy))
+def actions(observation: PeriodicObservation, policy: Policy = POLICY) -> set[PeriodicAction]:
+    return set(choose_periodic_actions(observation, policy))
 
 
 @pytest.mark.parametrize("ours", [RUNNING, STOPPED, SUCCEEDED, None])
 @pytest.mark.parametrize("green", [(), ("g1",)])
-def test_while_an_execution_runs_the_keeper_only_renews_locks(
+def test_reconciler_only_renews_locks_during_an_execution_or_another_deployment(
     ours: Deployment | None, green: tuple[str, ...]
 ) -> None:
     seen = PeriodicObservation(cluster(*green), ours, suspended_for="d-1")
@@ -89,7 +98,7 @@ def test_while_an_execution_runs_the_keeper_only_renews_locks(
         assert actions(short, ALONE) == ({PeriodicAction.RENEW} if at_stake else set())
 
 
-def test_a_deployment_that_nobody_follows_is_stopped_and_its_votes_return_to_blue() -> None:
+def test_an_unmonitored_deployment_is_stopped_and_its_handover_is_reversed() -> None:
     seen = PeriodicObservation(cluster("g1"), RUNNING, followed=False, suspended_for="d-1")
     assert actions(seen) == {
         PeriodicAction.LOCK_QUORUM,
@@ -104,7 +113,7 @@ def test_a_deployment_that_nobody_follows_is_stopped_and_its_votes_return_to_blu
     }
 
 
-def test_after_it_scaling_goes_on_once_the_votes_are_home() -> None:
+def test_scaling_resumes_after_a_stopped_deployment_once_only_blue_votes() -> None:
     seen = PeriodicObservation(cluster(), STOPPED, followed=False, suspended_for="d-1")
     assert actions(seen) == {PeriodicAction.CLEAN_UP, PeriodicAction.RECONCILE}
     assert actions(seen, ALONE) == {PeriodicAction.CLEAN_UP}
@@ -113,7 +122,7 @@ def test_after_it_scaling_goes_on_once_the_votes_are_home() -> None:
     assert actions(replace(seen, suspended_for=None), ALONE) == set()
 
 
-def test_a_replacement_is_ended_once_the_node_has_left_and_no_deployment_runs() -> None:
+def test_node_replacement_is_finished_when_idle_once_the_node_has_left_or_timed_out() -> None:
     here = replace(cluster(), replacement=Replacement("b1", 3, since=1000))
     seen = PeriodicObservation(here, None, followed=False, suspended_for="replace-b1")
     finish = PeriodicAction.FINISH_REPLACEMENT
@@ -128,12 +137,12 @@ def test_a_replacement_is_ended_once_the_node_has_left_and_no_deployment_runs() 
     assert finish in actions(replace(votes, cluster=late))
 
 
-def test_a_deployment_that_has_succeeded_is_never_undone() -> None:
+def test_a_successful_deployment_is_never_rolled_back() -> None:
     seen = PeriodicObservation(cluster("g1"), SUCCEEDED, followed=False)
     assert actions(seen) == {PeriodicAction.LOCK_QUORUM, PeriodicAction.RECONCILE}
 
 
-def test_the_keeper_answers_for_a_dead_handover() -> None:
+def test_reconciler_answers_the_hook_of_a_handover_that_died() -> None:
     seen = PeriodicObservation(cluster(), RUNNING, unanswered_hook="hook-1")
     assert actions(seen) == {PeriodicAction.ANSWER}
     assert actions(replace(seen, handover_running=True)) == set()
@@ -142,7 +151,7 @@ def test_the_keeper_answers_for_a_dead_handover() -> None:
     )
 
 
-def test_without_reconcile_votes_still_leave_running_tasks_of_a_failed_deployment() -> None:
+def test_with_reconcile_off_a_leftover_green_voter_is_handled_only_if_its_task_runs() -> None:
     seen = PeriodicObservation(cluster("g1"), SUCCEEDED, followed=False)
     assert PeriodicAction.RECONCILE in actions(seen, ALONE)
     dead = tuple(
@@ -153,32 +162,42 @@ def test_without_reconcile_votes_still_leave_running_tasks_of_a_failed_deploymen
     assert PeriodicAction.RECONCILE in actions(gone)
 
 
-def test_while_nobody_knows_who_votes_locks_are_renewed_and_nothing_is_moved() -> None:
+def test_without_a_member_list_locks_are_renewed_and_no_handover_starts() -> None:
     seen = PeriodicObservation(cluster(left=60, known=False), RUNNING, followed=False)
     assert actions(seen) == {PeriodicAction.RENEW, PeriodicAction.STOP}
 
 
 OLD = float(LOCKED - RECONCILER_INTERVAL_SECONDS)
-"""Seconds left of a lock that was made a look ago."""
+"""The time left on a lock that was taken one reconciler interval ago."""
 
 
-def outside(seen: ClusterObservation, *addresses: str, left: float = OLD) -> ClusterObservation:
-    """With these tasks of green, locked, which are no members."""
-    more = tuple(
-        Node(one, Colour.GREEN, RaftRole.NON_MEMBER, f"arn:{one}", locked_until=seen.at + left)
-        for one in addresses
+def outside(
+    observation: ClusterObservation, *addresses: str, left: float = OLD
+) -> ClusterObservation:
+    """Add green tasks that aren't members, and whose locks expire in ``left`` seconds."""
+    non_members = tuple(
+        Node(
+            address,
+            Colour.GREEN,
+            RaftRole.NON_MEMBER,
+            f"arn:{address}",
+            locked_until=observation.at + left,
+        )
+        for address in addresses
     )
-    return replace(seen, nodes=(*seen.nodes, *more))
+    return replace(observation, nodes=(*observation.nodes, *non_members))
 
 
-def let_go(facts: PeriodicObservation, policy: Policy = ALONE) -> set[str]:
-    released = list_releasable_locks(facts, policy)
-    assert (PeriodicAction.RELEASE in actions(facts, policy)) is bool(released)
+def let_go(observation: PeriodicObservation, policy: Policy = ALONE) -> set[str]:
+    released = list_releasable_locks(observation, policy)
+    assert (PeriodicAction.RELEASE in actions(observation, policy)) is bool(released)
     return {node.address for node in released}
 
 
 @pytest.mark.parametrize("ours", [STOPPED, SUCCEEDED, None])
-def test_locks_that_nothing_needs_are_given_back(ours: Deployment | None) -> None:
+def test_with_reconcile_off_old_locks_are_released_once_the_cluster_is_idle(
+    ours: Deployment | None,
+) -> None:
     seen = PeriodicObservation(cluster(left=OLD), ours, followed=False)
     assert let_go(seen) == {"b1", "b2", "b3"}
     assert let_go(seen, POLICY) == set(), "a vote stays locked"
@@ -197,7 +216,7 @@ def test_locks_that_nothing_needs_are_given_back(ours: Deployment | None) -> Non
     assert let_go(replace(seen, cluster=replace(missing, nodes=astray))) == set()
 
 
-def test_locks_of_others_are_never_given_back() -> None:
+def test_protection_set_outside_quorumshift_is_never_released() -> None:
     nodes = tuple(
         replace(node, foreign_until=node.locked_until if node.address == "b1" else 1060)
         for node in cluster(left=OLD).nodes
@@ -208,10 +227,10 @@ def test_locks_of_others_are_never_given_back() -> None:
 
 @pytest.mark.parametrize("followed", [True, False])
 @pytest.mark.parametrize("ours", [RUNNING, STOPPED])
-def test_a_lock_on_a_task_that_does_not_vote_is_given_back_unless_votes_are_moved(
+def test_an_old_lock_on_a_non_voter_is_released_unless_a_handover_is_running(
     ours: Deployment, followed: bool
 ) -> None:
-    """CodeDeploy could not end the task, because its lock was never removed."""
+    """Otherwise the leftover lock would keep CodeDeploy from stopping the task."""
     seen = PeriodicObservation(outside(cluster(), "g1", "g2"), ours, followed=followed)
     assert let_go(seen) == {"g1", "g2"}
     assert let_go(replace(seen, handover_running=True)) == set()
@@ -220,14 +239,15 @@ def test_a_lock_on_a_task_that_does_not_vote_is_given_back_unless_votes_are_move
 
 
 @pytest.mark.parametrize("minutes", [60, 360, 2880])
-def test_half_of_a_lock_is_left_whenever_the_keeper_fails(minutes: int) -> None:
+def test_locks_are_renewed_before_half_of_their_duration_has_passed(minutes: int) -> None:
     policy = Policy(lock_minutes=minutes)
     assert not needs_renewal(cluster(left=minutes * 60), policy)
     before_half = minutes * 30 + RECONCILER_INTERVAL_SECONDS  # the next call would come too late
     assert needs_renewal(cluster(left=before_half), policy)
 
 
-def test_a_lost_quorum_is_told_even_if_every_event_was_missed() -> None:
+def test_a_lost_quorum_triggers_reconciliation_unless_a_deployment_or_handover_runs() -> None:
+    """Reconciliation sends the alert, even if every event was missed."""
     seen = without_quorum(3, gone="b2 b3")
     for policy in (POLICY, ALONE):
         facts = PeriodicObservation(seen, SUCCEEDED, followed=False)
@@ -240,7 +260,7 @@ def test_a_lost_quorum_is_told_even_if_every_event_was_missed() -> None:
         )
 
 
-def test_a_deployment_that_cannot_be_undone_any_more_goes_on_though_nobody_follows_it() -> None:
+def test_an_unmonitored_irreversible_deployment_is_not_stopped_after_its_handover() -> None:
     done = (DeploymentStage(HANDOVER_STAGE, StageStatus.DONE),)
     final = replace(RUNNING, stages=done, irreversible=True)
     seen = PeriodicObservation(cluster("g1"), final, followed=False, suspended_for="d-1")
@@ -253,7 +273,7 @@ def test_a_deployment_that_cannot_be_undone_any_more_goes_on_though_nobody_follo
     }
 
 
-def test_between_deployments_nothing_is_given_up_while_nobody_knows_who_votes() -> None:
+def test_an_unconfirmed_member_list_renews_locks_and_postpones_the_cleanup() -> None:
     unknown = replace(fleet(3, 0, locked="b1"), membership=MemberListSource.LOCAL)
     ending = replace(unknown, at=LATER - 60)
     seen = PeriodicObservation(ending, STOPPED, followed=False, suspended_for="d-1")
@@ -264,7 +284,9 @@ def test_between_deployments_nothing_is_given_up_while_nobody_knows_who_votes() 
     ("left", "renewed"),
     [(LOCKED * RENEW_BELOW + 1, False), (LOCKED * RENEW_BELOW, True), (1, True), (0, False)],
 )
-def test_the_lock_that_ends_first_decides_unless_it_has_ended(left: float, renewed: bool) -> None:
+def test_renewal_depends_on_the_earliest_lock_that_has_not_expired(
+    left: float, renewed: bool
+) -> None:
     nodes = (cluster(left=left).nodes[0], *cluster().nodes[1:])
     assert needs_renewal(replace(cluster(), nodes=nodes), POLICY) is renewed
 
@@ -278,10 +300,10 @@ def test_without_a_member_list_every_lock_of_ours_is_renewed() -> None:
     assert not needs_renewal(replace(unknown, nodes=theirs), POLICY)
 
 
-def test_a_deployment_that_has_ended_waits_for_no_answer() -> None:
+def test_the_hook_of_a_stopped_deployment_is_not_answered() -> None:
     seen = PeriodicObservation(cluster(), replace(STOPPED, stages=ASKED), unanswered_hook="hook-1")
     assert actions(seen) == set()
 
 
-def test_without_a_deployment_nothing_must_go_on() -> None:
+def test_must_finish_is_false_without_a_deployment() -> None:
     assert not PeriodicObservation(cluster()).must_finish

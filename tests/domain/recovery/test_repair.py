@@ -1,4 +1,4 @@
-"""``replace`` is recommended only where it can work."""
+"""Tests that ``quorumshift replace`` is recommended only where it can work."""
 
 from dataclasses import replace
 
@@ -12,11 +12,15 @@ from tests.domain.handover.sketch import fleet
 
 
 def advise(*, reconcile=True, membership=MemberListSource.CONFIRMED, **third_node):
-    seen = fleet(3, 0, locked="b1 b2 b3")
-    *others, third = seen.nodes
+    """Return the advice for three voters of which b3 doesn't respond. ``third_node`` overrides b3's
+    fields."""
+    observation = fleet(3, 0, locked="b1 b2 b3")
+    *others, third = observation.nodes
     nodes = (*others, replace(third, report=None, **third_node))
-    seen = replace(seen, nodes=nodes, membership=membership)
-    return recommend_repair(seen, server_kind("etcd").capabilities(()), Policy(reconcile=reconcile))
+    observation = replace(observation, nodes=nodes, membership=membership)
+    return recommend_repair(
+        observation, server_kind("etcd").capabilities(()), Policy(reconcile=reconcile)
+    )
 
 
 def test_replace_is_recommended_for_a_hung_voter():

@@ -1,4 +1,4 @@
-"""Which daily snapshots are deleted."""
+"""Tests which daily snapshots are deleted when they expire."""
 
 import pytest
 
@@ -7,7 +7,12 @@ from quorumshift.domain.recovery.retention import DAY_SECONDS, list_expired_snap
 
 
 def bucket(text):
-    """A word for each day from 1 January 1970: its series and size. ``-``: a deployment's."""
+    """Build one snapshot per word and day, starting on 1 January 1970, and return them newest
+    first.
+
+    ``a8`` is a daily snapshot of 8 bytes in the series (S3 folder) ``a``. ``-8`` is a snapshot that
+    a deployment saved.
+    """
     return [
         SavedSnapshot(
             f"s3://daily/{'1970-01-01' if word[0] == '-' else f'daily/{word[0]}'}/{day}.db",
@@ -29,11 +34,13 @@ def bucket(text):
         pytest.param("a8 a1 a4", [2, 1], id="until the data have grown again"),
     ],
 )
-def test_what_is_deleted_when_all_are_old(saved, days):
+def test_old_daily_snapshots_expire_except_the_last_of_a_series_or_before_a_shrink(saved, days):
+    """``days`` lists the deleted snapshots by their position in ``saved``, counting from 1."""
     deleted = list_expired_snapshots(bucket(saved), 30, 365 * DAY_SECONDS)
     assert [int(snapshot.saved_at[9]) for snapshot in deleted] == days
 
 
-def test_each_is_kept_for_its_days():
+def test_snapshots_are_kept_for_the_retention_period():
+    """After three days with a retention of two, only the oldest snapshot has expired."""
     snapshots = bucket("a8 a8 a8 a8")
     assert list_expired_snapshots(snapshots, 2, 3 * DAY_SECONDS) == snapshots[-1:]

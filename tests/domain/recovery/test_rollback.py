@@ -1,4 +1,9 @@
-"""Decisions after a look at a rollback: the votes come first."""
+"""Tests the decisions after each poll of a blue/green rollback, and after a handover dies.
+
+``cluster()`` is an observation of the healthy blue voters b1 to b3, and g1, g2 and so on are green
+tasks (see tests/domain/cluster_builder.py). ``fleet(3, 3)`` also has three green tasks, and its
+``limited`` nodes can't remove members (see tests/domain/strategies.py).
+"""
 
 from __future__ import annotations
 
@@ -39,6 +44,8 @@ GREEN = ("g1", "g2", "g3")
 
 
 def seen(**changes: Any) -> RollbackObservation:
+    """Build a poll at which d-1 is stopped, its rollback d-2 (``undo``) has succeeded, and blue
+    votes."""
     base = RollbackObservation(
         waited=15,
         deadline=3600,
@@ -119,7 +126,9 @@ ALONE = replace(STOPPED, undone_by=None)
         ),
     ],
 )
-def test_a_look_at_a_rollback(changes: dict[str, Any], decision: str, says: str) -> None:
+def test_rollback_is_assessed_as_done_waiting_or_failed_with_a_reason(
+    changes: dict[str, Any], decision: str, says: str
+) -> None:
     meaning = assess_rollback(seen(**changes))
     assert meaning.decision.value == decision, meaning
     assert says in meaning.reason, meaning
@@ -127,32 +136,32 @@ def test_a_look_at_a_rollback(changes: dict[str, Any], decision: str, says: str)
 
 @pytest.mark.parametrize("waited", [15, 3600])
 def test_a_deployment_that_has_succeeded_is_not_rolled_back(waited: int) -> None:
-    """Blue is gone, so no vote belongs to it."""
+    """The blue tasks are gone, so the votes can't return to them."""
     gone = cluster(blue=(), green=GREEN, voters=GREEN)
     deployment = replace(STOPPED, progress=DeploymentStatus.SUCCEEDED, undone_by=None)
     meaning = assess_rollback(seen(deployment=deployment, undo=None, cluster=gone, waited=waited))
     assert meaning.decision is RollbackDecision.SUCCEEDED
 
 
-def test_no_votes_go_back_once_another_deployment_has_started() -> None:
+def test_no_reverse_handover_starts_once_another_deployment_has_started() -> None:
     voting = cluster(green=GREEN, voters=("b1", "b2", "g1"))
     meaning = assess_rollback(seen(cluster=voting, superseded="d-9 is in progress"))
     assert meaning.decision is RollbackDecision.DONE
 
 
-def test_votes_outside_blue_go_back_first() -> None:
+def test_a_green_voter_triggers_a_reverse_handover() -> None:
     voting = cluster(green=GREEN, voters=("b1", "b2", "g1"))
     meaning = assess_rollback(seen(cluster=voting))
     assert meaning.decision is RollbackDecision.REVERSE_HANDOVER
     assert "g1" in meaning.reason
 
 
-def test_a_member_without_a_task_is_removed_too() -> None:
+def test_a_voter_without_a_task_triggers_a_reverse_handover() -> None:
     gone = cluster(voters=("b1", "b2", "b3", "g1"), down=("g1",))
     assert assess_rollback(seen(cluster=gone)).decision is RollbackDecision.REVERSE_HANDOVER
 
 
-def test_after_some_attempts_a_person_is_asked() -> None:
+def test_rollback_fails_after_the_maximum_number_of_reverse_handovers() -> None:
     voting = cluster(green=GREEN, voters=("b1", "g1", "g2"))
     spent = ReverseHandovers(
         running=False, ended=MAX_REVERSE_HANDOVERS, why="no blue task is ready"
@@ -171,7 +180,7 @@ def test_a_learner_that_cannot_be_removed_is_ignored() -> None:
     assert list_non_blue_members(fleet(3, 3, voters=f"{old} g1", limited=old)) == ("g1",)
 
 
-def test_a_learner_is_removed_if_one_of_two_leaders_can() -> None:
+def test_a_green_learner_counts_if_either_of_two_claimed_leaders_can_remove_it() -> None:
     both = fleet(3, 3, learners="g1", limited="b1")
     second = both.nodes[1]
     assert second.report is not None
@@ -181,7 +190,7 @@ def test_a_learner_is_removed_if_one_of_two_leaders_can() -> None:
     assert list_non_blue_members(torn) == ("g1",)
 
 
-def test_votes_or_locks_that_nothing_needs_are_left_behind() -> None:
+def test_green_voters_and_unneeded_locks_count_as_leftovers() -> None:
     policy = Policy()
     assert not has_leftover_members_or_locks(fleet(3, 3), policy)
     assert has_leftover_members_or_locks(fleet(3, 3, voters="b1 b2 b3 g1"), policy)
@@ -198,15 +207,18 @@ def test_each_handover_of_a_deployment_has_a_name_of_its_own() -> None:
     ("voters", "ended", "decision"),
     [(1, 0, "handBack"), (2, 0, "handBack"), (3, 0, "done"), (1, 1, "done")],
 )
-def test_too_few_voters_are_made_up_from_blue_once(voters: int, ended: int, decision: str) -> None:
-    """A cluster was recovered from one node before any vote had moved. The deployment ended as
-    failed, and told people to add voters."""
+def test_too_few_blue_voters_trigger_only_one_reverse_handover(
+    voters: int, ended: int, decision: str
+) -> None:
+    """This happens if the cluster was recovered from one node before the handover began. ``ended``
+    counts earlier reverse handovers, and ``handBack`` starts one."""
     left = cluster(voters=("b1", "b2", "b3")[:voters])
     found = assess_rollback(seen(cluster=left, reverse_handovers=ReverseHandovers(False, ended)))
     assert found.decision == decision
 
 
-# Decisions about a handover that was ended before it could answer.
+# A handover execution that ended before it reported the hook's result is either resumed (RESUME),
+# or the result is reported on its behalf (ANSWER).
 
 
 LONGEST = 2400.0
@@ -221,12 +233,13 @@ DEATHS = {
 
 
 def deployment(progress: DeploymentStatus, stage: StageStatus) -> Deployment:
+    """Build a deployment whose handover stage has the status ``stage``."""
     return Deployment("d-1", progress, stages=(DeploymentStage(HANDOVER_STAGE, stage),))
 
 
 @pytest.mark.parametrize("stage", [StageStatus.RUNNING, StageStatus.PENDING])
 @pytest.mark.parametrize("death", DEATHS)
-def test_an_open_call_is_answered_unless_the_handover_can_be_resumed(
+def test_a_pending_hook_is_answered_unless_the_handover_can_be_resumed(
     death: str, stage: StageStatus
 ) -> None:
     found = choose_handover_recovery(
@@ -237,7 +250,7 @@ def test_an_open_call_is_answered_unless_the_handover_can_be_resumed(
 
 @pytest.mark.parametrize("stage", [StageStatus.DONE, StageStatus.FAILED])
 @pytest.mark.parametrize("death", DEATHS)
-def test_an_answered_call_is_not_answered_again(death: str, stage: StageStatus) -> None:
+def test_a_completed_hook_is_not_answered_again(death: str, stage: StageStatus) -> None:
     assert (
         choose_handover_recovery(
             DEATHS[death], deployment(DeploymentStatus.RUNNING, stage), LONGEST
@@ -253,9 +266,10 @@ def test_an_answered_call_is_not_answered_again(death: str, stage: StageStatus) 
 
 
 @pytest.mark.parametrize("progress", [DeploymentStatus.STOPPED, DeploymentStatus.FAILED])
-def test_while_the_deployment_is_rolled_back_the_votes_still_have_to_return_to_blue(
+def test_during_a_rollback_an_aborted_handover_is_resumed_but_a_failed_one_is_not(
     progress: DeploymentStatus,
 ) -> None:
+    """The votes still have to return to blue."""
     for stage in (StageStatus.RUNNING, StageStatus.FAILED):
         assert (
             choose_handover_recovery(ABORTED, deployment(progress, stage), LONGEST)
@@ -273,10 +287,10 @@ def test_while_the_deployment_is_rolled_back_the_votes_still_have_to_return_to_b
 
 
 @pytest.mark.parametrize("death", DEATHS)
-def test_without_a_call_there_is_nothing_to_answer(death: str) -> None:
+def test_without_a_deployment_a_handover_may_be_resumed_but_no_hook_is_answered(death: str) -> None:
     found = choose_handover_recovery(DEATHS[death], None, LONGEST)
     assert found is (Recovery.RESUME if death == "stopped" else Recovery.NOTHING)
 
 
-def test_a_handover_is_resumed_up_to_its_last_second() -> None:
+def test_a_handover_is_still_resumed_at_exactly_its_maximum_age() -> None:
     assert choose_handover_recovery(replace(ABORTED, age=LONGEST), None, LONGEST) is Recovery.RESUME

@@ -1,4 +1,4 @@
-"""Where the traffic should go, and the command that sends it there."""
+"""Tests how misrouted traffic is detected, and the AWS CLI command that is suggested to fix it."""
 
 import json
 import shlex
@@ -22,7 +22,11 @@ TO_OLD = [{"TargetGroupArn": OLD, "Weight": 100}, {"TargetGroupArn": NEW, "Weigh
 
 
 def make_routing(used="new", healthy="old new", actions=({"Type": "forward"},)):
-    """Each group has one task, whose address is the group's name."""
+    """Build a listener with the target groups ``old`` and ``new``, each with one task of the same
+    name.
+
+    ``used`` lists the groups that receive traffic, and ``healthy`` those whose task is healthy.
+    """
     groups = {
         GROUP.format(name): ForwardedGroup(
             name, int(name in used), (name,) if name in healthy else ()

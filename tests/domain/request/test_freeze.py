@@ -1,4 +1,4 @@
-"""Times at which nothing new is deployed."""
+"""Tests how deployment freezes are parsed, and when they end."""
 
 from __future__ import annotations
 
@@ -13,8 +13,9 @@ from quorumshift.domain.request.freeze import DAYS, find_freeze_end, parse_freez
 
 
 def until(now: str, *texts: str) -> str | None:
-    found = find_freeze_end(map(parse_freeze, texts), datetime.fromisoformat(now))
-    return f"{found:%Y-%m-%d %H:%M}" if found else None
+    """Return when the freezes in ``texts`` end, or ``None`` if none is in effect at ``now``."""
+    end = find_freeze_end(map(parse_freeze, texts), datetime.fromisoformat(now))
+    return f"{end:%Y-%m-%d %H:%M}" if end else None
 
 
 @pytest.mark.parametrize(
@@ -49,7 +50,7 @@ def test_a_freeze_lasts_until_the_end_of_all_adjoining_windows(
     assert until(now, *texts) == ends
 
 
-def test_a_week_without_a_gap_has_an_end_all_the_same() -> None:
+def test_search_for_the_end_terminates_when_freezes_cover_the_whole_week() -> None:
     assert until("2026-12-24 09:00", "Mon 00:00 - Thu 00:00", "Thu 00:00 - Mon 00:00")
 
 
@@ -57,8 +58,8 @@ MINUTES = st.integers(0, 7 * 24 * 60 - 1)
 
 
 @given(MINUTES, MINUTES.filter(bool), st.integers(0, 10**6))
-def test_each_week_is_like_the_first(begin: int, lasts: int, now: int) -> None:
-    """Against minutes, counted one by one."""
+def test_a_weekly_freeze_repeats_every_week(begin: int, lasts: int, now: int) -> None:
+    """Compare with modular arithmetic on the minutes since Monday 00:00."""
 
     def said(minute: int) -> str:
         day, rest = divmod(minute % (7 * 24 * 60), 24 * 60)
@@ -85,17 +86,17 @@ def test_each_week_is_like_the_first(begin: int, lasts: int, now: int) -> None:
         ("2026-02-01 - 2026-13-01 08:00", "^2026-13-01 is not a valid date$"),
     ],
 )
-def test_what_is_no_time_is_refused(text: str, said: str) -> None:
+def test_an_invalid_freeze_period_is_rejected_with_a_reason(text: str, said: str) -> None:
     with pytest.raises(ValueError, match=said):
         parse_freeze(text)
 
 
-def test_the_days_are_called_as_the_calendar_calls_them() -> None:
+def test_weekday_abbreviations_match_the_calendar() -> None:
     for day in (datetime(2026, 12, number) for number in range(7, 14)):
         assert until(f"{day:%F} 09:00", f"{day:%a} 08:00 - {day:%a} 10:00") == f"{day:%F} 10:00"
 
 
-def test_without_time_zones_utc_is_read_and_any_other_zone_is_frozen(
+def test_without_time_zone_data_utc_works_and_other_zones_block_deployments(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def missing(key: str) -> None:
@@ -108,5 +109,5 @@ def test_without_time_zones_utc_is_read_and_any_other_zone_is_frozen(
     )
 
 
-def test_without_a_freeze_there_is_no_reason() -> None:
+def test_an_empty_freeze_setting_does_not_block_deployments() -> None:
     assert why_frozen("", "UTC", 0) == ""

@@ -1,4 +1,4 @@
-"""Image references as people have them: whose they are, and what is refused with which reason."""
+"""Tests how image references are parsed and allowed, and when a build's image is ready."""
 
 from __future__ import annotations
 
@@ -44,7 +44,9 @@ DIGEST = "sha256:" + "2" * 64
         (f"{OWN}:7", OWN),
     ],
 )
-def test_a_task_definitions_image_is_read_as_a_runtime_does(image: str, whose: str) -> None:
+def test_image_repository_is_normalized_as_a_container_runtime_would(
+    image: str, whose: str
+) -> None:
     found = parse_container_image(image)
     assert normalize_repository(found) == whose
     assert is_in_own_repository(found, OWN) is (whose == OWN)
@@ -60,7 +62,7 @@ def test_a_task_definitions_image_is_read_as_a_runtime_does(image: str, whose: s
         "evil.example/111122223333.dkr.ecr.us-east-1.amazonaws.com/app:7",
     ],
 )
-def test_what_only_looks_like_the_services_own_is_not(image: str) -> None:
+def test_a_lookalike_of_the_services_repository_is_rejected(image: str) -> None:
     assert not is_in_own_repository(parse_container_image(image), OWN)
     with pytest.raises(InvalidRequest, match=r"add its repository to \[images\] allow"):
         require_allowed_repository(parse_container_image(image), image, OWN, ())
@@ -73,7 +75,7 @@ def test_what_only_looks_like_the_services_own_is_not(image: str) -> None:
         ("ghcr.io/o/r", "does not default to 'latest'"),
     ],
 )
-def test_no_tag_is_refused_for_what_it_is(image: str, says: str) -> None:
+def test_an_image_without_a_tag_or_digest_is_rejected(image: str, says: str) -> None:
     with pytest.raises(InvalidRequest, match=says):
         parse_container_image(image)
 
@@ -100,7 +102,7 @@ def test_no_tag_is_refused_for_what_it_is(image: str, says: str) -> None:
         ),
     ],
 )
-def test_what_is_allowed_is_the_repository_or_all_below(
+def test_allow_entry_matches_an_exact_repository_or_everything_under_a_wildcard(
     entry: str, image: str, allowed: bool
 ) -> None:
     try:
@@ -111,7 +113,7 @@ def test_what_is_allowed_is_the_repository_or_all_below(
     assert taken is allowed
 
 
-def test_a_tag_of_another_repository_is_refused_for_that() -> None:
+def test_an_image_from_another_repository_must_be_pinned_to_a_digest() -> None:
     image = "111122223333.dkr.ecr.eu-west-1.amazonaws.com/app:7"
     with pytest.raises(InvalidRequest, match=r"specify it as 1111.*/app@sha256:"):
         refuse_unpinned(parse_container_image(image), image, OWN)
@@ -120,7 +122,7 @@ def test_a_tag_of_another_repository_is_refused_for_that() -> None:
 
 
 @pytest.mark.parametrize("image", ["v7", "app:v7", DIGEST, f"app@{DIGEST}", f"{OWN}:v7"])
-def test_a_requests_short_reference_is_the_services_own(image: str) -> None:
+def test_a_short_reference_resolves_to_the_services_repository(image: str) -> None:
     assert is_in_own_repository(qualify_image(image, OWN), OWN)
 
 
@@ -132,7 +134,7 @@ def test_a_requests_short_reference_is_the_services_own(image: str) -> None:
         ("111122223333.dkr-ecr-fips.us-gov-west-1.on.aws", "us-gov-west-1"),
     ],
 )
-def test_a_private_registry_is_known_by_each_of_its_hosts(host: str, region: str) -> None:
+def test_china_dual_stack_and_fips_ecr_hosts_are_recognized(host: str, region: str) -> None:
     found = parse_ecr_host(host)
     assert found == EcrRegistry("111122223333", region)
     assert found.host == f"111122223333.dkr.ecr.{region}.amazonaws.com"
@@ -142,11 +144,11 @@ def test_a_private_registry_is_known_by_each_of_its_hosts(host: str, region: str
     "host",
     ["", "public.ecr.aws", "docker.io", "11112222333.dkr.ecr.us-east-1.amazonaws.com", f"x{OWN}"],
 )
-def test_what_is_no_private_registry(host: str) -> None:
+def test_hosts_other_than_private_ecr_parse_to_none(host: str) -> None:
     assert parse_ecr_host(host) is None
 
 
-def test_hosts_are_compared_as_hosts_are() -> None:
+def test_allow_list_compares_hosts_case_insensitively() -> None:
     assert is_allowed(parse_container_image(f"GHCR.io/o/r@{DIGEST}"), OWN, ("ghcr.io/o/r",))
     assert is_allowed(parse_container_image(f"ghcr.io/o/r@{DIGEST}"), OWN, ("GHCR.io/o/*",))
     assert is_allowed(parse_container_image(f"{OWN}:7"), OWN, ())
@@ -161,12 +163,12 @@ def test_a_short_reference_to_another_repository_is_refused(image: str) -> None:
         qualify_image(image, OWN)
 
 
-def test_a_whole_reference_stays_as_it_is() -> None:
+def test_a_fully_qualified_reference_is_unchanged() -> None:
     found = qualify_image("ghcr.io/o/r:7", OWN)
     assert (found.registry, found.name, found.tag) == ("ghcr.io", "o/r", "7")
 
 
-def test_a_stranger_is_told_what_would_be_taken() -> None:
+def test_error_for_a_disallowed_image_lists_the_allowed_repositories() -> None:
     image = f"ghcr.io/o/r@{DIGEST}"
     with pytest.raises(
         InvalidRequest,
@@ -188,7 +190,7 @@ def test_an_archived_image_is_refused_until_it_is_restored(status: str, said: st
     refuse_archived(parse_image(image), image, DIGEST, "ACTIVE")
 
 
-# What a look at a build means.
+# Polling a CodeBuild build.
 
 
 COMMIT = "0a1b2c3d" * 5
@@ -199,7 +201,7 @@ RUNS = replace(DONE, running=True, succeeded=False, commit="", image="", phase="
 DEADLINE = 3600
 
 
-def test_an_image_is_there_or_is_waited_for() -> None:
+def test_image_is_ready_after_a_successful_build_but_not_while_it_runs() -> None:
     assert check_image_ready(DONE, COMMIT, 15, DEADLINE)
     assert check_image_ready(DONE, COMMIT[:7], DEADLINE, DEADLINE), "late, and there all the same"
     assert not check_image_ready(RUNS, COMMIT, DEADLINE - 1, DEADLINE)

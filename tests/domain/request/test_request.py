@@ -1,4 +1,4 @@
-"""What may be asked for, and what a person is told who asks for something else."""
+"""Tests how a deployment request (an execution's JSON input) is parsed and validated."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ ARN = "arn:aws:ecs:eu-west-1:123456789012:task-definition/sample:12"
 REPOSITORY = "123456789012.dkr.ecr.eu-west-1.amazonaws.com/sample"
 
 
-def test_nothing_at_all_redeploys_the_current_revision() -> None:
+def test_an_empty_request_redeploys_the_current_revision() -> None:
     assert parse_request({}, DEFAULT) == Request(deployment_config=DEFAULT)
     assert parse_request({}, DEFAULT).describe() == "task definition current"
 
@@ -69,16 +69,18 @@ def test_nothing_at_all_redeploys_the_current_revision() -> None:
         ),
     ],
 )
-def test_every_key_is_read(given: dict[str, Any], expected: dict[str, Any]) -> None:
+def test_each_request_key_is_parsed_into_its_field(
+    given: dict[str, Any], expected: dict[str, Any]
+) -> None:
     assert parse_request(given, DEFAULT) == Request(deployment_config=DEFAULT, **expected)
 
 
-def test_a_configuration_replaces_the_default() -> None:
+def test_requested_deployment_config_overrides_the_default() -> None:
     canary = "CodeDeployDefault.ECSCanary10Percent5Minutes"
     assert parse_request({"deploymentConfig": canary}, DEFAULT).deployment_config == canary
 
 
-def test_the_service_says_whether_deployments_can_be_undone_unless_the_request_does() -> None:
+def test_irreversible_defaults_to_the_service_setting_unless_the_request_overrides_it() -> None:
     def read(**given: Any) -> bool:
         return parse_request(given, DEFAULT, irreversible=True).irreversible
 
@@ -87,7 +89,7 @@ def test_the_service_says_whether_deployments_can_be_undone_unless_the_request_d
     assert not read(taskDefinition="previous", ignoreAlarms=True)
 
 
-def test_the_service_says_whether_a_person_must_approve_unless_the_request_does() -> None:
+def test_approval_defaults_to_the_service_setting_and_overrides_are_validated() -> None:
     first, second = "before-traffic", "before-handover"
     for given, waits in (
         ({}, (second,)),
@@ -104,7 +106,7 @@ def test_the_service_says_whether_a_person_must_approve_unless_the_request_does(
             parse_request({"approval": wrong}, DEFAULT)
 
 
-def test_a_request_survives_the_state_machine() -> None:
+def test_a_request_round_trips_through_json() -> None:
     request = parse_request({"source": {"repository": "a/b", "commit": "0" * 40}}, DEFAULT)
     assert from_json(Request, to_json(request)) == request
 
@@ -166,7 +168,7 @@ def test_a_request_survives_the_state_machine() -> None:
         ({"source": {"repository": "a/b", "comit": "1"}}, "source.comit: unknown key; did you"),
     ],
 )
-def test_anything_else_is_refused_by_key_and_fix(given: Any, says: str) -> None:
+def test_an_invalid_request_is_rejected_with_the_key_and_the_problem(given: Any, says: str) -> None:
     with pytest.raises(InvalidRequest) as caught:
         parse_request(given, DEFAULT, check_strategy=registry.engine("codedeploy").check_strategy)
     assert says in str(caught.value)
@@ -183,22 +185,24 @@ def test_anything_else_is_refused_by_key_and_fix(given: Any, says: str) -> None:
         (f"host.example:5000/a/b:v2@{DIGEST}", ("host.example:5000", "a/b", "v2", DIGEST)),
     ],
 )
-def test_an_image_reference_is_taken_apart(text: str, parts: tuple[str, ...]) -> None:
+def test_an_image_reference_is_split_into_registry_name_tag_and_digest(
+    text: str, parts: tuple[str, ...]
+) -> None:
     assert parse_image(text) == ImageReference(*parts)
 
 
-def test_what_is_asked_for_is_named_for_people() -> None:
+def test_a_request_is_described_by_its_image_or_commit() -> None:
     assert Request(DEFAULT, image="v2").describe() == "image v2"
     assert Request(DEFAULT, Source("a/b", "0a1b2c3")).describe() == "commit 0a1b2c3 of a/b"
 
 
-def test_only_previous_or_ignored_alarms_can_mean_nothing_but_going_back() -> None:
+def test_a_request_is_an_explicit_rollback_only_with_previous_or_ignore_alarms() -> None:
     assert Request(DEFAULT, task_definition="previous").is_explicit_rollback
     assert Request(DEFAULT, task_definition="sample:7", ignore_alarms=True).is_explicit_rollback
     assert not Request(DEFAULT, task_definition="sample:7").is_explicit_rollback
 
 
-def test_with_ecs_the_traffic_must_move_in_a_way_that_it_knows_and_before_the_deadline() -> None:
+def test_a_requested_ecs_strategy_must_be_supported_and_finish_before_the_deadline() -> None:
     def read(config: str) -> str:
         given = {"deploymentConfig": config}
         return parse_request(
@@ -215,6 +219,6 @@ def test_with_ecs_the_traffic_must_move_in_a_way_that_it_knows_and_before_the_de
             read(config)
 
 
-def test_a_pause_that_does_not_exist_is_refused() -> None:
+def test_an_unknown_approval_point_is_rejected() -> None:
     with pytest.raises(InvalidRequest, match=r"^approval: .*before-lunch.*before-handover"):
         parse_request({"approval": ["before-lunch"]}, "CodeDeployDefault.ECSAllAtOnce")

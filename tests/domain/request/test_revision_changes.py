@@ -1,4 +1,4 @@
-"""What differs between two revisions, and what of it is shown."""
+"""Tests the deployment preview: the diff between two revisions, and the traffic steps."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def revision(**container: Any) -> dict[str, Any]:
     return {"family": "app", "cpu": "256", "containerDefinitions": [app]}
 
 
-def test_the_same_has_no_changes() -> None:
+def test_identical_revisions_have_no_changes() -> None:
     assert diff_revisions(revision(), revision()) == ()
 
 
@@ -46,13 +46,15 @@ def test_the_same_has_no_changes() -> None:
         ),
     ],
 )
-def test_what_is_new_in_a_container(container: dict[str, Any], change: Change) -> None:
+def test_a_changed_container_setting_is_reported_in_both_directions(
+    container: dict[str, Any], change: Change
+) -> None:
     assert diff_revisions(revision(), revision(**container)) == (change,)
     (back,) = diff_revisions(revision(**container), revision())
     assert (back.what, back.before, back.after) == (change.what, change.after, change.before)
 
 
-def test_a_value_of_the_environment_is_never_shown() -> None:
+def test_environment_values_are_masked() -> None:
     one = revision(environment=[{"name": "A", "value": "old"}])
     other = revision(environment=[{"name": "A", "value": "new"}, {"name": "B", "value": "more"}])
     assert diff_revisions(one, other) == (
@@ -61,7 +63,7 @@ def test_a_value_of_the_environment_is_never_shown() -> None:
     )
 
 
-def test_a_container_that_is_new_is_named() -> None:
+def test_an_added_container_is_reported_by_name() -> None:
     two = revision()
     two["containerDefinitions"].append({"name": "log", "image": "log:1"})
     (change,) = diff_revisions(revision(), two)
@@ -69,24 +71,24 @@ def test_a_container_that_is_new_is_named() -> None:
     assert change.before is None
 
 
-def test_what_stands_beside_the_containers() -> None:
+def test_a_changed_task_level_setting_is_reported() -> None:
     assert diff_revisions(revision(), {**revision(), "cpu": "512"}) == (
         Change("cpu", "256", "512"),
     )
 
 
-def test_what_is_empty_is_as_good_as_missing() -> None:
+def test_an_empty_list_is_treated_as_a_missing_setting() -> None:
     (change,) = diff_revisions(revision(command=[]), revision(command=["a"]))
     assert change == Change("app.command", None, '["a"]')
 
 
-def test_changes_are_in_the_order_of_their_places() -> None:
+def test_changes_are_sorted_by_path() -> None:
     letters = "qwertyuiopasdfghjkl"
     found = diff_revisions({}, dict.fromkeys(letters, 1))
     assert [change.what for change in found] == sorted(letters)
 
 
-def test_the_traffic_moves_in_steps() -> None:
+def test_traffic_steps_have_the_percentage_and_minute_of_each_strategy() -> None:
     assert build_linear_steps(10, 1)[0] == TrafficStep(10, 0)
     assert build_linear_steps(10, 1)[-1] == TrafficStep(100, 9)
     assert len(build_linear_steps(10, 1)) == 10
@@ -100,7 +102,7 @@ def test_the_traffic_moves_in_steps() -> None:
     assert build_all_at_once_steps() == (TrafficStep(100, 0),)
 
 
-def test_the_environment_of_a_container_that_comes_or_goes_is_not_shown_either() -> None:
+def test_environment_of_an_added_or_removed_container_is_masked() -> None:
     two = revision()
     log = {"name": "log", "image": "log:1", "environment": [{"name": "KEY", "value": "secret"}]}
     two["containerDefinitions"].append(log)
