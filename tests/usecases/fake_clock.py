@@ -1,4 +1,4 @@
-"""TODO"""
+"""Provides a fake clock that starts at 1000 s and advances only when a test sleeps."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""TODO"""
+"""Provides helpers that run handovers and node replacements against a ``MemoryService``."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def machine(service: MemoryService, policy: Policy = POLICY) -> Handover:
 
 
 class Executions:
-    """Of the handover: names of those that were started."""
+    """A fake handover state machine, which records the executions that were ``started``."""
 
     def __init__(self) -> None:
         self.started: list[str] = []
@@ -49,27 +49,36 @@ def reconcile(
     policy: Policy = POLICY,
     meddle: Callable[[], None] = lambda: None,
 ) -> Iteration:
-    """The state machine's loop until it ends; ``meddle`` is called before each look and step."""
+    """Run the state machine's loop without a deployment, and return its last iteration.
+
+    ``meddle`` is called before each observation and each step.
+    """
     handover = machine(service, policy)
-    planned: Iteration | None = None
-    act: StepResult | None = None
+    iteration: Iteration | None = None
+    step_result: StepResult | None = None
     for _ in range(200):
         meddle()
-        look = ClusterState(handover.observe(None).cluster, stopped=False)
-        planned = next_iteration(
-            look, Colour.BLUE, planned, act, service.raft.dialect, policy, between_deployments=True
+        state = ClusterState(handover.observe(None).cluster, stopped=False)
+        iteration = next_iteration(
+            state,
+            Colour.BLUE,
+            iteration,
+            step_result,
+            service.raft.dialect,
+            policy,
+            between_deployments=True,
         )
-        if planned.decision in (IterationDecision.DONE, IterationDecision.BLOCKED):
-            return planned
-        if planned.decision is IterationDecision.STEP:
+        if iteration.decision in (IterationDecision.DONE, IterationDecision.BLOCKED):
+            return iteration
+        if iteration.decision is IterationDecision.STEP:
             meddle()
-            act = handover.act(planned, look, None)
-        service.clock.sleep(planned.settle_seconds)
-    raise AssertionError(f"no end: {planned}")
+            step_result = handover.act(iteration, state, None)
+        service.clock.sleep(iteration.settle_seconds)
+    raise AssertionError(f"no end: {iteration}")
 
 
 def quiet(size: int) -> MemoryService:
-    """A service that no deployment concerns."""
+    """Build a service with ``size`` blue voters and no running deployment."""
     service = MemoryService(size, green=False)
     service.rollout = replace(service.rollout, progress=DeploymentStatus.SUCCEEDED)
     return service
@@ -80,16 +89,20 @@ def has_quorum(service: MemoryService) -> bool:
     return sum(node.up for node in voters) >= quorum(len(voters))
 
 
-def add_elsewhere(service: MemoryService, standing: RaftRole) -> None:
-    """A member that a team runs outside the service."""
+def add_elsewhere(service: MemoryService, role: RaftRole) -> None:
+    """Add the member e1 (Raft ID 9), which runs outside the ECS service."""
     cluster = service.cluster
     cluster.nodes["9"] = MemoryNode("e1", "9", up=True, applied=len(cluster.log))
-    cluster.commit({**cluster.config(), "9": standing})
+    cluster.commit({**cluster.config(), "9": role})
 
 
 @dataclass
 class Size:
-    """``ports.ServiceSize`` of a service in memory. ECS starts and ends tasks at once."""
+    """An in-memory ``ports.ServiceSize``, in which ECS starts and stops tasks immediately.
+
+    ``started`` counts the new tasks, which are called n1, n2 and so on. If ``starts`` is false, ECS
+    can't start any.
+    """
 
     service: MemoryService
     started: int = 0
@@ -108,8 +121,8 @@ class Size:
             self.adjust()
 
     def stop(self, task: str, reason: str) -> None:
-        for address, known in list(self.service.tasks.items()):
-            if known.arn == task:
+        for address, candidate in list(self.service.tasks.items()):
+            if candidate.arn == task:
                 self.service.kill(address)
         self.adjust()
 
@@ -125,6 +138,9 @@ def replacing(service: MemoryService) -> tuple[NodeReplacer, Size]:
     return NodeReplacer(size, service), size
 
 
-def finish(service: MemoryService, use: NodeReplacer, policy: Policy) -> ReplacementProgress | None:
-    seen = Observer(service, service.raft, service.clock, policy).observe(None)
-    return use.finish_if_over(seen, policy)
+def finish(
+    service: MemoryService, replacer: NodeReplacer, policy: Policy
+) -> ReplacementProgress | None:
+    """Finish the node replacement if it's over, and return its progress."""
+    observation = Observer(service, service.raft, service.clock, policy).observe(None)
+    return replacer.finish_if_over(observation, policy)

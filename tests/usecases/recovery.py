@@ -14,8 +14,12 @@ from tests.usecases.service import MemoryService
 
 @dataclass
 class MemoryRestart:
-    """Tasks that follow docs/reference/recovery.md. ``deaf``: those that start no member again.
-    ``starts``: from when on a task answers."""
+    """The recovery port of tasks that follow docs/reference/recovery.md.
+
+    ``asked``: the addresses that received a restart or restore request.
+    ``deaf``: whether the tasks accept a restart request without acting on it.
+    ``starts``: the time at which each address starts to respond.
+    """
 
     service: MemoryService
     asked: list[str] = field(default_factory=list)
@@ -56,7 +60,7 @@ class MemoryRestart:
 
 @dataclass
 class MemorySnapshots:
-    """The bucket."""
+    """The snapshot bucket. ``saved`` maps each location to its contents, oldest first."""
 
     saved: dict[str, bytes] = field(default_factory=dict)
 

@@ -1,4 +1,4 @@
-"""A service's revisions, images and deployment history, on moto."""
+"""Provides a service's revisions, ECR images and deployment history, backed by moto."""
 
 from __future__ import annotations
 
@@ -26,7 +26,12 @@ MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 
 
 class Account:
-    """``app:1`` names the tag ``latest``, and serves the image ``old``."""
+    """An account whose service runs ``app:1``, which refers to the image ``old`` by ``tag``.
+
+    ``old``: that image's digest.
+    ``live``, ``runs``: the ARN of the serving revision, and the digest of the serving image.
+    ``deployed``: the successful deployments, newest first.
+    """
 
     def __init__(self, tag="latest"):
         self.ecs, self.ecr = (
@@ -48,6 +53,7 @@ class Account:
         )
 
     def push(self, name):
+        """Push an image with the tag ``name``, move ``latest`` to it, and return its digest."""
         manifest = {"schemaVersion": 2, "mediaType": MANIFEST, "layers": [], "is": name}
         digest = "sha256:" + name.encode().hex().ljust(64, "0")
         image = {"repositoryName": "app", "imageManifest": json.dumps(manifest)}
@@ -55,18 +61,20 @@ class Account:
             self.ecr.put_image(**image, imageTag=tag, imageDigest=digest)
         return digest
 
-    def register(self, image, tags=(), **more):
-        container = {"name": "app", "image": image, "memory": 64, **more}
-        found = self.ecs.register_task_definition(
+    def register(self, image, tags=(), **container_settings):
+        """Register a revision outside the stack, and return its ARN."""
+        container = {"name": "app", "image": image, "memory": 64, **container_settings}
+        response = self.ecs.register_task_definition(
             family="app", containerDefinitions=[container], tags=list(tags)
         )
-        return found["taskDefinition"]["taskDefinitionArn"]
+        return response["taskDefinition"]["taskDefinitionArn"]
 
     def update_stack(self, image_tag="old", **variables):
         """Register and record a revision as the stack does."""
         return self.record(self.update_old_stack(image_tag, **variables))
 
     def record(self, arn):
+        """Record ``arn`` as the stack's latest revision."""
         record = {"name": "record", "image": "-", "memory": 6, "dockerLabels": {RECORD_LABEL: arn}}
         self.ecs.register_task_definition(
             family=name_record_family("app"), containerDefinitions=[record]
@@ -93,45 +101,54 @@ class Account:
         self.runs = self.images.resolve(self.definitions.image(self.live)).partition("@")[2]
 
     def release(self, tag, **request):
+        """Push and deploy a new image, and return its digest."""
         digest = self.push(tag)
         self.deploy(image=tag, **request)
         return digest
 
     @property
     def variables(self):
+        """The serving revision's environment variables."""
         (container,) = self.definitions.contents(self.live)["containerDefinitions"]
-        return {one["name"]: one["value"] for one in container["environment"]}
+        return {variable["name"]: variable["value"] for variable in container["environment"]}
 
     @property
     def pending(self):
+        """The message about stack settings that haven't been deployed, or an empty string."""
         return StackSettings(
             self.definitions, self.live, MAX_REVISIONS_FOR_ADVICE
         ).describe_pending()
 
     def deploy(self, **request):
-        """The state's result. The deployment succeeds, and leaves its mark."""
+        """Run the step that chooses the revision, and record a successful deployment.
+
+        The result has the deployed revision in ``to``, and the warnings in ``warns``.
+        """
         state = {"request": to_json(parse_request(request, "config"))}
         if "source" in request:  # the test has pushed the commit's image
             state["build"] = {"image": self.images.resolve(request["source"]["commit"])}
-        found = state["revision"] = register_task_definition.handler(state, None)
-        assert found.keys() <= get_type_hints(Revision).keys(), "the schema must name each key"
-        mark = build_metadata(
+        revision = state["revision"] = register_task_definition.handler(state, None)
+        assert revision.keys() <= get_type_hints(Revision).keys(), "the schema must name each key"
+        metadata = build_metadata(
             "e",
-            found["to"],
-            found["from"],
+            revision["to"],
+            revision["from"],
             irreversible=DeployState.read(state).irreversible,
-            previous_digest=found.get("serves", ""),
+            previous_digest=revision.get("serves", ""),
         )
-        mark = parse_metadata(append_metadata("x" * 200, mark))
-        assert mark.unread == ()
+        metadata = parse_metadata(append_metadata("x" * 200, metadata))
+        assert metadata.unread == ()
         self.deployed.insert(
             0,
             SuccessfulDeployment(
-                mark.revision, mark.previous_revision, mark.irreversible, mark.previous_digest
+                metadata.revision,
+                metadata.previous_revision,
+                metadata.irreversible,
+                metadata.previous_digest,
             ),
         )
-        self.live = found["to"]
+        self.live = revision["to"]
         self.runs = self.images.resolve(self.definitions.image(self.live)).partition("@")[2]
         return SimpleNamespace(
-            to=self.live.rpartition("/")[2], warns=" ".join(found.get("warnings", ()))
+            to=self.live.rpartition("/")[2], warns=" ".join(revision.get("warnings", ()))
         )

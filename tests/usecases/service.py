@@ -1,7 +1,8 @@
-"""A service in memory: tasks with addresses and locks, a Raft cluster that follows the real rules,
-and a deployment.
+"""Provides an in-memory ECS service with tasks, locks, a deployment and a simulated Raft cluster.
 
-Its clock drives the cluster, so whoever waits sees elections and replication.
+The blue tasks b1, b2, ... start as voters with the Raft IDs 1, 2, ..., and b1 leads. The green
+tasks g1, g2, ... aren't members yet. Sleeping on the service's clock advances elections and
+replication.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ class MemoryService:
     """Discovery, task protection and CodeDeploy for one service."""
 
     size: int = 3
-    """How many tasks the service wants."""
+    """The service's desired count."""
     green: bool = True
     """Whether there are green tasks."""
     tasks: dict[str, Task] = field(default_factory=dict)
@@ -51,7 +52,8 @@ class MemoryService:
     )
     """The only deployment."""
     deeds: list[str] = field(default_factory=list)
-    """What AWS was asked to do, in order."""
+    """The calls so far: ``stop`` for the deployment, ``suspend`` and ``resume`` for auto
+    scaling."""
     steady: bool = True
     """Whether the green task set is steady."""
     still: set[str] = field(default_factory=set)
@@ -59,7 +61,7 @@ class MemoryService:
     stopping: set[str] = field(default_factory=set)
     """The addresses of tasks that were told to stop and still run."""
     replacement: Replacement | None = None
-    """The node that a person replaces."""
+    """The node replacement in progress, if any."""
 
     def __post_init__(self) -> None:
         blue = [f"b{number}" for number in range(1, self.size + 1)]
@@ -71,24 +73,24 @@ class MemoryService:
         self.cluster.leader = "1"
         self.raft = MemoryRaft(self.cluster)
         self.clock = MemoryClock(self.cluster)
-        self.clock.sleep(6)  # etcd's five seconds
+        self.clock.sleep(6)  # etcd rejects changes until members have been connected for 5 s
 
     def roster(self, deployment: str | None) -> Roster:
-        """All tasks. Nodes that were admitted are started now."""
+        """List the tasks, after starting any node that was just admitted."""
         for address in self.tasks:
             node = self.cluster.at(address)
             new = node is not None and not node.up and node.applied == 0
             if node is not None and new and address not in self.still:
-                node.up, node.since = True, self.cluster.now  # its entry point found itself
+                node.up, node.since = True, self.cluster.now  # it saw itself in the member list
         tasks = mark_leaving(self.tasks.values(), self.replacement)
         return Roster(tasks, self.size, self.steady, tuple(self.stopping), self.replacement)
 
     def lock(self, tasks: Sequence[str], minutes: int) -> None:
-        """Lock tasks as ECS does: no more than the service wants. Protection from before is
+        """Lock at most the desired count of tasks, as ECS does. Longer existing protection is
         kept."""
         now = self.clock.now()
-        held = {task.arn for task in self.tasks.values() if (task.locked_until or 0) > now}
-        if len(held | set(tasks)) > self.size:
+        protected = {task.arn for task in self.tasks.values() if (task.locked_until or 0) > now}
+        if len(protected | set(tasks)) > self.size:
             raise ChangeRefused("DEPLOYMENT_BLOCKED")
         until = self.clock.now() + minutes * 60
         for task in self._of(tasks):
@@ -96,7 +98,7 @@ class MemoryService:
                 self.tasks[task.address] = replace(task, locked_until=until)
 
     def release(self, tasks: Sequence[str]) -> None:
-        """Give back the locks, and restore the protection from before."""
+        """Release the locks, and restore any protection that was set outside quorumshift."""
         for task in self._of(tasks):
             self.protect(task.address, task.foreign_until)
 
@@ -118,7 +120,7 @@ class MemoryService:
         return {node.address for node in self.cluster.voters()}
 
     def add(self, address: str, zone: str = "") -> None:
-        """A task that ECS has started."""
+        """Start a blue task that isn't a member yet."""
         self.tasks[address] = Task(f"arn:{address}", address, Colour.BLUE, ready=True, zone=zone)
 
     def interrupt(self, address: str) -> None:
@@ -127,14 +129,13 @@ class MemoryService:
         self.stopping.add(address)
 
     def end_task(self, task: str, reason: str) -> None:
-        """StopTask."""
+        """Simulate ECS's StopTask."""
         self.interrupt(task.removeprefix("arn:"))
 
     def scale_in(self) -> None:
-        """End the tasks that the service does not want any more, as ECS does: at once, and none
-        that is protected."""
-        free = [address for address in sorted(self.tasks) if address not in self.locked]
-        for address in free[: max(0, len(self.tasks) - self.size)]:
+        """Immediately stop unprotected tasks in excess of the desired count, as ECS does."""
+        unprotected = [address for address in sorted(self.tasks) if address not in self.locked]
+        for address in unprotected[: max(0, len(self.tasks) - self.size)]:
             self.kill(address)
 
     def kill(self, address: str) -> None:
@@ -150,11 +151,9 @@ class MemoryService:
         return self.rollout
 
     def describe_briefly(self, deployment: str) -> Deployment:
-        """The same."""
         return self.describe(deployment)
 
     def stop(self, deployment: str) -> None:
-        """Stop it."""
         self.deeds.append("stop")
         self.rollout = replace(self.rollout, progress=DeploymentStatus.STOPPED)
 
@@ -163,16 +162,16 @@ class MemoryService:
         return self.rollout.id if self.rollout.progress is DeploymentStatus.RUNNING else None
 
     def find_by_execution(self, execution: str, since: str) -> str | None:
-        """Every execution started it."""
+        """Return the only deployment's ID, for any execution."""
         return self.rollout.id
 
     def suspend(self, deployment: str) -> bool:
-        """Scaling."""
+        """Record that auto scaling was suspended."""
         self.deeds.append("suspend")
         return True
 
     def resume(self, deployment: str) -> bool:
-        """Scaling."""
+        """Record that auto scaling was resumed."""
         self.deeds.append("resume")
         return True
 

@@ -1,4 +1,4 @@
-"""TODO"""
+"""Provides a fake execution and deployment for the tests of ``quorumshift stop``."""
 
 from __future__ import annotations
 
@@ -28,12 +28,17 @@ FAILED = replace(RUNNING, status="FAILED", stopped=1010.0)
 
 @dataclass
 class Account:
-    """One execution and its deployment. Times are seconds.
+    """A fake account with one execution and its deployment (``rollout``). Times are in seconds.
 
-    ``creates_at``: when the deployment appears. ``moves_to``: the state in which the execution was
-    when it was stopped. ``leaves_at``: when it gives up the creation and runs on. ``cause``: the
-    reason given for the stop. ``old_voters``: blue nodes that still vote. ``data``: the rest of the
-    execution's data.
+    ``state``: the state machine's current state.
+    ``creates_at``: when the deployment appears.
+    ``moves_to``: the state that the execution has reached by the time it's stopped.
+    ``fails_at``: when the execution fails.
+    ``leaves_at``: when the execution gives up creating the deployment, but keeps running.
+    ``cause``: the reason that was passed when the execution was stopped.
+    ``old_voters``: the blue nodes that still vote.
+    ``data``: the rest of the execution's data.
+    ``done``: what was stopped, in order: ``"execution"`` or a deployment ID.
     """
 
     execution: Execution = RUNNING
@@ -111,15 +116,22 @@ def stop(
     sees: Callable[[str], ClusterObservation] | None = None,
     write: Callable[..., None] = lambda *_: None,
 ) -> StopResult:
-    machine: Any = Workflow(account)  # no more of the ports than is asked for
+    """Stop the account's execution or deployment, as the command does.
+
+    ``tell`` receives progress messages, ``sees`` observes the cluster, and ``write`` receives the
+    evidence log's records.
+    """
+    machine: Any = Workflow(account)  # the fakes implement only part of their ports
     engine: Any = Engine(account)
     green = ("g1", "g2", "g3")
-    seen = fleet(3, 3, voters=" ".join((*account.old_voters, *green)), locked=" ".join(green))
+    observation = fleet(
+        3, 3, voters=" ".join((*account.old_voters, *green)), locked=" ".join(green)
+    )
 
     def look(deployment: str) -> ClusterObservation:
         assert account.describe_deployment(deployment).irreversible, "a stop needs no cluster"
-        return seen
+        return observation
 
     log: Any = SimpleNamespace(write=write)
-    stopping = DeploymentStopper(machine, engine, sees or look, account, ADA, tell, log)
-    return stopping.stop(account.execution)
+    stopper = DeploymentStopper(machine, engine, sees or look, account, ADA, tell, log)
+    return stopper.stop(account.execution)

@@ -1,6 +1,7 @@
-"""What a probe does and concludes, for each course that a deployment may take.
+"""Tests what each ``quorumshift probe`` does and concludes for scripted sandbox deployments.
 
-``tests/rehearsal/test_account_probes.py`` asks the embedded AWS instead.
+``ScriptedSandbox`` explains the scripts (*courses*). An empty answer means that the probe was
+inconclusive. ``tests/rehearsal/test_account_probes.py`` runs the probes against the simulated AWS.
 """
 
 from __future__ import annotations
@@ -39,12 +40,21 @@ LOOKS = {
     "back": SandboxState("ROLLBACK_SUCCESSFUL", "", 1, 0, 0),
     "failed": SandboxState("ROLLBACK_FAILED", "BAKE_TIME", 1, 1, 100),
 }
+"""Each has a status, a stage, the numbers of old and new tasks, and the new tasks' traffic
+share."""
 
 
 class Account:
-    """A sandbox and its clock. ``course``: what one look after the other shows. At a word in
-    capitals it stands still until the probe does that. ``keeps``: the tasks that outlive the start
-    of a second deployment."""
+    """A fake sandbox and clock that play back a ``course`` such as ``"held STOP turns back"``.
+
+    Each poll consumes one lowercase word, which is a key of ``SANDBOX_STATES``. At an uppercase
+    word, the state stays the same until the probe performs that action.
+
+    ``keeps``: the tasks that survive the start of a second deployment: the original (``old``) or
+    that of the ``first`` deployment.
+    ``late``: extra seconds added to each 5 s pause between polls.
+    ``alarm_seconds``: how long the alarm takes to react to its metric.
+    """
 
     def __init__(self, course: str, keeps: tuple[str, ...] = ()) -> None:
         self.course, self.keeps = course.split(), keeps
@@ -102,9 +112,10 @@ class Account:
             self._do("MEASURE", "bad" if bad else "good")
         return self.time >= self.measured.setdefault(bad, self.time) + self.alarm_seconds
 
-    def _do(self, what: str, *how: str) -> bool:
-        self.log.append(f"{self.time - 1000:>6.0f} s  {' '.join((what, *how))}")
-        awaited = self.course[:1] == [what]
+    def _do(self, action: str, *details: str) -> bool:
+        """Log an action, and return whether the course was waiting for it."""
+        self.log.append(f"{self.time - 1000:>6.0f} s  {' '.join((action, *details))}")
+        awaited = self.course[:1] == [action]
         del self.course[: int(awaited)]
         return awaited
 
@@ -178,12 +189,15 @@ COURSES = {
         "back": "",
     },
 }
-"""Question → course → answer."""
+"""The expected answer for each question and course."""
 
 
 @pytest.mark.parametrize("question", [one for one in QUESTIONS if one not in ROLLING])
-def test_a_probe_answers_by_what_it_sees_and_leaves_the_service_at_rest(question: str) -> None:
-    """``QUORUMSHIFT_REGENERATE=1`` writes again what it does and tells: read the difference."""
+def test_each_probe_gives_the_expected_answer_and_leaves_no_deployment_running(
+    question: str,
+) -> None:
+    """The probe's log is compared with a file. To update it, set ``QUORUMSHIFT_REGENERATE=1`` and
+    review the diff."""
     lines = []
     for course, answer in COURSES[question].items():
         account = Account(course, keeps=("first",))
@@ -203,29 +217,32 @@ def test_a_probe_answers_by_what_it_sees_and_leaves_the_service_at_rest(question
 @pytest.mark.parametrize(
     ("keeps", "answer"), [(("old",), "completed"), (("old", "first"), ""), ((), "")]
 )
-def test_a_survivor_is_named_only_if_there_is_just_one(keeps: tuple[str, ...], answer: str) -> None:
+def test_survivor_probe_is_inconclusive_unless_exactly_one_task_survives(
+    keeps: tuple[str, ...], answer: str
+) -> None:
     assert Account("held DEPLOY back", keeps).ask("survivor").answer == answer
 
 
 @pytest.mark.parametrize(("late", "answer"), [(25, "false"), (25.1, "")])
 @pytest.mark.parametrize("course", ["starts cleans done", "bakes bakes cleans done"])
-def test_a_bake_is_not_denied_if_it_may_lie_between_two_looks(
+def test_bake_probe_is_inconclusive_if_polls_are_over_30_seconds_apart(
     course: str, late: float, answer: str
 ) -> None:
-    """As when the laptop sleeps, or AWS throttles."""
+    """The probe might have missed the bake, for example while a laptop slept or AWS throttled
+    it."""
     account = Account(course)
     account.late = late
     assert account.ask("bakes_for_alarms").answer == answer
     assert any("30 s passed between two polls" in line for line in account.log) is not bool(answer)
 
 
-def test_a_bake_that_is_seen_counts_however_late() -> None:
+def test_bake_probe_reports_an_observed_bake_even_if_polls_are_slow() -> None:
     account = Account("starts bakes STOP turns back")
     account.late = 60
     assert account.ask("bakes_for_alarms").answer == "true"
 
 
-def test_the_evidence_has_each_change_once_to_a_tenth_of_a_second() -> None:
+def test_evidence_records_each_state_change_once_to_a_tenth_of_a_second() -> None:
     account = Account("starts starts done")
     account.late = 0.06
     assert account.ask("stops_in_clean_up").evidence == (
@@ -257,7 +274,7 @@ def test_the_evidence_has_each_change_once_to_a_tenth_of_a_second() -> None:
         ),
     ],
 )
-def test_a_probe_that_does_not_get_as_far_as_its_question_gives_up(
+def test_probe_fails_if_the_deployment_ends_early_or_a_wait_times_out(
     question: str, course: str, why: str, seconds: int
 ) -> None:
     account = Account(course)
@@ -268,6 +285,6 @@ def test_a_probe_that_does_not_get_as_far_as_its_question_gives_up(
 
 
 @pytest.mark.parametrize("course", ["starts done", "starts turns"])
-def test_a_deployment_of_codedeploy_that_never_waits_is_an_error(course: str) -> None:
+def test_codedeploy_probe_fails_if_the_deployment_never_reaches_its_bake(course: str) -> None:
     with pytest.raises(ObservationFailed, match="finished before the probe could run"):
         Account(course).ask("codedeploy_protects")

@@ -1,4 +1,5 @@
-"""One look at the metrics; ``tests/tasks/test_analysis.py`` has whole deployments."""
+"""Tests one poll of the metric checks. ``tests/tasks/test_analysis.py`` covers whole
+deployments."""
 
 from __future__ import annotations
 
@@ -32,7 +33,8 @@ SEEN = DeploymentObservation(
 
 
 class Account:
-    """Every port. ``values``: a metric of revision 12 → what it has been for three minutes."""
+    """A fake for all of the analyzer's ports. ``Account(paid=1)`` means that the green revision's
+    ``paid`` metric has been 1 for three minutes, and that other metrics have no data."""
 
     def __init__(self, **values: float) -> None:
         self.values, self.tasks = values, {"b1": "arn/app:11", "g1": "arn/app:12"}
@@ -51,18 +53,18 @@ class Account:
     def read_target_groups(self) -> tuple[ForwardedGroup, ...]:
         return (ForwardedGroup("two", 100, ("g1",)),)
 
-    def write(self, _deployment: str, found: HookResult) -> None:
-        self.logged.append(found)
+    def write(self, _deployment: str, result: HookResult) -> None:
+        self.logged.append(result)
 
 
-def look(account: Any, seen: DeploymentObservation = SEEN) -> DeploymentObservation:
+def look(account: Any, poll: DeploymentObservation = SEEN) -> DeploymentObservation:
     groups = ("targetgroup/one/1", "targetgroup/two/2")
     return MetricAnalyzer(CHECKS, "app/lb/1", groups, account, account, account, account).analyze(
-        seen
+        poll
     )
 
 
-def test_the_last_yes_names_every_check_and_ends_the_waiting() -> None:
+def test_a_pass_at_full_traffic_lists_every_check_and_ends_the_analysis() -> None:
     account = Account(paid=1, sent=1)
     seen = look(account)
     (yes,) = account.logged
@@ -72,24 +74,24 @@ def test_the_last_yes_names_every_check_and_ends_the_waiting() -> None:
     assert look(account, seen) == replace(seen, analysis=None)
 
 
-def test_a_no_is_not_blamed_on_a_check_that_waits_for_data() -> None:
+def test_a_failure_is_attributed_to_the_failed_check_not_to_a_check_without_data() -> None:
     (no,) = look(Account(sent=0)).checks
     assert no.reason.startswith('your check "sent" failed')
 
 
-def test_a_rollout_that_has_ended_is_not_judged() -> None:
+def test_a_stopped_deployment_is_not_analyzed() -> None:
     ended = replace(SEEN, deployment=replace(ROLLOUT, progress=DeploymentStatus.STOPPED))
     assert look(Account(sent=0), ended) == ended
 
 
-def test_tasks_of_both_colours_must_have_been_seen_once() -> None:
+def test_analysis_needs_to_have_observed_blue_and_green_tasks_at_least_once() -> None:
     account = Account(paid=1, sent=1)
     del account.tasks["b1"]
     assert look(account).checks == ()
     assert has_passed(look(account, look(Account())).checks)
 
 
-def test_each_step_gets_its_own_yes_and_gets_it_once() -> None:
+def test_a_pass_is_logged_once_and_does_not_carry_over_to_the_next_traffic_step() -> None:
     account = Account(paid=1, sent=1)
     half = replace(ROLLOUT, traffic=Traffic(50, 50))
     seen = replace(SEEN, deployment=half, analysis=Analysis(0, (ObservedStep(50, 60, 60, 0),)))

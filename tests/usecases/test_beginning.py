@@ -1,4 +1,8 @@
-"""No deployment begins while votes are being moved."""
+"""Tests the preflight check that keeps a deployment from starting while the voters are changing.
+
+Executions named ``reconcile-*`` adjust the voters between deployments. Any other name is a
+deployment's handover or reverse handover.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +15,10 @@ from quorumshift.usecases.starting import HANDOVER_WAIT_SECONDS, Preflight
 
 
 class Moving:
-    """What runs at each look; the last entry stays. The looks drive the clock.
+    """A fake for the running executions, the deployments and the clock.
 
-    ``own``: the deployment that the execution has already started.
+    ``looks``: the executions that are running at each poll. The last entry repeats.
+    ``own``: the deployment that this execution has already created.
     """
 
     def __init__(self, looks: Sequence[tuple[str, ...]], own: str | None = None) -> None:
@@ -37,31 +42,31 @@ class Moving:
 
 
 def wait(world: Moving) -> float:
-    """How many seconds it took."""
+    """Run the preflight check, and return how many seconds it waited."""
     before = world.seconds
-    beginning = Preflight(world, world, world)
-    beginning.wait_for_handovers("e-1", "2026-11-22")
+    preflight = Preflight(world, world, world)
+    preflight.wait_for_handovers("e-1", "2026-11-22")
     return world.seconds - before
 
 
-def test_if_no_votes_move_it_begins_at_once() -> None:
+def test_preflight_does_not_wait_if_no_handover_is_running() -> None:
     world = Moving([()])
     assert wait(world) == 0
     assert world.asked == []
 
 
-def test_an_execution_that_already_has_a_deployment_goes_on() -> None:
+def test_preflight_does_not_wait_if_the_execution_already_has_a_deployment() -> None:
     world = Moving([("handover-d-1",)], own="d-1")
     assert wait(world) == 0
     assert world.asked == [("e-1", "2026-11-22")]
 
 
-def test_votes_that_follow_their_tasks_are_waited_for() -> None:
+def test_preflight_waits_for_a_running_reconciliation() -> None:
     busy = ("reconcile-1",)
     assert 0 < wait(Moving([busy, busy, busy, ()])) < HANDOVER_WAIT_SECONDS
 
 
-def test_a_longer_wait_is_tried_again() -> None:
+def test_preflight_raises_a_retryable_error_if_a_reconciliation_takes_too_long() -> None:
     world = Moving([("reconcile-1",)])
     with pytest.raises(Transient, match="reconcile-1 is moving votes"):
         wait(world)
@@ -69,8 +74,10 @@ def test_a_longer_wait_is_tried_again() -> None:
 
 
 @pytest.mark.parametrize("others", [(), ("reconcile-1",)])
-def test_an_earlier_deployment_that_still_moves_votes_refuses(others: tuple[str, ...]) -> None:
-    """So it does if votes follow their tasks at the same time, in any order of the list."""
+def test_a_running_reverse_handover_blocks_a_new_deployment_immediately(
+    others: tuple[str, ...],
+) -> None:
+    """A concurrent reconciliation makes no difference, wherever it's listed."""
     for mover in ("back-d-1", "way-back-d-1"):
         for running in ((*others, mover), (mover, *others)):
             world = Moving([running])

@@ -1,4 +1,9 @@
-"""The turns of an execution without a deployment, over a cluster that follows the real rules."""
+"""Tests reconciliation, which keeps the voters in line with the tasks between deployments.
+
+``build_idle_service(3)`` has the voters b1 to b3 (Raft IDs 1 to 3, and b1 leads) and no running
+deployment. Its ``size`` is the desired count (see service.py). ``meddle`` runs before each
+observation and step. A ``BLOCKED`` reconciliation needs an operator.
+"""
 
 from __future__ import annotations
 
@@ -35,9 +40,10 @@ from tests.usecases.service import MemoryService
     size=st.sampled_from([3, 5]),
     losses=st.lists(st.lists(st.integers(0, 4), min_size=1, max_size=2), min_size=1, max_size=4),
 )
-def test_losses_that_the_cluster_tolerates_never_add_up(size: int, losses: list[list[int]]) -> None:
-    """Again and again a minority of the voters is lost at once. The votes follow the tasks, so the
-    tolerance is the same as before. Else the second loss would be the last."""
+def test_reconciliation_restores_full_tolerance_after_each_loss_of_a_minority(
+    size: int, losses: list[list[int]]
+) -> None:
+    """Without reconciliation, the second loss would cost the quorum."""
     service = MemoryService(size, green=False)
     service.rollout = replace(service.rollout, progress=DeploymentStatus.SUCCEEDED)
     for started, some in enumerate(losses):
@@ -53,8 +59,8 @@ def test_losses_that_the_cluster_tolerates_never_add_up(size: int, losses: list[
         assert sum(node.up for node in voters) - quorum(size) == (size - 1) // 2
 
 
-def test_the_other_votes_are_locked_before_people_are_told_of_a_silent_one() -> None:
-    """Otherwise ECS may end one of them, and the quorum with it."""
+def test_healthy_voters_are_locked_even_if_an_unresponsive_voter_blocks_reconciliation() -> None:
+    """Otherwise ECS might stop a healthy voter, which would cost the quorum."""
     service = MemoryService(green=False)
     service.rollout = replace(service.rollout, progress=DeploymentStatus.SUCCEEDED)
     node = service.cluster.at("b3")
@@ -66,7 +72,8 @@ def test_the_other_votes_are_locked_before_people_are_told_of_a_silent_one() -> 
     assert service.locked == {"b1", "b2"}
 
 
-def test_there_is_no_last_resort() -> None:
+def test_a_stuck_reconciliation_only_locks_and_never_relaxes_its_safety_rules() -> None:
+    """``last_resort`` is the relaxed policy that a stuck reverse handover uses."""
     service = MemoryService(green=False)
     service.kill("b3")
     node = service.cluster.at("b2")
@@ -86,7 +93,7 @@ def test_there_is_no_last_resort() -> None:
 
 
 @pytest.mark.parametrize(("before", "wanted"), [(7, 3), (9, 3), (5, 3), (5, 4), (9, 5)])
-def test_fewer_tasks_are_wanted_and_ecs_ends_none_that_votes(before: int, wanted: int) -> None:
+def test_scale_in_never_stops_a_task_that_still_votes(before: int, wanted: int) -> None:
     service = quiet(before)
     assert reconcile(service).decision is IterationDecision.DONE
     assert service.locked == service.voters() == set(service.tasks)
@@ -104,7 +111,7 @@ def test_fewer_tasks_are_wanted_and_ecs_ends_none_that_votes(before: int, wanted
     assert service.locked == service.voters() == set(service.tasks)
 
 
-def test_a_read_replica_outside_the_service_stays() -> None:
+def test_an_external_read_replica_is_kept_when_a_voter_is_replaced() -> None:
     service = quiet(3)
     add_elsewhere(service, RaftRole.LEARNER)
     service.kill("b3")
@@ -116,7 +123,7 @@ def test_a_read_replica_outside_the_service_stays() -> None:
     assert service.cluster.config()["9"] is RaftRole.LEARNER
 
 
-def test_a_read_replica_in_the_place_of_the_next_voter_is_told_before_a_vote_is_lost() -> None:
+def test_reconciliation_is_blocked_if_an_external_replica_uses_the_only_learner_slot() -> None:
     service = quiet(3)
     add_elsewhere(service, RaftRole.LEARNER)
     service.raft.dialect = replace(service.raft.dialect, learners_in_all=1)
@@ -129,7 +136,7 @@ def test_a_read_replica_in_the_place_of_the_next_voter_is_told_before_a_vote_is_
     assert service.cluster.config()["9"] is RaftRole.LEARNER
 
 
-def test_a_voter_outside_the_service_stays_and_people_are_told() -> None:
+def test_an_external_voter_is_kept_and_blocks_reconciliation() -> None:
     service = quiet(3)
     add_elsewhere(service, RaftRole.VOTER)
     planned = reconcile(service)
@@ -138,7 +145,7 @@ def test_a_voter_outside_the_service_stays_and_people_are_told() -> None:
     assert service.voters() == {"b1", "b2", "b3", "e1"}
 
 
-def test_a_leader_that_keeps_its_task_keeps_the_lead() -> None:
+def test_scale_in_does_not_change_the_leader() -> None:
     service = quiet(5)
     service.cluster.leader = "4"
     service.size = 3
@@ -146,7 +153,7 @@ def test_a_leader_that_keeps_its_task_keeps_the_lead() -> None:
     assert service.cluster.leader == "4"
 
 
-def test_more_tasks_are_locked_before_they_vote() -> None:
+def test_scale_out_locks_new_tasks_before_they_vote() -> None:
     service = quiet(3)
     service.size = 5
     service.add("b4")
@@ -160,7 +167,7 @@ def test_more_tasks_are_locked_before_they_vote() -> None:
 
 
 @pytest.mark.parametrize(("rule", "voters"), [("odd", 5), ("3", 3), ("all", 6), ("9", 6)])
-def test_not_every_task_has_to_vote(rule: str, voters: int) -> None:
+def test_voters_setting_determines_how_many_of_six_tasks_vote(rule: str, voters: int) -> None:
     service = quiet(3)
     service.size = 6
     for number in range(4, 7):
@@ -171,8 +178,8 @@ def test_not_every_task_has_to_vote(rule: str, voters: int) -> None:
 
 
 @pytest.mark.parametrize("leads", [True, False])
-def test_who_is_told_to_stop_takes_part_in_its_own_departure(leads: bool) -> None:
-    """As at a Spot interruption. It hands leadership over, and is removed while it still runs."""
+def test_a_stopping_voter_is_removed_while_its_task_still_runs(leads: bool) -> None:
+    """This is what happens at a Spot interruption. A leader transfers its leadership first."""
     service = quiet(3)
     reconcile(service)
     service.cluster.leader = "1" if leads else "2"
@@ -214,7 +221,7 @@ def test_without_reconcile_nothing_stays_locked() -> None:
     assert not service.locked
 
 
-# When a look between deployments starts an execution, and when it alarms people.
+# When the reconciler starts an execution, and when it sends an alert.
 
 
 def look(service: MemoryService) -> ReconcileResult:
@@ -223,8 +230,8 @@ def look(service: MemoryService) -> ReconcileResult:
 
 
 @pytest.mark.parametrize("silent", [False, True])
-def test_trouble_keeps_the_name_of_its_execution_longer_than_other_work(silent: bool) -> None:
-    """Each new execution would tell people again."""
+def test_execution_name_is_reused_for_longer_when_a_voter_is_unresponsive(silent: bool) -> None:
+    """A new name would start a new execution, which would repeat the alert."""
     service = quiet(3)
     service.cluster.nodes["3"].up = not silent
     first = look(service).started
@@ -237,9 +244,10 @@ def test_trouble_keeps_the_name_of_its_execution_longer_than_other_work(silent: 
     ("lost", "started", "needs_alert"),
     [((), False, False), (("b3",), False, True), (("b2", "b3"), True, False)],
 )
-def test_too_few_tasks_alarm_if_a_vote_is_lost_and_an_execution_tells_of_a_lost_quorum(
+def test_below_three_tasks_a_lost_voter_alerts_and_a_lost_quorum_starts_an_execution(
     lost: tuple[str, ...], started: bool, needs_alert: bool
 ) -> None:
+    """The execution then reports the lost quorum itself."""
     service = quiet(3)
     service.lock(["arn:b1", "arn:b2", "arn:b3"], POLICY.lock_minutes)
     service.size = min(2, 3 - len(lost))
@@ -249,7 +257,7 @@ def test_too_few_tasks_alarm_if_a_vote_is_lost_and_an_execution_tells_of_a_lost_
     assert (bool(found.started), found.needs_alert) == (started, needs_alert)
 
 
-def test_a_raft_that_cannot_be_worked_with_is_alarming() -> None:
+def test_an_unsupported_server_blocks_reconciliation_and_needs_an_alert() -> None:
     service = quiet(3)
     view = replace(service.raft.observe(list(service.tasks)), unsupported=("It is too old.",))
     service.raft.observe = lambda addresses: view

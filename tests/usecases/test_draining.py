@@ -1,4 +1,9 @@
-"""Before blue may stop, the handover waits for its users, but not for ever."""
+"""Tests the drain: after a handover, the hook waits a limited time for users to leave blue.
+
+An iteration's ``settle_seconds`` is the pause that follows it, and ``drained_seconds`` is the sum
+of the drain's pauses. Its ``goal`` becomes blue when the handover is reversed. The tasks b1 to b3
+are blue, and g1 to g3 are green.
+"""
 
 from __future__ import annotations
 
@@ -38,24 +43,27 @@ POLICY = Policy(
 HANDED_OVER = fleet(3, 3, voters="g1 g2 g3", leader="g1", locked="g1 g2 g3")
 
 
-def with_users(seen: ClusterObservation, **users: int | None) -> ClusterObservation:
-    """The observation with these users at these addresses. The other nodes do not tell theirs."""
-    nodes = (replace(node, connections=users.get(node.address)) for node in seen.nodes)
-    return replace(seen, nodes=tuple(nodes))
+def with_users(observation: ClusterObservation, **users: int | None) -> ClusterObservation:
+    """Set the number of connected users by address. The other nodes report no number."""
+    nodes = (replace(node, connections=users.get(node.address)) for node in observation.nodes)
+    return replace(observation, nodes=tuple(nodes))
 
 
 def turn(
-    seen: ClusterObservation,
+    observation: ClusterObservation,
     last: Iteration | None = None,
     policy: Policy = POLICY,
     *,
     stopped: bool = False,
 ) -> Iteration:
-    planned = next_iteration(ClusterState(seen, stopped), Colour.GREEN, last, None, ETCD, policy)
-    return from_json(Iteration, to_json(planned))
+    """Plan the iteration after ``last``, and pass it through JSON as the state machine does."""
+    iteration = next_iteration(
+        ClusterState(observation, stopped), Colour.GREEN, last, None, ETCD, policy
+    )
+    return from_json(Iteration, to_json(iteration))
 
 
-def test_it_waits_for_blues_users_and_counts_its_pauses() -> None:
+def test_drain_waits_for_blues_users_until_its_pauses_add_up_to_drain_minutes() -> None:
     seen = with_users(HANDED_OVER, b1=7, b2=5, g1=400)
     planned, handed_out = turn(seen), 0
     while planned.decision is IterationDecision.WAIT:
@@ -91,7 +99,7 @@ def test_the_last_pause_is_only_as_long_as_the_time_left() -> None:
         ({}, IterationDecision.DONE),
     ],
 )
-def test_the_users_that_blue_reports_are_counted(
+def test_drain_waits_only_if_blues_total_connections_exceed_the_limit(
     users: dict[str, int | None], decision: IterationDecision
 ) -> None:
     assert turn(with_users(HANDED_OVER, **users)).decision is decision
@@ -103,7 +111,7 @@ def test_users_of_an_ended_task_do_not_count() -> None:
     assert count_blue_users(seen) is None
 
 
-def test_without_a_wait_users_are_not_mentioned() -> None:
+def test_drain_has_no_message_if_it_is_disabled_or_no_node_reports_connections() -> None:
     silent = with_users(HANDED_OVER)
     assert decide_drain_wait(silent, POLICY, 0, 0) == DrainWait("", 0)
     asked_for_nothing = replace(POLICY, drain_minutes=0)
@@ -112,7 +120,7 @@ def test_without_a_wait_users_are_not_mentioned() -> None:
     )
 
 
-def test_that_time_is_up_is_said_only_if_users_are_left() -> None:
+def test_hook_timeout_is_mentioned_only_if_it_cuts_the_drain_short() -> None:
     many, few = with_users(HANDED_OVER, b1=99), with_users(HANDED_OVER, b1=1)
     assert decide_drain_wait(many, POLICY, 60, DRAIN_DEADLINE_SECONDS).text.endswith(
         "Continuing now so that the lifecycle hook does not time out."
@@ -134,13 +142,13 @@ def test_without_drain_minutes_there_is_no_wait() -> None:
     assert "user" not in planned.reason
 
 
-def test_a_single_user_is_singular() -> None:
+def test_drain_message_uses_the_singular_for_one_user() -> None:
     policy = replace(POLICY, drain_connections=0)
     assert turn(with_users(HANDED_OVER, b1=1), policy=policy).reason.startswith("1 user is still")
 
 
-def test_the_answer_is_in_time_even_with_many_drain_minutes() -> None:
-    """With slow turns the pauses alone would take longer than CodeDeploy waits."""
+def test_a_long_drain_ends_before_the_lifecycle_hook_times_out() -> None:
+    """With slow iterations, counting only the pauses would exceed CodeDeploy's timeout."""
     policy = replace(POLICY, drain_minutes=30)
     planned = turn(with_users(HANDED_OVER, b1=99), policy=policy)
     passed = 0.0
@@ -173,7 +181,7 @@ def test_locks_are_renewed_during_the_wait() -> None:
     assert again.drained_seconds == waiting.drained_seconds + DRAIN_PAUSE_SECONDS
 
 
-def test_after_a_stop_the_reason_names_the_wait() -> None:
+def test_rollback_reason_mentions_the_drain_that_a_stop_interrupted() -> None:
     seen = with_users(HANDED_OVER, b1=99)
     back = turn(seen, turn(seen), stopped=True)
     assert (back.decision, back.goal) == (IterationDecision.STEP, Colour.BLUE)
@@ -195,7 +203,7 @@ def test_after_a_stop_the_reason_names_the_wait() -> None:
     drained=st.integers(0, 150),
     last_seen=observations(),
 )
-def test_the_wait_for_users_only_delays_the_answer(
+def test_draining_delays_only_the_completion_of_a_successful_handover(
     seen: ClusterObservation,
     users: list[int | None],
     stopped: bool,
@@ -205,7 +213,8 @@ def test_the_wait_for_users_only_delays_the_answer(
     drained: int,
     last_seen: ClusterObservation,
 ) -> None:
-    """No step, no way back, no stop and no giving up comes a turn later because of the wait."""
+    """Every other iteration (a step, a reversal, a stop or a timeout) is the same with and without
+    draining."""
     told = zip(seen.nodes, users, strict=False)
     crowded = replace(seen, nodes=tuple(replace(n, connections=count) for n, count in told))
     before = ClusterState(replace(last_seen, at=seen.at - earlier), stopped=False)
@@ -241,34 +250,39 @@ def handover(service: MemoryService) -> Handover:
 def run(
     service: MemoryService, users: int, stop_after: int | None
 ) -> tuple[Iteration, list[IterationDecision]]:
-    """The state machine's loop. ``stop_after``: stop the deployment after so many turns that waited
-    for users."""
+    """Run a handover with ``users`` connected to b1, and return its last iteration and all
+    decisions.
+
+    The deployment is stopped after ``stop_after`` iterations of draining.
+    """
     machine = handover(service)
-    planned: Iteration | None = None
-    act: StepResult | None = None
-    turns: list[IterationDecision] = []
-    while planned is None or planned.decision not in (
+    iteration: Iteration | None = None
+    step_result: StepResult | None = None
+    decisions: list[IterationDecision] = []
+    while iteration is None or iteration.decision not in (
         IterationDecision.DONE,
         IterationDecision.BLOCKED,
     ):
         if (
-            turns.count(IterationDecision.WAIT) == stop_after
-            and planned
-            and planned.drained_seconds
+            decisions.count(IterationDecision.WAIT) == stop_after
+            and iteration
+            and iteration.drained_seconds
         ):
             service.stop(DEPLOYMENT)
-        look = machine.observe(DEPLOYMENT)
-        look = replace(look, cluster=with_users(look.cluster, b1=users))
-        planned = next_iteration(look, Colour.GREEN, planned, act, service.raft.dialect, POLICY)
-        turns.append(planned.decision)
-        if planned.decision is IterationDecision.STEP:
-            act = machine.act(planned, look, DEPLOYMENT)
-        service.clock.sleep(planned.settle_seconds)
-        assert len(turns) < 200
-    return planned, turns
+        state = machine.observe(DEPLOYMENT)
+        state = replace(state, cluster=with_users(state.cluster, b1=users))
+        iteration = next_iteration(
+            state, Colour.GREEN, iteration, step_result, service.raft.dialect, POLICY
+        )
+        decisions.append(iteration.decision)
+        if iteration.decision is IterationDecision.STEP:
+            step_result = machine.act(iteration, state, DEPLOYMENT)
+        service.clock.sleep(iteration.settle_seconds)
+        assert len(decisions) < 200
+    return iteration, decisions
 
 
-def test_a_handover_waits_after_the_votes_have_moved() -> None:
+def test_handover_drains_after_green_has_all_the_votes() -> None:
     service = MemoryService()
     planned, turns = run(service, users=50, stop_after=None)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
@@ -278,7 +292,7 @@ def test_a_handover_waits_after_the_votes_have_moved() -> None:
 
 
 @pytest.mark.parametrize("waits", [1, 4])
-def test_a_stop_during_the_wait_brings_the_votes_back_at_once(waits: int) -> None:
+def test_a_stop_during_the_drain_reverses_the_handover_immediately(waits: int) -> None:
     service = MemoryService()
     planned, turns = run(service, users=50, stop_after=waits)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)

@@ -1,4 +1,12 @@
-"""What an execution leaves behind when it cannot go on."""
+"""Tests the cleanup at the end of a blue/green execution, and the final check of the traffic.
+
+``MemoryService()`` has the blue voters b1 to b3 (Raft IDs 1 to 3, and b1 leads), the green tasks g1
+to g3, which aren't members yet, and the running deployment d-1 (see service.py). Its ``deeds``
+record ``stop`` for the deployment and ``resume`` for auto scaling. d-9 is an unrelated deployment.
+
+In the result of ``after_failure``, ``standing`` describes the service's state, ``touched`` means
+that the service was changed, and ``runs_on`` that the deployment may still be running.
+"""
 
 from __future__ import annotations
 
@@ -35,8 +43,8 @@ UNDO = "d-2"
 
 @dataclass
 class Stopped(MemoryService):
-    """A deployment that was stopped. ``runs``: the deployment that is under way now. ``holds``: the
-    deployment for which scaling is suspended."""
+    """A service whose active deployment is ``runs``, and whose auto scaling is suspended for the
+    deployment ``holds``."""
 
     runs: str | None = None
     holds: str | None = None
@@ -49,7 +57,7 @@ class Stopped(MemoryService):
 
 
 def ending_of(service: MemoryService, *, reconcile: bool = False) -> Finalizer:
-    """``reconcile``: the votes follow the tasks between deployments, and stay locked."""
+    """With ``reconcile``, the voters are managed between deployments and stay locked."""
     policy = Policy(reconcile=reconcile)
     observer = Observer(service, service.raft, service.clock, policy)
     locks, builds = VoteLocks(observer, service, policy), CodeBuilds(None, "", "")
@@ -59,9 +67,8 @@ def ending_of(service: MemoryService, *, reconcile: bool = False) -> Finalizer:
 @pytest.mark.parametrize(
     "progress", [DeploymentStatus.STOPPED, DeploymentStatus.FAILED, DeploymentStatus.SUCCEEDED]
 )
-def test_what_another_deployment_runs_on_is_left_alone(progress: DeploymentStatus) -> None:
-    """If another deployment runs, its locks stay, its votes do not move, its cluster is not judged,
-    and nobody is told to remove its members."""
+def test_cleanup_changes_nothing_while_another_deployment_runs(progress: DeploymentStatus) -> None:
+    """The other deployment's locks and members are neither changed nor reported as leftovers."""
     service = Stopped(runs="d-9")
     service.rollout = replace(service.rollout, progress=progress, undone_by=UNDO)
     service.raft.admit("g1", ["b1"])
@@ -84,7 +91,7 @@ def test_locks_are_kept_while_the_deployment_itself_runs() -> None:
     assert service.locked == {"b1"}
 
 
-def test_what_has_succeeded_needs_no_votes_back_however_it_was_found() -> None:
+def test_a_deployment_that_has_since_succeeded_needs_no_reverse_handover() -> None:
     service = Stopped()
     service.rollout = replace(service.rollout, progress=DeploymentStatus.SUCCEEDED)
     assert not ending_of(service).needs_votes_back(DEPLOYMENT, DeploymentStatus.RUNNING)
@@ -98,7 +105,7 @@ def test_what_has_succeeded_needs_no_votes_back_however_it_was_found() -> None:
         pytest.param(None, ["resume"], id="nothing"),
     ],
 )
-def test_scaling_goes_on_unless_another_deployment_suspends_it(
+def test_scaling_resumes_after_a_failure_unless_another_deployment_runs(
     runs: str | None, deeds: list[str]
 ) -> None:
     service = Stopped(runs=runs)
@@ -129,9 +136,11 @@ def test_scaling_goes_on_unless_another_deployment_suspends_it(
         ),
     ],
 )
-def test_what_an_execution_that_failed_left_to_others(
+def test_leftover_deployment_locks_members_or_suspended_scaling_are_detected(
     progress: DeploymentStatus, locked: bool, strangers: bool, holds: str | None, left: bool
 ) -> None:
+    """``strangers`` adds a green member, and ``left`` is whether anything still needs cleaning
+    up."""
     service = Stopped(
         runs=DEPLOYMENT if progress is DeploymentStatus.RUNNING else None, holds=holds
     )
@@ -143,20 +152,20 @@ def test_what_an_execution_that_failed_left_to_others(
     assert ending_of(service).left_behind(DEPLOYMENT) is left
 
 
-def test_an_execution_without_a_deployment_left_nothing() -> None:
+def test_an_execution_without_a_deployment_has_no_leftovers() -> None:
     service = Stopped(holds=DEPLOYMENT)
     service.lock(["arn:b1"], 120)
     assert not ending_of(service).left_behind(None)
 
 
-def test_locks_between_deployments_are_given_back_without_a_word() -> None:
+def test_locks_are_released_without_a_warning_between_deployments() -> None:
     service = Stopped()
     service.lock(["arn:b1"], 120)
     assert ending_of(service).give_back_locks(None) == ""
     assert service.locked == set()
 
 
-def test_after_a_deployment_every_vote_is_locked_and_nothing_else() -> None:
+def test_with_reconcile_cleanup_leaves_exactly_the_voters_locked() -> None:
     service = Stopped()
     service.lock(["arn:b1", "arn:g1"], 120)
     ending = ending_of(service, reconcile=True)
@@ -176,15 +185,15 @@ def test_locks_are_kept_while_no_node_returns_the_member_list(deployment: str | 
     assert service.locked == {"b1"}
 
 
-def test_locks_are_not_released_while_a_deployment_runs() -> None:
+def test_locks_are_kept_while_another_deployment_runs() -> None:
     service = Stopped(runs="d-9")
     service.lock(["arn:b1"], 120)
     assert ending_of(service).give_back_locks(None) == ""
     assert service.locked == {"b1"}
 
 
-def test_scaling_goes_on_when_a_deployment_that_nobody_follows_is_stopped() -> None:
-    """Its rollback begins at once, and nobody follows it to its end."""
+def test_a_failed_execution_stops_its_deployment_and_resumes_scaling() -> None:
+    """The rollback starts immediately, and no execution monitors it to the end."""
     service = Stopped()
 
     def stop(deployment: str) -> None:
@@ -198,7 +207,7 @@ def test_scaling_goes_on_when_a_deployment_that_nobody_follows_is_stopped() -> N
     assert service.deeds == ["stop", "resume"]
 
 
-def test_what_succeeded_a_moment_before_the_stop_is_not_said_to_be_undone() -> None:
+def test_a_deployment_that_succeeds_just_before_the_stop_is_reported_as_succeeded() -> None:
     service = Stopped()
 
     def too_late(deployment: str) -> None:
@@ -210,7 +219,7 @@ def test_what_succeeded_a_moment_before_the_stop_is_not_said_to_be_undone() -> N
     assert f"{DEPLOYMENT} had already succeeded and was not rolled back" in left.standing
 
 
-def test_without_a_rollback_scaling_goes_on_once() -> None:
+def test_scaling_resumes_once_after_a_deployment_stops_without_a_rollback() -> None:
     service = Stopped()
     service.rollout = replace(service.rollout, progress=DeploymentStatus.STOPPED)
     left = ending_of(service).after_failure("arn:one", "2026-11-22T10:00:00Z")
@@ -218,7 +227,7 @@ def test_without_a_rollback_scaling_goes_on_once() -> None:
     assert service.deeds == ["resume"]
 
 
-def test_what_cannot_be_undone_any_more_is_not_stopped_and_keeps_its_votes() -> None:
+def test_an_irreversible_deployment_is_not_stopped_or_reversed_after_its_handover() -> None:
     service = Stopped(runs=DEPLOYMENT)
     done = (DeploymentStage(HANDOVER_STAGE, StageStatus.DONE),)
     service.rollout = replace(service.rollout, stages=done, irreversible=True)
@@ -231,8 +240,8 @@ def test_what_cannot_be_undone_any_more_is_not_stopped_and_keeps_its_votes() -> 
     assert not ending.needs_votes_back(DEPLOYMENT, DeploymentStatus.RUNNING)
 
 
-def test_a_deployment_that_is_known_is_not_looked_for_again() -> None:
-    """The second look may fail, and then it would run on, and nobody be told that it exists."""
+def test_a_deployment_with_a_known_id_is_stopped_without_a_second_lookup() -> None:
+    """If that lookup failed, the deployment would keep running unreported."""
     service = Stopped(runs=DEPLOYMENT)
 
     def refused(execution: str, since: str) -> str | None:
@@ -245,8 +254,8 @@ def test_a_deployment_that_is_known_is_not_looked_for_again() -> None:
     assert (left.touched, left.runs_on, service.deeds[0]) == (True, False, "stop")
 
 
-def test_what_could_not_be_stopped_may_run_on() -> None:
-    """So its votes stay where it puts them, until the keeper has stopped it."""
+def test_a_refused_stop_is_reported_as_a_deployment_that_may_still_run() -> None:
+    """Its handover then isn't reversed until the periodic reconciler has stopped it."""
     service = Stopped(runs=DEPLOYMENT)
 
     def refused(deployment: str) -> None:
@@ -258,7 +267,7 @@ def test_what_could_not_be_stopped_may_run_on() -> None:
     assert "A cleanup step failed (ChangeRefused: not allowed)" in left.standing
 
 
-def test_the_cluster_belongs_to_the_deployment_that_took_the_place_even_after_its_end() -> None:
+def test_a_replaced_deployment_skips_cleanup_even_after_its_replacement_has_ended() -> None:
     service = Stopped()
     service.rollout = replace(service.rollout, progress=DeploymentStatus.STOPPED, replaced_by="d-9")
     assert (ending_of(service).after_rollback(DEPLOYMENT).another, service.deeds) == ("d-9", [])
@@ -281,7 +290,7 @@ def test_a_deployment_is_stopped_even_if_the_cluster_cannot_be_seen() -> None:
     assert service.deeds == ["stop", "resume"]
 
 
-# Which revision serves is measured until it is the right one, but not for ever.
+# The traffic is polled until the expected revision serves it, or until a timeout.
 
 
 ARN = "arn:aws:ecs:eu-west-1:123456789012:task-definition/app:"
@@ -289,7 +298,8 @@ ARN = "arn:aws:ecs:eu-west-1:123456789012:task-definition/app:"
 
 @dataclass
 class Balanced:
-    """A service whose green targets become healthy after some seconds."""
+    """A load balancer and clock. The green target runs app:9, and is healthy from
+    ``healthy_at``."""
 
     healthy_at: float
     time: float = 0.0
@@ -328,7 +338,9 @@ def test_targets_that_become_healthy_are_waited_for() -> None:
 
 
 @pytest.mark.parametrize(("revision", "healthy_at"), [("9", 1e9), ("7", 0)])
-def test_what_does_not_come_is_told_with_what_was_seen(revision: str, healthy_at: float) -> None:
+def test_traffic_check_times_out_with_the_expected_and_actual_routing(
+    revision: str, healthy_at: float
+) -> None:
     world = Balanced(healthy_at, time=1000)
     with pytest.raises(TrafficAstray) as caught:
         TrafficMeter(world, world, world).require(f"{ARN}{revision}")
@@ -340,7 +352,7 @@ def test_what_does_not_come_is_told_with_what_was_seen(revision: str, healthy_at
     assert seen in str(caught.value)
 
 
-def test_an_end_is_reached_whatever_cannot_be_measured() -> None:
+def test_traffic_description_reports_an_error_instead_of_raising() -> None:
     class Broken(Balanced):
         def read_target_groups(self) -> tuple[ForwardedGroup, ...]:
             raise OSError("no answer")
@@ -357,7 +369,9 @@ def test_an_end_is_reached_whatever_cannot_be_measured() -> None:
         ((ForwardedGroup("app-green", 100, ("g1",)),), "app:9 is serving all traffic"),
     ],
 )
-def test_it_is_said_in_a_sentence(leads: tuple[ForwardedGroup, ...], said: str) -> None:
+def test_traffic_description_is_capitalized_unless_it_starts_with_a_revision(
+    leads: tuple[ForwardedGroup, ...], said: str
+) -> None:
     class Leads(Balanced):
         def read_target_groups(self) -> tuple[ForwardedGroup, ...]:
             return leads

@@ -1,5 +1,9 @@
-"""Green nodes that bootstrapped clusters of their own: others vote instead, or the handover is
-reversed."""
+"""Tests handovers in which green nodes have bootstrapped separate clusters.
+
+Other green tasks become voters instead, or the handover is reversed (its ``goal`` becomes blue).
+``cluster()`` is an observation of the healthy blue voters b1 to b3, and g1, g2 and so on are green
+tasks (see tests/domain/cluster_builder.py).
+"""
 
 from __future__ import annotations
 
@@ -16,19 +20,19 @@ from tests.domain.cluster_builder import cluster
 POLICY = Policy()
 
 
-def with_founders(seen: ClusterObservation, *founders: str) -> ClusterObservation:
-    """The observation with two blue tasks locked, and these nodes in clusters of their own."""
+def with_founders(observation: ClusterObservation, *addresses: str) -> ClusterObservation:
+    """Put each of ``addresses`` in a cluster of its own, and lock two blue tasks."""
     nodes = (
         replace(node, other_cluster="formed a separate cluster")
-        if node.address in founders
+        if node.address in addresses
         else replace(node, locked_until=1e9 if node.address in ("b1", "b2") else None)
-        for node in seen.nodes
+        for node in observation.nodes
     )
-    return replace(seen, nodes=tuple(nodes))
+    return replace(observation, nodes=tuple(nodes))
 
 
 def after(seconds: float, seen: ClusterObservation) -> Iteration:
-    """The turn ``seconds`` after the first one, if nothing has moved."""
+    """Plan a second iteration ``seconds`` after the first, with the cluster unchanged."""
     first = next_iteration(
         ClusterState(seen, False), Colour.GREEN, None, None, KIND.capabilities(), POLICY
     )
@@ -38,7 +42,7 @@ def after(seconds: float, seen: ClusterObservation) -> Iteration:
     )
 
 
-def test_the_others_vote_if_they_are_enough() -> None:
+def test_a_node_in_a_separate_cluster_is_skipped_if_enough_green_tasks_remain() -> None:
     seen = with_founders(cluster(green=("g1", "g2", "g3", "g4")), "g1")
     planned = next_iteration(
         ClusterState(seen, False), Colour.GREEN, None, None, KIND.capabilities(), POLICY
@@ -47,7 +51,7 @@ def test_the_others_vote_if_they_are_enough() -> None:
     assert planned.plan.path[-1].voters == ("g2", "g3", "g4")
 
 
-def test_too_few_others_are_waited_for_and_then_it_turns_back() -> None:
+def test_handover_waits_and_then_reverses_if_too_few_green_tasks_can_join() -> None:
     seen = with_founders(cluster(green=("g1", "g2", "g3")), "g1")
     said = "Only 2 of 3 green tasks can become voters: g1 formed a separate cluster."
     early, late = after(1.0, seen), after(POLICY.settle_deadline_seconds + 1.0, seen)
@@ -56,7 +60,7 @@ def test_too_few_others_are_waited_for_and_then_it_turns_back() -> None:
     assert late.rollback_reason.endswith(said)
 
 
-def test_the_handover_turns_back_if_every_green_node_formed_its_own_cluster() -> None:
+def test_handover_is_reversed_if_every_green_node_formed_its_own_cluster() -> None:
     founders = ("g1", "g2", "g3")
     seen = with_founders(cluster(green=founders), *founders)
     late = after(POLICY.settle_deadline_seconds + 1.0, seen)
@@ -64,7 +68,7 @@ def test_the_handover_turns_back_if_every_green_node_formed_its_own_cluster() ->
     assert "No task can become a voter: g1 formed a separate cluster, " in late.rollback_reason
 
 
-def test_the_handover_turns_back_if_green_has_no_task() -> None:
+def test_handover_is_reversed_if_green_has_no_task() -> None:
     late = after(POLICY.settle_deadline_seconds + 1.0, cluster())
     assert late.goal is Colour.BLUE
     assert "Waiting for ECS to start the tasks" in late.rollback_reason

@@ -1,4 +1,8 @@
-"""What a handover looks at, and how long it tries a step."""
+"""Tests what a handover observes, where it sends a step, and how long it retries the step.
+
+``MemoryService()`` has the blue voters b1 to b3 (Raft IDs 1 to 3, and b1 leads), the green tasks g1
+to g3, which aren't members yet, and the running deployment d-1 (see service.py).
+"""
 
 from __future__ import annotations
 
@@ -25,7 +29,7 @@ from tests.usecases.service import DEPLOYMENT, MemoryService
 
 @dataclass
 class Service(MemoryService):
-    """``runs``: the deployment that is under way, if it is another one."""
+    """A service in which another deployment (``runs``) may be in progress."""
 
     runs: str | None = None
 
@@ -46,23 +50,24 @@ class Service(MemoryService):
         self.rollout = replace(self.rollout, progress=progress)
 
 
-def planned(service: MemoryService, look: ClusterState, step: Step) -> Iteration:
-    """A turn that does this step."""
-    turn = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
-    return replace(turn, plan=replace(turn.plan, step=step))
+def planned(service: MemoryService, state: ClusterState, step: Step) -> Iteration:
+    iteration = next_iteration(state, Colour.GREEN, None, None, service.raft.dialect, POLICY)
+    return replace(iteration, plan=replace(iteration.plan, step=step))
 
 
 @pytest.mark.parametrize(
     "progress", [DeploymentStatus.STOPPED, DeploymentStatus.FAILED, DeploymentStatus.SUCCEEDED]
 )
-def test_a_look_tells_whether_the_deployment_has_stopped(progress: DeploymentStatus) -> None:
+def test_observation_reports_stopped_once_the_deployment_has_ended(
+    progress: DeploymentStatus,
+) -> None:
     service = Service()
     assert not machine(service).observe(DEPLOYMENT).stopped
     service.ends(progress)
     assert machine(service).observe(DEPLOYMENT).stopped
 
 
-def test_a_look_tells_whether_the_votes_belong_to_another_deployment() -> None:
+def test_observation_reports_when_another_deployment_has_taken_over() -> None:
     service = Service()
     assert machine(service).observe(DEPLOYMENT).superseded == ""
     service.ends(DeploymentStatus.STOPPED)
@@ -71,7 +76,7 @@ def test_a_look_tells_whether_the_votes_belong_to_another_deployment() -> None:
     assert "d-9 is in progress" in machine(service).observe(DEPLOYMENT).superseded
 
 
-def test_a_look_between_deployments_tells_which_one_is_under_way() -> None:
+def test_observation_between_deployments_reports_a_newly_running_deployment() -> None:
     service = Service()
     service.ends(DeploymentStatus.SUCCEEDED)
     look = machine(service).observe(None)
@@ -97,9 +102,9 @@ class Refusing:
 
 
 def over(service: MemoryService, raft: object) -> Handover:
-    real = machine(service)
-    real._raft = raft
-    return real
+    handover = machine(service)
+    handover._raft = raft
+    return handover
 
 
 @pytest.mark.parametrize(
@@ -112,9 +117,10 @@ def over(service: MemoryService, raft: object) -> Handover:
         (StepKind.ADMIT, ChangeRefused("never"), 0),
     ],
 )
-def test_an_early_step_is_tried_again_and_a_refused_one_is_not(
+def test_transient_errors_are_retried_except_for_transfers_and_refusals_are_not(
     kind: StepKind, error: Exception, patience: float
 ) -> None:
+    """``patience`` is how many seconds the step is retried for."""
     service = Service()
     look = machine(service).observe(DEPLOYMENT)
     raft, began = Refusing(error), service.clock.now()
@@ -139,10 +145,11 @@ def test_a_step_on_a_member_needs_its_raft_id(kind: StepKind) -> None:
 @pytest.mark.parametrize(
     ("asked_before", "order"), [(0, "b4 b2 b3 b1"), (1, "b2 b3 b1 b4"), (6, "b3 b1 b4 b2")]
 )
-def test_a_step_goes_to_the_latest_leader_first_and_after_refusals_to_the_next_member(
+def test_a_step_is_sent_to_the_newest_leader_first_and_rotates_after_refusals(
     asked_before: int, order: str
 ) -> None:
-    """b2 still thinks that it leads, b1 lags, and b5 is silent."""
+    """b4 leads, b2 still thinks that it leads, b1 lags, and b5 doesn't respond. ``asked_before``
+    counts the earlier refusals, and ``says`` holds each node's leader ID and term."""
     service = Service(5)
     look = machine(service).observe(DEPLOYMENT)
     turn = planned(service, look, Step(StepKind.ADMIT, "g1", None, "arn:g1", "it is its turn"))
@@ -165,9 +172,11 @@ def test_a_step_goes_to_the_latest_leader_first_and_after_refusals_to_the_next_m
     ("before", "since", "refused"),
     [("3", "", ""), ("", "2", "b2 stopped responding")],
 )
-def test_only_a_new_silence_keeps_a_lock_even_that_of_its_own_voter(
+def test_release_is_refused_only_if_a_voter_went_down_since_the_observation(
     before: str, since: str, refused: str
 ) -> None:
+    """That includes the voter being released. ``before`` and ``since`` are the Raft IDs that go
+    down before and after the observation."""
     service = Service()
     for raft_id in before:
         service.cluster.nodes[raft_id].up = False
@@ -178,7 +187,7 @@ def test_only_a_new_silence_keeps_a_lock_even_that_of_its_own_voter(
     assert machine(service).act(turn, look, DEPLOYMENT).refused == refused
 
 
-def test_the_last_look_is_repeated_only_when_it_is_no_longer_fresh() -> None:
+def test_final_check_is_repeated_only_when_stale() -> None:
     service = Service()
     last = machine(service).final_check(DEPLOYMENT)
     service.clock.sleep(MAX_CHECK_AGE_SECONDS)
@@ -191,9 +200,11 @@ def test_the_last_look_is_repeated_only_when_it_is_no_longer_fresh() -> None:
     ("learners", "starts", "waits"),
     [(1, 0, 0), (1, 0.5, 0.5), (1, 60, LEARNER_START_SECONDS), (3, 60, 0)],
 )
-def test_an_admission_waits_a_little_for_a_learner_that_is_promoted_next(
+def test_admission_waits_briefly_for_the_learner_if_only_one_is_allowed_at_a_time(
     learners: int, starts: float, waits: float, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """That learner is promoted next. It ``starts`` after some seconds, and ``waits`` is the
+    expected delay."""
     service = Service()
     handover, observe = machine(service), service.raft.observe
     dialect = replace(service.raft.dialect, learners_at_a_time=learners)

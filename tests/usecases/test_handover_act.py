@@ -1,4 +1,9 @@
-"""A step is done only if nothing has changed since the observation, which may be minutes old."""
+"""Tests that a handover step is refused if the situation has changed since it was planned.
+
+The observation (``look``) may be minutes old. ``StepResult("")`` means that the step wasn't
+refused. ``MemoryService()`` has the blue voters b1 to b3 (Raft IDs 1 to 3, and b1 leads), the green
+tasks g1 to g3, which aren't members yet, and the running deployment d-1 (see service.py).
+"""
 
 from __future__ import annotations
 
@@ -36,19 +41,21 @@ def ends(service: Engine, progress: DeploymentStatus) -> None:
 
 
 def planned(service: Engine, deployment: str | None) -> tuple[Iteration, ClusterState]:
-    """The first step, and the look that it was planned from."""
-    look = machine(service).observe(deployment)
-    found = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
-    assert found.decision is IterationDecision.STEP
-    return found, look
+    """Return the first iteration, and the observation that it was planned from."""
+    state = machine(service).observe(deployment)
+    iteration = next_iteration(state, Colour.GREEN, None, None, service.raft.dialect, POLICY)
+    assert iteration.decision is IterationDecision.STEP
+    return iteration, state
 
 
-def act(service: Engine, step: Iteration, look: ClusterState, deployment: str | None) -> StepResult:
-    """Do the step. If it is refused, nothing may have been done."""
+def act(
+    service: Engine, iteration: Iteration, state: ClusterState, deployment: str | None
+) -> StepResult:
+    """Perform the step, and check that the locks or voters changed exactly if it wasn't refused."""
     before = (service.locked, service.voters())
-    done = machine(service).act(step, look, deployment)
-    assert ((service.locked, service.voters()) == before) is bool(done.refused)
-    return done
+    result = machine(service).act(iteration, state, deployment)
+    assert ((service.locked, service.voters()) == before) is bool(result.refused)
+    return result
 
 
 def test_a_step_is_done_if_nothing_has_changed() -> None:
@@ -56,7 +63,7 @@ def test_a_step_is_done_if_nothing_has_changed() -> None:
     assert act(service, *planned(service, DEPLOYMENT), DEPLOYMENT) == StepResult("")
 
 
-def test_without_a_step_nothing_is_done() -> None:
+def test_an_iteration_without_a_step_is_not_refused_after_a_stop() -> None:
     service = Engine()
     found, look = planned(service, DEPLOYMENT)
     ends(service, DeploymentStatus.STOPPED)
@@ -65,7 +72,7 @@ def test_without_a_step_nothing_is_done() -> None:
 
 
 @pytest.mark.parametrize("progress", [DeploymentStatus.STOPPED, DeploymentStatus.FAILED])
-def test_a_deployment_that_ended_since_the_look_refuses_the_step(
+def test_step_is_refused_if_the_deployment_ended_since_the_observation(
     progress: DeploymentStatus,
 ) -> None:
     service = Engine()
@@ -75,20 +82,20 @@ def test_a_deployment_that_ended_since_the_look_refuses_the_step(
     assert refused == f"{DEPLOYMENT} has ended since the last poll ({progress.value})"
 
 
-def test_a_deployment_that_ended_before_the_look_does_not() -> None:
+def test_step_is_performed_if_the_deployment_ended_before_the_observation() -> None:
     service = Engine()
     ends(service, DeploymentStatus.STOPPED)
     assert act(service, *planned(service, DEPLOYMENT), DEPLOYMENT) == StepResult("")
 
 
-def test_after_a_success_no_step_back_is_done() -> None:
+def test_step_is_refused_once_the_deployment_has_succeeded() -> None:
     service = Engine()
     step, look = planned(service, DEPLOYMENT)
     ends(service, DeploymentStatus.SUCCEEDED)
     assert "d-1 has already succeeded" in act(service, step, look, DEPLOYMENT).refused
 
 
-def test_another_deployment_that_began_refuses_the_step() -> None:
+def test_step_is_refused_if_another_deployment_took_or_gave_up_control() -> None:
     service = Engine()
     ends(service, DeploymentStatus.STOPPED)
     step, look = planned(service, DEPLOYMENT)
@@ -102,7 +109,7 @@ def test_another_deployment_that_began_refuses_the_step() -> None:
     )
 
 
-def test_between_deployments_one_that_began_or_ended_refuses_the_step() -> None:
+def test_reconciliation_step_is_refused_if_a_deployment_has_since_started_or_ended() -> None:
     service = Engine()
     ends(service, DeploymentStatus.SUCCEEDED)
     step, look = planned(service, None)
@@ -115,25 +122,30 @@ def test_between_deployments_one_that_began_or_ended_refuses_the_step() -> None:
 
 
 def until(service: Engine, kind: StepKind) -> tuple[Iteration, ClusterState, list[MemoryNode]]:
-    """The turn that does the first step of this kind, and the voters that it does not concern."""
-    handover, found, done = machine(service), None, None
+    """Run until a step of this kind is planned. Return its iteration, the observation, and the
+    voters other than the step's target."""
+    handover, iteration, result = machine(service), None, None
     while True:
-        look = handover.observe(DEPLOYMENT)
-        found = next_iteration(look, Colour.GREEN, found, done, service.raft.dialect, POLICY)
-        step = found.plan.step
+        state = handover.observe(DEPLOYMENT)
+        iteration = next_iteration(
+            state, Colour.GREEN, iteration, result, service.raft.dialect, POLICY
+        )
+        step = iteration.plan.step
         if step is not None and step.kind is kind:
-            rest = [one for one in service.cluster.voters() if one.address != step.address]
-            return found, look, rest
-        done = handover.act(found, look, DEPLOYMENT)
+            other_voters = [
+                voter for voter in service.cluster.voters() if voter.address != step.address
+            ]
+            return iteration, state, other_voters
+        result = handover.act(iteration, state, DEPLOYMENT)
         service.clock.sleep(1)
 
 
 @pytest.mark.parametrize("kind", [StepKind.REMOVE, StepKind.RELEASE])
 @pytest.mark.parametrize("which", range(3))
-def test_no_vote_or_lock_is_given_up_if_another_voter_fell_silent(
+def test_removal_or_release_is_refused_if_another_voter_stopped_responding(
     kind: StepKind, which: int
 ) -> None:
-    """The step was planned with one voter more, and might now be one too many."""
+    """The step was planned with one more healthy voter, and may no longer be safe."""
     service = Engine()
     step, look, rest = until(service, kind)
     rest[which].up = False
@@ -158,7 +170,7 @@ def test_a_removal_is_not_retried_after_another_voter_stops_responding() -> None
     assert "stopped responding" in act(service, step, look, DEPLOYMENT).refused
 
 
-def test_the_removed_voter_itself_may_fall_silent() -> None:
+def test_removal_proceeds_if_only_the_voter_being_removed_stops_responding() -> None:
     service = Engine()
     step, look, _ = until(service, StepKind.REMOVE)
     assert step.plan.step is not None
@@ -178,10 +190,11 @@ def test_the_removed_voter_itself_may_fall_silent() -> None:
         (StepKind.LOCK, "g1", False),
     ],
 )
-def test_a_silent_voter_is_not_given_up_if_it_answers_again(
+def test_a_voter_that_responds_again_is_not_removed_or_if_green_released(
     kind: StepKind, back: str, refused: bool
 ) -> None:
-    """A green task ends without its lock, if the deployment is rolled back. A blue one does not."""
+    """A rollback would stop an unlocked green task, but not a blue one. ``back`` is the voter that
+    recovers."""
     service = Engine()
     step, _, _ = until(service, StepKind.REMOVE)
     voter = service.cluster.at(back)
@@ -199,8 +212,10 @@ def test_a_silent_voter_is_not_given_up_if_it_answers_again(
     assert machine(service).act(step, look, DEPLOYMENT) == StepResult("")
 
 
-def test_a_voter_whose_task_has_ended_is_not_asked_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its silence would only take time."""
+def test_a_voter_whose_task_has_stopped_is_removed_without_polling_it_again(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Waiting for its response would only waste time."""
     service = Engine()
     service.lock(["arn:b1", "arn:b2"], 120)
     service.kill("b3")

@@ -1,4 +1,11 @@
-"""Whole handovers, iteration by iteration, over a cluster that follows the real rules."""
+"""Tests whole handovers, iteration by iteration, against a simulated Raft cluster.
+
+``MemoryService()`` has the blue voters b1 to b3 (Raft IDs 1 to 3, and b1 leads), the green tasks g1
+to g3, which aren't members yet, and the running deployment d-1 (see service.py). ``protect`` sets
+task protection outside quorumshift (*foreign* protection). An iteration's ``goal`` becomes blue
+when the handover is reversed, ``settle_seconds`` is the pause after it, and ``last_resort`` means
+that a stuck reverse handover has relaxed its lock and tolerance rules.
+"""
 
 from __future__ import annotations
 
@@ -37,30 +44,37 @@ Meddle = Callable[[int], None]
 def run(
     service: MemoryService,
     goal: Colour = Colour.GREEN,
-    meddle: Meddle = lambda turn: None,
+    meddle: Meddle = lambda number: None,
     policy: Policy = POLICY,
 ) -> Iteration:
-    """The state machine's loop until it is done or blocked, with the state through JSON."""
+    """Run the state machine's loop until it's done or blocked, and return the last iteration.
+
+    ``meddle`` is called with each iteration's number before it runs. The state passes through JSON.
+    """
     handover = machine(service, policy)
-    planned: Iteration | None = None
-    act: StepResult | None = None
-    for turn in range(1000):
-        meddle(turn)
-        look = handover.observe(DEPLOYMENT)
-        planned = next_iteration(look, goal, planned, act, service.raft.dialect, policy)
-        planned = from_json(Iteration, to_json(planned))
-        if planned.decision in (IterationDecision.DONE, IterationDecision.BLOCKED):
-            return planned
-        if planned.decision is IterationDecision.STEP:
-            act = handover.act(planned, look, DEPLOYMENT)
+    iteration: Iteration | None = None
+    step_result: StepResult | None = None
+    for number in range(1000):
+        meddle(number)
+        state = handover.observe(DEPLOYMENT)
+        iteration = next_iteration(
+            state, goal, iteration, step_result, service.raft.dialect, policy
+        )
+        iteration = from_json(Iteration, to_json(iteration))
+        if iteration.decision in (IterationDecision.DONE, IterationDecision.BLOCKED):
+            return iteration
+        if iteration.decision is IterationDecision.STEP:
+            step_result = handover.act(iteration, state, DEPLOYMENT)
             check_locks(service, policy)
-        service.clock.sleep(planned.settle_seconds)
-    raise AssertionError(f"no end: {planned}")
+        service.clock.sleep(iteration.settle_seconds)
+    raise AssertionError(f"no end: {iteration}")
 
 
 def check_locks(service: MemoryService, policy: Policy) -> None:
-    """Once votes are locked, a quorum must be left if every unlocked task of one colour ends. While
-    a voter is dead this is not always possible; the model check knows when."""
+    """Check that green votes only while a quorum is locked.
+
+    That isn't always possible while a voter is down, so the model check covers those cases.
+    """
     voters = service.voters()
     if not all(node.up for node in service.cluster.voters()):
         return
@@ -69,7 +83,7 @@ def check_locks(service: MemoryService, policy: Policy) -> None:
 
 
 @pytest.mark.parametrize("size", [3, 5])
-def test_the_votes_move_from_blue_to_green_and_blue_may_end(size: int) -> None:
+def test_handover_moves_all_votes_to_green_and_passes_the_final_check(size: int) -> None:
     service = MemoryService(size)
     planned = run(service)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
@@ -78,7 +92,7 @@ def test_the_votes_move_from_blue_to_green_and_blue_may_end(size: int) -> None:
 
 
 @pytest.mark.parametrize("turn", range(0, 30, 3))
-def test_a_stop_at_any_turn_brings_the_votes_back(turn: int) -> None:
+def test_a_stop_at_any_iteration_returns_the_votes_to_blue(turn: int) -> None:
     service = MemoryService()
 
     def stop(now: int) -> None:
@@ -101,11 +115,11 @@ NODES = ("b1", "b2", "b3", "g1", "g2", "g3")
 @pytest.mark.parametrize(
     "theirs", [set(some) for many in (1, 2) for some in itertools.combinations(NODES, many)]
 )
-def test_a_task_that_others_protect_takes_a_place_and_stays_protected(
+def test_foreign_protection_is_kept_and_reverses_the_handover_if_lock_slots_run_out(
     theirs: set[str], stopped: bool
 ) -> None:
-    """A blue one takes the place that a green voter needs, and so do two green ones that of
-    blue's quorum."""
+    """ECS protects at most three tasks here. One protected blue task takes a slot that a green
+    voter needs, and two protected green tasks take a slot that blue's quorum needs."""
     service = MemoryService()
     until = {address: service.clock.now() + 50_000 for address in theirs}
     for address in theirs:
@@ -130,8 +144,8 @@ def test_a_task_that_others_protect_takes_a_place_and_stays_protected(
     assert service.locked == theirs
 
 
-def test_a_single_look_at_a_foreign_lock_does_not_turn_it_back() -> None:
-    """ECS may tell the record of a lock later than the lock."""
+def test_foreign_protection_seen_in_only_one_poll_does_not_reverse_the_handover() -> None:
+    """ECS may return a lock before it returns the record that marks the lock as quorumshift's."""
     service = MemoryService()
     dialect = service.raft.dialect
     look = machine(service).observe(DEPLOYMENT)
@@ -153,10 +167,10 @@ def test_a_single_look_at_a_foreign_lock_does_not_turn_it_back() -> None:
 
 
 @pytest.mark.parametrize("goal", [Colour.GREEN, Colour.BLUE])
-def test_a_short_protection_is_waited_for_or_restored(
+def test_short_foreign_protection_is_waited_out_on_blue_and_preserved_on_green(
     goal: Colour,
 ) -> None:
-    """CodeDeploy waits for the end of every protection: of theirs, but not of ours."""
+    """CodeDeploy waits for all protection to expire, so only the foreign protection may remain."""
     service = MemoryService()
     leaving = "b1" if goal is Colour.GREEN else "g1"
     if goal is Colour.BLUE:
@@ -171,7 +185,7 @@ def test_a_short_protection_is_waited_for_or_restored(
     assert leaving not in service.voters()
 
 
-def test_without_locks_a_handover_needs_no_places_for_them() -> None:
+def test_allow_unlocked_lets_a_handover_finish_without_free_lock_slots() -> None:
     service = MemoryService()
     for address in ("b1", "b2", "b3"):
         service.protect(address, service.clock.now() + 50_000)
@@ -180,7 +194,7 @@ def test_without_locks_a_handover_needs_no_places_for_them() -> None:
     assert service.locked == {"b1", "b2", "b3"}
 
 
-def test_a_green_task_that_vanishes_before_the_point_of_no_return_turns_it_back() -> None:
+def test_losing_a_green_task_before_the_quorum_needs_green_reverses_the_handover() -> None:
     service = MemoryService()
 
     def kill(turn: int) -> None:
@@ -193,7 +207,7 @@ def test_a_green_task_that_vanishes_before_the_point_of_no_return_turns_it_back(
     assert service.voters() == {"b1", "b2", "b3"}
 
 
-def test_votes_go_back_only_after_the_deployment_has_stopped() -> None:
+def test_reverse_handover_waits_until_the_deployment_has_stopped() -> None:
     """CodeDeploy may be ending blue already. Then the deployment succeeds, and the votes stay."""
     service = MemoryService()
     run(service)
@@ -216,7 +230,7 @@ def test_votes_go_back_only_after_the_deployment_has_stopped() -> None:
     assert service.voters() == {"b1", "b2", "b3"}
 
 
-def test_locks_are_renewed_during_the_wait_for_the_stop() -> None:
+def test_locks_are_renewed_while_a_reverse_handover_waits_for_the_stop() -> None:
     service = MemoryService()
     run(service)
     for address, task in service.tasks.items():
@@ -230,7 +244,7 @@ def test_locks_are_renewed_during_the_wait_for_the_stop() -> None:
     assert found.plan.step.kind is StepKind.LOCK
 
 
-def test_a_step_that_is_refused_for_too_long_turns_it_back() -> None:
+def test_a_step_that_is_refused_for_too_long_reverses_the_handover() -> None:
     service = MemoryService()
     service.cluster.nodes["3"].since = 1e9  # never connected for long enough: etcd refuses
     planned = run(service)
@@ -238,7 +252,7 @@ def test_a_step_that_is_refused_for_too_long_turns_it_back() -> None:
     assert "too young" in planned.rollback_reason
 
 
-def test_a_way_back_that_is_blocked_waits_before_its_last_resort() -> None:
+def test_a_blocked_reverse_handover_waits_for_the_settle_deadline_before_its_last_resort() -> None:
     service = MemoryService()
     while "g1" not in service.voters():
         look = machine(service).observe(DEPLOYMENT)
@@ -254,7 +268,7 @@ def test_a_way_back_that_is_blocked_waits_before_its_last_resort() -> None:
     assert (last.decision, last.last_resort) == (IterationDecision.BLOCKED, True)
 
 
-def test_an_early_step_waits_and_costs_no_turn() -> None:
+def test_an_admission_just_after_a_reconnect_is_retried_within_the_same_iteration() -> None:
     service = MemoryService()
     handover = machine(service)
     while True:
@@ -269,8 +283,8 @@ def test_an_early_step_waits_and_costs_no_turn() -> None:
     assert planned.settle_seconds == 0
 
 
-def test_no_pause_follows_a_step_that_was_waited_for_unless_it_is_refused() -> None:
-    """After a learner that needed a minute, ten seconds were lost."""
+def test_a_step_after_a_long_wait_has_no_pause_unless_it_was_refused() -> None:
+    """The backoff from waiting, for example for a slow learner, must not delay the next step."""
     service = MemoryService()
     look, dialect = machine(service).observe(DEPLOYMENT), service.raft.dialect
     first = next_iteration(look, Colour.GREEN, None, None, dialect, POLICY)
@@ -281,7 +295,9 @@ def test_no_pause_follows_a_step_that_was_waited_for_unless_it_is_refused() -> N
     assert (again.decision, again.settle_seconds) == (IterationDecision.STEP, 3)
 
 
-def test_a_task_is_ended_by_its_id(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_end_step_stops_the_task_by_its_id_rather_than_its_arn(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     service, ended = MemoryService(), []
     monkeypatch.setattr(service, "end_task", lambda task, _: ended.append(task))
     look = machine(service).observe(DEPLOYMENT)
@@ -291,7 +307,7 @@ def test_a_task_is_ended_by_its_id(monkeypatch: pytest.MonkeyPatch) -> None:
     assert ended == ["0a1b"]
 
 
-def test_it_rests_if_the_policy_requires_it_and_then_goes_on() -> None:
+def test_handover_bakes_and_then_continues_with_bake_before_majority() -> None:
     service = MemoryService()
     policy = replace(POLICY, bake_before_majority=True, stabilisation_seconds=4)
     planned = run(service, policy=policy)
@@ -299,7 +315,7 @@ def test_it_rests_if_the_policy_requires_it_and_then_goes_on() -> None:
     assert planned.baked
 
 
-def test_a_cluster_that_never_settles_is_given_up_in_time() -> None:
+def test_handover_times_out_if_the_cluster_never_elects_a_leader() -> None:
     service = MemoryService()
     service.cluster.leader = None
     service.cluster._election_at = 1e9
@@ -312,7 +328,7 @@ def test_a_cluster_that_never_settles_is_given_up_in_time() -> None:
     assert "timed out after 40 min" in last.reason
 
 
-def test_after_many_turns_it_slows_down_to_save_its_history() -> None:
+def test_handover_adds_pauses_after_many_iterations_to_limit_its_execution_history() -> None:
     service = MemoryService()
     look = machine(service).observe(DEPLOYMENT)
     first = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
@@ -325,7 +341,7 @@ def test_after_many_turns_it_slows_down_to_save_its_history() -> None:
     assert planned.settle_seconds > 0
 
 
-def test_a_handover_that_is_started_again_goes_on_from_what_it_sees() -> None:
+def test_a_killed_handover_completes_when_it_is_started_again() -> None:
     service = MemoryService()
 
     class Killed(Exception):
@@ -341,13 +357,13 @@ def test_a_handover_that_is_started_again_goes_on_from_what_it_sees() -> None:
     assert service.voters() == {"g1", "g2", "g3"}
 
 
-def test_a_stopped_rollout_is_seen_by_the_look() -> None:
+def test_a_failed_deployment_is_observed_as_stopped() -> None:
     service = MemoryService()
     service.rollout = replace(service.rollout, progress=DeploymentStatus.FAILED)
     assert machine(service).observe(DEPLOYMENT).stopped
 
 
-def test_a_voter_that_is_silent_for_one_look_keeps_its_vote() -> None:
+def test_a_voter_that_misses_one_poll_keeps_its_vote() -> None:
     service = MemoryService()
     node = service.cluster.at("b3")
     assert node is not None
@@ -361,7 +377,7 @@ def test_a_voter_that_is_silent_for_one_look_keeps_its_vote() -> None:
     assert "b3" in voters[9], "it was taken out after one look that got no answer"
 
 
-def test_a_voter_that_stays_silent_is_removed_after_the_stabilisation_time() -> None:
+def test_a_voter_that_stays_unresponsive_is_removed_before_the_healthy_blue_voters() -> None:
     service = MemoryService()
     node = service.cluster.at("b3")
     assert node is not None
@@ -376,7 +392,7 @@ def test_a_voter_that_stays_silent_is_removed_after_the_stabilisation_time() -> 
     assert gone_with[0] >= {"b1", "b2"}, "the sick voter leaves first"
 
 
-def test_a_way_back_replaces_a_blue_voter_that_stays_silent() -> None:
+def test_reverse_handover_replaces_a_blue_voter_that_stays_unresponsive() -> None:
     service = MemoryService()
     node = service.cluster.at("b3")
     assert node is not None
@@ -396,17 +412,18 @@ def test_a_way_back_replaces_a_blue_voter_that_stays_silent() -> None:
 
 
 @pytest.mark.parametrize("green", ["4", "5", "6"])
-def test_after_the_point_of_no_return_another_node_leads_if_one_refuses(
+def test_handover_completes_even_if_one_green_node_refuses_leadership(
     green: str,
 ) -> None:
-    """There is no way back, and the same node was asked for forty minutes."""
+    """By then the quorum needs green, so another node must be tried. ``green`` is the refusing
+    node's Raft ID."""
     service = MemoryService()
     service.raft.refusing.add(f"move leadership to {green}")
     planned = run(service)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
 
 
-def test_a_leader_that_cannot_hand_over_is_ended_and_waited_for_past_the_deadline() -> None:
+def test_without_leadership_transfer_the_leader_is_stopped_and_awaited_past_the_deadline() -> None:
     """ECS may drain a task for minutes before it sends SIGTERM."""
     service = MemoryService(5)
     service.raft.dialect = NO_TRANSFER
@@ -429,7 +446,7 @@ def test_a_leader_that_cannot_hand_over_is_ended_and_waited_for_past_the_deadlin
 @pytest.mark.parametrize(
     ("dialect", "kind"), [(NO_TRANSFER, StepKind.END), (NO_LEARNERS, StepKind.ADMIT)]
 )
-def test_no_tolerance_is_spent_that_a_voter_has_used_up_since_the_look(
+def test_a_step_that_lowers_tolerance_is_refused_if_a_voter_died_since_planning(
     dialect: Capabilities, kind: StepKind
 ) -> None:
     service = MemoryService(5)
@@ -447,7 +464,7 @@ def test_no_tolerance_is_spent_that_a_voter_has_used_up_since_the_look(
     assert not service.stopping
 
 
-# How the waits between two looks are counted.
+# How the waits between two polls are counted.
 
 
 @pytest.mark.parametrize(
@@ -457,7 +474,8 @@ def test_no_tolerance_is_spent_that_a_voter_has_used_up_since_the_look(
         DeploymentObservation(0.0, 0, 3600, Deployment("d-1", DeploymentStatus.RUNNING)),
     ],
 )
-def test_only_as_many_waits_count_as_short_as_the_history_has_room_for(look: Any) -> None:
+def test_waits_cut_short_by_events_count_in_full_after_the_early_poll_limit(look: Any) -> None:
+    """Each 30 s wait ends after 1 s. The limit keeps the execution's history from overflowing."""
     for _ in range(MAX_EARLY_POLLS + 1):
         look = PollIntervals(
             poll_seconds=30, deadline_seconds=3600, seconds_saved=29

@@ -1,4 +1,4 @@
-"""Voters that share a zone are replaced at most once a day."""
+"""Tests that voters that share an Availability Zone are replaced at most once a day."""
 
 import json
 from dataclasses import replace
@@ -24,19 +24,24 @@ def hours_ago(hours):
 
 
 def started_after(*executions):
-    """The requests of what the guard starts. ``executions``: the newest first."""
+    """Run maintenance with two voters in one zone, and return the deployment requests that it
+    starts.
+
+    ``executions`` are the earlier ones as (name, status, hours ago), newest first. Maintenance
+    names its own ``due-*``.
+    """
     listed = [
         {"executionArn": f"arn:{name}", "stateMachineArn": "arn", "name": name, "status": status}
         | {"startDate": hours_ago(hours + 0.1), "stopDate": hours_ago(hours)}
         for name, status, hours in executions
     ]
-    steps = Api(
+    step_functions = Api(
         "stepfunctions",
         list_executions=lambda **asked: {"executions": [] if "statusFilter" in asked else listed},
         start_execution={"executionArn": "arn:new", "startDate": hours_ago(0)},
     )
-    seen = cluster(at=NOW)
-    nodes = [replace(node, zone=zone) for node, zone in zip(seen.nodes, "aab", strict=True)]
+    observation = cluster(at=NOW)
+    nodes = [replace(node, zone=zone) for node, zone in zip(observation.nodes, "aab", strict=True)]
     journal = SimpleNamespace(newest_first=lambda since=0: iter(()), write=lambda _: None)
     placements = [Placement(node.task, "sample", 0, unbalanced=True) for node in nodes]
     maintainer = Maintainer(
@@ -45,21 +50,23 @@ def started_after(*executions):
         tasks=SimpleNamespace(placements=lambda: placements),
         notices=journal,
         plans=journal,
-        deploys=StepFunctionsSequence(steps, "arn"),
+        deploys=StepFunctionsSequence(step_functions, "arn"),
         configured=lambda: Circumstances(enabled=True),
         notifier=None,
         sent=SimpleNamespace(was_sent=lambda _: True),
         clock=SimpleNamespace(now=lambda: NOW),
     )
     etcd = server_kind("etcd").full_capabilities
-    facts = analyse_cluster(replace(seen, nodes=tuple(nodes)), etcd, Policy())
-    maintainer.run(facts, build_redeploy_request, busy=False)
-    return [json.loads(one["input"]) for one in steps.asked("start_execution")]
+    analysis = analyse_cluster(replace(observation, nodes=tuple(nodes)), etcd, Policy())
+    maintainer.run(analysis, build_redeploy_request, busy=False)
+    return [json.loads(call["input"]) for call in step_functions.asked("start_execution")]
 
 
 @pytest.mark.parametrize("ending", ["SUCCEEDED", "FAILED"])
 @pytest.mark.parametrize("since", [(), [("release-42", "FAILED", 0.5)]], ids=["last", "earlier"])
 @pytest.mark.parametrize(("hours", "count"), [(1, 0), (23, 0), (25, 1)])
-def test_the_pause_lasts_a_day_whatever_ran_meanwhile(ending, since, hours, count):
+def test_zone_rebalancing_is_not_repeated_within_24_hours_despite_other_deployments(
+    ending, since, hours, count
+):
     requests = started_after(*since, ("due-1", ending, hours))
     assert ["same Availability Zone" in one["description"] for one in requests] == [True] * count

@@ -1,4 +1,10 @@
-"""Looking at the cluster until its health is known."""
+"""Tests how the observer polls the cluster until it can decide on its health.
+
+``wait_until_healthy`` needs one healthy poll, and ``wait_until_steady`` needs two that are the
+stabilisation time apart. ``MemoryService()`` has the blue voters b1 to b3 (Raft IDs 1 to 3, and b1
+leads), the green tasks g1 to g3, which aren't members yet, and the running deployment d-1 (see
+service.py).
+"""
 
 from __future__ import annotations
 
@@ -27,7 +33,7 @@ def observer(service: MemoryService, policy: Policy = POLICY) -> Observer:
     return Observer(service, service.raft, service.clock, policy)
 
 
-def test_a_healthy_cluster_is_looked_at_twice() -> None:
+def test_wait_until_steady_takes_the_stabilisation_time_on_a_healthy_cluster() -> None:
     service = MemoryService(green=False)
     began = service.clock.now()
     seen = observer(service).wait_until_steady(None)
@@ -37,18 +43,18 @@ def test_a_healthy_cluster_is_looked_at_twice() -> None:
 
 
 def counted(service: MemoryService) -> list[int]:
-    """Counts the looks at the service from now on."""
-    looks, roster = [0], service.roster
+    """Return a list whose only element counts the polls of the service from now on."""
+    poll_count, roster = [0], service.roster
 
     def look(deployment: str | None) -> Roster:
-        looks[0] += 1
+        poll_count[0] += 1
         return roster(deployment)
 
     service.roster = look
-    return looks
+    return poll_count
 
 
-def test_a_healthy_cluster_needs_one_look_and_no_pause() -> None:
+def test_wait_until_healthy_polls_a_healthy_cluster_once_without_pausing() -> None:
     service = MemoryService(green=False)
     looks, began = counted(service), service.clock.now()
     assert observer(service).wait_until_healthy(None).verdict.decision is Decision.PROCEED
@@ -56,7 +62,7 @@ def test_a_healthy_cluster_needs_one_look_and_no_pause() -> None:
     assert service.clock.now() - began < 0.5
 
 
-def test_judge_once_looks_once_whatever_it_sees() -> None:
+def test_judge_once_polls_only_once_even_if_a_voter_is_down() -> None:
     service = MemoryService(green=False)
     service.kill("b3")
     looks = counted(service)
@@ -65,7 +71,7 @@ def test_judge_once_looks_once_whatever_it_sees() -> None:
     assert len(seen.observation.nodes) == 3
 
 
-def test_the_deadline_includes_the_time_between_two_looks() -> None:
+def test_wait_until_steady_times_out_after_the_stabilisation_time_plus_the_deadline() -> None:
     service = MemoryService(green=False)
     service.cluster.leader = None
     service.cluster._election_at = 1e9
@@ -74,14 +80,14 @@ def test_the_deadline_includes_the_time_between_two_looks() -> None:
     assert service.clock.now() - began == pytest.approx(5 + 20, abs=1)
 
 
-def test_an_election_means_wait() -> None:
+def test_wait_until_steady_waits_for_an_election_to_finish() -> None:
     service = MemoryService(green=False)
     service.cluster.leader = None
     service.cluster._election_at = service.clock.now() + 3
     assert observer(service).wait_until_steady(None).verdict.decision is Decision.PROCEED
 
 
-def test_a_leader_lost_between_the_two_looks_starts_the_wait_again() -> None:
+def test_a_leader_change_between_polls_restarts_the_stabilisation_time() -> None:
     service = MemoryService(green=False)
     sleep = service.clock.sleep
     moved: list[bool] = []
@@ -98,7 +104,7 @@ def test_a_leader_lost_between_the_two_looks_starts_the_wait_again() -> None:
     assert service.clock.now() - began > 10
 
 
-def test_a_missing_voter_needs_a_second_look_and_not_the_deadline() -> None:
+def test_a_missing_voter_aborts_after_two_polls_without_waiting_for_the_deadline() -> None:
     service = MemoryService(green=False)
     service.kill("b3")
     looks, began = counted(service), service.clock.now()
@@ -109,7 +115,7 @@ def test_a_missing_voter_needs_a_second_look_and_not_the_deadline() -> None:
         require_healthy(seen, "nothing was deployed")
 
 
-def test_without_a_leader_it_is_unsettled_at_the_deadline() -> None:
+def test_a_leaderless_cluster_is_reported_as_unsettled_at_the_deadline() -> None:
     service = MemoryService(green=False)
     service.cluster.leader = None
     service.cluster._election_at = 1e9
@@ -119,7 +125,7 @@ def test_without_a_leader_it_is_unsettled_at_the_deadline() -> None:
         require_healthy(seen, "nothing was deployed")
 
 
-def test_a_throttled_look_is_repeated() -> None:
+def test_a_throttled_poll_is_retried() -> None:
     service = MemoryService(green=False)
     roster, left = service.roster, [2]
 
@@ -146,7 +152,7 @@ WELL, DEAD, LEADERLESS = fleet(3, 0), fleet(3, 0, silent="b3"), fleet(3, 0, lead
         ([DEAD, LEADERLESS, DEAD, WELL], Decision.PROCEED),
     ],
 )
-def test_only_two_aborts_in_a_row_count(
+def test_health_wait_aborts_only_after_two_consecutive_polls_with_a_dead_voter(
     shown: list[ClusterObservation], decision: Decision
 ) -> None:
     service = MemoryService(green=False)
@@ -156,7 +162,7 @@ def test_only_two_aborts_in_a_row_count(
     assert settling.wait_until_healthy(None).verdict.decision is decision
 
 
-def test_without_a_settle_deadline_there_is_one_look() -> None:
+def test_a_settle_deadline_of_zero_allows_only_one_poll() -> None:
     service = MemoryService(green=False)
     looks = iter([LEADERLESS])
     first = service.raft.dialect.limited_contract
@@ -165,7 +171,7 @@ def test_without_a_settle_deadline_there_is_one_look() -> None:
     assert seen.verdict.decision is Decision.WAIT
 
 
-def test_a_look_that_always_fails_ends_at_the_deadline() -> None:
+def test_a_poll_that_keeps_failing_raises_its_error_at_the_deadline() -> None:
     service = MemoryService(green=False)
     looks = [0]
 
@@ -181,14 +187,14 @@ def test_a_look_that_always_fails_ends_at_the_deadline() -> None:
     assert looks == [20 / PAUSE + 1]
 
 
-def test_a_voter_that_was_told_to_stop_is_still_ours() -> None:
+def test_a_stopping_voter_is_still_recognized_as_one_of_the_services_tasks() -> None:
     service = MemoryService(green=False)
     service.interrupt("b3")
     seen = observer(service).observe(None)
     assert ([node.stopping for node in seen.voters], seen.unknown) == ([False, False, True], ())
 
 
-def test_a_member_outside_the_service_is_asked_too() -> None:
+def test_an_external_learner_that_uses_up_the_learner_limit_is_reported() -> None:
     service = MemoryService(green=False)
     add_elsewhere(service, RaftRole.LEARNER)
     service.raft.dialect = replace(service.raft.dialect, learners_in_all=1)
@@ -199,16 +205,17 @@ def test_a_member_outside_the_service_is_asked_too() -> None:
 
 
 @pytest.mark.parametrize(("meant", "seats"), [(None, 3), (DEPLOYMENT, 5)])
-def test_only_between_deployments_more_votes_wait_after_a_scale_in(
+def test_a_recent_scale_in_delays_adding_voters_only_between_deployments(
     meant: str | None, seats: int
 ) -> None:
+    """``meant`` is the deployment being observed, and ``seats`` the desired number of voters."""
     service = MemoryService(green=False)
     roster = replace(service.roster(None), desired=6, scaled_in=0.0)
     service.roster = lambda deployment: roster
     assert observer(service, replace(POLICY, voters="odd")).observe(meant).desired_voters == seats
 
 
-def test_nobody_waits_for_a_labelled_replica(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_member_labelled_as_a_read_replica_is_not_polled(monkeypatch: pytest.MonkeyPatch) -> None:
     service, asked = MemoryService(green=False), []
     view = service.raft.observe(list(service.tasks))
     view = replace(view, members=(*view.members, RaftMember("9", "e1", RaftRole.LEARNER, True)))

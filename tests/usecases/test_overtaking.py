@@ -1,5 +1,4 @@
-"""Which deployment under way counts as another one: not the one that was asked for, and not its
-rollback."""
+"""Tests when a running deployment counts as a different one that supersedes d-1."""
 
 from __future__ import annotations
 
@@ -14,8 +13,8 @@ from tests.usecases.service import DEPLOYMENT, MemoryService
 
 @dataclass
 class Engine(MemoryService):
-    """``runs``: the deployment that is under way. ``undoes``: the deployment that it rolls back, if
-    CodeDeploy tells it."""
+    """A fake engine. ``runs`` is the active deployment, and ``undoes`` is the deployment that it
+    rolls back, if CodeDeploy reports that."""
 
     runs: str | None = None
     undoes: str | None = None
@@ -43,13 +42,15 @@ class Engine(MemoryService):
         ("d-9", "d-2", "d-8", "d-9"),
     ],
 )
-def test_a_rollback_is_known_from_either_of_its_ends(
+def test_a_deployment_and_its_own_rollback_do_not_count_as_another_deployment(
     runs: str | None, undone_by: str | None, undoes: str | None, other: str
 ) -> None:
+    """Either side may link the two: the deployment's ``undone_by``, or the rollback's
+    ``undoes``."""
     assert find_other_deployment(Engine(runs=runs, undoes=undoes), DEPLOYMENT, undone_by) == other
 
 
-def test_the_votes_of_a_stopped_deployment_belong_to_the_next_one() -> None:
+def test_a_stopped_deployment_is_superseded_by_the_next_running_deployment() -> None:
     why = why_superseded(Engine(runs="d-9"), Deployment(DEPLOYMENT, DeploymentStatus.STOPPED))
     assert (
         why

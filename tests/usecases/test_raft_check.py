@@ -1,4 +1,9 @@
-"""What ``raft check`` finds in a cluster in memory that breaks one rule at a time."""
+"""Tests ``quorumshift raft check`` against an in-memory cluster that breaks one rule at a time.
+
+``check("abc")`` passes the nodes a, b and c to the command. ``reads()`` runs the read-only checks,
+and ``changes("d")`` tries membership changes with d as the spare node. Each result is ``ok``,
+``ng`` (failed) or ``skip``. ``NOBODY`` is an ID that no member has.
+"""
 
 from __future__ import annotations
 
@@ -28,11 +33,15 @@ UNKNOWN = "members that do not exist"
 
 
 class Nodes(MemoryRaft):
-    """A settled cluster and its clock. The nodes a, b, c have the ids 1, 2, 3, and a leads. The
-    spare d starts when it is a member.
+    """A stable cluster and its clock. The nodes a, b and c have the IDs 1, 2 and 3, and a leads.
+    The spare node d gets ID 4, and starts once it's a member.
 
-    ``distort``: what becomes of each view. ``meanwhile``: what happens in each pause. ``busy``:
-    changes that are answered with not yet. ``calls``: each change, and whom it was asked of.
+    ``distort``: modifies each view of the cluster before the check reads it.
+    ``meanwhile``: runs during each pause.
+    ``busy``, ``refusing``, ``lying``: the changes that get a retryable error, are rejected, or are
+    acknowledged without being applied.
+    ``silent``: the error for each unreachable address.
+    ``calls``: each requested change, and the nodes that it was sent to, in order.
     """
 
     def __init__(self, addresses: str = "abc") -> None:
@@ -70,27 +79,29 @@ class Nodes(MemoryRaft):
         super()._through(what, via, change)
 
     def as_before(self) -> bool:
+        """Return whether the leader and the members are the same as at the start."""
         return (self.cluster.leader, self.cluster.config()) == ("1", self.cluster.log[0])
 
 
 def told(group: Group) -> list[str]:
-    return [f"{one.state} {one.name}: {one.seen}" for one in group.checks]
+    return [f"{check.state} {check.name}: {check.seen}" for check in group.checks]
 
 
 def amiss(group: Group) -> list[str]:
     return [line for line in told(group) if not line.startswith("ok")]
 
 
-def skipped(why: str, *names: str) -> list[str]:
-    return [f"skip {name}: because {why}" for name in names]
+def skipped(reason: str, *names: str) -> list[str]:
+    return [f"skip {name}: because {reason}" for name in names]
 
 
 def reporting(address: str, **changed: Any) -> Callable[[RaftView], RaftView]:
+    """Return a ``distort`` function that changes the status that ``address`` reports."""
     return lambda view: replace(
         view,
         reports={
-            at: replace(one, **changed) if at == address else one
-            for at, one in view.reports.items()
+            node_address: replace(report, **changed) if node_address == address else report
+            for node_address, report in view.reports.items()
         },
     )
 
@@ -101,7 +112,7 @@ def unconfirmed(view: RaftView) -> RaftView:
     )
 
 
-def test_a_labelled_replica_is_not_taken_for_a_task() -> None:
+def test_a_labelled_read_replica_fails_the_check_only_at_the_learner_limit() -> None:
     nodes = Nodes()
     nodes.admit("d", ["a"])
     nodes.sleep(1)
@@ -141,7 +152,9 @@ def test_reading_changes_nothing_and_counts_each_node_once() -> None:
         ),
     ],
 )
-def test_silent_nodes_are_named_with_what_helps(unworkable: tuple[str, ...], fix: str) -> None:
+def test_unreachable_nodes_fail_the_status_check_with_a_suggested_fix(
+    unworkable: tuple[str, ...], fix: str
+) -> None:
     nodes = Nodes()
     nodes.silent = {"a": "a is mute", "c": "c is mute"}
     nodes.distort = lambda view: replace(view, unsupported=unworkable)
@@ -157,14 +170,16 @@ def test_silent_nodes_are_named_with_what_helps(unworkable: tuple[str, ...], fix
         ("abc", "a", "b reports 'a' as the leader, but no member has that ID"),
     ],
 )
-def test_the_members_must_be_the_nodes_that_were_named(named: str, leader: str, seen: str) -> None:
+def test_members_check_fails_on_an_omitted_member_or_an_unknown_leader_id(
+    named: str, leader: str, seen: str
+) -> None:
     nodes = Nodes()
     nodes.distort = reporting("b", leader=leader)
     rest = skipped("the member list doesn't match the nodes that you passed", *OF_A_CLUSTER)
     assert amiss(nodes.check(named).reads()) == [f"ng members: {seen}", *rest]
 
 
-def test_nodes_that_tell_their_status_and_want_a_user_are_not_asked_for_a_change() -> None:
+def test_nodes_that_deny_access_fail_the_status_check_and_get_no_changes() -> None:
     nodes = Nodes()
     nodes.distort = lambda view: replace(view, unsupported=("Set raft.secret.",))
     assert told(nodes.check().reads())[0] == "ng status: the nodes denied access"
@@ -172,13 +187,13 @@ def test_nodes_that_tell_their_status_and_want_a_user_are_not_asked_for_a_change
     assert nodes.calls == []
 
 
-def test_without_a_member_list_the_id_of_the_leader_is_not_blamed() -> None:
+def test_a_missing_member_list_is_reported_instead_of_an_unknown_leader_id() -> None:
     nodes = Nodes()
     nodes.distort = unconfirmed
     assert amiss(nodes.check().reads())[0] == "ng member list: unknown. No list. Wait."
 
 
-def test_every_change_is_asked_of_the_leader_first_and_is_undone() -> None:
+def test_all_change_checks_pass_via_the_leader_and_restore_the_cluster() -> None:
     nodes = Nodes()
     assert told(nodes.check().changes("d")) == [
         f"ok {UNKNOWN}: removing an unknown member is a no-op, and promoting one is rejected",
@@ -201,14 +216,14 @@ def test_every_change_is_asked_of_the_leader_first_and_is_undone() -> None:
     assert nodes.as_before()
 
 
-def test_the_id_of_nobody_survives_as_a_number_in_json() -> None:
+def test_the_nonexistent_member_id_is_exact_as_a_json_float() -> None:
     nodes = Nodes()
     nodes.check().changes("")
     sent = nodes.asked[0].removeprefix("remove ")
     assert f"{float(sent):.0f}" == sent
 
 
-def test_a_cluster_that_is_not_well_is_not_changed() -> None:
+def test_change_checks_are_skipped_on_an_unhealthy_cluster() -> None:
     silent, unsure = Nodes(), Nodes()
     silent.silent, unsure.distort = {"c": "mute"}, unconfirmed
     why = "the cluster is unhealthy, so a change would be unsafe"
@@ -221,13 +236,15 @@ def test_a_cluster_that_is_not_well_is_not_changed() -> None:
     ("spare", "why"),
     [("", "you didn't pass a spare node with --spare"), ("c", "c is already a member")],
 )
-def test_only_a_node_outside_is_admitted_and_removed(spare: str, why: str) -> None:
+def test_spare_node_checks_are_skipped_if_the_spare_is_missing_or_a_member(
+    spare: str, why: str
+) -> None:
     nodes = Nodes()
     assert amiss(nodes.check().changes(spare)) == skipped(why, *OF_A_SPARE)
     assert nodes.as_before()
 
 
-def test_leadership_moves_only_from_a_leader_to_another_voter() -> None:
+def test_leadership_check_is_skipped_without_a_leader_or_a_second_voter() -> None:
     alone, leaderless = Nodes("ab"), Nodes("ab")
     alone.cluster.commit({"1": RaftRole.VOTER, "2": RaftRole.LEARNER})
     leaderless.distort = reporting("a", leader=None)
@@ -235,7 +252,7 @@ def test_leadership_moves_only_from_a_leader_to_another_voter() -> None:
         assert told(nodes.check("ab").changes(""))[1:2] == skipped(why, "leadership")
 
 
-def test_a_leader_of_an_earlier_term_does_not_count() -> None:
+def test_a_leadership_claim_from_an_earlier_term_is_ignored() -> None:
     nodes = Nodes()
     nodes.distort = reporting("c", leader="3", term=1)
     assert amiss(nodes.check("cba").changes("d")) == []
@@ -280,7 +297,9 @@ def test_a_leader_of_an_earlier_term_does_not_count() -> None:
         ("lying", "remove 4", "removal", NOT_SHOWN),
     ],
 )
-def test_a_wrong_answer_to_a_change_is_named(how: str, change: str, name: str, seen: str) -> None:
+def test_a_wrong_response_to_a_change_fails_the_corresponding_check(
+    how: str, change: str, name: str, seen: str
+) -> None:
     nodes = Nodes()
     getattr(nodes, how).add(change)
     spare = "d" if name in OF_A_SPARE else ""
@@ -288,7 +307,7 @@ def test_a_wrong_answer_to_a_change_is_named(how: str, change: str, name: str, s
     assert found == [f"ng {name}: {seen}"]
 
 
-def test_a_change_is_repeated_as_long_as_the_policy_says() -> None:
+def test_a_retryable_change_is_retried_until_the_settle_deadline() -> None:
     nodes = Nodes()
     nodes.busy, began = {"move leadership to 2"}, nodes.now()
     nodes.check().changes("")
@@ -302,7 +321,7 @@ def test_a_removal_that_works_only_the_second_time_has_failed() -> None:
     assert amiss(nodes.check().changes("d")) == [f"ng removal: {NOT_SHOWN}"]
 
 
-def test_an_admission_that_comes_through_late_is_undone_too() -> None:
+def test_an_admission_that_takes_effect_late_fails_and_is_still_undone() -> None:
     nodes = Nodes()
     nodes.lying = {"admit d"}
     nodes.meanwhile = lambda: MemoryRaft(nodes.cluster).admit("d", "a")
@@ -311,7 +330,7 @@ def test_an_admission_that_comes_through_late_is_undone_too() -> None:
     assert (nodes.asked[-1], nodes.as_before()) == ("remove 4", True)
 
 
-def test_a_list_that_is_not_confirmed_proves_nothing() -> None:
+def test_admission_and_removal_checks_fail_without_a_confirmed_member_list() -> None:
     nodes = Nodes()
     nodes.distort = lambda view: unconfirmed(view) if nodes.cluster.at("d") else view
     assert amiss(nodes.check().changes("d")) == [
@@ -337,7 +356,9 @@ def test_a_list_that_is_not_confirmed_proves_nothing() -> None:
         ({"applied_index": 3}, ""),
     ],
 )
-def test_a_new_voter_must_know_itself_and_follow_closely(report: dict[str, Any], seen: str) -> None:
+def test_promotion_check_fails_on_a_wrong_id_a_wrong_leader_or_excessive_lag(
+    report: dict[str, Any], seen: str
+) -> None:
     nodes = Nodes()
     nodes.distort = lambda view: reporting("d", **report)(reporting("a", last_index=253)(view))
     assert amiss(nodes.check().changes("d")) == ([f"ng promotion: {seen}"] if seen else [])
@@ -352,7 +373,7 @@ def test_a_new_voter_has_time_to_learn_who_leads() -> None:
 
 
 @pytest.mark.parametrize(("why", "seen"), [("", "d did not respond"), ("d is mute", "d is mute")])
-def test_a_new_voter_must_answer(why: str, seen: str) -> None:
+def test_promotion_check_fails_if_the_new_voter_does_not_respond(why: str, seen: str) -> None:
     nodes = Nodes()
     nodes.silent = {"d": why}
     nodes.distort = lambda view: replace(view, reports={at: view.reports[at] for at in "abc"})
@@ -363,8 +384,10 @@ def test_a_new_voter_must_answer(why: str, seen: str) -> None:
     ("looks", "found"),
     [(1, ["ng promotion: d reports '4' as the leader, but the leader is '1'"]), (2, [])],
 )
-def test_a_new_voter_must_still_follow_at_the_next_look(looks: int, found: list[str]) -> None:
-    """After so many looks it leaves, and leads a cluster of its own."""
+def test_promotion_check_requires_the_new_voter_to_follow_for_two_polls(
+    looks: int, found: list[str]
+) -> None:
+    """After ``looks`` polls, the new voter leaves and leads a cluster of its own."""
     nodes, seen = Nodes(), count()
 
     def left(view: RaftView) -> RaftView:
@@ -402,14 +425,14 @@ def test_a_spare_that_leads_hands_over_to_a_voter_before_it_is_removed() -> None
         ("admit d", "ng repetition: the check was interrupted"),
     ],
 )
-def test_after_an_interrupt_it_only_puts_back_what_it_changed(after: str, first: str) -> None:
+def test_an_interrupted_check_fails_and_restores_the_cluster(after: str, first: str) -> None:
     nodes = Nodes()
     found = nodes.check(stopped=lambda: after in nodes.asked).changes("d")
     assert (amiss(found)[0], nodes.as_before()) == (first, True)
 
 
 class VoteAtOnce(Nodes):
-    """An admission is answered when the node votes."""
+    """A server without learners, where an admitted node votes immediately."""
 
     def admit(self, address: str, via: Sequence[str]) -> None:
         super().admit(address, via)
@@ -417,7 +440,7 @@ class VoteAtOnce(Nodes):
         self.promote("4", via)
 
 
-def test_a_raft_is_not_asked_for_what_it_lacks() -> None:
+def test_checks_for_unsupported_learners_and_leadership_transfer_are_skipped() -> None:
     nodes = VoteAtOnce()
     nodes.dialect = NEITHER
     assert told(nodes.check().changes("d")) == [
@@ -434,11 +457,11 @@ def test_a_raft_is_not_asked_for_what_it_lacks() -> None:
     assert nodes.as_before()
 
 
-def test_a_raft_that_was_said_to_have_learners_is_found_out() -> None:
+def test_admission_check_fails_if_a_supposed_learner_votes_immediately() -> None:
     assert amiss(VoteAtOnce().check().changes("d"))[0].startswith("ng admission")
 
 
-def test_an_elected_spare_is_left_to_a_person_if_leadership_cannot_be_moved() -> None:
+def test_an_elected_spare_is_not_removed_if_leadership_cannot_be_transferred() -> None:
     class Elected(VoteAtOnce):
         def admit(self, address: str, via: Sequence[str]) -> None:
             super().admit(address, via)
@@ -475,7 +498,7 @@ def test_an_elected_spare_is_left_to_a_person_if_leadership_cannot_be_moved() ->
         ),
     ],
 )
-def test_an_api_with_gaps_is_read_as_far_as_it_goes(
+def test_an_api_with_missing_fields_still_gets_the_leader_and_voter_checks(
     distort: Callable[[RaftView], RaftView], leader: str, voters: str
 ) -> None:
     nodes, api = Nodes(), NodeApi(gaps=("no `id`", "no `term`"))

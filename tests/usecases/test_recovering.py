@@ -1,4 +1,10 @@
-"""The way back after a lost quorum, over a cluster that follows the real rules."""
+"""Tests ``quorumshift recover`` against a simulated Raft cluster that has lost its quorum.
+
+``recover(key, 900)`` carries out the plan that the operator confirmed, with 900 s left. The key is
+a snapshot's location or a Raft ID (``"2"`` for b2), and the Lambda function receives it as ``way``.
+``tasks.asked`` lists the tasks that got a restart or restore request, and ``deaf`` tasks ignore it
+(see recovery.py).
+"""
 
 from __future__ import annotations
 
@@ -29,16 +35,18 @@ CONTEXT = SimpleNamespace(get_remaining_time_in_millis=lambda: 900_000)
 
 @pytest.fixture
 def lost() -> MemoryService:
-    """Three of five voters are lost at once, and ECS starts three tasks that cannot join. One of
-    the two that are left had not got the last entry."""
+    """A service that lost three of five voters at once, and whose three new tasks can't join.
+
+    b1 and b2 survive, and b1 is missing the last log entry.
+    """
     service = quiet(5)
     reconcile(service)
-    late = service.cluster.at("b1")
-    assert late is not None
+    lagging_node = service.cluster.at("b1")
+    assert lagging_node is not None
     for address in ("b3", "b4", "b5"):
         service.kill(address)
         service.add(f"new-{address}")
-    late.applied -= 1
+    lagging_node.applied -= 1
     service.clock.sleep(3)
     assert not has_quorum(service)
     return service
@@ -52,12 +60,12 @@ def recovering(
 ) -> QuorumRecovery:
     policy = POLICY
     handover = machine(service, policy)
-    moves = Reconciler(handover, executions or Executions(), service.raft.dialect, policy)
+    reconciler = Reconciler(handover, executions or Executions(), service.raft.dialect, policy)
     observer = Observer(service, service.raft, service.clock, policy)
-    return QuorumRecovery(observer, restart, snapshots, moves, service.clock, policy)
+    return QuorumRecovery(observer, restart, snapshots, reconciler, service.clock, policy)
 
 
-def test_one_voter_starts_again_and_every_task_joins_it(lost: MemoryService) -> None:
+def test_recovery_restarts_one_voter_and_all_other_tasks_rejoin(lost: MemoryService) -> None:
     tasks, executions = MemoryRestart(lost), Executions()
     way = recovering(lost, tasks, executions)
     plan = way.plan()
@@ -73,7 +81,7 @@ def test_one_voter_starts_again_and_every_task_joins_it(lost: MemoryService) -> 
     assert way.plan().decision is RecoveryDecision.NOTHING
 
 
-def test_nothing_is_done_if_the_quorum_comes_back_between_the_two_looks(
+def test_recovery_is_cancelled_if_the_quorum_returns_before_the_restart(
     lost: MemoryService,
 ) -> None:
     tasks = MemoryRestart(lost)
@@ -102,14 +110,17 @@ def test_tasks_that_are_starting_are_waited_for(lost: MemoryService) -> None:
     assert 5 <= lost.clock.now() - began < 10
 
 
-def test_a_task_that_never_answers_may_belong_to_a_quorum(lost: MemoryService) -> None:
+def test_plan_is_to_wait_if_a_task_has_not_responded_by_the_deadline(lost: MemoryService) -> None:
+    """That task might belong to a quorum."""
     tasks = MemoryRestart(lost, starts={"new-b3": 1e9})
     deadline = lost.clock.now() + POLICY.settle_deadline_seconds
     assert recovering(lost, tasks).plan().decision is RecoveryDecision.WAIT
     assert lost.clock.now() == pytest.approx(deadline)
 
 
-def test_only_the_member_that_a_person_saw_is_started_again(lost: MemoryService) -> None:
+def test_nothing_is_restarted_if_the_confirmed_member_differs_from_the_plan(
+    lost: MemoryService,
+) -> None:
     tasks = MemoryRestart(lost)
     began = lost.clock.now()
     found = recovering(lost, tasks).recover("1", 900)
@@ -122,14 +133,14 @@ def test_a_member_that_does_not_lead_in_time_is_reported(lost: MemoryService) ->
         way.recover(way.plan().raft_id, 900)
 
 
-def test_without_the_contract_nothing_is_done(lost: MemoryService) -> None:
+def test_recovery_is_manual_without_a_recovery_port(lost: MemoryService) -> None:
     way = recovering(lost, None)
     assert way.plan().decision is RecoveryDecision.BY_HAND
     assert not way.recover("2", 900).done
     assert not way.recover("", 900).done
 
 
-def test_if_all_is_lost_a_task_starts_from_the_last_snapshot(lost: MemoryService) -> None:
+def test_latest_snapshot_is_restored_if_every_voter_is_lost(lost: MemoryService) -> None:
     """The two that were left end, too, and ECS starts others."""
     for address in ("b1", "b2"):
         lost.kill(address)
@@ -153,7 +164,7 @@ def test_if_all_is_lost_a_task_starts_from_the_last_snapshot(lost: MemoryService
     ("membership", "members"),
     [(MemberListSource.LOCAL, {"b2"}), (MemberListSource.CONFIRMED, {"b1", "b2"})],
 )
-def test_the_member_must_both_lead_and_be_alone_by_the_deadline(
+def test_recovery_times_out_unless_the_member_becomes_both_leader_and_sole_member(
     lost: MemoryService, membership: MemberListSource, members: set[str]
 ) -> None:
     tasks, before = MemoryRestart(lost, deaf=True), lost.raft.observe(list(lost.tasks))
@@ -166,7 +177,7 @@ def test_the_member_must_both_lead_and_be_alone_by_the_deadline(
     assert lost.clock.now() == pytest.approx(deadline)
 
 
-def test_a_task_that_was_told_to_stop_is_asked_for_its_data_too(lost: MemoryService) -> None:
+def test_a_stopping_task_is_also_asked_whether_it_has_data(lost: MemoryService) -> None:
     lost.interrupt("b1")
     tasks, asked = MemoryRestart(lost), set[str]()
     tasks.have_data = lambda addresses: (
@@ -177,7 +188,7 @@ def test_a_task_that_was_told_to_stop_is_asked_for_its_data_too(lost: MemoryServ
 
 
 @pytest.mark.parametrize("bucket", [False, True])
-def test_what_is_left_can_be_saved_first_if_there_is_a_bucket(
+def test_plan_offers_to_save_the_remaining_data_only_if_there_is_a_bucket(
     lost: MemoryService, bucket: bool
 ) -> None:
     way = recovering(lost, MemoryRestart(lost), snapshots=MemorySnapshots() if bucket else None)
@@ -185,7 +196,7 @@ def test_what_is_left_can_be_saved_first_if_there_is_a_bucket(
 
 
 @pytest.mark.parametrize(("event", "asked"), [({}, []), ({"way": "2"}, ["b2"])])
-def test_the_function_only_plans_unless_it_is_given_a_way(
+def test_lambda_function_only_plans_unless_the_event_has_a_confirmation_key(
     lost: MemoryService, monkeypatch: pytest.MonkeyPatch, event: dict[str, str], asked: list[str]
 ) -> None:
     tasks = MemoryRestart(lost)
@@ -197,10 +208,10 @@ def test_the_function_only_plans_unless_it_is_given_a_way(
 
 
 @pytest.mark.parametrize("answered", [0, 1, 2])
-def test_the_others_join_although_aws_misses_an_answer_after_the_restart(
+def test_reconciliation_starts_despite_a_transient_aws_error_after_the_restart(
     lost: MemoryService, monkeypatch: pytest.MonkeyPatch, answered: int
 ) -> None:
-    """``answered``: so many looks after the restart succeed before one fails."""
+    """``answered`` is the number of polls that succeed after the restart, before one fails."""
     tasks, executions = MemoryRestart(lost), Executions()
     roster, fails = lost.roster, [False] * answered + [True]
 
@@ -216,7 +227,7 @@ def test_the_others_join_although_aws_misses_an_answer_after_the_restart(
     assert (fails, len(executions.started)) == ([], 1)
 
 
-def test_aws_is_not_waited_for_beyond_the_deadline(
+def test_a_persistent_aws_error_after_the_restart_is_raised_at_the_deadline(
     lost: MemoryService, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     tasks, roster = MemoryRestart(lost), lost.roster
@@ -233,7 +244,7 @@ def test_aws_is_not_waited_for_beyond_the_deadline(
     assert lost.clock.now() == pytest.approx(deadline)
 
 
-def test_a_restore_gets_the_time_that_the_function_has_left(
+def test_restore_timeout_is_the_lambda_functions_remaining_time_minus_a_reserve(
     lost: MemoryService, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for address in ("b1", "b2"):

@@ -1,4 +1,9 @@
-"""The operator replaces a node without a deployment."""
+"""Tests ``quorumshift replace``, which replaces one node without a deployment.
+
+``build_idle_service(3)`` has the voters b1 to b3 (Raft IDs 1 to 3, and b1 leads) and no running
+deployment. Its ``size`` is the desired count (see service.py). The new task is n1. A replacement is
+``MOVING`` while in progress, ``LEFT`` once the old node has left, and ``LATE`` after its timeout.
+"""
 
 from __future__ import annotations
 
@@ -17,18 +22,18 @@ from tests.usecases.handover_runs import POLICY, Size, finish, quiet, reconcile,
 from tests.usecases.service import MemoryService
 
 
-def begin(service: MemoryService, use: NodeReplacer, address: str) -> None:
+def begin(service: MemoryService, replacer: NodeReplacer, address: str) -> None:
     size = service.size
-    use.begin(Replacement(f"arn:{address}", size, service.clock.now()))
+    replacer.begin(Replacement(f"arn:{address}", size, service.clock.now()))
 
 
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("leaves", ["b1", "b2"])  # b1 leads
-def test_one_more_task_votes_before_the_node_leaves(size: int, leaves: str) -> None:
+def test_the_new_task_votes_before_the_replaced_node_leaves(size: int, leaves: str) -> None:
     service = quiet(size)
     reconcile(service)
-    use, ecs = replacing(service)
-    begin(service, use, leaves)
+    replacer, ecs = replacing(service)
+    begin(service, replacer, leaves)
     assert service.size == size + 1
     fewest = size
 
@@ -42,59 +47,61 @@ def test_one_more_task_votes_before_the_node_leaves(size: int, leaves: str) -> N
     assert reconcile(service, meddle=watch).decision is IterationDecision.DONE
     assert leaves not in service.voters()
     assert fewest == size
-    assert finish(service, use, POLICY) is ReplacementProgress.LEFT
+    assert finish(service, replacer, POLICY) is ReplacementProgress.LEFT
     assert service.size == size
     assert set(service.tasks) == service.voters() == service.locked
     assert leaves not in service.tasks
     assert ecs.started == 1
-    assert finish(service, use, POLICY) is None
+    assert finish(service, replacer, POLICY) is None
     assert service.deeds == ["suspend", "resume"]
 
 
-def test_a_node_that_does_not_answer_leaves_too() -> None:
+def test_an_unresponsive_node_can_be_replaced() -> None:
     service = quiet(3)
     reconcile(service)
     silent = service.cluster.at("b3")
     assert silent is not None
     silent.up = False
-    use, _ = replacing(service)
-    begin(service, use, "b3")
+    replacer, _ = replacing(service)
+    begin(service, replacer, "b3")
     service.clock.sleep(POLICY.stabilisation_seconds)
     assert reconcile(service).decision is IterationDecision.DONE
-    assert finish(service, use, POLICY) is ReplacementProgress.LEFT
+    assert finish(service, replacer, POLICY) is ReplacementProgress.LEFT
     assert service.voters() == set(service.tasks) == {"b1", "b2", "n1"}
 
 
-def test_without_a_new_task_the_node_keeps_its_vote_and_the_number_comes_back() -> None:
+def test_replacement_times_out_and_restores_the_desired_count_if_no_task_starts() -> None:
     service = quiet(3)
     reconcile(service)
-    use, ecs = replacing(service)
+    replacer, ecs = replacing(service)
     ecs.starts = False
-    begin(service, use, "b2")
+    begin(service, replacer, "b2")
     reconcile(service)
-    assert finish(service, use, POLICY) is ReplacementProgress.MOVING
+    assert finish(service, replacer, POLICY) is ReplacementProgress.MOVING
     assert service.voters() == {"b1", "b2", "b3"}
     began = service.replacement
     assert began is not None
     service.replacement = replace(began, since=began.since - REPLACEMENT_TIMEOUT_SECONDS - 1)
-    assert finish(service, use, POLICY) is ReplacementProgress.LATE
+    assert finish(service, replacer, POLICY) is ReplacementProgress.LATE
     assert (service.size, service.replacement) == (3, None)
     assert service.voters() == set(service.tasks) == {"b1", "b2", "b3"}
 
 
 @pytest.mark.parametrize("shown", ["ours", "none", "another"])
-def test_whoever_follows_a_replacement_ends_only_its_own(shown: str) -> None:
+def test_following_a_replacement_clears_the_record_only_if_it_is_the_same_replacement(
+    shown: str,
+) -> None:
     service = quiet(3)
     reconcile(service)
-    use, _ = replacing(service)
-    begin(service, use, "b2")
+    replacer, _ = replacing(service)
+    begin(service, replacer, "b2")
     ours = service.replacement
     assert ours is not None
     record = {"ours": ours, "none": None, "another": replace(ours, task="arn:gone")}[shown]
 
     def follow() -> ReplacementProgress | None:
         seen = Observer(service, service.raft, service.clock, POLICY).observe(None)
-        return use.follow(ours, replace(seen, replacement=record), POLICY)
+        return replacer.follow(ours, replace(seen, replacement=record), POLICY)
 
     assert follow() is ReplacementProgress.MOVING
     service.kill("b2")
@@ -102,26 +109,26 @@ def test_whoever_follows_a_replacement_ends_only_its_own(shown: str) -> None:
     assert (service.replacement is None) is (shown == "ours")
 
 
-def test_a_number_that_somebody_else_has_changed_stays() -> None:
+def test_a_desired_count_changed_during_the_replacement_is_kept() -> None:
     service = quiet(3)
     reconcile(service)
-    use, ecs = replacing(service)
-    begin(service, use, "b2")
+    replacer, ecs = replacing(service)
+    begin(service, replacer, "b2")
     service.size = 5
     ecs.adjust()
     reconcile(service)
-    assert finish(service, use, POLICY) is ReplacementProgress.LEFT
+    assert finish(service, replacer, POLICY) is ReplacementProgress.LEFT
     assert service.size == 5
     assert "b2" not in service.tasks
 
 
-def test_scaling_rests_in_the_name_of_the_task_and_a_task_that_has_ended_is_not_stopped() -> None:
+def test_replacement_suspends_scaling_and_does_not_stop_an_already_stopped_task() -> None:
     service, scaling = quiet(3), ServiceScaling(OneTarget().api, "cluster", "sample")
     ecs = Size(service)
     ecs.stop = lambda task, reason: service.deeds.append(task)
-    use = NodeReplacer(ecs, scaling)
-    begin(service, use, "b2")
+    replacer = NodeReplacer(ecs, scaling)
+    begin(service, replacer, "b2")
     assert scaling.suspended_for() == "replace-arn:b2"
     service.kill("b2")
-    assert finish(service, use, POLICY) is ReplacementProgress.LEFT
+    assert finish(service, replacer, POLICY) is ReplacementProgress.LEFT
     assert (scaling.suspended_for(), service.deeds) == (None, [])

@@ -1,4 +1,8 @@
-"""A handover that is killed anywhere goes on from what it sees, and two at once do no harm."""
+"""Tests that a handover can be killed and restarted at any point, and that two can safely overlap.
+
+``MemoryService()`` has the blue voters b1 to b3 (Raft IDs 1 to 3, and b1 leads), the green tasks g1
+to g3, which aren't members yet, and the running deployment d-1 (see service.py).
+"""
 
 from __future__ import annotations
 
@@ -24,7 +28,7 @@ pytestmark = pytest.mark.extended
 POLICY = Policy(stabilisation_seconds=2, settle_deadline_seconds=20)
 MOST_TURNS = 300
 TURNS = 25
-"""More turns than a handover of three voters takes."""
+"""More iterations than a handover of three voters takes."""
 
 
 @dataclass
@@ -38,9 +42,9 @@ class Driver:
     last: Iteration | None = None
     """The last decision."""
     act: StepResult | None = None
-    """What came of the last step."""
+    """The result of the last step."""
     look: ClusterState | None = None
-    """The last look."""
+    """The last observation."""
 
     def __post_init__(self) -> None:
         observer = Observer(self.service, self.service.raft, self.service.clock, POLICY)
@@ -63,14 +67,14 @@ class Driver:
         )
 
     def plan(self) -> None:
-        """The states Observe and Plan, with the state through JSON."""
+        """Run the Observe and Plan states, and pass the result through JSON."""
         self.look = self.handover.observe(DEPLOYMENT)
         dialect = self.service.raft.dialect
-        planned = next_iteration(self.look, self.asked, self.last, self.act, dialect, POLICY)
-        self.last = from_json(Iteration, to_json(planned))
+        iteration = next_iteration(self.look, self.asked, self.last, self.act, dialect, POLICY)
+        self.last = from_json(Iteration, to_json(iteration))
 
     def do(self) -> None:
-        """The state Act, however old the observation is, and what must hold after it."""
+        """Run the Act state, however old the observation is, and check the invariants."""
         if (
             self.last is None
             or self.look is None
@@ -83,14 +87,14 @@ class Driver:
         check(self.service)
 
     def turn(self) -> None:
-        """One whole turn."""
+        """Run one whole iteration."""
         self.plan()
         self.do()
         assert self.last is not None
         self.service.clock.sleep(self.last.settle_seconds)
 
     def finish(self) -> Iteration:
-        """All turns to the end."""
+        """Run the remaining iterations, and return the last one."""
         for _ in range(MOST_TURNS):
             self.turn()
             if self.last is not None and self.ended:
@@ -101,8 +105,8 @@ class Driver:
 def check(service: MemoryService) -> None:
     """A quorum must be healthy, and locked as soon as green votes."""
     voters = service.cluster.voters()
-    assert sum(one.up for one in voters) >= quorum(len(voters)), "the quorum is lost"
-    addresses = {one.address for one in voters}
+    assert sum(voter.up for voter in voters) >= quorum(len(voters)), "the quorum is lost"
+    addresses = {voter.address for voter in voters}
     if any(address.startswith("g") for address in addresses):
         assert len(service.locked & addresses) >= quorum(len(voters)), "the quorum is not locked"
 
@@ -115,7 +119,7 @@ def check_done(service: MemoryService, last: Iteration) -> None:
 
 @pytest.mark.parametrize("killed", range(TURNS))
 @pytest.mark.parametrize("where", ["before the plan", "before the act", "after the act"])
-def test_killed_anywhere_and_started_again_with_the_same_input(killed: int, where: str) -> None:
+def test_a_handover_killed_at_any_point_completes_when_restarted(killed: int, where: str) -> None:
     service = MemoryService()
     first = Driver(service)
     for _ in range(killed):
@@ -128,7 +132,7 @@ def test_killed_anywhere_and_started_again_with_the_same_input(killed: int, wher
 
 
 @pytest.mark.parametrize("killed", range(TURNS))
-def test_killed_during_a_step_that_runs_on_while_it_is_resumed(killed: int) -> None:
+def test_a_resumed_handover_completes_even_if_the_killed_step_finishes_late(killed: int) -> None:
     service = MemoryService()
     first = Driver(service)
     for _ in range(killed):
@@ -137,12 +141,14 @@ def test_killed_during_a_step_that_runs_on_while_it_is_resumed(killed: int) -> N
     resumed = Driver(service, last=first.last, look=first.look)
     resumed.do()  # Act is run again with the same input
     resumed.turn()
-    first.do()  # and now the function that nobody waits for is done
+    first.do()  # the killed execution's Lambda invocation finishes late
     check_done(service, resumed.finish())
 
 
 @pytest.mark.parametrize("stopped", range(0, TURNS, 2))
-def test_a_way_back_that_is_killed_is_resumed_as_a_way_back(stopped: int) -> None:
+def test_a_killed_reverse_handover_still_returns_the_votes_to_blue_when_restarted(
+    stopped: int,
+) -> None:
     service = MemoryService()
     first = Driver(service)
     for _ in range(stopped):
@@ -155,12 +161,13 @@ def test_a_way_back_that_is_killed_is_resumed_as_a_way_back(stopped: int) -> Non
 
 
 DEEDS = ["plan one", "do one", "plan two", "do two", "kill one", "kill two", "wait"]
+"""What can happen next to the two executions, which are called ``one`` and ``two``."""
 
 
 @pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(deeds=st.lists(st.sampled_from(DEEDS), max_size=120))
-def test_two_handovers_at_once_do_no_harm(deeds: list[str]) -> None:
+def test_two_interleaved_handovers_keep_the_quorum_healthy_and_locked(deeds: list[str]) -> None:
     service = MemoryService()
     drivers = {"one": Driver(service), "two": Driver(service)}
     for deed in deeds:

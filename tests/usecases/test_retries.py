@@ -1,4 +1,7 @@
-"""A call that AWS does not answer is tried again while there is time."""
+"""Tests ``RetryBudget``, which retries transient errors while the Lambda invocation has time left.
+
+The fake clock starts at 1000 s.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,8 @@ class Context:
 
 @dataclass
 class Silent:
-    """A call that gets no answer for the first ``tries``."""
+    """A call that raises a transient error for the first ``tries`` attempts. ``asked`` counts them
+    all."""
 
     tries: int
     asked: int = 0
@@ -35,20 +39,20 @@ class Silent:
         return "done"
 
 
-def test_it_lasts_as_long_as_the_invocation_but_for_a_reserve() -> None:
+def test_retry_budget_is_the_invocations_remaining_time_minus_a_reserve() -> None:
     assert (
         RetryBudget.from_lambda_context(Context(900), Clock()).until == 1000 + 900 - RESERVE_SECONDS
     )
 
 
-def test_without_an_invocation_there_is_one_try() -> None:
+def test_a_call_is_not_retried_without_a_lambda_context() -> None:
     clock, silent = Clock(), Silent(9)
     with pytest.raises(Transient, match="try 1"):
         RetryBudget.from_lambda_context(None, clock).call(silent)
     assert (silent.asked, clock.time) == (1, 1000)
 
 
-def test_it_is_tried_again_after_a_pause_until_it_is_answered(
+def test_a_transient_error_is_logged_and_retried_after_a_pause(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     clock, silent = Clock(), Silent(3)
@@ -58,14 +62,14 @@ def test_it_is_tried_again_after_a_pause_until_it_is_answered(
 
 
 @pytest.mark.parametrize(("seconds", "tries"), [(0, 1), (10, 1), (11, 2), (30, 3), (31, 4)])
-def test_no_try_begins_when_its_time_is_over(seconds: float, tries: int) -> None:
+def test_no_retry_starts_at_or_after_the_deadline(seconds: float, tries: int) -> None:
     clock, silent = Clock(), Silent(99)
     with pytest.raises(Transient, match=f"try {tries}"):
         RetryBudget(clock, until=1000 + seconds).call(silent)
     assert silent.asked == tries
 
 
-def test_what_was_answered_with_no_is_not_tried_again() -> None:
+def test_a_refused_change_is_not_retried() -> None:
     asked = []
 
     def refused() -> None:

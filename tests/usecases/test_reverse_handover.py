@@ -1,5 +1,12 @@
-"""The reverse handover when something stays wrong: tasks are missing, voters stay unreachable,
-steps are refused for good or are never done."""
+"""Tests the reverse handover under lasting faults: missing tasks, unreachable voters and failed
+steps.
+
+The tasks b1 to b3 are blue, and g1 to g3 are green. A ``cut`` node responds to clients but not to
+its peers, and a ``deaf`` node accepts no connections from its peers. At an address in ``still``, an
+admitted node doesn't start. The cluster rejects the changes in ``refusing``, and acknowledges those
+in ``lying`` without applying them. The *last resort* is the relaxed policy of a reverse handover
+that has been stuck for too long.
+"""
 
 from __future__ import annotations
 
@@ -31,13 +38,16 @@ from tests.usecases.service import DEPLOYMENT, MemoryService
 
 Meddle = Callable[[Iteration | None], None]
 TURNS = 400
-"""More turns than the longest wait has, with pauses of up to ten seconds."""
+"""More iterations than the longest wait takes, with pauses of up to ten seconds."""
 
 
 class Back:
-    """A handover that is stopped when these nodes vote, and its way back.
+    """Runs a handover until exactly ``voters`` vote, and stops the deployment. ``run`` then
+    reverses it.
 
-    ``fewest``: the lowest number of healthy voters. ``told``: how often people were told.
+    ``fewest``: the lowest number of healthy voters so far.
+    ``told``: the number of alerts sent.
+    ``took``: the seconds since the reverse handover began.
     """
 
     def __init__(self, voters: str, *, size: int = 3) -> None:
@@ -58,7 +68,7 @@ class Back:
         return node
 
     def healthy(self) -> int:
-        return sum(one.up for one in self.service.cluster.voters())
+        return sum(voter.up for voter in self.service.cluster.voters())
 
     def freeze(self, address: str) -> None:
         """The node never answers again, not even if it is admitted once more."""
@@ -72,18 +82,22 @@ class Back:
         self.service.tasks[address] = task
 
     def turn(self, goal: Colour = Colour.BLUE) -> Iteration:
+        """Run one iteration."""
         service, handover = self.service, machine(self.service)
-        look = handover.observe(DEPLOYMENT)
-        planned = next_iteration(look, goal, self.planned, self.act, service.raft.dialect, POLICY)
-        self.planned = planned = from_json(Iteration, to_json(planned))
-        self.told += planned.notify
-        if planned.decision is IterationDecision.STEP:
-            self.act = handover.act(planned, look, DEPLOYMENT)
-        service.clock.sleep(planned.settle_seconds)
-        return planned
+        state = handover.observe(DEPLOYMENT)
+        iteration = next_iteration(
+            state, goal, self.planned, self.act, service.raft.dialect, POLICY
+        )
+        self.planned = iteration = from_json(Iteration, to_json(iteration))
+        self.told += iteration.notify
+        if iteration.decision is IterationDecision.STEP:
+            self.act = handover.act(iteration, state, DEPLOYMENT)
+        service.clock.sleep(iteration.settle_seconds)
+        return iteration
 
     def run(self, meddle: Meddle = lambda planned: None) -> Iteration:
-        """All turns to the end. No step may leave fewer healthy voters than the minimum."""
+        """Run to the end, calling ``meddle`` before each iteration. No step may take the number of
+        healthy voters below the minimum."""
         service = self.service
         self.began = service.clock.now()
         for _ in range(TURNS):
@@ -102,7 +116,7 @@ class Back:
 
 
 @pytest.mark.parametrize("missing", ["b2", "b2 b3"])
-def test_missing_tasks_are_waited_for_with_the_minimum_of_voters(missing: str) -> None:
+def test_reverse_handover_waits_for_missing_blue_tasks_and_alerts_once(missing: str) -> None:
     back = Back("b1 g1 g2 g3") if " " in missing else Back("b1 b3 g1 g2")
     gone = [address for address in ("b1", "b2", "b3") if address not in back.service.voters()]
     for address in gone:
@@ -123,7 +137,7 @@ def test_missing_tasks_are_waited_for_with_the_minimum_of_voters(missing: str) -
     assert back.took < 360
 
 
-def test_if_tasks_never_come_it_says_so_and_keeps_all_voters() -> None:
+def test_reverse_handover_times_out_with_three_voters_if_a_task_never_starts() -> None:
     back = Back("b1 b3 g1 g2")
     back.service.kill("b2")
     planned = back.run()
@@ -160,7 +174,7 @@ def test_a_removed_voter_without_a_replacement_is_not_admitted_again() -> None:
     assert "Stop that task" in planned.reason
 
 
-def test_a_voter_that_answers_only_clients_is_replaced_too() -> None:
+def test_a_voter_cut_off_from_its_peers_is_replaced() -> None:
     back = Back("b1 b3 g1 g2")
     node = back.node("b3")
     node.up, node.cut = False, True
@@ -184,7 +198,7 @@ def test_a_voter_that_answers_only_clients_is_replaced_too() -> None:
         ("b1 g1 g2 g3", "g1"),
     ],
 )
-def test_an_unreachable_green_node_does_not_block_the_way_back(voters: str, deaf: str) -> None:
+def test_an_unreachable_green_node_does_not_block_the_reversal(voters: str, deaf: str) -> None:
     back = Back(voters)
     back.node(deaf).deaf = True
     planned = back.run()
@@ -194,7 +208,7 @@ def test_an_unreachable_green_node_does_not_block_the_way_back(voters: str, deaf
 
 
 @pytest.mark.parametrize("how", ["refusing", "lying"])
-def test_a_step_that_is_never_done_is_named_and_given_up(how: str) -> None:
+def test_reverse_handover_times_out_and_reports_a_step_that_never_succeeds(how: str) -> None:
     back = Back("b1 b2 b3 g1")
     what = f"remove {back.node('g1').raft_id}"
     getattr(back.service.raft, how).add(what)
@@ -206,8 +220,8 @@ def test_a_step_that_is_never_done_is_named_and_given_up(how: str) -> None:
 
 
 @pytest.mark.parametrize("how", ["refusing", "lying"])
-def test_another_node_leads_if_the_first_choice_never_does(how: str) -> None:
-    """The first choice never becomes the leader."""
+def test_leadership_goes_to_another_node_if_the_first_transfer_fails(how: str) -> None:
+    """A run without faults (``usual``) shows which transfer is tried first."""
     usual, back = Back("b1 g1 g2 g3"), Back("b1 g1 g2 g3")
     usual.run()
     *_, first = (one for one in usual.service.raft.asked if one.startswith("move leadership"))
@@ -217,7 +231,7 @@ def test_another_node_leads_if_the_first_choice_never_does(how: str) -> None:
     assert back.took < 60
 
 
-def test_on_the_way_forward_a_step_that_is_never_done_turns_back() -> None:
+def test_a_forward_handover_is_reversed_if_a_step_never_takes_effect() -> None:
     service = MemoryService()
     service.raft.lying.add("admit g1")
     back = Back.__new__(Back)
@@ -231,10 +245,10 @@ def test_on_the_way_forward_a_step_that_is_never_done_turns_back() -> None:
     assert "has not taken effect" in planned.rollback_reason
 
 
-def test_a_voter_that_is_silent_for_a_moment_keeps_its_vote_in_the_last_resort() -> None:
+def test_a_briefly_unresponsive_voter_keeps_its_vote_in_the_last_resort() -> None:
     """The last resort replaces only voters that stay unreachable."""
     back = Back("b1 b3 g1 g2")
-    back.service.still.add("b2")  # it learns nothing, for a long time
+    back.service.still.add("b2")  # b2 can't rejoin, so the handover is stuck
     blinked = back.node("b3")
 
     def blink(planned: Iteration | None) -> None:
@@ -249,7 +263,7 @@ def test_a_voter_that_is_silent_for_a_moment_keeps_its_vote_in_the_last_resort()
     assert f"remove {blinked.raft_id}" not in back.service.raft.asked
 
 
-def test_the_memory_can_be_read_from_newer_and_older_payloads() -> None:
+def test_an_iteration_is_read_from_json_with_missing_or_unknown_keys() -> None:
     back = Back("b1 b3 g1")
     planned = back.turn()
     data = to_json(planned)
@@ -258,7 +272,7 @@ def test_the_memory_can_be_read_from_newer_and_older_payloads() -> None:
     assert replace(older, memory=planned.memory) == planned
 
 
-def test_a_voter_is_silent_only_after_the_settle_deadline() -> None:
+def test_a_voter_counts_as_long_unhealthy_only_after_the_settle_deadline() -> None:
     unhealthy = (
         UnhealthyMember("b1", "t1", votes=True, since=0.0),
         UnhealthyMember("b2", "t2", votes=True, since=5.0),
@@ -269,14 +283,14 @@ def test_a_voter_is_silent_only_after_the_settle_deadline() -> None:
     assert replace(memory, at=6.0).list_newly_unhealthy_voters(POLICY) == ["b2"]
 
 
-# Defects that the reverse handover once had, put in again: its tests must find each of them.
+# Each planted bug is paired with the test above that must fail because of it.
 
 
 Patch = pytest.MonkeyPatch
 BUGS: dict[str, tuple[Callable[[Patch], object], Callable[[], object]]] = {
     "the last resort asks for the quorum alone": (
         lambda patch: patch.setattr(goal, "last_resort_policy", _quorum_alone),
-        tests.test_if_tasks_never_come_it_says_so_and_keeps_all_voters,
+        tests.test_reverse_handover_times_out_with_three_voters_if_a_task_never_starts,
     ),
     "whoever was taken out is admitted again": (
         lambda patch: patch.setattr(goal, "find_excluded_nodes", lambda *_: frozenset()),
@@ -284,25 +298,25 @@ BUGS: dict[str, tuple[Callable[[Patch], object], Callable[[], object]]] = {
     ),
     "who answers is not silent": (
         lambda patch: patch.setattr(Memory, "find_long_unhealthy_voters", lambda *_: frozenset()),
-        tests.test_a_voter_that_answers_only_clients_is_replaced_too,
+        tests.test_a_voter_cut_off_from_its_peers_is_replaced,
     ),
     "what is refused is tried for ever": (
         lambda patch: patch.setattr(Memory, "find_persistent_refusals", lambda *_: frozenset()),
-        lambda: tests.test_an_unreachable_green_node_does_not_block_the_way_back(
+        lambda: tests.test_an_unreachable_green_node_does_not_block_the_reversal(
             "b1 b3 g1 g2", "g2"
         ),
     ),
     "only the leader is ever asked": (
         lambda patch: patch.setattr(turns, "_count_unavoidable_refusals", lambda *_: 0),
-        lambda: tests.test_an_unreachable_green_node_does_not_block_the_way_back("b1 b3 g1", "g1"),
+        lambda: tests.test_an_unreachable_green_node_does_not_block_the_reversal("b1 b3 g1", "g1"),
     ),
     "what is answered as done is done": (
         lambda patch: patch.setattr(standstill, "is_step_done", lambda *_: None),
-        lambda: tests.test_another_node_leads_if_the_first_choice_never_does("lying"),
+        lambda: tests.test_leadership_goes_to_another_node_if_the_first_transfer_fails("lying"),
     ),
     "nobody is told": (
         lambda patch: patch.setattr(turns, "_is_rollback_stuck", lambda *_: False),
-        lambda: tests.test_missing_tasks_are_waited_for_with_the_minimum_of_voters("b2"),
+        lambda: tests.test_reverse_handover_waits_for_missing_blue_tasks_and_alerts_once("b2"),
     ),
 }
 
@@ -313,7 +327,7 @@ def _quorum_alone(policy: Policy, **_: Any) -> Policy:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", BUGS)
-def test_a_planted_defect_is_found(name: str, monkeypatch: Patch) -> None:
+def test_each_planted_bug_makes_its_test_fail(name: str, monkeypatch: Patch) -> None:
     plant, test = BUGS[name]
     plant(monkeypatch)
     with pytest.raises(AssertionError):

@@ -1,4 +1,9 @@
-"""Which revision and which image a request means, with the real adapters on moto."""
+"""Tests which revision and image a request deploys, using the real adapters on moto.
+
+The service starts on ``app:1``, whose tag ``latest`` points to the digest ``account.old``. ``push``
+moves that tag, ``account.runs`` is the serving digest, and ``account.live`` is the serving revision
+(see revision_account.py).
+"""
 
 from __future__ import annotations
 
@@ -18,9 +23,9 @@ from tests.usecases.revision_account import OWN, Account
 @pytest.fixture
 def account(monkeypatch):
     with mock_aws():
-        found = Account()
-        monkeypatch.setattr(register_task_definition, "wiring", lambda: found)
-        yield found
+        fake_account = Account()
+        monkeypatch.setattr(register_task_definition, "wiring", lambda: fake_account)
+        yield fake_account
 
 
 @pytest.mark.parametrize("forward", [{"image": "latest"}, {}])
@@ -30,24 +35,24 @@ def account(monkeypatch):
 def test_a_rollback_gets_the_digest_that_served(account, forward, back):
     new = account.push("new")
     account.deploy(**forward)
-    account.deploy()  # as the canary does
+    account.deploy()  # redeploy the current revision, as a scheduled deployment does
     assert account.runs == new
     assert "no longer points to the image that app:1 ran" in account.deploy(**back).warns
     assert account.runs == account.old
 
 
-def test_the_canary_does_not_deploy_an_image_that_was_only_pushed(account):
+def test_a_scheduled_deployment_refuses_an_image_that_was_pushed_but_never_deployed(account):
     account.deploy(initiator="schedule")
     new = account.push("new")
     with pytest.raises(InvalidRequest, match="canary would roll out an image that has never been"):
         account.deploy(initiator="schedule")
     assert account.runs == account.old
-    account.deploy()  # as it advises
+    account.deploy()  # a manual deployment, as the error recommends
     account.deploy(initiator="schedule")
     assert account.runs == new
 
 
-def test_a_tag_that_has_not_moved_needs_no_copy(account):
+def test_rollback_reuses_the_revision_if_its_tag_has_not_moved(account):
     account.deploy(taskDefinition=account.register(f"{OWN}@{account.old}", cpu=1))
     back = account.deploy(taskDefinition="previous")
     assert back.to == "app:1"
@@ -59,7 +64,7 @@ def test_an_immutable_tag_gets_no_warning(account):
     assert account.deploy().warns == ""
 
 
-def test_deploying_a_moved_tag_says_so_and_can_be_irreversible(account):
+def test_deploying_a_moved_tag_warns_and_can_be_irreversible(account):
     new = account.push("new")
     assert (
         f"ran {account.old}, but this deployment uses {new}"
@@ -77,7 +82,7 @@ def test_a_rollback_is_refused_if_the_image_that_served_has_expired(account):
         account.deploy(taskDefinition="previous")
 
 
-def test_without_a_record_a_rollback_that_changes_nothing_is_refused(account):
+def test_rollback_to_a_moved_tag_is_refused_if_the_old_digest_was_not_recorded(account):
     account.push("new")
     account.deploy(image="latest")
     account.deployed[:] = [SuccessfulDeployment(2, 1)]
@@ -96,7 +101,7 @@ def test_a_deregistered_revision_is_copied(account, name):
     assert account.definitions.contents(account.live) == account.definitions.contents(first)
 
 
-def test_no_copy_gets_past_an_irreversible_deployment(account):
+def test_a_deregistered_revision_from_before_an_irreversible_deployment_is_refused(account):
     first = account.live
     account.push("new")
     account.deploy(image="latest", irreversible=True)
@@ -106,7 +111,7 @@ def test_no_copy_gets_past_an_irreversible_deployment(account):
             account.deploy(taskDefinition="app:1", **request)
 
 
-def test_a_newer_revision_is_named_unless_only_its_image_differs(account):
+def test_deployment_warns_of_a_newer_revision_unless_only_its_image_differs(account):
     account.register(f"{OWN}:latest", environment=[{"name": "NEW", "value": "secret"}])
     account.register(f"{OWN}:rolled-back")
     warns = account.deploy(image="latest").warns
@@ -116,7 +121,7 @@ def test_a_newer_revision_is_named_unless_only_its_image_differs(account):
 
 
 @pytest.mark.parametrize("key", ["skipSnapshot", "asServed"])
-def test_a_revision_with_another_image_is_no_rollback(key):
+def test_rollback_only_options_cannot_be_combined_with_an_image(key):
     with pytest.raises(InvalidRequest, match=f"{key} and image"):
         parse_request({"taskDefinition": "app:1", "image": "v2", key: True}, "config")
 
@@ -130,7 +135,7 @@ def test_a_revision_with_another_image_is_no_rollback(key):
         ("MUTABLE_WITH_EXCLUSION", "v1"),
     ],
 )
-def test_which_tags_can_move(mutability, moves):
+def test_tag_mutability_follows_the_repository_setting_and_its_exclusions(mutability, moves):
     assert [
         tag for tag in ("latest", "v1") if is_mutable(tag, mutability, ["lat*"])
     ] == moves.split()
@@ -151,13 +156,15 @@ def test_which_tags_can_move(mutability, moves):
         ),
     ],
 )
-def test_a_file_that_ecs_would_not_take_is_refused(account, file, says):
+def test_an_invalid_task_definition_file_is_rejected_without_printing_its_values(
+    account, file, says
+):
     with pytest.raises(InvalidRequest, match=says) as refused:
         account.definitions.validate_file(file, "app.json")
     assert "hidden" not in str(refused.value)
 
 
-def test_a_file_is_registered_once(account):
+def test_registering_the_same_file_twice_creates_one_revision(account):
     file = {"family": "app", "containerDefinitions": [{"name": "app", "image": "x", "memory": 64}]}
     file["networkMode"] = "awsvpc"
     assert account.definitions.register_file(file).endswith("/app:2")
@@ -165,13 +172,13 @@ def test_a_file_is_registered_once(account):
 
 
 def choose(account, **request):
-    """As the rolling engine does, with Docker Hub's official images allowed."""
+    """Choose a revision as the rolling engine does, with Docker Hub's official images allowed."""
     images = EcrImages(account.ecr, OWN, ("docker.io/library/*",), any_tag=True)
     return RevisionChooser(account.definitions, images).choose(parse_request(request, "config"))
 
 
 @pytest.mark.parametrize("image", ["zookeeper:3.9.3", "zookeeper", "app:3"])
-def test_a_tag_from_elsewhere_is_deployed_again_and_rolled_back_to(account, image):
+def test_a_docker_hub_tag_can_be_redeployed_and_rolled_back_to(account, image):
     old, account.live = account.register(image), account.register("zookeeper:3.9.4")
     account.deployed.append(SuccessfulDeployment(3, 2, False, ""))
     assert not choose(account).needs_copy
@@ -183,23 +190,24 @@ def test_a_tag_from_elsewhere_is_deployed_again_and_rolled_back_to(account, imag
 
 
 @pytest.mark.parametrize("image", ["vault:1.21.4", f"docker.io/library/vault:1@sha256:{'a' * 64}"])
-def test_an_image_from_elsewhere_keeps_its_tag(account, image):
+def test_a_docker_hub_image_keeps_its_tag(account, image):
     assert choose(account, image=image).image == image
 
 
-def test_a_tag_needs_an_allowed_repository_too(account):
+def test_a_tagged_image_from_a_disallowed_repository_is_rejected(account):
     for image in ("hashicorp/vault:1.21.4", "ghcr.io/library/vault:1.21.4"):
         with pytest.raises(InvalidRequest, match="repository"):
             choose(account, image=image)
 
 
-def test_the_service_s_own_repository_goes_before_its_namesake_on_docker_hub(account):
+def test_the_services_ecr_repository_takes_precedence_over_docker_hub(account):
     assert choose(account, image="app:old").image == f"{OWN}@{account.old}"
     account.ecr.delete_repository(repositoryName="app", force=True)
     assert choose(account, image="app:old").image == "app:old"
 
 
 def test_a_retirement_keeps_the_serving_image_when_its_tag_has_moved(account):
+    """A redeployment for an AWS task retirement has the initiator ``AWS``."""
     account.push("unreleased")
     account.deploy(initiator="AWS")
     assert account.runs == account.old

@@ -1,4 +1,11 @@
-"""Applying the stack's settings must keep the service's image and the team's own settings."""
+"""Tests ``deploy --apply-settings``, which must keep the serving image and the team's own settings.
+
+``update_stack("v3", LEVEL="debug")`` registers a revision with that ``image_tag`` and environment,
+as a stack update does. Its settings are *pending* until they're deployed. ``register`` adds a
+revision outside the stack, ``release`` pushes and deploys an image, and ``update_service`` is
+CloudFormation updating the ECS service. ``account.live`` is the serving revision, ``account.runs``
+its digest, and ``account.old`` the initial digest (see revision_account.py).
+"""
 
 import re
 from unittest.mock import Mock
@@ -45,7 +52,7 @@ def test_settings_can_be_applied_with_a_new_image(account):
     assert account.variables == {"LEVEL": "debug"}
 
 
-def test_a_deployment_that_omits_pending_settings_names_the_command(account):
+def test_a_deployment_that_omits_pending_settings_suggests_apply_settings(account):
     account.update_stack(LEVEL="debug")
     assert "run `quorumshift deploy --apply-settings`" in account.deploy(image="old").warns
 
@@ -73,7 +80,7 @@ def test_applying_settings_does_not_follow_a_moved_tag(account):
 
 
 @pytest.mark.parametrize("then", [{"image": "v2"}, {"taskDefinition": "previous"}])
-def test_a_changed_image_tag_counts_once(account, then):
+def test_a_changed_image_tag_is_applied_once_and_not_again_with_later_settings(account, then):
     v2, v3 = account.release("v2"), account.push("v3")
     account.update_stack("v3")
     assert "changed image_tag" in account.pending
@@ -123,20 +130,22 @@ def test_apply_settings_is_refused_without_a_stack_revision(account):
         account.deploy(applySettings=True)
 
 
-def test_apply_settings_cannot_name_a_revision(account):
+def test_apply_settings_cannot_be_combined_with_a_task_definition(account):
     with pytest.raises(InvalidRequest, match="cannot be used together"):
         account.deploy(applySettings=True, taskDefinition="app:1")
 
 
 @pytest.mark.parametrize(("tag", "warns"), [("old", True), ("v2", True), ("v3", False)])
-def test_a_foreign_revision_warns_only_about_a_replaced_image(account, tag, warns):
+def test_a_revision_from_outside_the_stack_warns_only_if_it_restores_an_older_image(
+    account, tag, warns
+):
     account.release("v2")
     account.release("v3")
     result = account.deploy(taskDefinition=account.register(f"{OWN}:{tag}", cpu=1))
     assert ("returns to the image" in result.warns) is warns
 
 
-def test_a_new_revision_does_not_get_an_old_image_past_an_irreversible_deployment(account):
+def test_a_new_revision_with_an_image_from_before_an_irreversible_deployment_is_refused(account):
     account.release("v2", irreversible=True)
     account.release("v3")
     account.deploy(taskDefinition=account.register(f"{OWN}:v2", cpu=1))
@@ -216,7 +225,9 @@ def test_rolled_back_settings_stay_pending(account, image, irreversible):
 
 
 @pytest.mark.parametrize("updates_first", [True, False])
-def test_releases_add_no_calls_to_finding_pending_settings(account, updates_first):
+def test_ecs_calls_to_find_pending_settings_do_not_grow_with_the_number_of_releases(
+    account, updates_first
+):
     calls = []
     for releases in (1, 60):
         account.live = account.update_stack(LEVEL="info")
@@ -234,7 +245,7 @@ def test_releases_add_no_calls_to_finding_pending_settings(account, updates_firs
 
 @pytest.mark.parametrize("image", [{}, {"image": "old"}])
 @pytest.mark.parametrize("edit", ["sidecar", "variable"])
-def test_the_teams_settings_are_not_replaced(account, edit, image):
+def test_apply_settings_is_refused_if_it_would_replace_the_teams_own_settings(account, edit, image):
     account.live = account.update_stack()
     if edit == "sidecar":
         own = register_with_sidecar(account)
@@ -249,7 +260,7 @@ def test_the_teams_settings_are_not_replaced(account, edit, image):
         account.deploy(applySettings=True, **image)
 
 
-def test_the_refusals_command_returns_to_the_stacks_settings_and_keeps_the_image(account):
+def test_command_suggested_by_the_refusal_applies_stack_settings_and_keeps_the_image(account):
     account.live = account.update_stack(LEVEL="info")
     v2 = account.release("v2", taskDefinition=register_with_sidecar(account), irreversible=True)
     with pytest.raises(InvalidRequest, match="agent") as refusal:
@@ -263,7 +274,7 @@ def test_the_refusals_command_returns_to_the_stacks_settings_and_keeps_the_image
     assert APPLY in account.pending
 
 
-def test_a_rollback_restores_the_owner_of_the_settings(account):
+def test_stack_settings_are_pending_again_after_the_teams_revision_is_rolled_back(account):
     account.update_stack(LEVEL="debug")
     account.deploy(taskDefinition=register_with_sidecar(account))
     assert account.pending == ""
@@ -273,6 +284,7 @@ def test_a_rollback_restores_the_owner_of_the_settings(account):
 
 @pytest.mark.parametrize("is_upgraded", [True, False])
 def test_settings_from_a_stack_without_records_can_be_applied(account, is_upgraded):
+    """A 0.7.0 stack tags its revisions, but doesn't record which one is its latest."""
     account.live = account.update_old_stack(LEVEL="info")
     release_many(account, 60)
     v2 = account.release("v2")
@@ -292,7 +304,7 @@ def test_the_revision_of_a_failed_stack_update_is_not_applied(account):
     assert account.variables == {"LEVEL": "info"}
 
 
-def test_older_settings_do_not_stand_in_for_a_deleted_stack_revision(account):
+def test_apply_settings_is_refused_if_the_stacks_latest_revision_was_deleted(account):
     account.update_stack(LEVEL="info")
     account.record("app:99")
     with pytest.raises(InvalidRequest, match="found no task definition revision"):
@@ -318,14 +330,14 @@ def test_pinning_images_does_not_change_the_settings(account, pinned_by):
 
 
 @pytest.mark.parametrize("owner", ["stack", "team"])
-def test_a_failed_builds_revision_is_not_recommended(account, owner):
+def test_a_failed_builds_revision_causes_no_newer_revision_warning(account, owner):
     if owner == "stack":
         account.live = account.update_stack()
     account.register(PENDING_IMAGE, cpu=1)
     assert account.deploy(image="old").warns == ""
 
 
-def test_a_rolled_back_file_is_not_recommended(account):
+def test_a_rolled_back_task_definition_causes_no_newer_revision_warning(account):
     account.release("v2", taskDefinition=account.register(f"{OWN}:stale", cpu=1))
     account.deploy(taskDefinition="previous")
     assert account.deploy(image="old").warns == ""

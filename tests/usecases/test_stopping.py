@@ -1,5 +1,10 @@
-"""``stop`` in every state: it never stops an execution and leaves its deployment running, and never
-the other way round."""
+"""Tests ``quorumshift stop`` in each state of an execution.
+
+It must never stop an execution and leave the deployment running. ``account.done`` lists what was
+stopped. ``moves_to`` is the state that the execution reaches just as it's stopped. ``creates_at``,
+``fails_at`` and ``leaves_at`` are the seconds until the deployment appears, the execution fails, or
+it leaves CreateDeployment (see stop_account.py).
+"""
 
 from __future__ import annotations
 
@@ -30,7 +35,7 @@ def test_before_a_deployment_exists_the_execution_is_stopped() -> None:
     assert (account.done, account.cause) == (["execution"], ADA.cause)
 
 
-def test_what_it_had_stopped_to_make_room_is_rolled_back_all_the_same() -> None:
+def test_stop_reports_that_a_preempted_deployment_will_still_roll_back() -> None:
     account = Account(state="WaitForRoom", data={"room": {"deployment": "d-0", "stopped": True}})
     done = stop(account)
     assert "d-0 was already stopped to make way for it and will still roll back" in done.text
@@ -68,7 +73,7 @@ def test_a_deployment_is_stopped_even_if_its_execution_has_died() -> None:
     assert account.done == ["d-1"]
 
 
-def test_while_one_is_created_it_is_waited_for() -> None:
+def test_stop_waits_for_a_deployment_that_is_being_created() -> None:
     account = Account(state="CreateDeployment", creates_at=20)
     told: list[str] = []
     assert stop(account, told.append).deployment == "d-1"
@@ -76,7 +81,7 @@ def test_while_one_is_created_it_is_waited_for() -> None:
     assert "stopped as soon as it exists" in told[0]
 
 
-def test_a_stop_that_meets_the_creation_stops_what_is_created() -> None:
+def test_a_stop_that_races_with_create_deployment_also_stops_the_deployment() -> None:
     account = Account(moves_to="CreateDeployment", creates_at=20)
     told: list[str] = []
     assert stop(account, told.append).effect is StopEffect.STOPPED_DEPLOYMENT
@@ -92,7 +97,7 @@ def test_stop_waits_for_a_deployment_to_appear_only_while_its_creation_may_be_in
     assert IN_FLIGHT_SECONDS <= account.time < IN_FLIGHT_SECONDS + 1
 
 
-def test_a_creation_that_the_execution_has_left_is_not_waited_for() -> None:
+def test_stop_gives_up_waiting_once_the_execution_leaves_create_deployment() -> None:
     account = Account(state="CreateDeployment", leaves_at=2)
     found = stop(account)
     assert found.effect is StopEffect.NOTHING
@@ -100,7 +105,7 @@ def test_a_creation_that_the_execution_has_left_is_not_waited_for() -> None:
     assert account.time < 3
 
 
-def test_a_stop_that_comes_after_the_creation_stops_what_was_created() -> None:
+def test_a_deployment_created_just_before_the_execution_stops_is_also_stopped() -> None:
     account = Account(moves_to="WaitForDeployment")
 
     def created(arn: str, cause: str) -> None:
@@ -110,7 +115,7 @@ def test_a_stop_that_comes_after_the_creation_stops_what_was_created() -> None:
     assert stop(account).effect is StopEffect.STOPPED_DEPLOYMENT
 
 
-def test_a_creation_that_fails_is_not_waited_for() -> None:
+def test_stop_gives_up_waiting_for_a_deployment_once_the_execution_fails() -> None:
     account = Account(state="CreateDeployment", fails_at=2)
     found = stop(account)
     assert (found.effect, found.text) == (
@@ -121,7 +126,7 @@ def test_a_creation_that_fails_is_not_waited_for() -> None:
     assert account.done == []
 
 
-def test_a_creation_that_never_ends_is_given_up() -> None:
+def test_stop_times_out_if_the_deployment_is_never_created() -> None:
     account = Account(state="CreateDeployment")
     assert stop(account).effect is StopEffect.NOTHING
     assert account.time == CREATION_TIMEOUT_SECONDS
@@ -135,7 +140,7 @@ def test_a_creation_that_never_ends_is_given_up() -> None:
         (Deployment("d-1", DeploymentStatus.FAILED), "has already ended (failed)"),
     ],
 )
-def test_what_has_ended_is_left_alone(rollout: Deployment, says: str) -> None:
+def test_stop_does_nothing_to_a_deployment_that_has_ended(rollout: Deployment, says: str) -> None:
     account = Account(state="WaitForRollback", rollout=rollout)
     found = stop(account)
     assert (found.effect, found.deployment) == (StopEffect.NOTHING, "d-1")
@@ -143,13 +148,13 @@ def test_what_has_ended_is_left_alone(rollout: Deployment, says: str) -> None:
     assert account.done == []
 
 
-def test_an_execution_that_ended_without_one_is_left_alone() -> None:
+def test_stop_does_nothing_to_an_execution_that_ended_without_a_deployment() -> None:
     account = Account(FAILED, state="Failed")
     assert stop(account).effect is StopEffect.NOTHING
     assert account.done == []
 
 
-def test_what_cannot_be_undone_is_stopped_only_while_an_old_voter_is_left() -> None:
+def test_an_irreversible_deployment_is_stopped_only_while_a_blue_voter_remains() -> None:
     moving = (DeploymentStage("AfterAllowTraffic", StageStatus.RUNNING),)
     one_way = Deployment("d-1", DeploymentStatus.RUNNING, moving, irreversible=True)
     account = Account(state="WaitForDeployment", rollout=one_way)
@@ -171,7 +176,7 @@ def test_a_stop_that_the_engine_refuses_announces_no_rollback() -> None:
     assert "d-1 was not stopped" in stopped.text
 
 
-def test_a_deployment_whose_mark_cannot_be_read_is_found_through_its_execution() -> None:
+def test_a_deployment_with_unreadable_metadata_is_found_in_the_executions_data() -> None:
     class Unmarked(Account):
         def find_by_execution(self, execution: str, since: str) -> str | None:
             return None
@@ -181,13 +186,13 @@ def test_a_deployment_whose_mark_cannot_be_read_is_found_through_its_execution()
     assert account.done == ["d-1"]
 
 
-def test_words_of_the_mark_that_were_not_understood_are_reported() -> None:
+def test_stop_recommends_an_upgrade_if_the_deployments_metadata_has_unknown_words() -> None:
     stopped = stop(Account(rollout=Deployment("d-1", DeploymentStatus.RUNNING, unread=("fast",))))
     assert stopped.effect is StopEffect.STOPPED_DEPLOYMENT
     assert "does not recognize (fast); upgrade the quorumshift CLI" in stopped.text
 
 
-def test_who_and_why_are_recorded_before_the_stop_and_stop_nothing_themselves():
+def test_requester_and_reason_are_logged_before_the_stop_and_not_as_a_failed_check():
     account = Account(
         state="WaitForDeployment", rollout=Deployment("d-1", DeploymentStatus.RUNNING)
     )
@@ -196,7 +201,7 @@ def test_who_and_why_are_recorded_before_the_stop_and_stop_nothing_themselves():
     assert not ADA.record.refused
 
 
-def test_a_log_that_fails_does_not_hold_up_the_stop():
+def test_a_failure_to_write_the_evidence_log_does_not_prevent_the_stop():
     def denied(*_):
         raise ObservationFailed("AccessDenied")
 

@@ -1,4 +1,9 @@
-"""Vote locks are taken and given back."""
+"""Tests how vote locks are taken, renewed and released.
+
+``MemoryService()`` has the blue voters b1 to b3 (Raft IDs 1 to 3, and b1 leads), the green tasks g1
+to g3, which aren't members yet, and the running deployment d-1 (see service.py). ECS protects at
+most the desired count of tasks.
+"""
 
 from __future__ import annotations
 
@@ -39,14 +44,14 @@ def test_locking_twice_changes_nothing() -> None:
     assert service.locked == before
 
 
-def test_locks_that_a_dead_execution_left_behind_make_room() -> None:
+def test_leftover_locks_on_non_voters_do_not_prevent_locking_a_quorum() -> None:
     service = MemoryService()
     service.lock(["arn:g1", "arn:g2", "arn:g3"], 120)
     locks(service).lock_quorum(DEPLOYMENT)
     assert len(service.locked & service.voters()) == 2
 
 
-def test_too_few_locks_are_refused_unless_the_policy_allows_it() -> None:
+def test_failing_to_lock_a_quorum_is_an_error_unless_allow_unlocked_is_set() -> None:
     service = MemoryService()
     service.lock = lambda tasks, minutes: None
     with pytest.raises(ChangeRefused, match="only 0 of the 2 voters"):
@@ -67,7 +72,8 @@ class Overtaken(MemoryService):
 
 @pytest.mark.parametrize("left", [10, LOCKED])
 def test_a_task_that_loses_its_vote_meanwhile_does_not_stay_locked(left: float) -> None:
-    """It is a blue task, and CodeDeploy could not end it before the lock expires, hours later."""
+    """Otherwise CodeDeploy couldn't stop the blue task until its lock expired, hours later.
+    ``left`` is the seconds left on the locks."""
     service = Overtaken()
     for address in ("b2", "b3"):
         until = service.clock.now() + left
@@ -84,7 +90,7 @@ def test_a_task_that_loses_its_vote_meanwhile_does_not_stay_locked(left: float) 
     assert service.tasks["b2"].locked_until == service.clock.now() + LOCKED
 
 
-def test_tasks_that_others_protect_are_named() -> None:
+def test_lock_error_lists_the_tasks_that_were_protected_outside_quorumshift() -> None:
     service = MemoryService()
     for address in ("g1", "g2"):
         service.protect(address, service.clock.now() + 50_000)
@@ -95,8 +101,8 @@ def test_tasks_that_others_protect_are_named() -> None:
     assert service.locked == {"b1", "g1", "g2"}
 
 
-def test_a_look_without_answers_says_nothing_about_locks() -> None:
-    """The hook asks again. It used to say that ECS protects too few tasks."""
+def test_unresponsive_nodes_cause_a_retryable_error_rather_than_a_lock_error() -> None:
+    """The hook should retry, instead of reporting that ECS protects too few tasks."""
     service = MemoryService()
 
     def silence(tasks: object, minutes: int) -> None:
@@ -108,7 +114,7 @@ def test_a_look_without_answers_says_nothing_about_locks() -> None:
         locks(service).lock_quorum(DEPLOYMENT)
 
 
-def test_all_locks_are_given_back() -> None:
+def test_all_locks_are_released_when_reconcile_is_off() -> None:
     service = MemoryService()
     service.lock(["arn:b1", "arn:g2"], 120)
     policy = replace(POLICY, reconcile=False)

@@ -77,8 +77,9 @@ def test_first_voters_are_not_chosen_until_all_tasks_run_one_revision_and_respon
     assert says in step.reason
 
 
-def test_last_chosen_node_gets_no_bootstrap_request_before_the_others_accept():
-    """Tasks a and b now report different process IDs from those in the record."""
+def test_a_chosen_node_is_not_started_if_too_few_others_remain_for_a_quorum():
+    """Tasks a and b now run other processes than the chosen ones, so only c is left. Sending c the
+    record would start a member that never gets a quorum."""
     tasks = FRESH | {name: TaskStatus("another", data=False, fresh=True) for name in "ab"}
     assert decide_bootstrap_step(NAMED, SEEN, tasks).send_to == ("a", "b")
 
