@@ -1,4 +1,8 @@
-"""Tasks that run the packed launcher with a real etcd, and the clients that tests ask them with."""
+"""Provides simulated tasks that run the packaged launcher with a real etcd, and clients for them.
+
+Each task listens on 8080 (the launcher's proxy), 2379 (etcd clients), 2380 (etcd peers) and 2381
+(the launcher's control port).
+"""
 
 from __future__ import annotations
 
@@ -16,11 +20,16 @@ from quorumshift_rehearsal.programs.etcd import find_etcd
 from tests.rehearsal.fleet import Fleet, status, until
 
 PYTHON = str(Path(sys.executable).resolve())
-"""Outside the environment, so that the launcher finds none of its packages."""
+"""The interpreter outside the virtual environment, so that the launcher can't import the
+environment's packages."""
 
 
 class Launchers(Fleet):
-    """``options``: for each etcd."""
+    """A fleet of tasks that run the launcher.
+
+    ``options``: extra command-line options for each etcd.
+    ``disks``: each task's working directory, in the order in which the tasks started.
+    """
 
     python_path = ""
     options = ()
@@ -36,26 +45,28 @@ class Launchers(Fleet):
         self.disks.append(directory)
         self._reaper.watch(f"FLEET={self.world.directory}")
         command = [PYTHON, str(self.launcher), "etcd", *self.options]
-        marked = {**variables, "FLEET": str(self.world.directory)}
-        return self.world.processes.program(command, marked, log, directory)
+        environment = {**variables, "FLEET": str(self.world.directory)}
+        return self.world.processes.program(command, environment, log, directory)
 
     def close(self):
         self._reaper.close()
         super().close()
 
     def listening(self, **environment):
-        """Start one more task, and wait until it serves."""
+        """Start another task, wait until ``/livez`` returns 200, and return the task's address."""
         address = self.start(**environment)
         until(lambda: call(address, "/livez")[0] == 200)
         return address
 
     def says(self, address, words):
+        """Wait until the task's log contains ``words``."""
         until(lambda: words in self.log(address).read_text())
 
 
 @contextlib.contextmanager
 def launched(directory, size=3):
-    """A fleet whose cluster stands; with size 0 there is no task yet."""
+    """Yield a fleet of ``size`` tasks that form a healthy cluster. With size 0, the test starts the
+    tasks."""
     with contextlib.closing(Launchers(directory)) as fleet:
         addresses = [fleet.start() for _ in range(size)]
         if addresses:
@@ -66,7 +77,8 @@ def launched(directory, size=3):
 
 
 def call(address, path, body=None, port=8080, headers=None):
-    """Status and JSON of one request; (0, None) when nobody listens."""
+    """POST ``body``, or send a GET if there's none. Return the status and the parsed response, or
+    ``(0, None)`` if the connection is refused."""
     connection = http_client.HTTPConnection(address, port, timeout=60)
     with contextlib.closing(connection), contextlib.suppress(ConnectionRefusedError):
         method = "GET" if body is None else "POST"
@@ -80,19 +92,20 @@ def b64(text):
     return base64.b64encode(text.encode()).decode()
 
 
-def put(address, key, value, **more):
-    return call(address, "/v3/kv/put", {"key": b64(key), "value": b64(value)}, **more)[0]
+def put(address, key, value, **options):
+    """Write a key, and return the HTTP status."""
+    return call(address, "/v3/kv/put", {"key": b64(key), "value": b64(value)}, **options)[0]
 
 
-def get(address, key, **more):
-    """The value; ``None`` if there is none, or no answer."""
-    code, answer = call(address, "/v3/kv/range", {"key": b64(key)}, **more)
-    found = answer.get("kvs") if code == 200 else None
-    return base64.b64decode(found[0]["value"]).decode() if found else None
+def get(address, key, **options):
+    """Return the key's value, or ``None`` if the key doesn't exist or the request fails."""
+    code, response = call(address, "/v3/kv/range", {"key": b64(key)}, **options)
+    entries = response.get("kvs") if code == 200 else None
+    return base64.b64decode(entries[0]["value"]).decode() if entries else None
 
 
 def etcdctl(address, *arguments):
-    """The command line of etcdctl for a launcher's port."""
+    """Return an etcdctl command line that connects through the launcher's proxy."""
     return [str(find_etcd().files["etcdctl"]), f"--endpoints={address}:8080", *arguments]
 
 

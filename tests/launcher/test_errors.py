@@ -1,4 +1,4 @@
-"""A task that cannot work says why and ends, and leaves no process."""
+"""Tests that a launcher that can't start logs the reason and exits without a traceback."""
 
 from __future__ import annotations
 
@@ -14,10 +14,12 @@ VERSION = 'case "$*" in *--version) echo "etcd Version: %s"; exit;; esac'
 
 
 def ends(fleet, address):
+    """Wait until the task exits with code 1, check that it logged no traceback, and return its
+    log."""
     assert fleet.wait(address, 60) == 1
-    said = fleet.log(address).read_text()
-    assert "Traceback" not in said
-    return said
+    log = fleet.log(address).read_text()
+    assert "Traceback" not in log
+    return log
 
 
 @pytest.mark.parametrize(
@@ -29,7 +31,7 @@ def ends(fleet, address):
         ("echo illegal instruction; exit 132", 0o755, "exited with code 132: illegal instruction"),
     ],
 )
-def test_an_etcd_that_cannot_be_used(tmp_path, script, mode, says):
+def test_launcher_reports_a_missing_broken_or_outdated_etcd_binary(tmp_path, script, mode, says):
     etcd = tmp_path / "bin" / "etcd"
     etcd.parent.mkdir()
     if script is not None:
@@ -39,7 +41,7 @@ def test_an_etcd_that_cannot_be_used(tmp_path, script, mode, says):
         assert says in ends(fleet, fleet.start(PATH=str(etcd.parent)))
 
 
-def test_an_etcd_that_dies_at_its_start(tmp_path):
+def test_launcher_reports_why_etcd_exited_during_startup(tmp_path):
     with launched(tmp_path, 0) as fleet:
         address = fleet.start(ETCD_ELECTION_TIMEOUT="1")
         fleet.bootstrap()
@@ -52,7 +54,7 @@ def test_an_etcd_that_dies_at_its_start(tmp_path):
     ("port", "key"),
     [(8080, "service.port"), (2379, "raft.port"), (2380, "raft.peer_port"), (2381, "raft.boot")],
 )
-def test_a_port_in_use(tmp_path, port, key):
+def test_port_in_use_is_reported_with_its_configuration_key(tmp_path, port, key):
     with launched(tmp_path, 0) as fleet:
         address = fleet.world.block.task(0)
         with socket.create_server((address, port)):
@@ -77,13 +79,15 @@ def test_a_port_in_use(tmp_path, port, key):
         ([], {"QUORUMSHIFT_TLS_CA": "x"}, "QUORUMSHIFT_TLS_CA_KEY is not set"),
     ],
 )
-def test_settings_that_cannot_be_used(tmp_path, options, variables, says):
+def test_launcher_rejects_invalid_options_and_environment_variables(
+    tmp_path, options, variables, says
+):
     with launched(tmp_path, 0) as fleet:
         fleet.options = options
         assert says in ends(fleet, fleet.start(**variables))
 
 
-def test_a_key_that_is_none_is_not_logged(tmp_path):
+def test_invalid_ca_key_is_neither_logged_nor_left_on_disk(tmp_path):
     secrets = {"QUORUMSHIFT_TLS_CA": "no-certificate", "QUORUMSHIFT_TLS_CA_KEY": "very-secret"}
     with launched(tmp_path, 0) as fleet:
         said = ends(fleet, fleet.start(**secrets))
@@ -92,7 +96,7 @@ def test_a_key_that_is_none_is_not_logged(tmp_path):
     assert "very-secret" not in said
 
 
-def test_without_a_server_it_shows_its_usage(tmp_path):
+def test_etcd_launcher_prints_its_usage_when_asked_to_run_another_server(tmp_path):
     with launched(tmp_path, 0) as fleet:
         ran = run([PYTHON, "-I", "-S", fleet.launcher, "zookeeper"])
     assert ran.returncode == 1

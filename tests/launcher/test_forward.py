@@ -1,7 +1,7 @@
-"""A put whose leader dies is repeated only if no reader can tell.
+"""Tests which requests the launcher's proxy retries when the leader dies without responding.
 
-A real etcd holds the data. A relay in front of it plays the leader that dies, before or after it
-has passed the put on.
+A put is retried only if no reader could notice. A real etcd holds the data. A relay in front of it
+acts as the leader that dies, either before or after it has passed the request on.
 """
 
 from __future__ import annotations
@@ -32,12 +32,18 @@ async def read_request(reader, writer):
 
 
 def forwarded(fleet, key, *, applied, meanwhile=lambda etcd: None, path="/v3/kv/put", term=10**6):
-    """The status that the client gets. ``term``: of the next leader."""
+    """Send a request for ``key`` with the value "ours" through a proxy whose leader dies, and
+    return the HTTP status that the client gets.
+
+    ``applied``: whether the request reaches etcd before the leader dies.
+    ``meanwhile``: called with etcd's address before the next leader is elected.
+    ``term``: the next leader's term. The dying leader's is 1000.
+    """
     (etcd,) = fleet.tasks
     dying = fleet.world.block.task(100)
     body = {"key": b64(key), "value": b64("ours")}
 
-    async def play():
+    async def run_scenario():
         view = View(Gateway(2379), None)
         proxy = Proxy(Task(dying, "", 8080, 2379, 2380, 2381, 30), view)
 
@@ -57,17 +63,18 @@ def forwarded(fleet, key, *, applied, meanwhile=lambda etcd: None, path="/v3/kv/
             view._elect(Leader("dying", dying, 1000))
             return await ask(path, body)
 
-    return asyncio.run(play())
+    return asyncio.run(run_scenario())
 
 
 def version(fleet, key):
+    """Return the key's etcd ``version``, which counts the writes since the key was created."""
     (etcd,) = fleet.tasks
     return int(call(etcd, "/v3/kv/range", {"key": b64(key)})[1]["kvs"][0]["version"])
 
 
 def test_a_put_that_was_not_applied_is_sent_again(fleet):
     (etcd,) = fleet.tasks
-    put(etcd, "lost", "ours")  # the same value, but before
+    put(etcd, "lost", "ours")  # an earlier write of the same value
 
     def busy(etcd):
         return [put(etcd, "other", "x", port=2379) for _ in range(130)]
@@ -76,12 +83,12 @@ def test_a_put_that_was_not_applied_is_sent_again(fleet):
     assert version(fleet, "lost") == 2
 
 
-def test_a_put_that_is_the_newest_change_is_acknowledged(fleet):
+def test_applied_put_is_acknowledged_if_the_key_has_not_changed_since(fleet):
     assert forwarded(fleet, "newest", applied=True) == 200
     assert get(next(iter(fleet.tasks)), "newest") == "ours"
 
 
-def test_it_never_undoes_a_later_put(fleet):
+def test_unanswered_put_fails_instead_of_overwriting_a_later_put(fleet):
 
     def later(etcd):
         return put(etcd, "overwritten", "theirs")
@@ -90,7 +97,7 @@ def test_it_never_undoes_a_later_put(fleet):
     assert get(next(iter(fleet.tasks)), "overwritten") == "theirs"
 
 
-def test_it_never_undoes_a_later_delete(fleet):
+def test_unanswered_put_fails_instead_of_undoing_a_later_delete(fleet):
 
     def later(etcd):
         return call(etcd, "/v3/kv/deleterange", {"key": b64("deleted")})
@@ -113,7 +120,7 @@ def test_an_unanswered_put_is_not_repeated_without_a_later_term(fleet):
     assert forwarded(fleet, "same-term", applied=False, term=1000) == 503
 
 
-def test_other_writes_are_never_repeated_and_reads_always(fleet):
+def test_unanswered_read_is_retried_but_an_unanswered_delete_is_not(fleet):
     (etcd,) = fleet.tasks
     put(etcd, "stays", "x")
     assert forwarded(fleet, "stays", applied=False, path="/v3/kv/deleterange") == 503
@@ -121,7 +128,7 @@ def test_other_writes_are_never_repeated_and_reads_always(fleet):
     assert forwarded(fleet, "stays", applied=False, path="/v3/kv/range") == 200
 
 
-# The launcher's client beside servers that are no etcd.
+# The launcher's etcd client, against servers that aren't etcd.
 
 
 @pytest.mark.parametrize(
@@ -135,7 +142,7 @@ def test_other_writes_are_never_repeated_and_reads_always(fleet):
     ],
 )
 @pytest.mark.parametrize("call", [Gateway.status, Gateway.members])
-def test_a_strange_answer_is_no_answer(call, answer):
+def test_gateway_client_raises_no_answer_for_an_invalid_response(call, answer):
     async def stranger(reader, writer):
         await read_request(reader, writer)
         writer.write(answer)

@@ -1,6 +1,8 @@
-"""Damaged requests harm neither the launcher nor another client.
+"""Tests that malformed requests harm neither the launcher nor its other clients.
 
-Sound requests are mutated, and sent to both ports of a launcher whose memory is capped.
+Well-formed requests are mutated, and sent to the proxy (8080) and the control port (2381) of a
+launcher with a memory limit. They read the key "script". A second client reads the key "bystander",
+and must always get its value, "own".
 """
 
 from __future__ import annotations
@@ -32,7 +34,9 @@ def frame(kind, stream, payload=b"", flags=0):
 
 def request(line, *headers, body=BODY, end=b"\r\n"):
     framing = (
-        [] if any(b"chunked" in one for one in headers) else [b"Content-Length: %d" % len(body)]
+        []
+        if any(b"chunked" in header for header in headers)
+        else [b"Content-Length: %d" % len(body)]
     )
     return end.join((line, b"Host: etcd", *headers, *framing, b"", body))
 
@@ -61,20 +65,22 @@ SOUND = {
         request(b"POST /bootstrap HTTP/1.1", body=b'{"cluster":"a","nodes":[{"address":"b"}]}'),
     ],
 }
+"""The requests to mutate, by port."""
 WORDS = (
     *(b"\r", b"\n", b"\r\n", b"\0", b" ", b":", b"\xff\xff\xff", b"-1", b"9" * 5000),
     *(CHUNKED + b"\r\n", b"Content-Length: 0\r\n", b"0\r\n\r\n", request(RANGE)),
 )
 
 
-def mutated(chance, sound):
-    sent = bytearray(sound)
-    for _ in range(chance.randrange(4)):
-        at = chance.randrange(len(sent) + 1)
-        piece = sent[at : at + chance.choice((0, 1, 2, 20, len(sent)))]
-        new = chance.choice((b"", piece * 2, chance.randbytes(len(piece)), chance.choice(WORDS)))
-        sent[at : at + len(piece)] = new
-    return bytes(sent)
+def mutated(rng, original):
+    """Delete, duplicate or replace up to three random slices of a request."""
+    data = bytearray(original)
+    for _ in range(rng.randrange(4)):
+        offset = rng.randrange(len(data) + 1)
+        piece = data[offset : offset + rng.choice((0, 1, 2, 20, len(data)))]
+        replacement = rng.choice((b"", piece * 2, rng.randbytes(len(piece)), rng.choice(WORDS)))
+        data[offset : offset + len(piece)] = replacement
+    return bytes(data)
 
 
 def memory(process, field):
@@ -94,7 +100,8 @@ def fleet(tmp_path_factory):
 
 @contextlib.contextmanager
 def unharmed(fleet, megabytes):
-    """Afterwards the launcher serves, has logged no exception, and never grew by so much."""
+    """Yield the launcher's address. Afterwards, check that the launcher still serves, has logged no
+    exception, and has raised its peak memory by less than ``megabytes``."""
     ((address, process),) = fleet.tasks.items()
     Path(f"/proc/{process.pid}/clear_refs").write_text("5")  # forgets the peak
     before = memory(process, "VmHWM")
@@ -108,13 +115,13 @@ def unharmed(fleet, megabytes):
 @pytest.mark.parametrize(
     ("seed", "count"), [(0, 200), pytest.param(1, 10_000, marks=pytest.mark.slow)]
 )
-def test_after_any_damaged_request_another_client_gets_its_own_answer(fleet, seed, count):
-    chance = random.Random(seed)
-    sounds = [(port, one) for port, some in SOUND.items() for one in some]
+def test_malformed_requests_never_affect_another_clients_response(fleet, seed, count):
+    rng = random.Random(seed)
+    originals = [(port, one) for port, some in SOUND.items() for one in some]
     with unharmed(fleet, 16) as address:
         for number in range(count):
-            port, sound = sounds[number % len(sounds)]
-            sent = mutated(chance, sound) if number >= len(sounds) else sound
+            port, original = originals[number % len(originals)]
+            sent = mutated(rng, original) if number >= len(originals) else original
             with socket.create_connection((address, port), 60) as client:
                 with contextlib.suppress(ConnectionError):
                     client.sendall(sent)
@@ -133,7 +140,9 @@ def test_after_any_damaged_request_another_client_gets_its_own_answer(fleet, see
     ],
     ids=["http2-headers", "headers", "trailers", "chunk-extension", "control-port"],
 )
-def test_what_does_not_end_is_not_held(fleet, port, start, repeated):
+def test_endless_headers_trailers_and_lines_are_not_buffered_in_memory(
+    fleet, port, start, repeated
+):
     with (
         unharmed(fleet, 8) as address,
         socket.create_connection((address, port), 60) as client,
@@ -144,7 +153,7 @@ def test_what_does_not_end_is_not_held(fleet, port, start, repeated):
             client.sendall(repeated)
 
 
-def test_long_bodies_share_one_limit_and_give_it_back(fleet):
+def test_large_bodies_share_a_memory_budget_that_is_freed_on_disconnect(fleet):
     head = b"%b\r\nHost: etcd\r\nContent-Length: %d\r\n\r\n" % (RANGE, 16 * MB)
     with unharmed(fleet, 128) as address, contextlib.ExitStack() as clients:
         for _ in range(12):

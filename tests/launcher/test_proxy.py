@@ -1,4 +1,5 @@
-"""Users are served through any task, and by the member that a request concerns."""
+"""Tests the launcher's proxy on port 8080: any task serves clients, and sends each request to the
+right member."""
 
 from __future__ import annotations
 
@@ -29,12 +30,12 @@ pytestmark = pytest.mark.extended
 
 @pytest.fixture(scope="module")
 def outside(tmp_path_factory):
-    """The address of a task that is no member."""
+    """The address of a task that isn't a member, and forwards requests to a single-node cluster."""
     with launched(tmp_path_factory.mktemp("outside"), 1) as fleet:
         yield fleet.listening()
 
 
-def test_json_is_forwarded_on_one_connection_with_etcds_own_errors(outside):
+def test_proxy_forwards_json_requests_and_etcd_errors_without_closing_the_connection(outside):
     connection = http_client.HTTPConnection(outside, 8080)
     long = b64("x" * 1_000_000)
 
@@ -52,7 +53,7 @@ def test_json_is_forwarded_on_one_connection_with_etcds_own_errors(outside):
     assert post("/v3/lease/grant", '{"TTL":60}')[1]["TTL"] == "60"
 
 
-def test_a_json_watch_streams(outside):
+def test_proxy_streams_json_watch_events(outside):
     connection = http_client.HTTPConnection(outside, 8080)
     connection.request("POST", "/v3/watch", json.dumps({"create_request": {"key": b64("w")}}))
     events = connection.getresponse()
@@ -61,7 +62,7 @@ def test_a_json_watch_streams(outside):
     assert json.loads(events.readline())["result"]["events"][0]["kv"]["value"] == b64("seen")
 
 
-def test_etcdctl_is_served(outside):
+def test_proxy_forwards_grpc_requests_from_etcdctl(outside):
     assert run(etcdctl(outside, "put", "grpc", "works")).stdout == "OK\n"
     assert get(outside, "grpc") == "works"
 
@@ -74,14 +75,14 @@ def test_etcdctl_is_served(outside):
         b"POST /v3/kv/put HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n",
     ],
 )
-def test_what_is_not_http_gets_400(outside, sent):
+def test_malformed_http_request_gets_status_400(outside, sent):
     with socket.create_connection((outside, 8080)) as connection:
         connection.sendall(sent)
         assert connection.recv(100).startswith(b"HTTP/1.1 400 ")
     assert call(outside, "/livez")[0] == 200
 
 
-def test_a_task_without_a_member_lets_no_other_answer_for_it(outside):
+def test_non_member_task_rejects_a_defragment_request_instead_of_forwarding_it(outside):
     code, answer = call(outside, "/v3/maintenance/defragment", {})
     assert code == 503
     assert f"task {outside} is not running an etcd member" in answer["error"]
@@ -89,7 +90,7 @@ def test_a_task_without_a_member_lets_no_other_answer_for_it(outside):
 
 
 def test_clients_share_no_connection_to_etcd(tmp_path):
-    """A stand-in for etcd answers with the port from which it was asked."""
+    """A fake etcd responds with the request's source port, which identifies the connection."""
 
     async def etcd(reader, writer):
         client = wire.Incoming(reader, writer)
@@ -111,7 +112,7 @@ def test_clients_share_no_connection_to_etcd(tmp_path):
     assert first == again != other
 
 
-def test_with_etcds_own_port_the_launcher_only_supervises(tmp_path):
+def test_launcher_runs_no_proxy_when_the_service_port_is_etcds_client_port(tmp_path):
     with launched(tmp_path, 0) as fleet:
         address = fleet.start(QUORUMSHIFT_SERVICE_PORT="2379")
         fleet.says(address, "waiting to be added")
@@ -121,7 +122,8 @@ def test_with_etcds_own_port_the_launcher_only_supervises(tmp_path):
 
 
 def health_check(address):
-    """The status of a load balancer's gRPC health check."""
+    """Send a load balancer's gRPC health check, and return its status. A healthy etcd returns
+    UNIMPLEMENTED."""
 
     async def ask():
         async with Channel(address, 8080) as channel:
@@ -133,7 +135,7 @@ def health_check(address):
 
 
 @pytest.mark.slow
-def test_the_grpc_health_check_is_answered_without_a_cluster_and_beside_a_frozen_one(tmp_path):
+def test_grpc_health_check_returns_unavailable_before_bootstrap_or_if_etcd_is_frozen(tmp_path):
     with launched(tmp_path, 0) as fleet:
         address = fleet.listening()
         assert health_check(address) is Status.UNAVAILABLE
@@ -144,7 +146,8 @@ def test_the_grpc_health_check_is_answered_without_a_cluster_and_beside_a_frozen
 
 
 def greeted(address):
-    """The frames of a new connection of HTTP/2, once it is relayed."""
+    """Connect to the proxy, wait for the first relayed frame, and return the stream of incoming
+    frames."""
     with socket.create_connection((address, 8080), 60) as connection:
         connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + b"\0\0\0\4\0\0\0\0\0")
         frames = connection.makefile("rb")
@@ -153,13 +156,16 @@ def greeted(address):
 
 
 def is_sent_away(frames):
-    """Whether it gets a GOAWAY that fails no call."""
+    """Read up to the next GOAWAY frame (type 7), and return whether it lets every running call
+    finish."""
     while (head := frames.read(9))[3] != 7:
         frames.read(int.from_bytes(head[:3]))
     return frames.read(8) == b"\x7f\xff\xff\xff\0\0\0\0"
 
 
-def test_a_voter_answers_for_itself_and_a_grpc_connection_moves_with_its_watch(tmp_path):
+def test_voter_serves_its_own_status_and_a_grpc_watch_survives_its_removal(tmp_path):
+    """Also checks that a connection that a non-member relays to the leader gets a GOAWAY when the
+    leader changes."""
     with launched(tmp_path, 2) as fleet:
         old = until(lambda: leader(list(fleet.tasks)))
         (new,) = set(fleet.tasks) - {old}

@@ -1,4 +1,5 @@
-"""docs/reference/recovery.md, both ends: the adapter that asks, and launchers with real etcds."""
+"""Tests quorum recovery (docs/reference/recovery.md) with the ``RecoveryPort`` client and launchers
+that run a real etcd."""
 
 from __future__ import annotations
 
@@ -19,32 +20,33 @@ PORT = RecoveryPort(RECOVERY_PORT)
 
 
 def raft_id(address: str) -> str:
-    said = status(address)
-    assert said is not None
-    return said.raft_id
+    member_status = status(address)
+    assert member_status is not None
+    return member_status.raft_id
 
 
-def have(data: bool, *addresses: str) -> bool:
-    return PORT.have_data(addresses) == dict.fromkeys(addresses, data)
+def have(expected: bool, *addresses: str) -> bool:
+    """Return whether every task answers ``expected`` when asked if it has cluster data."""
+    return PORT.have_data(addresses) == dict.fromkeys(addresses, expected)
 
 
 def leads_alone(address: str) -> bool:
-    seen = EtcdRaft().observe([address])
-    confirmed = seen.membership is MemberListSource.CONFIRMED
-    return confirmed and [member.address for member in seen.members] == [address]
+    view = EtcdRaft().observe([address])
+    confirmed = view.membership is MemberListSource.CONFIRMED
+    return confirmed and [member.address for member in view.members] == [address]
 
 
 def lose(fleet: Fleet, addresses: list[str]) -> list[str]:
-    """These tasks are lost at once, and nobody leads any more; the others."""
+    """Kill these tasks, wait until there's no leader, and return the survivors' addresses."""
     for address in addresses:
         fleet.kill(address)
-    left = list(fleet.tasks)
-    until(lambda: leader(left) is None)
-    return left
+    survivors = list(fleet.tasks)
+    until(lambda: leader(survivors) is None)
+    return survivors
 
 
 @pytest.mark.slow
-def test_a_member_that_is_started_alone_keeps_its_data_and_the_others_leave(
+def test_member_restarted_alone_keeps_its_data_and_the_other_survivor_leaves(
     tmp_path: Path,
 ) -> None:
     with launched(tmp_path, size=5) as fleet:
@@ -61,7 +63,7 @@ def test_a_member_that_is_started_alone_keeps_its_data_and_the_others_leave(
 
 
 @pytest.mark.slow
-def test_it_is_refused_while_a_quorum_answers_and_for_another_member(tmp_path: Path) -> None:
+def test_restart_alone_is_refused_with_a_live_quorum_or_the_wrong_member_id(tmp_path: Path) -> None:
     with launched(tmp_path) as fleet:
         first, *others = fleet.tasks
         ours = raft_id(first)
@@ -74,7 +76,7 @@ def test_it_is_refused_while_a_quorum_answers_and_for_another_member(tmp_path: P
 
 
 @pytest.mark.slow
-def test_if_all_is_lost_a_task_starts_from_a_snapshot(tmp_path: Path) -> None:
+def test_new_task_restores_a_snapshot_after_every_member_is_lost(tmp_path: Path) -> None:
     with launched(tmp_path) as fleet:
         first = next(iter(fleet.tasks))
         assert put(first, "before", "1") == 200
@@ -97,7 +99,7 @@ def test_if_all_is_lost_a_task_starts_from_a_snapshot(tmp_path: Path) -> None:
             PORT.restore(other, size, data, 600)
 
 
-def test_a_task_that_does_not_answer_says_nothing() -> None:
+def test_unreachable_task_has_unknown_data_and_recovery_calls_raise_transient() -> None:
     assert PORT.have_data(["127.0.0.77"]) == {"127.0.0.77": None}
     assert PORT.have_data([]) == {}
     with pytest.raises(Transient, match=r"Cannot restart 127\.0\.0\.77 as a single-node cluster"):

@@ -1,4 +1,4 @@
-"""TLS between the tasks and for users, and an etcd with users."""
+"""Tests the launcher with TLS, client certificates and etcd authentication."""
 
 from __future__ import annotations
 
@@ -16,10 +16,13 @@ pytestmark = pytest.mark.extended
 
 @pytest.fixture
 def authority(tmp_path):
-    """The two secrets, made as the manual says."""
+    """The environment variables that enable TLS: a CA certificate and its key, created as the
+    manual describes."""
     command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 3650"
-    made = "-subj /CN=etcd -keyout ca.key -out ca.pem"
-    subprocess.run(f"{command} {made}".split(), cwd=tmp_path, check=True, capture_output=True)
+    output_options = "-subj /CN=etcd -keyout ca.key -out ca.pem"
+    subprocess.run(
+        f"{command} {output_options}".split(), cwd=tmp_path, check=True, capture_output=True
+    )
     return {
         "QUORUMSHIFT_TLS_CA": (tmp_path / "ca.pem").read_text(),
         "QUORUMSHIFT_TLS_CA_KEY": (tmp_path / "ca.key").read_text(),
@@ -28,14 +31,15 @@ def authority(tmp_path):
     }
 
 
-def over_tls(address, request, context):
-    """The answer to a request to the service's name, at the task with this address."""
+def over_tls(address, path, context):
+    """GET ``path`` from the task, verify its certificate against the service's DNS name, and return
+    the raw response."""
     with context.wrap_socket(socket.create_connection((address, 8080)), server_hostname=PEERS) as s:
-        s.sendall(f"GET {request} HTTP/1.0\r\n\r\n".encode())
+        s.sendall(f"GET {path} HTTP/1.0\r\n\r\n".encode())
         return s.makefile("rb").read()
 
 
-def test_members_and_users_speak_tls(tmp_path, authority):
+def test_peers_use_tls_and_clients_can_connect_with_or_without_tls(tmp_path, authority):
     with launched(tmp_path, 0) as fleet:
         first, _ = fleet.start(**authority), fleet.start(**authority)
         fleet.bootstrap()
@@ -70,7 +74,7 @@ def test_a_forwarded_request_does_not_get_the_tasks_certificate(tmp_path, author
 
 
 @pytest.mark.slow
-def test_with_users_a_request_has_its_own_rights_alone(tmp_path):
+def test_proxied_request_uses_the_clients_credentials_and_not_the_launchers(tmp_path):
     with launched(tmp_path, 1) as fleet:
         (member,) = fleet.tasks
         for words in ("user add root:secret", "user grant-role root root", "auth enable"):

@@ -1,4 +1,11 @@
-"""When etcd starts on an empty disk: never a second cluster, never under another task's id."""
+"""Tests when the launcher starts and stops etcd. On an empty disk, it must never create a second
+cluster or use another task's member ID.
+
+``control`` calls the launcher's control port. There, ``/member`` reports whether the task has
+``data``, and whether it's still ``fresh`` enough to found a cluster. ``/bootstrap`` takes a
+``fleet.record()``, which lists the founding tasks, and returns 202 to accept it or 409 to refuse
+it.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +22,7 @@ from tests.rehearsal.fleet import change, control, leader, members, status, unti
 pytestmark = pytest.mark.extended
 
 VOTER = Member("1", "first", "10.0.0.1", learner=False)
+"""A member's ID, name and address. etcd leaves the name empty until the member has started."""
 
 
 def test_a_new_learner_joins_with_exactly_the_listed_members():
@@ -32,7 +40,7 @@ def test_a_new_learner_joins_with_exactly_the_listed_members():
         pytest.param(Member("9", "", "10.0.0.2", learner=True), id="a-list-before-our-removal"),
     ],
 )
-def test_nothing_else_is_an_admission(entry):
+def test_task_joins_only_as_an_unstarted_unremoved_learner_at_its_own_address(entry):
     assert find_admission("10.0.0.2", "us", [VOTER, entry], removed={"9"}) is None
 
 
@@ -58,20 +66,20 @@ def test_a_task_is_healthy_without_a_cluster_and_starts_none(tmp_path):
         {"cluster": 1, "nodes": []},
     ],
 )
-def test_what_is_no_record_is_refused(tmp_path, body):
+def test_malformed_bootstrap_request_gets_status_400(tmp_path, body):
     with launched(tmp_path, 0) as fleet:
         address = fleet.listening()
         assert control(address, "/bootstrap", **body)[0] == 400
         assert control(address, "/member")[1]["fresh"]
 
 
-def test_a_bootstrap_node_that_dies_is_not_played_by_the_next_task_at_its_address(tmp_path):
+def test_new_task_at_a_dead_founders_address_refuses_to_bootstrap_in_its_place(tmp_path):
     with launched(tmp_path, 0) as fleet:
         first, second, dying = (fleet.start() for _ in range(3))
         record = fleet.record()
         fleet.kill(dying)
         fleet.listening(address=dying)
-        for _ in range(2):  # the function may run twice
+        for _ in range(2):  # the Lambda function may run twice
             answers = [control(at, "/bootstrap", **record)[0] for at in (first, second, dying)]
             assert answers == [202, 202, 409]
         until(lambda: put(dying, "key", "forwarded") == 200)
@@ -87,7 +95,7 @@ def test_a_bootstrap_node_that_dies_is_not_played_by_the_next_task_at_its_addres
 
 
 @pytest.mark.slow
-def test_two_bootstrap_nodes_that_are_told_late_take_part(tmp_path):
+def test_founders_that_get_the_bootstrap_request_late_still_join(tmp_path):
     with launched(tmp_path, 0) as fleet:
         nodes = [fleet.start() for _ in range(5)]
         record = fleet.record()
@@ -125,7 +133,7 @@ def test_an_etcd_that_crashes_is_started_again_on_its_data(tmp_path):
         until(lambda: get(address, "key") == "kept")
 
 
-def test_etcd_ends_with_its_launcher(tmp_path):
+def test_etcd_exits_when_its_launcher_is_killed(tmp_path):
     with launched(tmp_path, 1) as fleet:
         (address,) = fleet.tasks
         fleet.kill(address)
@@ -145,7 +153,7 @@ def test_after_sigterm_a_voter_stays_until_its_vote_is_removed(tmp_path):
         assert fleet.wait(stopping, 60) == 0
 
 
-def test_after_sigterm_it_ends_within_the_stop_timeout_with_its_vote(tmp_path):
+def test_after_sigterm_a_voter_that_is_never_removed_still_exits_cleanly(tmp_path):
     with launched(tmp_path, 0) as fleet:
         address = fleet.start(QUORUMSHIFT_STOP_SECONDS="4")
         fleet.bootstrap()

@@ -1,4 +1,4 @@
-"""``quorumshift init --server etcd``: the files that it writes."""
+"""Tests the files that ``quorumshift init --server etcd`` writes."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def listed(folder):
     return sorted(file.name for file in folder.iterdir())
 
 
-def test_it_writes_a_configuration_for_the_launcher_beside_it(folder):
+def test_init_writes_a_dockerfile_the_launcher_and_a_matching_configuration(folder):
     assert main(["init", "--server", "etcd", "--name", "orders"]) == 0
     assert listed(folder) == FILES
     written = load(folder / "quorumshift.toml")
@@ -63,7 +63,7 @@ def test_the_rolling_cluster_has_no_load_balancer_and_sends_clients_to_etcd_itse
         ),
     ],
 )
-def test_an_engine_without_a_file_is_refused(folder, options, said, capsys):
+def test_init_rejects_an_engine_without_a_server_or_a_template(folder, options, said, capsys):
     assert main(["init", *options.split()]) == 2
     assert said in capsys.readouterr().err
     assert listed(folder) == []
@@ -83,7 +83,7 @@ def test_the_dockerfile_passes_hadolint(folder):
 
 
 @pytest.mark.parametrize("there", FILES)
-def test_nothing_is_written_beside_a_file_that_exists(folder, there, capsys):
+def test_init_writes_nothing_if_any_of_its_files_already_exists(folder, there, capsys):
     (folder / there).write_text("mine")
     assert main(["init", "--server", "etcd"]) == 2
     assert f"{there} already exists and was not overwritten" in capsys.readouterr().err
@@ -91,7 +91,7 @@ def test_nothing_is_written_beside_a_file_that_exists(folder, there, capsys):
     assert (folder / there).read_text() == "mine"
 
 
-def test_a_running_service_has_its_own_image(folder, capsys):
+def test_server_option_cannot_be_combined_with_from_service(folder, capsys):
     assert main(["init", "--server", "etcd", "--from-service", "a/b"]) == 2
     assert "cannot be combined with --from-service" in capsys.readouterr().err
 
@@ -102,7 +102,7 @@ def test_the_launcher_carries_the_licence_of_its_library():
     )
 
 
-def test_the_launcher_does_not_change_with_the_time(monkeypatch):
+def test_launcher_archive_does_not_depend_on_the_build_time(monkeypatch):
     first = starter.build_launcher("etcd")
     monkeypatch.setattr("time.time", lambda: 2e9)
     assert starter.build_launcher("etcd") == first

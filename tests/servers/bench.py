@@ -1,4 +1,5 @@
-"""What the contract suite needs of a cluster, so that one suite holds every kind of it."""
+"""Defines the test cluster (a *bench*) that the Raft contract tests run against, and helpers for
+waiting on it."""
 
 from __future__ import annotations
 
@@ -17,7 +18,8 @@ PAUSES = 300
 
 
 class RaftBench(Protocol):
-    """A cluster of three voters, with the means to hurt it and to let time pass."""
+    """A three-voter test cluster that can inject faults and advance time. ``voters`` holds the
+    initial voters' addresses."""
 
     voters: tuple[str, ...]
 
@@ -26,29 +28,32 @@ class RaftBench(Protocol):
         """The adapter under test."""
 
     def spare(self, number: int) -> str:
-        """The ``number``-th address that is not in the cluster."""
+        """Return the ``number``-th address outside the initial cluster."""
 
     def boot(self, address: str) -> None:
         """Start the process of a node that was admitted."""
 
     def crash(self, address: str) -> None:
-        """End a node's process at once."""
+        """Kill a node's process."""
 
     def losing_replies(self, address: str) -> str:
-        """An address that leads to ``address`` and loses the reply to every change."""
+        """Return the address of a proxy to ``address`` that drops the response to every membership
+        change."""
 
     def write(self, key: str, value: str, via: str) -> bool:
-        """Whether the cluster acknowledged this write."""
+        """Write through the node at ``via``, and return whether the cluster acknowledged the
+        write."""
 
     def read(self, key: str, via: str) -> str | None:
-        """What a linearizable read answers."""
+        """Return the result of a linearizable read through the node at ``via``."""
 
     def pause(self) -> None:
         """Let a tenth of a second pass."""
 
 
 def until(bench: RaftBench, what: str, done: Callable[[], bool]) -> None:
-    """Wait for ``done``, at most thirty seconds of the bench's time."""
+    """Wait up to 30 seconds of the bench's time for ``done``. ``what`` labels the condition in the
+    failure message."""
     for _ in range(PAUSES):
         if done():
             return
@@ -57,56 +62,55 @@ def until(bench: RaftBench, what: str, done: Callable[[], bool]) -> None:
 
 
 def persist(bench: RaftBench, step: Callable[[], None]) -> None:
-    """Repeat a step while the answer is *not yet*, as the handover does."""
-    last = [Transient("not tried")]
+    """Repeat a step until it stops raising ``Transient``, as the handover does."""
+    last_error = [Transient("not tried")]
 
-    def works() -> bool:
+    def try_step() -> bool:
         try:
             step()
         except Transient as error:
-            last[0] = error
+            last_error[0] = error
             return False
         return True
 
     try:
-        until(bench, "the step", works)
+        until(bench, "the step", try_step)
     except AssertionError:
-        raise AssertionError(f"still not yet: {last[0]}") from last[0]
+        raise AssertionError(f"still not yet: {last_error[0]}") from last_error[0]
 
 
 @contextlib.contextmanager
 def writing(write: Callable[[int], object], writers: int = 2) -> Iterator[None]:
-    """Call ``write`` with 0, 1, 2 and so on, without a pause, until the block is left."""
-    over, numbers = threading.Event(), itertools.count()
+    """Call ``write`` with 0, 1, 2 and so on from background threads, until the block exits."""
+    stopped, numbers = threading.Event(), itertools.count()
 
-    def go() -> None:
-        while not over.is_set():
+    def write_until_stopped() -> None:
+        while not stopped.is_set():
             write(next(numbers))
 
     with ThreadPoolExecutor(writers) as pool:
-        running = [pool.submit(go) for _ in range(writers)]
+        futures = [pool.submit(write_until_stopped) for _ in range(writers)]
         try:
             yield
         finally:
-            over.set()
-        for one in running:
-            one.result()
+            stopped.set()
+        for future in futures:
+            future.result()
 
 
 def ids(view: RaftView) -> dict[str, str]:
-    """Raft ids by address."""
     return {member.address: member.raft_id for member in view.members}
 
 
 def standings(view: RaftView) -> dict[str, RaftRole]:
-    """Standings by address."""
     return {member.address: member.role for member in view.members}
 
 
 def leader(view: RaftView) -> str | None:
-    """The address of the leader that all reports name; ``None`` when they do not agree."""
-    named = {report.leader for report in view.reports.values()}
-    if len(named) != 1:
+    """Return the leader's address, or ``None`` unless every responding node reports the same
+    leader."""
+    leader_ids = {report.leader for report in view.reports.values()}
+    if len(leader_ids) != 1:
         return None
-    by_id = {member.raft_id: member.address for member in view.members}
-    return by_id.get(named.pop() or "")
+    address_by_id = {member.raft_id: member.address for member in view.members}
+    return address_by_id.get(leader_ids.pop() or "")

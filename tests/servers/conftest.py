@@ -1,4 +1,4 @@
-"""The clusters that the contract suite runs against."""
+"""Provides the clusters that the Raft contract tests run against."""
 
 from __future__ import annotations
 
@@ -16,13 +16,14 @@ from tests.servers.memory_raft import MemoryBench
 from tests.servers.snaketron.cluster import RelayBench
 
 AHEAD = {False: 2, True: 1}
-"""How many clusters grow old: plain ones, and such with TLS and a user."""
+"""How many etcd clusters to start in advance, keyed by whether they use TLS and authentication."""
 
 
 @pytest.fixture(scope="session")
 def prestarted() -> Iterator[dict[bool, deque[EtcdBench]]]:
-    """Clusters that nobody has used. etcd changes members only when its voters have been connected
-    for five seconds, so the next ones grow old while a test runs."""
+    """Unused etcd clusters, keyed by whether they're secured. etcd accepts membership changes only
+    after its voters have been connected for five seconds, so the next clusters start while a test
+    runs."""
     started: dict[bool, deque[EtcdBench]] = {False: deque(), True: deque()}
     try:
         yield started
@@ -35,10 +36,11 @@ def prestarted() -> Iterator[dict[bool, deque[EtcdBench]]]:
 def taken(
     prestarted: dict[bool, deque[EtcdBench]], factory: pytest.TempPathFactory, *, secured: bool
 ) -> Iterator[EtcdBench]:
-    ours = prestarted[secured]
-    while len(ours) <= AHEAD[secured]:
-        ours.append(EtcdBench(factory.mktemp("etcd"), secured=secured))
-    with contextlib.closing(ours.popleft()) as bench:
+    """Refill the queue, and yield its oldest cluster once that has a leader."""
+    queue = prestarted[secured]
+    while len(queue) <= AHEAD[secured]:
+        queue.append(EtcdBench(factory.mktemp("etcd"), secured=secured))
+    with contextlib.closing(queue.popleft()) as bench:
         bench.wait_ready()
         yield bench
 
@@ -47,7 +49,7 @@ def taken(
 def etcd(
     prestarted: dict[bool, deque[EtcdBench]], tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[EtcdBench]:
-    """Three real etcds with a leader."""
+    """A real three-node etcd cluster with a leader."""
     with taken(prestarted, tmp_path_factory, secured=False) as bench:
         yield bench
 
@@ -56,21 +58,21 @@ def etcd(
 def secured_etcd(
     prestarted: dict[bool, deque[EtcdBench]], tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[EtcdBench]:
-    """The same, with TLS, certificates for everybody, and a user."""
+    """A real three-node etcd cluster that requires TLS, client certificates and authentication."""
     with taken(prestarted, tmp_path_factory, secured=True) as bench:
         yield bench
 
 
 @pytest.fixture
 def grpc_etcd(etcd: EtcdBench) -> EtcdBench:
-    """The same, and the adapter speaks gRPC."""
+    """A real three-node etcd cluster whose adapter uses gRPC."""
     etcd.speak_grpc()
     return etcd
 
 
 @pytest.fixture
 def snaketron() -> Iterator[RelayBench]:
-    """Three gRPC servers before a cluster in memory that has a leader."""
+    """An in-memory cluster with a leader, behind three SnakeTron gRPC servers."""
     with contextlib.closing(RelayBench()) as bench:
         while not bench.write("ready", "yes", bench.voters[0]):
             bench.pause()
@@ -79,21 +81,21 @@ def snaketron() -> Iterator[RelayBench]:
 
 @pytest.fixture
 def http_nodes() -> Iterator[HttpBench]:
-    """Three HTTP servers before a cluster in memory that has a leader."""
+    """An in-memory cluster with a leader, behind three HTTP servers."""
     with ready(HttpBench()) as bench:
         yield bench
 
 
 @pytest.fixture
 def confirming_http_nodes() -> Iterator[HttpBench]:
-    """The same, with leaders that say whether a quorum has confirmed them."""
+    """Like ``http_nodes``, but the leader reports whether a quorum has confirmed its leadership."""
     with ready(HttpBench(confirms=True)) as bench:
         yield bench
 
 
 @pytest.fixture
 def mapped_nodes() -> Iterator[HttpBench]:
-    """The same, behind an admin API that ``[raft.http]`` maps."""
+    """Like ``http_nodes``, but with a custom admin API that ``[raft.http]`` describes."""
     with ready(MappedBench()) as bench:
         yield bench
 
@@ -119,8 +121,8 @@ def ready(bench: HttpBench) -> Iterator[HttpBench]:
     ]
 )
 def bench(request: pytest.FixtureRequest) -> RaftBench:
-    """A fresh cluster of three voters: in memory, in memory behind real gRPC and HTTP, and real
-    ones."""
+    """A fresh three-voter cluster of each kind: in memory, in memory behind gRPC or HTTP servers,
+    and real etcd."""
     if request.param == "memory":
         memory = MemoryBench()
         while not memory.write("ready", "yes", memory.voters[0]):

@@ -1,4 +1,5 @@
-"""The planner and a writer, for a handover of three real voters to three others."""
+"""Provides a handover loop and a background writer, for replacing three real voters with three
+others."""
 
 from __future__ import annotations
 
@@ -26,7 +27,7 @@ DEADLINE_SECONDS = 60.0
 
 @dataclass
 class Locks:
-    """ECS task protection with its budget."""
+    """ECS task protection, limited to ``SIZE`` tasks. ``until`` holds each lock's expiry time."""
 
     until: dict[str, float] = field(default_factory=dict)
 
@@ -40,7 +41,11 @@ class Locks:
 
 
 class Handover:
-    """Observe, plan, act, as the state machine does."""
+    """Observes, plans and acts in a loop, as the state machine does.
+
+    ``voters``: the voters' addresses before each step.
+    ``last``: the latest iteration.
+    """
 
     def __init__(self, bench: RaftBench) -> None:
         self.bench = bench
@@ -51,7 +56,7 @@ class Handover:
         self.colours |= dict.fromkeys(self.green, Colour.GREEN)
         self.voters: list[frozenset[str]] = []
         self.last: Iteration | None = None
-        self.crashes = 0  # each may cost a lock, and one of the tolerance
+        self.crashes = 0  # each crash may lose a lock, and lower the tolerance by one
 
     def observe(self) -> ClusterObservation:
         tasks = [
@@ -62,30 +67,39 @@ class Handover:
         return build_cluster_observation(at=time.time(), tasks=tasks, desired=SIZE, view=view)
 
     def turn(self) -> Iteration:
-        seen = self.observe()
+        """Plan one iteration, check the lock and tolerance invariants, and run the planned step, if
+        any."""
+        observation = self.observe()
         dialect = self.bench.control.dialect
         self.last = next_iteration(
-            ClusterState(seen, stopped=False), Colour.GREEN, self.last, None, dialect, self.policy
+            ClusterState(observation, stopped=False),
+            Colour.GREEN,
+            self.last,
+            None,
+            dialect,
+            self.policy,
         )
-        found = self.last.plan
+        plan = self.last.plan
         assert self.last.goal == Colour.GREEN
         assert self.last.decision is not IterationDecision.BLOCKED
-        if self.last.decision is IterationDecision.STEP and found.step is not None:
-            mends = self.crashes and found.step.kind is StepKind.LOCK
-            if self.voters and not mends:
-                locked = [node for node in seen.voters if node.locked_until]
-                assert len(locked) >= quorum(len(seen.voters)), "a quorum of the votes is locked"
-            if found.path:
-                assert found.path[0].tolerance >= self.policy.tolerance - self.crashes
-                self.voters.append(frozenset(node.address for node in seen.voters))
-            self.act(found.step, seen)
+        if self.last.decision is IterationDecision.STEP and plan.step is not None:
+            replaces_lost_lock = self.crashes and plan.step.kind is StepKind.LOCK
+            if self.voters and not replaces_lost_lock:
+                locked = [node for node in observation.voters if node.locked_until]
+                assert len(locked) >= quorum(len(observation.voters)), (
+                    "a quorum of the votes is locked"
+                )
+            if plan.path:
+                assert plan.path[0].tolerance >= self.policy.tolerance - self.crashes
+                self.voters.append(frozenset(node.address for node in observation.voters))
+            self.act(plan.step, observation)
         return self.last
 
     def act(self, step: Step, seen: ClusterObservation) -> None:
         control = self.bench.control
         answering = [node for node in seen.voters if node.report]
-        leads = sorted(answering, key=lambda node: node.report.leader != node.raft_id)
-        via = [node.address for node in leads]
+        leader_first = sorted(answering, key=lambda node: node.report.leader != node.raft_id)
+        via = [node.address for node in leader_first]
         if step.kind in (StepKind.LOCK, StepKind.RELEASE):
             self.locks.act(step, self.policy.lock_minutes)
         elif step.kind is StepKind.ADMIT:
@@ -101,24 +115,26 @@ class Handover:
             change(step.raft_id, via)
 
     def run(self, until: Callable[[], bool] = lambda: False) -> None:
-        before = plan_quorum_lock(self.observe(), self.policy)
-        assert before is not None
-        self.locks.act(before, self.policy.lock_minutes)
+        """Lock a quorum, and iterate until the handover is done or ``until`` returns true."""
+        lock_step = plan_quorum_lock(self.observe(), self.policy)
+        assert lock_step is not None
+        self.locks.act(lock_step, self.policy.lock_minutes)
         deadline = time.monotonic() + DEADLINE_SECONDS
-        todo = None
-        while todo is None or not (todo.decision is IterationDecision.DONE or until()):
-            assert time.monotonic() < deadline, todo and todo.reason
+        iteration = None
+        while iteration is None or not (iteration.decision is IterationDecision.DONE or until()):
+            assert time.monotonic() < deadline, iteration and iteration.reason
             try:
-                todo = self.turn()
+                iteration = self.turn()
             except Transient:
                 self.bench.pause()
                 continue
-            if todo.decision is IterationDecision.WAIT:
+            if iteration.decision is IterationDecision.WAIT:
                 self.bench.pause()
 
 
 class Writer:
-    """Writes one key after another, each until it is acknowledged by some node."""
+    """Writes ``key-N = N`` in a background thread, and retries each key until a node acknowledges
+    it. ``longest`` is the slowest write's duration in seconds."""
 
     def __init__(self, bench: RaftBench, addresses: Callable[[], Sequence[str]]) -> None:
         self._bench = bench
@@ -128,13 +144,13 @@ class Writer:
 
     @contextmanager
     def writing(self) -> Iterator[None]:
-        over = threading.Event()
+        stopped = threading.Event()
 
         def write() -> None:
             for number in itertools.count():
                 key, began = f"key-{number}", time.monotonic()
                 for address in itertools.cycle(self._addresses()):
-                    if over.is_set():
+                    if stopped.is_set():
                         return
                     if self._bench.write(key, str(number), address):
                         break
@@ -147,5 +163,5 @@ class Writer:
         try:
             yield
         finally:
-            over.set()
+            stopped.set()
             thread.join()

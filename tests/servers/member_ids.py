@@ -1,4 +1,4 @@
-"""TODO"""
+"""Provides helpers for choosing the members that a test acts on."""
 
 from __future__ import annotations
 
@@ -8,6 +8,6 @@ NOBODY = "123456789"
 
 
 def followers(bench: RaftBench) -> list[str]:
-    at = leader(bench.control.observe(bench.voters))
-    assert at is not None
-    return [address for address in bench.voters if address != at]
+    leader_address = leader(bench.control.observe(bench.voters))
+    assert leader_address is not None
+    return [address for address in bench.voters if address != leader_address]

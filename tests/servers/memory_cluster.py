@@ -1,8 +1,8 @@
-"""A Raft cluster in memory whose rules are real: quorum, terms, catch-up, etcd's caution.
+"""Simulates a Raft cluster in memory, with quorums, terms, catch-up and etcd's connection checks.
 
-Time is a number that only :meth:`MemoryCluster.tick` moves, so every run is the same. What is
-simplified: an entry is either committed by a quorum at once or refused, never left undecided in
-one node's log.
+Only :meth:`MemoryCluster.tick` advances time, so every run is the same. As a simplification, an
+entry is either committed by a quorum at once or refused, and is never left undecided in one node's
+log.
 """
 
 from __future__ import annotations
@@ -15,17 +15,21 @@ from quorumshift.domain.cluster.observation import RaftRole, quorum
 TICK = 0.1
 ELECTION = 1.0
 SETTLED = 5.0
+"""How many seconds a voter must have been up before it counts as connected."""
 CATCH_UP = 20
 """Entries that a lagging node receives in one tick."""
 
 
 @dataclass(eq=False)
 class MemoryNode:
-    """One node. ``since``: when it came up; ``applied``: how many entries it holds.
+    """One node's state and injected faults.
 
-    ``frozen``: it is not up, and the others do not know: to them it is connected. ``cut``: it is
-    not up to the others, and answers clients. ``deaf``: it dials the others, and they not it.
-    ``full``: it has no space left, so that the cluster takes no writes.
+    ``since``: when the node started.
+    ``applied``: how many log entries it has.
+    ``frozen``: it's down, but its peers still consider it connected.
+    ``cut``: it's down as far as its peers know, but still responds to clients.
+    ``deaf``: it can connect to its peers, but they can't connect to it.
+    ``full``: it's out of space, so the cluster rejects writes.
     """
 
     address: str
@@ -44,7 +48,8 @@ Config = dict[str, RaftRole]
 
 
 class MemoryCluster:
-    """The cluster itself. A log entry is a configuration, or a key and its value."""
+    """The nodes and their shared log. An entry is either a configuration (roles by member ID) or a
+    key-value pair."""
 
     def __init__(self, addresses: Sequence[str]) -> None:
         self.now = 0.0
@@ -59,42 +64,47 @@ class MemoryCluster:
         self._election_at = ELECTION
 
     def config(self, applied: int | None = None) -> Config:
-        """The configuration after so many entries, by default the committed one."""
+        """Return the configuration after ``applied`` entries, or the committed one by default."""
         entries = self.log[:applied]
         return next((entry for entry in reversed(entries) if isinstance(entry, dict)), {})
 
     def voters(self) -> list[MemoryNode]:
-        """The nodes that vote."""
         config = self.config()
-        return [self.nodes[one] for one in config if config[one] is RaftRole.VOTER]
+        return [self.nodes[raft_id] for raft_id in config if config[raft_id] is RaftRole.VOTER]
 
     def at(self, address: str) -> MemoryNode | None:
-        """The member at an address."""
+        """Return the member at this address, if any."""
         config = self.config()
-        return next((self.nodes[one] for one in config if self.nodes[one].address == address), None)
+        return next(
+            (self.nodes[raft_id] for raft_id in config if self.nodes[raft_id].address == address),
+            None,
+        )
 
     def leads(self) -> bool:
         """Whether a leader has a quorum of voters that hold the whole log."""
         if self.leader is None or self.leader not in self.config():
             return False
         voters = self.voters()
-        able = [one for one in voters if one.up and one.applied == len(self.log)]
-        return self.nodes[self.leader] in able and len(able) >= quorum(len(voters))
+        in_sync = [node for node in voters if node.up and node.applied == len(self.log)]
+        return self.nodes[self.leader] in in_sync and len(in_sync) >= quorum(len(voters))
 
     def commit(self, entry: Config | tuple[str, str]) -> None:
-        """Append an entry. The caller has seen that :meth:`leads`."""
-        in_sync = [one for one in self.nodes.values() if one.up and one.applied == len(self.log)]
+        """Append an entry. The caller must check :meth:`leads` first."""
+        in_sync = [
+            node for node in self.nodes.values() if node.up and node.applied == len(self.log)
+        ]
         self.log.append(entry)
-        for one in in_sync:
-            one.applied = len(self.log)
+        for node in in_sync:
+            node.applied = len(self.log)
 
     def connected(self, asked: MemoryNode, since: float = SETTLED) -> list[MemoryNode]:
-        """The voters that the one which is asked takes for connected for so long."""
+        """Return the voters that the node ``asked`` considers to have been connected for ``since``
+        seconds."""
         return [
-            one
-            for one in self.voters()
-            if one is asked
-            or ((one.frozen or (one.up and self.now - one.since >= since)) and not one.deaf)
+            node
+            for node in self.voters()
+            if node is asked
+            or ((node.frozen or (node.up and self.now - node.since >= since)) and not node.deaf)
         ]
 
     def tick(self) -> None:
@@ -108,19 +118,20 @@ class MemoryCluster:
             self._elect()
 
     def _replicate(self) -> None:
-        """A leader needs a quorum that is up, not one that has caught up."""
+        """Send entries to lagging nodes. This needs a quorum that's up, even if it hasn't caught
+        up."""
         voters = self.voters()
-        up = [one.raft_id for one in voters if one.up]
+        up = [node.raft_id for node in voters if node.up]
         if self.leader in up and len(up) >= quorum(len(voters)):
-            for one in (self.nodes[raft_id] for raft_id in self.config()):
-                if one.up:
-                    one.applied = min(len(self.log), one.applied + CATCH_UP)
+            for node in (self.nodes[raft_id] for raft_id in self.config()):
+                if node.up:
+                    node.applied = min(len(self.log), node.applied + CATCH_UP)
 
     def _elect(self) -> None:
         voters = self.voters()
-        able = [one for one in voters if one.up]
-        fresh = [one for one in able if one.applied == len(self.log)]
-        if len(able) < quorum(len(voters)) or not fresh:
+        running = [node for node in voters if node.up]
+        candidates = [node for node in running if node.applied == len(self.log)]
+        if len(running) < quorum(len(voters)) or not candidates:
             return
         self.term += 1
-        self.leader = fresh[0].raft_id
+        self.leader = candidates[0].raft_id

@@ -1,4 +1,4 @@
-"""The adapter over the cluster in memory, and its bench."""
+"""Provides a Raft adapter and a test bench for the in-memory cluster."""
 
 from __future__ import annotations
 
@@ -20,8 +20,11 @@ from tests.servers.memory_cluster import Config, MemoryCluster, MemoryNode
 class MemoryRaft:
     """Implements ``RaftControl`` over a :class:`MemoryCluster`.
 
-    ``losing``: addresses that lead to another one and lose the reply to every change. ``refusing``,
-    ``lying``: changes ("remove 3") that are refused for good, or answered as done and not done.
+    ``losing``: maps aliases to real addresses. An alias drops the response to every change.
+    ``refusing``: changes, such as "remove 3", that are permanently refused.
+    ``lying``: changes that are reported as successful but aren't applied.
+    ``asked``: every requested change, in order.
+    ``learners``: the maximum number of learners.
     """
 
     dialect = Capabilities(
@@ -41,24 +44,27 @@ class MemoryRaft:
         self.learners = 1
 
     def observe(self, addresses: Sequence[str]) -> RaftView:
-        """Every asked member that is up, and the list as the best of them knows it."""
+        """Return each responding member's report, and the most recent member list that a responding
+        voter has."""
         cluster = self._cluster
-        asked = {address: cluster.at(self.losing.get(address, address)) for address in addresses}
-        up = {
-            address: one
-            for address, one in asked.items()
-            if one is not None and (one.up or one.cut)
+        queried = {address: cluster.at(self.losing.get(address, address)) for address in addresses}
+        responding = {
+            address: node
+            for address, node in queried.items()
+            if node is not None and (node.up or node.cut)
         }
         leads = cluster.leads()
-        reports = {address: self._report(one, leads=leads) for address, one in up.items()}
-        tell = [one for one in up.values() if one in cluster.voters() and one.up]
-        if not tell:
+        reports = {address: self._report(node, leads=leads) for address, node in responding.items()}
+        responding_voters = [
+            node for node in responding.values() if node in cluster.voters() and node.up
+        ]
+        if not responding_voters:
             return RaftView(
                 (), MemberListSource.UNKNOWN, reports, ("No voter returned the member list.",)
             )
         if leads:
             return RaftView(self._list(cluster.config()), MemberListSource.CONFIRMED, reports)
-        freshest = max(tell, key=lambda one: (one.term, one.applied))
+        freshest = max(responding_voters, key=lambda node: (node.term, node.applied))
         local = self._list(cluster.config(freshest.applied))
         return RaftView(local, MemberListSource.LOCAL, reports, ("no quorum confirmed the list",))
 
@@ -90,8 +96,8 @@ class MemoryRaft:
                 raise ChangeRefused(f"Cannot promote {raft_id}: no such member")
             if config[raft_id] is RaftRole.VOTER:
                 return
-            one = cluster.nodes[raft_id]
-            if not one.up or one.applied < 0.9 * len(cluster.log):
+            node = cluster.nodes[raft_id]
+            if not node.up or node.applied < 0.9 * len(cluster.log):
                 raise Transient(f"Cannot promote {raft_id}: it is not in sync")
             cluster.commit({**config, raft_id: RaftRole.VOTER})
 
@@ -106,8 +112,8 @@ class MemoryRaft:
                 return
             if cluster.config().get(raft_id) is not RaftRole.VOTER:
                 raise ChangeRefused(f"Cannot move leadership to {raft_id}: it is no voter")
-            one = cluster.nodes[raft_id]
-            if not one.up or one.applied < len(cluster.log):
+            node = cluster.nodes[raft_id]
+            if not node.up or node.applied < len(cluster.log):
                 raise Transient(f"Cannot move leadership to {raft_id}: it does not answer or lags")
             cluster.leader = raft_id
             cluster.term += 1
@@ -115,7 +121,8 @@ class MemoryRaft:
         self._through(f"move leadership to {raft_id}", via, change)
 
     def remove(self, raft_id: str, via: Sequence[str]) -> None:
-        """Take a member out; a voter that is up only while enough others are settled."""
+        """Remove a member. Removing a running voter requires a quorum of the rest to have been
+        connected long enough."""
         cluster = self._cluster
 
         def change(asked: MemoryNode) -> None:
@@ -124,66 +131,69 @@ class MemoryRaft:
                 return
             if raft_id == cluster.leader:
                 raise ChangeRefused(f"Cannot remove {raft_id}: that member is now the leader")
-            one = cluster.nodes[raft_id]
-            left = [other for other in cluster.voters() if other is not one]
-            if config[raft_id] is RaftRole.VOTER and one.up:
-                settled = [other for other in cluster.connected(asked) if other is not one]
-                if len(settled) < quorum(len(left)):
+            node = cluster.nodes[raft_id]
+            remaining = [other for other in cluster.voters() if other is not node]
+            if config[raft_id] is RaftRole.VOTER and node.up:
+                settled = [other for other in cluster.connected(asked) if other is not node]
+                if len(settled) < quorum(len(remaining)):
                     raise Transient(f"Cannot remove {raft_id}: the connections are too young")
             cluster.commit({other: config[other] for other in config if other != raft_id})
-            one.up = False
+            node.up = False
 
         self._through(f"remove {raft_id}", via, change)
 
     def _through(self, what: str, via: Sequence[str], change: Callable[[MemoryNode], None]) -> None:
-        """Apply a change at the first address that can; look before a lost reply is an error."""
+        """Apply a change through the first address in ``via`` that's a running voter with a
+        leader."""
         cluster = self._cluster
-        seen = []
+        failures = []
         self.asked.append(what)
         if what in self.lying:
             return
         for address in via:
-            one = cluster.at(self.losing.get(address, address))
-            if one is None or not one.up or one not in cluster.voters():
-                seen.append(f"{address}: no voter answers")
+            node = cluster.at(self.losing.get(address, address))
+            if node is None or not node.up or node not in cluster.voters():
+                failures.append(f"{address}: no voter answers")
             elif not cluster.leads():
-                seen.append(f"{address}: no leader")
+                failures.append(f"{address}: no leader")
             else:
                 if what in self.refusing:
                     raise ChangeRefused(f"Cannot {what}: {address} answered no")
-                change(one)
+                change(node)
                 if address in self.losing:
-                    change(one)  # what is already so is not an error: the second call is the look
+                    change(node)  # changes are idempotent, so this only checks the result
                 return
-        raise Transient(f"Cannot {what}: {'; '.join(seen) or 'no address to ask'}")
+        raise Transient(f"Cannot {what}: {'; '.join(failures) or 'no address to ask'}")
 
-    def _report(self, one: MemoryNode, *, leads: bool) -> MemberStatus:
-        """``leads``: whether the cluster has a leader."""
+    def _report(self, node: MemoryNode, *, leads: bool) -> MemberStatus:
+        """Build a node's status. ``leads`` is whether the cluster has a leader."""
         cluster = self._cluster
-        leads = leads and one.up
+        leads = leads and node.up
         if leads:
-            one.term = cluster.term
-        config = cluster.config(one.applied)
+            node.term = cluster.term
+        config = cluster.config(node.applied)
         voters = frozenset(other for other in config if config[other] is RaftRole.VOTER)
-        is_voter = cluster.config().get(one.raft_id) is RaftRole.VOTER
+        is_voter = cluster.config().get(node.raft_id) is RaftRole.VOTER
         return MemberStatus(
-            raft_id=one.raft_id,
-            term=one.term,
+            raft_id=node.raft_id,
+            term=node.term,
             leader=cluster.leader if leads else None,
-            last_index=one.applied,
-            applied_index=one.applied,
+            last_index=node.applied,
+            applied_index=node.applied,
             voters=voters if is_voter else None,
-            alarms=("alarm NOSPACE",) if one.full else (),
+            alarms=("alarm NOSPACE",) if node.full else (),
         )
 
     def _list(self, config: Config) -> tuple[RaftMember, ...]:
         nodes = self._cluster.nodes
-        return tuple(RaftMember(one, nodes[one].address, config[one]) for one in config)
+        return tuple(
+            RaftMember(raft_id, nodes[raft_id].address, config[raft_id]) for raft_id in config
+        )
 
 
 class MemoryBench:
-    """A :class:`~tests.servers.bench.RaftBench` in memory. ``address``: of the ``number``-th
-    node."""
+    """An in-memory :class:`~tests.servers.bench.RaftBench`. ``address`` maps a node's number to its
+    address."""
 
     def __init__(self, address: Callable[[int], str] = "10.0.0.{}".format) -> None:
         self._address = address
@@ -192,27 +202,23 @@ class MemoryBench:
         self.control = MemoryRaft(self.cluster)
 
     def spare(self, number: int) -> str:
-        """The ``number``-th address outside."""
         return self._address(3 + number)
 
     def boot(self, address: str) -> None:
-        """The node is up from now on."""
-        one = self._member(address)
-        one.up, one.since = True, self.cluster.now
+        node = self._member(address)
+        node.up, node.since = True, self.cluster.now
 
     def crash(self, address: str) -> None:
-        """The node is down."""
         self._member(address).up = False
 
     def losing_replies(self, address: str) -> str:
-        """Another name of ``address``."""
         alias = f"losing-{address}"
         self.control.losing[alias] = address
         return alias
 
     def write(self, key: str, value: str, via: str) -> bool:
         """Commit an entry, if the node at ``via`` has a leader."""
-        serves = self._serves(via) and not any(one.full for one in self.cluster.voters())
+        serves = self._serves(via) and not any(node.full for node in self.cluster.voters())
         if serves:
             self.cluster.commit((key, value))
         return serves
@@ -225,14 +231,13 @@ class MemoryBench:
         return dict(written).get(key)
 
     def pause(self) -> None:
-        """One tick."""
         self.cluster.tick()
 
     def _serves(self, via: str) -> bool:
-        one = self.cluster.at(via)
-        return one in self.cluster.voters() and one.up and self.cluster.leads()
+        node = self.cluster.at(via)
+        return node in self.cluster.voters() and node.up and self.cluster.leads()
 
     def _member(self, address: str) -> MemoryNode:
-        one = self.cluster.at(address)
-        assert one is not None, f"{address} is no member"
-        return one
+        node = self.cluster.at(address)
+        assert node is not None, f"{address} is no member"
+        return node

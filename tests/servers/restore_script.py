@@ -1,4 +1,4 @@
-"""TODO"""
+"""Turns the manual restore steps that ``recover`` prints into a shell script."""
 
 from importlib import import_module
 
@@ -8,7 +8,8 @@ from quorumshift.servers.restore import RestoreTarget
 
 
 def script(server, **containers):
-    """The commands of all its steps."""
+    """Join the commands of the server's restore steps. ``containers`` holds each node's ECS
+    container definition, and the timestamp in paths is "now"."""
     target = RestoreTarget(containers, ManualStep("stop"), ManualStep("start"), "now")
     steps = import_module(f"{registry.SERVERS[server]}.restore").steps(target)
     return "\n".join(line for step in steps for line in step.commands)

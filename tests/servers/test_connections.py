@@ -1,4 +1,4 @@
-"""Connections that are used again within one look."""
+"""Tests the connection pool that reuses connections within one observation."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from tests.servers.http.cluster import PATIENCE, PORT, Answer, serve
 pytestmark = pytest.mark.extended
 
 
-def test_a_look_shakes_hands_with_a_real_etcd_once(
+def test_observation_makes_a_single_tls_connection_to_etcd_and_closes_it(
     tmp_path: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     made: list[ssl.SSLSocket] = []
@@ -36,11 +36,13 @@ def test_a_look_shakes_hands_with_a_real_etcd_once(
 
 
 @contextlib.contextmanager
-def answering(*answers: Answer) -> Iterator[tuple[str, ConnectionPool]]:
-    block, left = take_block(), iter(answers)
+def answering(*responses: Answer) -> Iterator[tuple[str, ConnectionPool]]:
+    """Yield a server's address and an empty pool. The server sends these ``(status, body)``
+    responses in order, and closes the connection for ``None``."""
+    block, remaining = take_block(), iter(responses)
     with (
         contextlib.closing(block.lock),
-        serve(block.task(0), lambda *_: next(left)) as server,
+        serve(block.task(0), lambda *_: next(remaining)) as server,
         contextlib.closing(ConnectionPool()) as pool,
     ):
         vars(server)["handle_error"] = lambda *_: None  # it would print that we have hung up
@@ -50,20 +52,20 @@ def answering(*answers: Answer) -> Iterator[tuple[str, ConnectionPool]]:
             server.shutdown()
 
 
-def test_only_a_used_connection_that_was_closed_is_made_anew() -> None:
+def test_dropped_request_is_retried_only_if_its_connection_was_reused() -> None:
     with answering(None, (200, {"n": 1}), None, (200, {"n": 2})) as (at, pool):
         with pytest.raises(NoReply):
             post(at, PORT, "/", {}, PATIENCE, pool=pool)
         assert [post(at, PORT, "/", {}, PATIENCE, pool=pool).body["n"] for _ in "12"] == [1, 2]
 
 
-def test_the_rest_of_an_answer_is_never_taken_for_the_next_one() -> None:
+def test_connection_with_a_partly_read_oversized_response_is_not_reused() -> None:
     with answering((200, "x" * MOST_BYTES)) as (at, pool):
         post(at, PORT, "/", {}, PATIENCE, strict=False, pool=pool)
         assert pool.take(at) is None
 
 
-def test_a_second_connection_and_a_late_one_are_closed() -> None:
+def test_pool_closes_duplicate_connections_and_those_returned_after_it_is_closed() -> None:
     pool = ConnectionPool()
     first, second, late = sockets = [socket.socket() for _ in range(3)]
     pool.keep("a", first)

@@ -1,5 +1,9 @@
-"""What every Raft adapter keeps, held against a cluster in memory, against the same one behind real
-gRPC servers, and against real etcd."""
+"""Tests the behaviour that every Raft adapter must have, against in-memory clusters and real etcd.
+
+``bench`` is a fresh three-voter cluster, ``bench.control`` is the adapter, and ``bench.spare(n)``
+is an address outside the cluster (see ``bench.py``). A change's last argument lists the nodes to
+send it to. ``Transient`` means "retry later", and ``ChangeRefused`` is permanent.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +17,7 @@ from tests.servers.member_ids import NOBODY, followers
 pytestmark = pytest.mark.extended
 
 
-def test_all_nodes_tell_one_story(bench: RaftBench) -> None:
+def test_healthy_voters_report_the_same_leader_term_and_members(bench: RaftBench) -> None:
     view = bench.control.observe([*bench.voters, bench.spare(0)])
 
     assert view.membership is MemberListSource.CONFIRMED
@@ -29,7 +33,7 @@ def test_all_nodes_tell_one_story(bench: RaftBench) -> None:
         assert 0 < report.applied_index <= report.last_index
 
 
-def test_a_learner_that_never_started_is_taken_out_again(bench: RaftBench) -> None:
+def test_learner_that_never_started_can_be_removed_but_not_promoted(bench: RaftBench) -> None:
     control, via, new = bench.control, bench.voters, bench.spare(0)
 
     persist(bench, lambda: control.admit(new, via))
@@ -52,7 +56,7 @@ def test_a_learner_that_never_started_is_taken_out_again(bench: RaftBench) -> No
         persist(bench, lambda: control.promote(learner, via))
 
 
-def test_a_node_goes_from_outside_to_leader_and_its_forerunner_goes_out(bench: RaftBench) -> None:
+def test_new_node_can_join_become_leader_and_replace_the_old_leader(bench: RaftBench) -> None:
     control, via, new = bench.control, bench.voters, bench.spare(0)
     assert bench.write("before", "1", via[0])
     persist(bench, lambda: control.admit(new, via))
@@ -89,9 +93,10 @@ def test_a_node_goes_from_outside_to_leader_and_its_forerunner_goes_out(bench: R
 
 
 def test_the_leader_is_not_removed(bench: RaftBench) -> None:
-    """It may have been elected since its removal was planned. etcd itself would remove it."""
+    """A member may be elected after its removal was planned. etcd itself would allow the
+    removal."""
     control, via = bench.control, bench.voters
-    if control.dialect.learners_at_a_time:  # until the connections are old enough
+    if control.dialect.learners_at_a_time:  # wait until the cluster allows changes
         persist(bench, lambda: control.admit(bench.spare(0), via))
     before = control.observe(via)
     at = leader(before)
@@ -103,7 +108,7 @@ def test_the_leader_is_not_removed(bench: RaftBench) -> None:
     assert ids(control.observe(via)) == ids(before)
 
 
-def test_a_dead_follower_is_seen_and_may_go_but_costs_no_healthy_one(bench: RaftBench) -> None:
+def test_dead_follower_can_be_removed_but_blocks_other_membership_changes(bench: RaftBench) -> None:
     control = bench.control
     dead, healthy = followers(bench)
     members = ids(control.observe(bench.voters))
@@ -171,7 +176,9 @@ def test_without_quorum_nothing_is_confirmed_and_nothing_changes(bench: RaftBenc
     assert len(view.unknown) == 1
 
 
-def test_members_that_do_not_exist(bench: RaftBench) -> None:
+def test_unknown_member_cannot_be_promoted_or_lead_and_its_removal_is_a_no_op(
+    bench: RaftBench,
+) -> None:
     control, via = bench.control, bench.voters
     with pytest.raises(ChangeRefused, match=NOBODY):
         control.promote(NOBODY, via)
@@ -181,7 +188,10 @@ def test_members_that_do_not_exist(bench: RaftBench) -> None:
     assert set(ids(control.observe(via))) == set(via)
 
 
-def test_the_first_address_need_not_answer_and_one_must(bench: RaftBench) -> None:
+def test_change_skips_an_unreachable_address_and_fails_if_no_address_is_left(
+    bench: RaftBench,
+) -> None:
+    """``ChangeRefused`` for the unknown member shows that the request reached the cluster."""
     control, nobody = bench.control, bench.spare(5)
     with pytest.raises(ChangeRefused):
         control.promote(NOBODY, [nobody, *bench.voters])

@@ -1,4 +1,4 @@
-"""The steps that ``recover`` prints."""
+"""Tests the shell commands that ``recover`` prints for restoring a snapshot manually."""
 
 import subprocess
 
@@ -17,13 +17,13 @@ SAVED = [
 
 @pytest.mark.parametrize("containers", [{}, {"node": {}}], ids=["managed", "static"])
 @pytest.mark.parametrize("server", SAVED)
-def test_each_server_with_snapshots_has_steps_that_a_shell_can_read(server, containers):
+def test_restore_steps_use_the_snapshot_file_and_have_valid_shell_syntax(server, containers):
     commands = script(server, **containers)
     assert SNAPSHOT_FILE in commands
     subprocess.run(["sh", "-n", "-c", commands], check=True)
 
 
-def test_etcds_options_come_from_flags_and_variables_and_the_shell_asks_for_the_rest():
+def test_etcd_restore_copies_known_options_and_requires_shell_variables_for_the_rest():
     container = {
         "command": ["sh", "-c", "etcd --name 'one' --initial-advertise-peer-urls=http://$IP:2380"],
         "environment": [{"name": "ETCD_DATA_DIR", "value": "/my data/"}],
@@ -35,7 +35,7 @@ def test_etcds_options_come_from_flags_and_variables_and_the_shell_asks_for_the_
         assert f"${{ETCD_INITIAL_{variable}:?" in commands
 
 
-def test_etcds_own_urls_are_spelled_as_in_the_initial_cluster():
+def test_etcd_restore_takes_the_nodes_peer_urls_from_initial_cluster():
     flags = "--name a --initial-cluster a=http://a:1,ab=http://ab:1,a=http://a:2"
     container = {"command": [flags, "--initial-advertise-peer-urls=http://$IP:1,http://$IP:2"]}
     assert "peer-urls http://a:1,http://a:2 &&" in script("etcd", node=container)
@@ -44,7 +44,8 @@ def test_etcds_own_urls_are_spelled_as_in_the_initial_cluster():
 @pytest.mark.parametrize(
     ("version", "code"), [("3.5.0", 1), ("3.5.5", 1), ("3.5.6", 0), ("3.5.21", 0), ("3.6.0", 0)]
 )
-def test_an_etcdutl_that_resolves_names_fails_the_first_step(version, code):
+def test_first_restore_step_rejects_etcdutl_older_than_3_5_6(version, code):
+    """Those versions try to resolve the members' hostnames."""
     tool = f"etcdutl() {{ echo etcdutl version: {version}; echo API version: {version[:3]}; }}"
     check = script("etcd", node={}).splitlines()[0]
     assert subprocess.run(["sh", "-c", f"{tool}\n{check}"], check=False).returncode == code
@@ -62,6 +63,8 @@ def test_an_etcdutl_that_resolves_names_fails_the_first_step(version, code):
     ids=["fails", "works"],
 )
 def test_etcds_old_data_are_moved_only_after_a_restore_and_never_deleted(tmp_path, tool, left):
+    """``tool`` is the body of a fake etcdutl, whose ``$5`` is the new data directory. ``left``
+    lists the files that must exist afterwards."""
     for folder in ("data/member", "wal"):
         (tmp_path / folder).mkdir(parents=True)
         (tmp_path / folder / "old").touch()

@@ -1,4 +1,5 @@
-"""What a newcomer gets for each stock server: a drafted file, and the stacks of its starter."""
+"""Tests ``init`` for each built-in server: the configuration drafted from running services, and the
+starter's stacks."""
 
 import pytest
 
@@ -18,12 +19,14 @@ OFFICIAL = {
     "nomad": ("hashicorp/nomad:1.11", (4647, 4648, 4646)),
     "vault": ("hashicorp/vault:2.0.1", (8201, 8200)),
 }
-"""The image, and the ports on which its tasks call each other. Clients call the last."""
+"""Each server's official image, and the ports on which its tasks call each other. The last is the
+client port."""
 
 
 @pytest.mark.parametrize("known_by", ["image", "ports"])
 @pytest.mark.parametrize("server", OFFICIAL)
-def test_services_are_recognised_and_the_doctor_finds_no_fault(server, known_by, tmp_path):
+def test_init_detects_the_server_from_its_image_or_ports(server, known_by, tmp_path):
+    """When the ports are mapped, ``doctor`` must also report no failed ("ng") check."""
     (image, ports), names = OFFICIAL[server], ("node-1", "node-2", "node-3")
     account, file = RollingAccount(*names), tmp_path / starter.CONFIGURATION
     for app in map(account.app_of, names):
@@ -44,6 +47,8 @@ def test_services_are_recognised_and_the_doctor_finds_no_fault(server, known_by,
 
 @pytest.mark.slow
 def test_each_starter_opens_the_ports_of_its_server(tmp_path):
+    """``sources`` maps each port of the tasks' security group to the groups that may connect.
+    ZooKeeper's snapshots also need port 8080."""
     described = []
     for server in OFFICIAL:
         file = tmp_path / f"{server}.toml"

@@ -1,4 +1,5 @@
-"""A new server kind is one folder, ``toy/``, and one line in the registry."""
+"""Tests that adding a server kind takes only one package and one registry entry, with ``toy/`` as
+the example."""
 
 import contextlib
 import json
@@ -40,13 +41,14 @@ def file(tmp_path, monkeypatch):
 
 
 def observe(file, replicas):
-    """Wire a function for the file, and observe three nodes with one group of so many replicas."""
+    """Return the wiring for ``file``, and its observation of three fake nodes. Their Raft group has
+    ``replicas`` replicas, and the configuration requires two."""
     resources = {name: getattr(SETTINGS, name) for name in RESOURCE_FIELDS}
-    written = Settings.of(load(file, {"raft.port": PORT}), **resources).environment()
-    wiring, block = Wiring(Settings.read(written), {}.get), take_block()
+    environment = Settings.of(load(file, {"raft.port": PORT}), **resources).environment()
+    wiring, block = Wiring(Settings.read(environment), {}.get), take_block()
     addresses = [block.task(number) for number in range(3)]
     state = json.dumps({"leader": addresses[0], "groups": {"orders": replicas}}).encode()
-    tasks = tuple(Task(one, one, Colour.BLUE, ready=True) for one in addresses)
+    tasks = tuple(Task(node, node, Colour.BLUE, ready=True) for node in addresses)
     vars(wiring)["service"] = SimpleNamespace(roster=lambda _: Roster(tasks, 3))
 
     def talk(connection):
@@ -59,7 +61,7 @@ def observe(file, replicas):
         return wiring, wiring.observer.observe(None)
 
 
-def test_its_line_makes_its_keys_and_defaults_known(file, monkeypatch):
+def test_registering_a_server_kind_adds_its_configuration_keys_and_defaults(file, monkeypatch):
     assert (load(file).raft.port, load(file).raft.options.replicas) == (4222, 2)
     monkeypatch.delitem(registry.SERVERS, "toy")
     with pytest.raises(InvalidConfiguration, match=r"raft\.toy is not a known key"):
@@ -67,7 +69,7 @@ def test_its_line_makes_its_keys_and_defaults_known(file, monkeypatch):
 
 
 @pytest.mark.parametrize(("replicas", "decision"), [(2, Decision.PROCEED), (1, Decision.ABORT)])
-def test_it_is_observed_and_judged_with_all_its_groups(file, replicas, decision):
+def test_health_check_fails_when_the_toy_server_reports_too_few_replicas(file, replicas, decision):
     wiring, observation = observe(file, replicas)
     verdict = assess_health(observation, wiring.policy)
     assert (len(observation.voters), verdict.decision) == (3, decision)
@@ -82,13 +84,16 @@ def test_it_is_observed_and_judged_with_all_its_groups(file, replicas, decision)
         ({"removal": True, "automatic_promotion": True}, "toy promotes new nodes automatically"),
     ],
 )
-def test_its_capabilities_decide_whether_there_is_a_handover(file, capabilities, reason):
+def test_handover_preview_explains_which_server_capability_prevents_a_handover(
+    file, capabilities, reason
+):
     wiring, observation = observe(file, 2)
     able = replace(wiring.raft.dialect, **capabilities)
     assert reason in preview_handover(observation, Colour.GREEN, able, wiring.policy).plan.sentence
 
 
-def test_the_doctor_runs_its_check(file):
+def test_doctor_runs_the_server_kinds_own_check(file):
+    """The check in ``toy/doctor.py`` requires more than one replica."""
     raft = load(file, {"raft.toy": {"replicas": 1}}).raft
     groups = diagnose(expecting(raft=raft), fit())
     found = {one.name: one.state for group in groups for one in group.checks}

@@ -1,4 +1,4 @@
-"""Real etcd processes on a loopback block of their own."""
+"""Runs clusters of real etcd processes, each on its own block of loopback addresses."""
 
 from __future__ import annotations
 
@@ -30,13 +30,13 @@ from tests.servers.etcd.strangers import listening, losing_grpc_replies, losing_
 CLIENT, PEER = 2379, 2380
 ROOT = Path(__file__).parents[3]
 ETCD = os.environ.get("QUORUMSHIFT_TEST_ETCD") or str(BUNDLED / "etcd")
-"""The server that is tested; ``make etcds`` names others."""
+"""The etcd binary under test. ``make etcds`` selects other versions."""
 ROOT_USER = {"username": "root", "password": "not-a-secret"}
-"""The tests' own."""
+"""Credentials that exist only in test clusters."""
 
 
 def server_version() -> str:
-    """Of the server that is tested, such as ``3.5.1``."""
+    """Return the version of the etcd under test, such as ``3.5.1``."""
     return subprocess.check_output([ETCD, "--version"], text=True).split()[2]
 
 
@@ -50,12 +50,13 @@ class Authority:
         self._ca.cert_pem.write_to_path(str(self.file))
 
     def options(self, address: str) -> dict[str, str]:
-        """For an etcd that speaks TLS alone, and wants certificates of everybody."""
-        pair = self._directory / f"{address}.pem"
+        """Issue a node's certificate, and return the etcd options that require mutual TLS from
+        clients and peers."""
+        pem_file = self._directory / f"{address}.pem"
         # Its peers see it at 127.0.0.1, from where every connection on loopback comes.
         issued = self._ca.issue_cert(address, "127.0.0.1", common_name="etcd")
-        issued.private_key_and_cert_chain_pem.write_to_path(str(pair))
-        files = {"cert-file": pair, "key-file": pair, "trusted-ca-file": self.file}
+        issued.private_key_and_cert_chain_pem.write_to_path(str(pem_file))
+        files = {"cert-file": pem_file, "key-file": pem_file, "trusted-ca-file": self.file}
         return {
             **{name: str(file) for name, file in files.items()},
             **{f"peer-{name}": str(file) for name, file in files.items()},
@@ -65,7 +66,8 @@ class Authority:
         }
 
     def credentials(self, common_name: str | None = None, **others: str) -> NodeCredentials:
-        """Of a client."""
+        """Return credentials with a new client certificate. ``others`` sets more fields, such as
+        ``username``."""
         issued = self._ca.issue_cert("client.example", common_name=common_name)
         (chain,) = issued.cert_chain_pems
         return NodeCredentials(
@@ -76,23 +78,28 @@ class Authority:
         )
 
     def server(self, address: str) -> ssl.SSLContext:
-        """For a server of the tests."""
+        """Return a TLS context for a fake server at ``address``."""
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         self._ca.issue_cert(address).configure_cert(context)
         return context
 
 
 class EtcdBench:
-    """A :class:`~tests.servers.bench.RaftBench` of real etcds; :meth:`close` ends it.
+    """A :class:`~tests.servers.bench.RaftBench` of real etcd processes. Call :meth:`close` to stop
+    them.
 
-    Members are named for their addresses. The election timeout is half of etcd's default.
+    Members are named after their addresses. The election timeout is half of etcd's default.
     """
 
     def __init__(
         self, directory: Path, size: int = 3, *, secured: bool = False, **options: str
     ) -> None:
-        """``secured``: with TLS, certificates for everybody, and a user. ``options``: etcd's own,
-        with ``_`` for ``-``; ``{at}`` is the node's address."""
+        """Start ``size`` voters.
+
+        ``secured``: require mutual TLS and authentication.
+        ``options``: etcd's command-line options, with ``_`` for ``-``. In a value, ``{at}`` stands
+        for the node's address.
+        """
         self._directory = directory
         self._options = {name.replace("_", "-"): text for name, text in options.items()}
         directory.mkdir(exist_ok=True)
@@ -107,27 +114,28 @@ class EtcdBench:
         self._scheme = "https" if secured else "http"
         self.client = EtcdClient(CLIENT)
         if self.authority:
-            known = self.authority.credentials(**ROOT_USER)
-            self.client = EtcdClient(CLIENT, Access(lambda: known, tls=True))
+            root_credentials = self.authority.credentials(**ROOT_USER)
+            self.client = EtcdClient(CLIENT, Access(lambda: root_credentials, tls=True))
         self.control = EtcdRaft(self.client)
         self.voters = tuple(self._block.task(number) for number in range(size))
         for address in self.voters:
             self.start(address, self.voters, "new")
 
     def speak_grpc(self) -> None:
-        """Have the adapter do so from now on, without TLS."""
+        """Switch ``control`` to gRPC, without TLS."""
         self._grpc = True
         self.control = EtcdRaft(EtcdClient(CLIENT, grpc=True))
 
     def wait_ready(self) -> None:
-        """Wait until all voters agree on a leader."""
+        """Wait until the voters agree on a leader. Then enable authentication if the cluster is
+        secured."""
         until(self, "a leader", lambda: leader(self.control.observe(self.voters)) is not None)
         if self.authority and not self._has_users:
             self._has_users = True
             self.require_user()
 
     def require_user(self) -> None:
-        """Switch authentication on."""
+        """Create the root user and enable authentication."""
         name, password = ROOT_USER["username"], ROOT_USER["password"]
         for path, body in (
             ("user/add", {"name": name, "password": password}),
@@ -135,14 +143,18 @@ class EtcdBench:
             ("user/grant", {"user": name, "role": "root"}),
             ("enable", {}),
         ):
-            said = self.client.post(self.voters[0], f"/v3/auth/{path}", body, 5.0)
-            assert said.ok, said
+            response = self.client.post(self.voters[0], f"/v3/auth/{path}", body, 5.0)
+            assert response.ok, response
 
     def start(
         self, address: str, members: tuple[str, ...], state: str, *, deaf: bool = False
     ) -> None:
-        """Start one etcd that finds ``members``; ``state``: ``new`` or ``existing``. ``deaf``: it
-        dials the others, and listens where nobody looks for it."""
+        """Start an etcd with ``members`` as its initial cluster.
+
+        ``state``: ``new`` or ``existing``.
+        ``deaf``: listen on the wrong peer port, so that the node can connect to its peers but they
+        can't connect to it.
+        """
         client, peer = (f"{self._scheme}://{address}:{port}" for port in (CLIENT, PEER))
         name = self._options.get("name", "{at}").format
         options = {
@@ -153,7 +165,7 @@ class EtcdBench:
             "listen-peer-urls": f"{self._scheme}://{address}:{PEER + deaf}",
             "initial-advertise-peer-urls": peer,
             "initial-cluster": ",".join(
-                f"{name(at=at)}={self._scheme}://{at}:{PEER}" for at in members
+                f"{name(at=member)}={self._scheme}://{member}:{PEER}" for member in members
             ),
             "initial-cluster-state": state,
             "heartbeat-interval": "50",
@@ -171,7 +183,6 @@ class EtcdBench:
         )
 
     def spare(self, number: int) -> str:
-        """The ``number``-th address outside."""
         return self._block.task(len(self.voters) + number)
 
     def boot(self, address: str) -> None:
@@ -180,13 +191,13 @@ class EtcdBench:
         self.start(address, tuple(member.address for member in members), "existing")
 
     def crash(self, address: str) -> None:
-        """SIGKILL."""
         self._processes[address].kill()
         self._processes[address].wait()
 
     def lose_writes(self, address: str, write: Callable[[], object]) -> None:
-        """Make this follower skip what ``write`` writes, and still be caught up with the log."""
-        other = next(at for at in self.voters if at != address)
+        """Make a follower miss the data that ``write`` writes, while it still appears to have
+        applied the whole log."""
+        other = next(voter for voter in self.voters if voter != address)
         self._processes[address].terminate()
         self._processes[address].wait()
         write()
@@ -196,13 +207,13 @@ class EtcdBench:
         until(self, "its return", lambda: address in self.control.observe(self.voters).reports)
 
     def freeze(self, address: str) -> None:
-        """SIGSTOP: the port still takes connections, and nobody answers."""
+        """Suspend the process, so that its port accepts connections but never responds."""
         process = self._processes[address]
         process.send_signal(signal.SIGSTOP)
         os.waitid(os.P_PID, process.pid, os.WSTOPPED)  # all its threads stand still now
 
     def running(self, address: str) -> bool:
-        """Whether the process lives."""
+        """Return whether the node's process is alive."""
         return self._processes[address].poll() is None
 
     def addresses(self) -> tuple[str, ...]:
@@ -210,32 +221,33 @@ class EtcdBench:
         return tuple(self._processes)
 
     def losing_replies(self, address: str) -> str:
-        """A forwarder to ``address``."""
+        """Start a proxy to ``address`` that drops the responses to changes, and return its
+        address."""
         self._aliases += 1
         alias = f"{self._block.prefix}.{250 + self._aliases}"
         tls = self.authority.server(alias) if self.authority else None
-        talk = losing_grpc_replies(address) if self._grpc else losing_replies(address, self.client)
-        self._exits.enter_context(listening(alias, talk, tls))
+        handler = (
+            losing_grpc_replies(address) if self._grpc else losing_replies(address, self.client)
+        )
+        self._exits.enter_context(listening(alias, handler, tls))
         return alias
 
     def write(self, key: str, value: str, via: str) -> bool:
-        """PUT, acknowledged within a second."""
+        """Put a key, and return whether etcd acknowledged it within a second."""
         body = {"key": _base64(key), "value": _base64(value)}
         return self._call(via, "/v3/kv/put", body) is not None
 
     def read(self, key: str, via: str) -> str | None:
-        """A linearizable range of one key."""
-        found = self._call(via, "/v3/kv/range", {"key": _base64(key)}) or {}
-        values = found.get("kvs") or [{}]
+        response = self._call(via, "/v3/kv/range", {"key": _base64(key)}) or {}
+        values = response.get("kvs") or [{}]
         value = values[0].get("value")
         return None if value is None else base64.b64decode(value).decode()
 
     def pause(self) -> None:
-        """A tenth of a second."""
         time.sleep(0.1)
 
     def close(self) -> None:
-        """End every process and every forwarder, and give the block back."""
+        """Stop every process and proxy, release the addresses, and delete the data."""
         for process in self._processes.values():
             if process.poll() is None:
                 process.kill()

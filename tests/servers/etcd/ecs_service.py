@@ -1,4 +1,4 @@
-"""TODO"""
+"""Provides a fake ECS service for running the real handover code against a real etcd."""
 
 from __future__ import annotations
 
@@ -25,8 +25,13 @@ LONGEST_SECONDS = 60.0
 
 
 class Service:
-    """Tasks with locks around an etcd. ``founder``: whose etcd starts a cluster of its own once it
-    is admitted. ``steps``: tried, in order; ``reasons``: of all turns."""
+    """Fake ECS tasks, locks and deployment status for an etcd cluster. A task's ID is its address.
+
+    ``founder``: the address of a node that starts a separate cluster after it's added as a learner.
+    ``until``: when each locked task's lock expires.
+    ``steps``: the attempted steps, in order.
+    ``reasons``: the planner's explanations from every iteration.
+    """
 
     def __init__(
         self,
@@ -58,7 +63,10 @@ class Service:
         )
 
     def roster(self, deployment: str | None) -> Roster:
-        tasks = (Task(at, at, c, True, self.until.get(at)) for at, c in self.colours.items())
+        tasks = (
+            Task(address, address, colour, True, self.until.get(address))
+            for address, colour in self.colours.items()
+        )
         return Roster(tuple(tasks), 3, True)
 
     def lock(self, tasks: Sequence[str], minutes: int) -> None:
@@ -84,24 +92,28 @@ class Service:
             self.etcd.boot(address)
 
     def run(self, goal: Colour = Colour.BLUE) -> Iteration:
-        planned: Iteration | None = None
-        act: StepResult | None = None
+        """Hand over to ``goal`` until the handover is done or blocked, and return the last
+        iteration."""
+        iteration: Iteration | None = None
+        step_result: StepResult | None = None
         began = time.monotonic()
-        while planned is None or planned.decision not in (
+        while iteration is None or iteration.decision not in (
             IterationDecision.DONE,
             IterationDecision.BLOCKED,
         ):
-            assert time.monotonic() - began < LONGEST_SECONDS, planned and planned.reason
-            look = self.handover.observe("d-1")
-            planned = next_iteration(look, goal, planned, act, self.etcd.control.dialect, POLICY)
-            if planned.decision is IterationDecision.STEP and (step := planned.plan.step):
+            assert time.monotonic() - began < LONGEST_SECONDS, iteration and iteration.reason
+            state = self.handover.observe("d-1")
+            iteration = next_iteration(
+                state, goal, iteration, step_result, self.etcd.control.dialect, POLICY
+            )
+            if iteration.decision is IterationDecision.STEP and (step := iteration.plan.step):
                 self.steps.append((step.kind, step.address))
-                act = self.handover.act(planned, look, "d-1")
-                if step.kind is StepKind.ADMIT and not act.refused:
+                step_result = self.handover.act(iteration, state, "d-1")
+                if step.kind is StepKind.ADMIT and not step_result.refused:
                     self.boot(step.address)
-            self.reasons.add(planned.reason)
-            time.sleep(min(planned.settle_seconds, 0.2))
-        return planned
+            self.reasons.add(iteration.reason)
+            time.sleep(min(iteration.settle_seconds, 0.2))
+        return iteration
 
     def voters(self) -> set[str]:
         return {node.address for node in self.handover.observe("d-1").cluster.voters}

@@ -1,4 +1,4 @@
-"""TODO"""
+"""Provides helpers for starting a single etcd node and for connecting to a secured cluster."""
 
 from __future__ import annotations
 
@@ -20,11 +20,13 @@ def one_etcd(folder: Path, **options: Any) -> Iterator[EtcdBench]:
         yield bench
 
 
-def credentials(bench: EtcdBench, **others: str) -> NodeCredentials:
+def credentials(bench: EtcdBench, **fields: str) -> NodeCredentials:
     assert bench.authority is not None
-    return bench.authority.credentials(**others)
+    return bench.authority.credentials(**fields)
 
 
-def seen_by(bench: EtcdBench, known: NodeCredentials, name: str = "") -> RaftView:
-    client = EtcdClient(CLIENT, Access(lambda: known, tls=True, name=name))
+def seen_by(bench: EtcdBench, node_credentials: NodeCredentials, name: str = "") -> RaftView:
+    """Observe the cluster over TLS. ``name`` is the server name to verify, as in
+    ``raft.tls_name``."""
+    client = EtcdClient(CLIENT, Access(lambda: node_credentials, tls=True, name=name))
     return EtcdRaft(client, timeout=30).observe(bench.voters)

@@ -1,4 +1,5 @@
-"""``python -m tests.servers.etcd.process ETCD OPTIONS``: it ends when the tests end."""
+"""Runs a program so that it dies with the test process: ``python -m tests.servers.etcd.process
+PROGRAM OPTIONS``."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What may listen on a port where an etcd is expected."""
+"""Provides fake servers and lossy proxies that listen where an etcd is expected."""
 
 from __future__ import annotations
 
@@ -27,16 +27,17 @@ def listening(
     tls: ssl.SSLContext | None = None,
     port: int = PORT,
 ) -> Iterator[None]:
-    """Listen on ``address``; ``talk`` gets each connection, in a thread of its own. ``tls``: for a
-    server's end."""
+    """Listen on ``address``, and call ``talk`` with each connection in its own thread. ``tls`` is a
+    server-side context."""
     server = socket.create_server((address, port))
     server.settimeout(0.05)
-    over = threading.Event()
+    stopped = threading.Event()
     threads: list[threading.Thread] = []
 
-    def one(connection: socket.socket) -> None:
+    def handle_connection(connection: socket.socket) -> None:
+        # Input that isn't HTTP, such as a TLS handshake, must not fail the test.
         with connection, contextlib.suppress(OSError, ValueError, IndexError):
-            connection.settimeout(5)  # and no HTTP is no end of the test: a handshake, for one
+            connection.settimeout(5)
             if tls is None:
                 talk(connection)
             else:
@@ -44,9 +45,9 @@ def listening(
                     talk(secured)
 
     def accept() -> None:
-        while not over.is_set():
+        while not stopped.is_set():
             with contextlib.suppress(TimeoutError):
-                thread = threading.Thread(target=one, args=(server.accept()[0],))
+                thread = threading.Thread(target=handle_connection, args=(server.accept()[0],))
                 thread.start()
                 threads.append(thread)
 
@@ -55,7 +56,7 @@ def listening(
     try:
         yield
     finally:
-        over.set()
+        stopped.set()
         acceptor.join()
         server.close()
         for thread in threads:
@@ -63,7 +64,7 @@ def listening(
 
 
 def request(connection: socket.socket) -> tuple[str, bytes]:
-    """Read one HTTP request: its path and its body."""
+    """Return the path and body of the next request."""
     with connection.makefile("rb") as lines:
         path = lines.readline().split()[1].decode()
         length = 0
@@ -75,40 +76,43 @@ def request(connection: socket.socket) -> tuple[str, bytes]:
 
 
 def answer(status: int, body: bytes) -> bytes:
-    """One HTTP answer."""
     return b"HTTP/1.1 %d X\r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body)
 
 
-def losing_replies(to: str, client: EtcdClient) -> Callable[[socket.socket], None]:
-    """Pass requests on to the etcd at ``to``; the reply to a change never comes back."""
+def losing_replies(etcd_address: str, client: EtcdClient) -> Callable[[socket.socket], None]:
+    """Return a connection handler that forwards requests to etcd, and drops the responses to
+    changes."""
 
     def talk(connection: socket.socket) -> None:
         path, body = request(connection)
         try:
-            got = client.post(to, path, json.loads(body), 3)
+            response = client.post(etcd_address, path, json.loads(body), 3)
         except (NotSent, NoReply):
             return
         if path.endswith(("/status", "/list")):
-            connection.sendall(answer(got.status, json.dumps(got.body).encode()))
+            connection.sendall(answer(response.status, json.dumps(response.body).encode()))
 
     return talk
 
 
-def losing_grpc_replies(to: str) -> Callable[[socket.socket], None]:
-    """The same for gRPC."""
+def losing_grpc_replies(etcd_address: str) -> Callable[[socket.socket], None]:
+    """Return a connection handler that forwards gRPC calls to etcd, and drops the responses to
+    changes."""
 
     def talk(connection: socket.socket) -> None:
-        asked = connection.recv(1 << 16)
-        heard = H2Connection(H2Configuration(client_side=False)).receive_data(asked)
-        (path,) = (dict(one.headers)[b":path"] for one in heard if isinstance(one, RequestReceived))
-        with socket.create_connection((to, PORT)) as node:
-            node.sendall(asked)
-            ends = (
+        request_bytes = connection.recv(1 << 16)
+        events = H2Connection(H2Configuration(client_side=False)).receive_data(request_bytes)
+        (path,) = (
+            dict(event.headers)[b":path"] for event in events if isinstance(event, RequestReceived)
+        )
+        with socket.create_connection((etcd_address, PORT)) as node:
+            node.sendall(request_bytes)
+            relayed_sockets = (
                 [connection, node]
                 if path.endswith((b"Status", b"List", b"Range"))
                 else [connection]
             )
-            while data := (ready := select.select(ends, [], [])[0][0]).recv(1 << 16):
+            while data := (ready := select.select(relayed_sockets, [], [])[0][0]).recv(1 << 16):
                 (connection if ready is node else node).sendall(data)
 
     return talk

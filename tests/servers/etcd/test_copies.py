@@ -1,4 +1,9 @@
-"""The copies of real etcd members are compared: sound ones never differ, and damage shows."""
+"""Tests the comparison of real etcd members' data: healthy replicas always agree, and damage is
+detected.
+
+In a comparison, ``what`` describes what was compared, ``odd`` lists the members that differ from
+the majority, and ``spare`` lists those that can be replaced without losing data.
+"""
 
 import base64
 import contextlib
@@ -15,7 +20,8 @@ from tests.servers.etcd.cluster import CLIENT, EtcdBench
 
 pytestmark = pytest.mark.slow
 GRPC = EtcdRaft(EtcdClient(CLIENT, grpc=True))
-"""The gateway of the bundled etcd has no path for the hash."""
+"""An adapter that uses gRPC, because the bundled etcd's JSON gateway has no endpoint for the
+hash."""
 
 
 @pytest.fixture
@@ -26,22 +32,30 @@ def etcd(tmp_path):
 
 
 def put(bench, prefix, count=5):
-    at = leader(bench.control.observe(bench.voters))
+    leader_address = leader(bench.control.observe(bench.voters))
     for number in range(count):
-        until(bench, "a write", lambda key=f"{prefix}{number}": bench.write(key, "x", at))
+        until(
+            bench, "a write", lambda key=f"{prefix}{number}": bench.write(key, "x", leader_address)
+        )
 
 
 def followers(bench):
-    return [at for at in bench.voters if at != leader(bench.control.observe(bench.voters))]
+    return [
+        address
+        for address in bench.voters
+        if address != leader(bench.control.observe(bench.voters))
+    ]
 
 
 def compact(bench):
-    at = bench.voters[0]
-    head = bench.client.post(at, "/v3/kv/range", {"key": "AA=="}, 5).body["header"]["revision"]
-    bench.client.post(at, "/v3/kv/compaction", {"revision": head}, 5)
+    address = bench.voters[0]
+    latest_revision = bench.client.post(address, "/v3/kv/range", {"key": "AA=="}, 5).body["header"][
+        "revision"
+    ]
+    bench.client.post(address, "/v3/kv/compaction", {"revision": latest_revision}, 5)
 
 
-def test_sound_copies_never_differ_under_writes_deletions_and_compactions(etcd):
+def test_healthy_replicas_agree_during_writes_deletions_and_compactions(etcd):
     def change(number):
         at, key = etcd.voters[number % 3], f"key{number % 40}"
         if number % 200 == 199:
@@ -75,7 +89,7 @@ def test_a_new_member_agrees_with_a_cluster_that_is_compacted_to_its_head(etcd):
     assert (voting.agreement, len(voting.readings[1].values)) == (Agreement.AGREE, 4)
 
 
-def test_a_member_that_lost_writes_is_odd_with_and_without_load(etcd, capsys):
+def test_member_that_lost_writes_is_detected_with_and_without_load(etcd, capsys):
     put(etcd, "before")
     odd = followers(etcd)[0]
     sound = next(at for at in etcd.voters if at != odd)
@@ -92,7 +106,7 @@ def test_a_member_that_lost_writes_is_odd_with_and_without_load(etcd, capsys):
     assert "`quorumshift replace`" in page
 
 
-def test_a_member_that_does_not_answer_is_never_taken_to_agree(etcd, monkeypatch):
+def test_agreement_is_unknown_when_a_member_does_not_respond(etcd, monkeypatch):
     monkeypatch.setattr(copies, "MAX_HASHED_BYTES", 0)
     assert GRPC.compare(etcd.voters).what == "the number of keys at revision 1"
     gone = followers(etcd)[0]
@@ -102,7 +116,7 @@ def test_a_member_that_does_not_answer_is_never_taken_to_agree(etcd, monkeypatch
     assert gone in found.sentence
 
 
-def test_an_alarm_names_its_member(etcd):
+def test_corrupt_and_nospace_alarms_are_attributed_to_the_right_member(etcd):
     members = ids(etcd.control.observe(etcd.voters))
     corrupt, full, _ = etcd.voters
     for at, alarm in ((full, "NOSPACE"), (corrupt, "CORRUPT")):

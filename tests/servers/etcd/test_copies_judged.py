@@ -1,4 +1,4 @@
-"""What the comparison makes of answers that a real etcd gives only on a bad day."""
+"""Tests the replica comparison with fake responses that a real etcd rarely returns."""
 
 import pytest
 
@@ -8,7 +8,8 @@ from quorumshift.servers.etcd.copies import EtcdCopies
 
 
 class Members:
-    """Address → revision, hash and compacted revision. Each has applied the whole log."""
+    """Takes each member as ``address=(revision, hash, compacted revision)``. Every member has
+    applied the whole log."""
 
     speaks_grpc = True
 
@@ -34,6 +35,8 @@ class Members:
         pytest.param((0, 1, 2), Agreement.UNKNOWN, (), id="no revision"),
     ],
 )
-def test_two_members_agree_and_the_third(third, agreement, spare):
+def test_differing_member_is_outvoted_unless_it_is_ahead_or_not_comparable(third, agreement, spare):
+    """Members a and b agree, and ``third`` is c. ``spare`` lists the members that can be replaced
+    without losing data."""
     found = EtcdCopies(Members(a=(8, 1, 2), b=(8, 1, 2), c=third)).compare("abc")
     assert (found.agreement, found.spare, found.outvotes("c")) == (agreement, spare, bool(spare))

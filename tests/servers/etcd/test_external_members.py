@@ -1,4 +1,8 @@
-"""Members of a real etcd that are no tasks of the service."""
+"""Tests a real etcd cluster with members that aren't tasks of the ECS service, such as read
+replicas.
+
+An observation's ``unknown`` lists the problems that block membership changes.
+"""
 
 from __future__ import annotations
 
@@ -28,16 +32,20 @@ pytestmark = pytest.mark.slow
 
 
 class Tasks:
-    """ECS's list of three tasks."""
+    """Lists a ready blue task for each address."""
 
     def __init__(self, addresses: tuple[str, ...]) -> None:
-        self._tasks = tuple(Task(f"task/{at}", at, Colour.BLUE, ready=True) for at in addresses)
+        self._tasks = tuple(
+            Task(f"task/{address}", address, Colour.BLUE, ready=True) for address in addresses
+        )
 
     def roster(self, deployment: str | None) -> Roster:
         return Roster(self._tasks, len(self._tasks), steady=True)
 
 
-def test_a_learner_and_a_voter_elsewhere_stay_and_stop_every_change(etcd: EtcdBench) -> None:
+def test_external_voter_or_learner_at_the_learner_limit_is_reported_as_a_problem(
+    etcd: EtcdBench,
+) -> None:
     observer = Observer(Tasks(etcd.voters), etcd.control, SystemClock(), Policy())
     other = etcd.spare(0)
 
@@ -72,8 +80,11 @@ def test_a_learner_and_a_voter_elsewhere_stay_and_stop_every_change(etcd: EtcdBe
 
 @pytest.mark.parametrize(("takes", "end"), [("2", Colour.GREEN), ("1", Colour.BLUE)])
 @pytest.mark.may_skip
-def test_a_read_replica_outlasts_a_handover(tmp_path: Path, takes: str, end: Colour) -> None:
-    """The description says two learners, rightly or not."""
+def test_read_replica_survives_a_completed_or_reversed_handover(
+    tmp_path: Path, takes: str, end: Colour
+) -> None:
+    """quorumshift is configured for two learners, and ``takes`` is etcd's real limit. With a limit
+    of one, no green node can join, so the handover ends at blue."""
     if server_version().startswith("3.5."):
         pytest.skip("--max-learners is new in 3.6: name such a server in QUORUMSHIFT_TEST_ETCD")
     with contextlib.closing(EtcdBench(tmp_path, secured=True, max_learners=takes)) as etcd:
@@ -100,8 +111,10 @@ def test_a_read_replica_outlasts_a_handover(tmp_path: Path, takes: str, end: Col
         )
 
 
-def test_a_learner_that_is_named_a_replica_stays_while_it_is_silent(tmp_path: Path) -> None:
-    """The voter has such a name too, where it means nothing."""
+def test_learner_with_a_read_replica_name_still_counts_as_a_replica_while_down(
+    tmp_path: Path,
+) -> None:
+    """The voter's name has the same prefix, which has no effect on a voter."""
     with contextlib.closing(EtcdBench(tmp_path, size=1, name="read-replica-{at}")) as etcd:
         etcd.wait_ready()
         replica = etcd.spare(0)

@@ -1,4 +1,5 @@
-"""Where only gRPC gets in. That it does all that the gateway does: ``test_contract.py``."""
+"""Tests etcd setups that need gRPC. ``test_contract.py`` checks that gRPC can do everything that
+the JSON gateway can."""
 
 from __future__ import annotations
 
@@ -27,11 +28,13 @@ pytestmark = pytest.mark.extended
 ADVICE = "Set raft.grpc = true, and redeploy the stacks."
 
 
-def over_grpc(known: NodeCredentials) -> EtcdClient:
-    return EtcdClient(CLIENT, Access(lambda: known, tls=True), grpc=True)
+def over_grpc(node_credentials: NodeCredentials) -> EtcdClient:
+    return EtcdClient(CLIENT, Access(lambda: node_credentials, tls=True), grpc=True)
 
 
-def test_an_etcd_without_its_gateway(tmp_path: Path) -> None:
+def test_without_the_json_gateway_grpc_works_and_the_json_client_suggests_grpc(
+    tmp_path: Path,
+) -> None:
     raft = Wiring(replace(SETTINGS, raft_grpc=True), mock.Mock()).raft
     with one_etcd(tmp_path / "etcd", enable_grpc_gateway="false") as bench:
         until(
@@ -43,8 +46,10 @@ def test_an_etcd_without_its_gateway(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_certificate_that_names_the_user(secured_etcd: EtcdBench) -> None:
-    """It needs no token, so what is left can be seen without a quorum, in every version."""
+def test_common_name_authentication_needs_grpc_and_works_without_a_quorum(
+    secured_etcd: EtcdBench,
+) -> None:
+    """A certificate needs no token, so the surviving node can be observed in every etcd version."""
     bench = secured_etcd
     known = credentials(bench, common_name="root")
     (limit,) = seen_by(bench, known).unsupported
@@ -57,7 +62,9 @@ def test_a_certificate_that_names_the_user(secured_etcd: EtcdBench) -> None:
     assert (view.membership, list(view.reports)) == (MemberListSource.LOCAL, [left])
 
 
-def test_a_certificate_that_names_a_reader_is_refused(tmp_path: Path) -> None:
+def test_certificate_of_a_read_only_user_is_reported_as_lacking_the_root_role(
+    tmp_path: Path,
+) -> None:
     every_key = {"permType": "READ", "key": "AA==", "range_end": "AA=="}
     with one_etcd(tmp_path / "etcd", secured=True) as bench:
         bench.wait_ready()
@@ -75,7 +82,10 @@ def test_a_certificate_that_names_a_reader_is_refused(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_password_and_a_snapshot_larger_than_the_window(secured_etcd: EtcdBench) -> None:
+def test_grpc_downloads_a_large_snapshot_and_reports_a_wrong_password_or_ca(
+    secured_etcd: EtcdBench,
+) -> None:
+    """The snapshot is larger than the HTTP/2 flow-control window."""
     bench, first = secured_etcd, secured_etcd.voters[0]
     known = credentials(bench, common_name="somebody", **ROOT_USER)
     for _ in range(10):
@@ -92,7 +102,7 @@ def test_a_password_and_a_snapshot_larger_than_the_window(secured_etcd: EtcdBenc
 
 
 @pytest.mark.parametrize("says", [b"", answer(200, b"{}")], ids=["nothing", "HTTP/1.1"])
-def test_something_else_on_the_port_is_a_silent_node(says: bytes) -> None:
+def test_non_grpc_server_is_reported_as_giving_no_valid_response(says: bytes) -> None:
     def talk(connection: socket.socket) -> None:
         connection.sendall(says)
         while connection.recv(4096):

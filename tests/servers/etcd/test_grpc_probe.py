@@ -1,4 +1,5 @@
-"""The hooks' trial over gRPC, against a real etcd and against a load balancer's own answers."""
+"""Tests the gRPC probe that hooks use to send test traffic, against a real etcd and a fake load
+balancer."""
 
 from __future__ import annotations
 
@@ -21,7 +22,8 @@ GRPC = {":status": "200", "content-type": "application/grpc"}
 
 
 @pytest.mark.slow
-def test_a_real_etcd_passes_the_trial(tmp_path):
+def test_grpc_probe_passes_valid_calls_to_etcd_and_fails_invalid_calls(tmp_path):
+    """A URL that isn't the listener's gets a plain HTTP GET instead."""
     with contextlib.closing(EtcdBench(tmp_path, size=1)) as bench:
         bench.wait_ready()
         url = f"http://{bench.voters[0]}:{CLIENT}"
@@ -49,8 +51,12 @@ def test_a_real_etcd_passes_the_trial(tmp_path):
         ({":status": "464"}, None, False, "(HTTP 464)"),
     ],
 )
-def test_through_a_listener(tmp_path, monkeypatch, headers, message, ok, said):
-    """It speaks HTTP/2 only after ALPN, and its certificate and its rule are for the host."""
+def test_grpc_probe_classifies_health_responses_from_a_tls_listener(
+    tmp_path, monkeypatch, headers, message, ok, said
+):
+    """A load balancer's listener uses HTTP/2 only after ALPN, and its certificate and rule match
+    ``HOST``. The last byte of ``message`` is the health status: 1 for SERVING and 2 for
+    NOT_SERVING."""
     seen = []
 
     def talk(connection):

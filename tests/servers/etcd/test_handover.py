@@ -1,4 +1,4 @@
-"""Three voters hand over to three others while writes go on: the planner on a real etcd."""
+"""Tests the handover planner on a real etcd cluster, from three blue voters to three green ones."""
 
 from __future__ import annotations
 
@@ -19,7 +19,9 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.mark.seam("etcd")
-def test_three_voters_handover_to_three_others(etcd: EtcdBench) -> None:
+def test_handover_changes_one_voter_at_a_time_and_loses_no_acknowledged_write(
+    etcd: EtcdBench,
+) -> None:
     handover, writer = Handover(etcd), Writer(etcd, etcd.addresses)
     with writer.writing():
         began = time.monotonic()
@@ -49,8 +51,9 @@ def test_three_voters_handover_to_three_others(etcd: EtcdBench) -> None:
     assert lost == []
 
 
-def test_the_quorum_outlives_a_rollback_beside_a_frozen_voter(etcd: EtcdBench) -> None:
-    """One blue and three green nodes vote, and every place for a lock is taken."""
+def test_quorum_survives_a_rollback_while_a_green_voter_is_frozen(etcd: EtcdBench) -> None:
+    """The rollback starts when one blue and three green nodes vote, and all three available locks
+    are in use."""
     handover = Handover(etcd)
 
     def one_blue_is_left() -> bool:

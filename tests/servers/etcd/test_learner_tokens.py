@@ -1,7 +1,8 @@
-"""etcd 3.5.28 and later wants a user for a status, and a learner signs nobody in.
+"""Tests how the client gets an authentication token for a learner.
 
-No package registry has such an etcd, so two servers act what its source does (``interceptor.go``,
-``simple_token.go``): a learner knows only the tokens that were given out since it was admitted.
+etcd 3.5.28 and later require authentication for a status request, but a learner can't issue tokens.
+No package registry has such an etcd, so two fake servers follow its source (``interceptor.go``,
+``simple_token.go``): a learner accepts only the tokens that were issued after it joined.
 """
 
 from __future__ import annotations
@@ -21,12 +22,12 @@ from quorumshift.servers.etcd.client import EtcdClient
 from tests.servers.http.cluster import PATIENCE, PORT, Answer, serve
 
 _STATUS, _SIGN_IN = "/v3/maintenance/status", "/v3/auth/authenticate"
-ROOT = NodeCredentials(username="root", password="not-a-secret")  # a test's
+ROOT = NodeCredentials(username="root", password="not-a-secret")  # not a real password
 
 
 class Cluster:
-    """A voter and a learner. ``tokens``: those that the voter gave out, and, since it was admitted,
-    the learner knows."""
+    """A voter and a learner. ``tokens`` lists the tokens that the voter has issued, and
+    ``known_to_learner`` those that the learner accepts."""
 
     def __init__(self, voter: str, learner: str) -> None:
         self.voter, self.learner = voter, learner
@@ -46,8 +47,8 @@ class Cluster:
             self.tokens.append(f"token-{len(self.tokens)}")
             self.known_to_learner.add(self.tokens[-1])  # through the log
             return 200, {"token": self.tokens[-1]}
-        known = self.tokens if address == self.voter else self.known_to_learner
-        if token not in known:
+        valid_tokens = self.tokens if address == self.voter else self.known_to_learner
+        if token not in valid_tokens:
             return 401, {"message": "etcdserver: invalid auth token"}
         return 200, {"header": {"member_id": "7"}, "isLearner": address == self.learner}
 
@@ -55,35 +56,37 @@ class Cluster:
 @pytest.fixture
 def cluster() -> Iterator[Cluster]:
     block = take_block()
-    found = Cluster(block.task(0), block.task(1))
+    fake_cluster = Cluster(block.task(0), block.task(1))
     with contextlib.ExitStack() as servers:
         servers.enter_context(contextlib.closing(block.lock))
-        for address in (found.voter, found.learner):
-            server = serve(address, found.respond_at(address), with_token=True)
+        for address in (fake_cluster.voter, fake_cluster.learner):
+            server = serve(address, fake_cluster.respond_at(address), with_token=True)
             servers.callback(server.server_close)
             servers.callback(server.shutdown)
-        yield found
+        yield fake_cluster
 
 
-def test_a_learner_gets_a_token_that_it_knows(cluster: Cluster) -> None:
+def test_client_gets_a_new_token_from_a_voter_when_a_learner_rejects_its_token(
+    cluster: Cluster,
+) -> None:
     client = EtcdClient(PORT, Access(lambda: ROOT))
     assert client.post(cluster.voter, _STATUS, {}, PATIENCE).ok
-    cluster.known_to_learner.clear()  # it is admitted now, and gets a snapshot
+    cluster.known_to_learner.clear()  # the learner joins now, from a snapshot
     said = client.post(cluster.learner, _STATUS, {}, PATIENCE)
     assert (said.ok, said.body.get("isLearner")) == (True, True)
     assert client.post(cluster.voter, _STATUS, {}, PATIENCE).ok
     assert len(cluster.tokens) == 2
 
 
-def test_a_learner_alone_can_let_nobody_in(cluster: Cluster) -> None:
+def test_authentication_fails_when_the_client_knows_only_a_learner(cluster: Cluster) -> None:
     said = EtcdClient(PORT, Access(lambda: ROOT)).post(cluster.learner, _STATUS, {}, PATIENCE)
     assert "not supported for learner" in said.message
 
 
-def test_no_further_voter_is_asked_for_a_learner_when_the_time_is_over(
+def test_client_stops_asking_voters_for_a_learners_token_after_the_timeout(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Without a quorum, each would take the whole time."""
+    """Without a quorum, each voter would use up the whole timeout."""
     client, post = EtcdClient(PORT, Access(lambda: ROOT)), json_http.post
     voters, asked, now = [cluster.voter, "127.0.0.2", "127.0.0.3"], [], [1000.0]
 

@@ -1,4 +1,9 @@
-"""What an etcd says of itself, and what the adapter cannot work with: seen before all else."""
+"""Tests that observing etcd detects alarms, old versions and setups that the adapter can't work
+with.
+
+A view's ``unsupported`` explains such setups. Its member list is CONFIRMED by a quorum, only one
+node's LOCAL copy, or UNKNOWN.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +49,8 @@ POLICY = Policy(tolerance=0, minimum_voters=1)
 
 
 def joined(view: RaftView, *addresses: str) -> ClusterObservation:
-    tasks = [Task(f"task/{at}", at, Colour.BLUE, ready=True) for at in addresses]
+    """Combine the view with a ready blue task at each address."""
+    tasks = [Task(f"task/{address}", address, Colour.BLUE, ready=True) for address in addresses]
     return build_cluster_observation(at=0, tasks=tasks, desired=len(tasks), view=view)
 
 
@@ -52,13 +58,13 @@ def call(bench: EtcdBench, path: str, **body: object) -> JsonResponse:
     return post(bench.voters[0], CLIENT, f"/v3/{path}", body, 3.0)
 
 
-def revision(bench: EtcdBench, root: EtcdClient) -> tuple[Any, Any]:
-    status = root.post(bench.voters[0], "/v3/maintenance/status", {}, 3.0)
+def revision(bench: EtcdBench, root_client: EtcdClient) -> tuple[Any, Any]:
+    status = root_client.post(bench.voters[0], "/v3/maintenance/status", {}, 3.0)
     return status.body["raftIndex"], status.body["header"].get("revision")
 
 
 @pytest.mark.slow
-def test_a_cluster_whose_space_is_used_up_is_no_healthy_one(tmp_path: Path) -> None:
+def test_full_database_fails_the_health_and_termination_checks(tmp_path: Path) -> None:
     with one_etcd(tmp_path / "etcd", quota_backend_bytes="100000") as bench:
         bench.wait_ready()
         text = base64.b64encode(b"x" * 20_000).decode()
@@ -81,13 +87,15 @@ def test_a_cluster_whose_space_is_used_up_is_no_healthy_one(tmp_path: Path) -> N
 
 
 @pytest.mark.slow
-def test_authentication_is_told_by_a_read_that_leaves_nothing_behind(tmp_path: Path) -> None:
+def test_missing_credentials_are_detected_without_a_write_and_block_the_handover(
+    tmp_path: Path,
+) -> None:
     with one_etcd(tmp_path / "etcd") as bench:
         bench.wait_ready()
         assert bench.control.observe(bench.voters).unsupported == ()
         assert call(
             bench, "auth/user/add", name="root", password="not-a-secret"
-        ).ok  # the test's own
+        ).ok  # not a real password
         assert call(bench, "auth/role/add", name="root").ok
         assert call(bench, "auth/user/grant", user="root", role="root").ok
         assert call(bench, "auth/enable").ok
@@ -108,7 +116,7 @@ def test_authentication_is_told_by_a_read_that_leaves_nothing_behind(tmp_path: P
 
 @pytest.mark.slow
 @pytest.mark.parametrize("grpc", [False, True])
-def test_a_user_who_may_read_every_key_but_is_no_root_is_refused(
+def test_user_with_access_to_every_key_still_needs_the_root_role(
     tmp_path: Path, grpc: bool
 ) -> None:
     def raft(name: str) -> EtcdRaft:
@@ -135,7 +143,7 @@ def test_a_user_who_may_read_every_key_but_is_no_root_is_refused(
 
 
 @pytest.mark.slow
-def test_a_listener_that_speaks_tls_alone_is_called_that(tmp_path: Path) -> None:
+def test_tls_only_etcd_is_reported_as_requiring_tls(tmp_path: Path) -> None:
     pair = tmp_path / "pair.pem"
     pair.write_bytes(certificate("127.0.0.1"))
     options = {
@@ -155,7 +163,9 @@ def test_a_listener_that_speaks_tls_alone_is_called_that(tmp_path: Path) -> None
 
 @pytest.mark.slow
 @pytest.mark.parametrize("grpc", [False, True])
-def test_a_real_server_is_judged_by_the_version_that_it_tells(tmp_path: Path, grpc: bool) -> None:
+def test_real_etcd_passes_the_health_check_only_from_version_3_5(
+    tmp_path: Path, grpc: bool
+) -> None:
     """``make etcds`` runs this against 3.4 too."""
     version = server_version()
     with one_etcd(tmp_path / "etcd") as bench:
@@ -181,15 +191,20 @@ STATUS = {
 
 @contextlib.contextmanager
 def told(peer_urls: str, **fields: object) -> Iterator[tuple[str, RaftView]]:
-    """A look at something that says this. ``{at}``: its own address."""
+    """Yield a fake etcd's address and the adapter's view of it.
+
+    ``peer_urls``: the members' URLs, separated by spaces. ``{at}`` stands for the fake's own
+    address.
+    ``fields``: overrides for ``STATUS``.
+    """
     block = take_block()
     address = block.task(0)
     urls = [url.format(at=address) for url in peer_urls.split()]
-    listed = {"members": [{"ID": str(n), "peerURLs": [url]} for n, url in enumerate(urls, 1)]}
+    member_list = {"members": [{"ID": str(n), "peerURLs": [url]} for n, url in enumerate(urls, 1)]}
 
     def talk(connection: socket.socket) -> None:
         path, _ = request(connection)
-        body = {**STATUS, **fields} if path.endswith("/status") else listed
+        body = {**STATUS, **fields} if path.endswith("/status") else member_list
         connection.sendall(answer(200, json.dumps(body).encode()))
 
     with contextlib.closing(block.lock), listening(address, talk):
@@ -197,7 +212,10 @@ def told(peer_urls: str, **fields: object) -> Iterator[tuple[str, RaftView]]:
 
 
 @pytest.mark.parametrize("version", ["3.4.23", "2.3.8", "", "?", "3"])
-def test_a_version_that_answers_from_memory_confirms_nothing(version: str) -> None:
+def test_old_or_unknown_version_is_unsupported_and_cannot_confirm_the_member_list(
+    version: str,
+) -> None:
+    """Before 3.5, etcd returns the list from memory, without consulting a quorum."""
     with told("http://{at}:2380", version=version) as (address, view):
         assert view.membership is MemberListSource.LOCAL
         (limit,) = view.unsupported
@@ -206,7 +224,7 @@ def test_a_version_that_answers_from_memory_confirms_nothing(version: str) -> No
 
 
 @pytest.mark.parametrize("version", ["3.5.0", "3.5.21", "3.6.0-rc.1", "3.10.1", "4.0.0"])
-def test_a_version_that_asks_the_others_confirms(version: str) -> None:
+def test_version_3_5_or_later_confirms_the_member_list(version: str) -> None:
     with told("http://{at}:2380", version=version) as (_, view):
         assert (view.membership, view.unsupported) == (MemberListSource.CONFIRMED, ())
 
@@ -221,7 +239,9 @@ def test_a_version_that_asks_the_others_confirms(version: str) -> None:
         (["something \x1b[31mnew"], ("'something \\x1b[31mnew'",)),
     ],
 )
-def test_what_a_status_says_is_wrong_is_read(errors: list[str], alarms: tuple[str, ...]) -> None:
+def test_status_errors_other_than_no_leader_become_alarms_that_fail_the_health_check(
+    errors: list[str], alarms: tuple[str, ...]
+) -> None:
     with told("http://{at}:2380", errors=errors) as (address, view):
         got = view.reports[address].alarms
         assert len(got) == len(alarms)
@@ -230,13 +250,13 @@ def test_what_a_status_says_is_wrong_is_read(errors: list[str], alarms: tuple[st
         assert decision is (Decision.ABORT if alarms else Decision.PROCEED)
 
 
-def test_a_voter_that_takes_itself_for_a_learner_does_not_count_yet() -> None:
+def test_member_list_is_not_taken_from_a_voter_that_still_reports_being_a_learner() -> None:
     with told("http://{at}:2380", isLearner=True) as (address, view):
         assert view.reports[address].learns
-        assert view.membership is MemberListSource.UNKNOWN  # nobody is asked who may not tell
+        assert view.membership is MemberListSource.UNKNOWN  # learners aren't asked for the list
 
 
-def test_members_that_are_listed_by_name_are_found_where_they_answer() -> None:
+def test_member_listed_by_hostname_is_matched_to_a_task_only_if_it_responds() -> None:
     with told("http://node-1.internal:2380 http://node-2.internal:2380") as (address, view):
         seen = joined(view, address)
         assert [(n.address, n.task, n.role) for n in seen.nodes] == [

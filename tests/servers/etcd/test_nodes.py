@@ -1,4 +1,5 @@
-"""What only etcd does: silent and foreign ports, several clusters, the cost of a dead node."""
+"""Tests the etcd adapter with unresponsive nodes, servers that aren't etcd, error responses and
+reused addresses."""
 
 from __future__ import annotations
 
@@ -40,24 +41,25 @@ pytestmark = pytest.mark.extended
 
 TIMEOUT = 0.25
 PATIENT = 10.0
-"""Where the answer counts: a busy machine must not make a node silent."""
+"""For nodes that are expected to respond, so that a busy machine doesn't cause a timeout."""
 Talk = Callable[[socket.socket], None]
 
 
 @pytest.fixture
 def block() -> Iterator[Block]:
-    taken = take_block()
-    with contextlib.closing(taken.lock):
-        yield taken
+    address_block = take_block()
+    with contextlib.closing(address_block.lock):
+        yield address_block
 
 
 @pytest.fixture
 def waits(monkeypatch: pytest.MonkeyPatch) -> dict[str, float]:
-    """Seconds of waiting for the bytes of each address, without what a busy machine adds."""
+    """The seconds spent waiting for data from each address. Each wait is capped at the socket's
+    timeout, to exclude delays on a busy machine."""
     seconds: dict[str, float] = defaultdict(float)
     receive = socket.socket.recv_into
 
-    def timed(connection: socket.socket, *into: Any) -> int:
+    def timed_receive(connection: socket.socket, *into: Any) -> int:
         began, address, port = time.monotonic(), "", 0
         with contextlib.suppress(OSError):  # one that was reset has no peer
             address, port = connection.getpeername()
@@ -68,7 +70,7 @@ def waits(monkeypatch: pytest.MonkeyPatch) -> dict[str, float]:
             if port == PORT:
                 seconds[address] += min(took, connection.gettimeout() or took)
 
-    monkeypatch.setattr(socket.socket, "recv_into", timed)
+    monkeypatch.setattr(socket.socket, "recv_into", timed_receive)
     return seconds
 
 
@@ -113,7 +115,7 @@ NOT_ETCD: dict[str, Talk] = {
 
 
 @pytest.mark.parametrize("talk", NOT_ETCD.values(), ids=NOT_ETCD.keys())
-def test_what_is_not_etcd_is_not_answered(
+def test_non_etcd_server_counts_as_unreachable_and_changes_raise_transient(
     block: Block, talk: Talk, waits: dict[str, float]
 ) -> None:
     raft, address = EtcdRaft(timeout=TIMEOUT), block.task(0)
@@ -123,7 +125,7 @@ def test_what_is_not_etcd_is_not_answered(
         assert (view.members, view.membership, view.reports) == ((), MemberListSource.UNKNOWN, {})
         assert len(view.unknown) == 1
         assert address in view.unknown[0]
-        assert waits[address] < 3.0  # what drips would take an hour, and silence for ever
+        assert waits[address] < 3.0  # without a deadline, "drips" would take an hour
         for change in (raft.promote, raft.remove, raft.transfer, raft.admit):
             with pytest.raises(Transient, match=address):
                 change("127.0.0.9" if change == raft.admit else "77", [address])
@@ -151,7 +153,7 @@ def etcd_error(status: int, code: int, message: str) -> Talk:
         (401, "etcdserver: permission denied", ChangeRefused, "log"),
     ],
 )
-def test_not_yet_and_no_are_told_apart(
+def test_etcd_errors_are_classified_as_transient_or_permanent_with_advice(
     block: Block, status: int, message: str, error: type[Exception], advice: str
 ) -> None:
     address = block.task(0)
@@ -164,7 +166,7 @@ def test_not_yet_and_no_are_told_apart(
     assert message in str(raised.value)
 
 
-def test_the_first_safety_refusal_is_believed(block: Block) -> None:
+def test_unhealthy_cluster_refusal_is_not_retried_on_another_node(block: Block) -> None:
     asked = []
 
     def other(connection: socket.socket) -> None:
@@ -181,7 +183,7 @@ def test_the_first_safety_refusal_is_believed(block: Block) -> None:
 
 
 @pytest.mark.slow
-def test_a_node_that_does_not_answer_costs_one_deadline(
+def test_unresponsive_nodes_are_queried_in_parallel_within_a_single_timeout(
     etcd: EtcdBench, waits: dict[str, float], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     frozen = [etcd.spare(number) for number in range(6)]
@@ -209,13 +211,13 @@ def test_a_node_that_does_not_answer_costs_one_deadline(
 
 
 @pytest.mark.slow
-def test_a_frozen_voter_is_not_heard_and_does_not_keep_us_from_the_others(etcd: EtcdBench) -> None:
+def test_frozen_voter_does_not_block_requests_to_the_other_voters(etcd: EtcdBench) -> None:
     frozen, *rest = etcd.voters
     members = ids(etcd.control.observe(etcd.voters))
     etcd.freeze(frozen)
     deadline = time.monotonic() + 60
     while (view := etcd.control.observe(etcd.voters)).membership is not MemberListSource.CONFIRMED:
-        assert time.monotonic() < deadline, view.unknown  # it may have led: an election first
+        assert time.monotonic() < deadline, view.unknown  # an election may be needed first
     assert set(view.reports) == set(rest)
     assert ids(view) == members
     with pytest.raises(ChangeRefused, match="not found"):
@@ -223,10 +225,11 @@ def test_a_frozen_voter_is_not_heard_and_does_not_keep_us_from_the_others(etcd: 
 
 
 @pytest.mark.slow
-def test_etcd_lets_a_living_voter_go_beside_a_frozen_one(etcd: EtcdBench) -> None:
-    """That costs the quorum. So its yes proves nothing, and the planner must count by itself."""
+def test_etcd_allows_removing_a_healthy_voter_while_another_is_frozen(etcd: EtcdBench) -> None:
+    """The removal loses the quorum, so the planner must count healthy voters itself instead of
+    relying on etcd's check."""
     raft = EtcdRaft(timeout=30)
-    persist(etcd, lambda: raft.admit(etcd.spare(0), etcd.voters))  # the connections are old enough
+    persist(etcd, lambda: raft.admit(etcd.spare(0), etcd.voters))  # wait until etcd allows changes
     view = raft.observe(etcd.voters)
     frozen, living, last = sorted(etcd.voters, key=lambda one: one == leader(view))
     etcd.freeze(frozen)
@@ -235,7 +238,7 @@ def test_etcd_lets_a_living_voter_go_beside_a_frozen_one(etcd: EtcdBench) -> Non
 
 
 @pytest.mark.slow
-def test_two_clusters_are_not_taken_for_one(tmp_path: Path) -> None:
+def test_member_list_is_unknown_when_nodes_belong_to_different_clusters(tmp_path: Path) -> None:
     with contextlib.ExitStack() as stack:
         ones = []
         for name in ("a", "b"):
@@ -251,7 +254,7 @@ def test_two_clusters_are_not_taken_for_one(tmp_path: Path) -> None:
     assert all(address in view.unknown[0] for address in ones)
 
 
-def test_a_node_at_another_ones_address_speaks_for_itself(block: Block) -> None:
+def test_node_at_a_voters_address_with_a_different_id_is_a_non_member(block: Block) -> None:
     """A replacement that got the address of a dead voter, or a process that was removed."""
     address = block.task(0)
     status = {
@@ -283,7 +286,8 @@ def test_a_node_at_another_ones_address_speaks_for_itself(block: Block) -> None:
 
 @pytest.mark.slow
 def test_two_members_on_one_address_are_counted_twice(etcd: EtcdBench) -> None:
-    """Another port is another member to etcd; a node has one address here."""
+    """etcd treats a different peer port as a different member, while quorumshift expects one node
+    per address."""
     extra = {"peerURLs": [f"http://{etcd.voters[2]}:2399"]}
 
     def added() -> bool:
@@ -313,7 +317,9 @@ def settings(dialect: str) -> Settings:
     return replace(SETTINGS, dialect=dialect, raft_peer_port=12380)
 
 
-def test_the_dialect_is_chosen_by_name(block: Block) -> None:
+def test_wiring_builds_the_etcd_adapter_with_its_peer_port_and_rejects_unknown_dialects(
+    block: Block,
+) -> None:
     told = []
 
     def talk(connection: socket.socket) -> None:

@@ -1,4 +1,4 @@
-"""``quorumshift raft check`` against real etcds that share an address."""
+"""Tests ``quorumshift raft check`` against real etcd nodes that share an IP address."""
 
 from __future__ import annotations
 
@@ -19,13 +19,16 @@ from tests.servers.etcd.cluster import ETCD, ROOT
 
 
 def free_ports(count):
-    with contextlib.ExitStack() as held:
-        servers = [held.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [one.getsockname()[1] for one in servers]
+    with contextlib.ExitStack() as stack:
+        servers = [
+            stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)
+        ]
+        return [server.getsockname()[1] for server in servers]
 
 
 class Laptop:
-    """Three etcds and a spare one at ``host``, each with a port for clients and one for peers."""
+    """Three etcd nodes (0 to 2) and a spare (3) on ``host``. ``clients`` and ``peers`` hold their
+    ports."""
 
     def __init__(self, directory, host):
         ports = free_ports(8)
@@ -46,13 +49,13 @@ class Laptop:
             "initial-cluster": ",".join(f"{name}={url}" for name, url in enumerate(peers)),
             "initial-cluster-state": "new" if number < 3 else "existing",
         }
-        words = (f"--{name}={value}" for name, value in options.items())
+        arguments = (f"--{name}={value}" for name, value in options.items())
         log = self._directory / f"{number}.log"
         module = "tests.servers.etcd.process"
-        self._processes.append(self._spawner.python(module, ETCD, *words, log=log, cwd=ROOT))
+        self._processes.append(self._spawner.python(module, ETCD, *arguments, log=log, cwd=ROOT))
 
     def view(self):
-        return EtcdRaft(EtcdClient(0)).observe([f"127.0.0.1:{one}" for one in self.clients[:3]])
+        return EtcdRaft(EtcdClient(0)).observe([f"127.0.0.1:{port}" for port in self.clients[:3]])
 
     def close(self):
         for process in self._processes:
@@ -64,36 +67,41 @@ class Laptop:
 
 @pytest.fixture(params=["127.0.0.1", "localhost"])
 def laptop(request, tmp_path, monkeypatch):
+    """A running three-node cluster on one host. The adapter's default timeout is raised to 30
+    seconds."""
     monkeypatch.setattr(EtcdRaft.__init__, "__defaults__", (None, 30.0))
-    with contextlib.closing(Laptop(tmp_path, request.param)) as found:
+    with contextlib.closing(Laptop(tmp_path, request.param)) as cluster:
         for number in range(3):
-            found.start(number)
-        while len((view := found.view()).reports) < 3 or leader(view) is None:
-            assert all(process.poll() is None for process in found._processes)
+            cluster.start(number)
+        while len((view := cluster.view()).reports) < 3 or leader(view) is None:
+            assert all(process.poll() is None for process in cluster._processes)
             time.sleep(0.1)
-        yield found
+        yield cluster
 
 
 @pytest.mark.slow
-def test_one_address_with_three_ports(laptop, capsys, monkeypatch):
+def test_raft_check_distinguishes_nodes_on_the_same_host_by_port(laptop, capsys, monkeypatch):
+    """``--change`` fails (exit code 4) if a member is left out, and rejects (exit code 2) a peer
+    port that's in use. Otherwise, it adds the spare node and removes it again."""
+
     def check(*more, named=3):
         code = main(["raft", "check", *laptop.urls[:named], "--dialect", "etcd", *more])
         said = capsys.readouterr()
         return code, " ".join((said.out + said.err).split())
 
     for more in ((), ("--grpc",)):
-        code, page = check(*more)
-        assert code == 0, page
-        assert f"127.0.0.1:{laptop.clients[2]}" in page, page
-    code, page = check("--change", named=2)
-    assert code == 4, page
-    assert "members that you didn't pass" in page, page
-    assert "transferred to" not in page, page
+        code, output = check(*more)
+        assert code == 0, output
+        assert f"127.0.0.1:{laptop.clients[2]}" in output, output
+    code, output = check("--change", named=2)
+    assert code == 4, output
+    assert "members that you didn't pass" in output, output
+    assert "transferred to" not in output, output
 
     spare = ("--change", "--patience", "45", "--spare", laptop.urls[3], "--peer-port")
-    code, page = check(*spare, str(laptop.peers[1]))
-    assert code == 2, page
-    assert f"used by member 127.0.0.1:{laptop.clients[1]}" in page, page
+    code, output = check(*spare, str(laptop.peers[1]))
+    assert code == 2, output
+    assert f"used by member 127.0.0.1:{laptop.clients[1]}" in output, output
 
     promote = EtcdRaft.promote
 
@@ -105,8 +113,8 @@ def test_one_address_with_three_ports(laptop, capsys, monkeypatch):
 
     monkeypatch.setattr(EtcdRaft, "promote", start_and_promote)
     before = laptop.view().members
-    code, page = check(*spare, str(laptop.peers[3]))
-    assert code == 0, page
-    assert " 0 SKIP" in page, page
-    assert f"127.0.0.1:{laptop.clients[3]} is a voter" in page
+    code, output = check(*spare, str(laptop.peers[3]))
+    assert code == 0, output
+    assert " 0 SKIP" in output, output
+    assert f"127.0.0.1:{laptop.clients[3]} is a voter" in output
     assert laptop.view().members == before

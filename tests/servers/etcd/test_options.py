@@ -1,4 +1,4 @@
-"""Options of etcd that hide what we read: each works, or is named."""
+"""Tests that the adapter reports etcd options that block the JSON gateway, and suggests gRPC."""
 
 import contextlib
 import socket
@@ -20,9 +20,12 @@ SETTINGS = b"\0\0\0\x04\0\0\0\0\0"
     ("to_http", "to_preface", "named"),
     [(b"", SETTINGS, True), (SETTINGS, SETTINGS, True), (b"", b"", False), (b"?\n", b"?\n", False)],
 )
-def test_a_port_that_speaks_only_grpc_is_told_from_a_broken_one(
+def test_grpc_is_suggested_for_a_grpc_only_port_but_not_for_a_broken_port(
     tmp_path, to_http, to_preface, named
 ):
+    """The fake server sends ``to_http`` in response to HTTP/1.1, and ``to_preface`` in response to
+    the HTTP/2 preface."""
+
     def talk(connection):
         connection.sendall(to_preface if connection.recv(4096).startswith(b"PRI") else to_http)
         connection.shutdown(socket.SHUT_WR)
@@ -45,7 +48,7 @@ def test_a_port_that_speaks_only_grpc_is_told_from_a_broken_one(
     ],
 )
 @pytest.mark.may_skip
-def test_an_option_that_closes_the_gateway_is_named_and_grpc_works(
+def test_option_that_blocks_the_json_gateway_is_reported_and_grpc_still_works(
     tmp_path, option, value, secured
 ):
     if "urls" in option and parse_version(server_version()) < (3, 5, 8):

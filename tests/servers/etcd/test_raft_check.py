@@ -1,4 +1,8 @@
-"""``quorumshift raft check`` against a real etcd with TLS, certificates and a user."""
+"""Tests the credential, peer port and learner options of ``quorumshift raft check`` against a real
+etcd.
+
+Patching ``EtcdRaft``'s defaults raises its timeout to 30 seconds.
+"""
 
 from __future__ import annotations
 
@@ -17,13 +21,13 @@ from tests.servers.etcd.cluster import CLIENT, ROOT_USER, EtcdBench
 
 
 @pytest.mark.slow
-def test_the_command_gets_in_as_the_functions_do(
+def test_raft_check_authenticates_with_a_secret_file_and_explains_failures(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """One member, so that a busy machine causes no election."""
     file = tmp_path / "secret.json"
 
-    def page(known: NodeCredentials, *more: str) -> str:
+    def run_check(known: NodeCredentials, *more: str) -> str:
         file.write_text(json.dumps(asdict(known)))
         url = f"https://{bench.voters[0]}:{CLIENT}"
         main(["raft", "check", url, "--dialect", "etcd", "--secret-file", str(file), *more])
@@ -34,18 +38,19 @@ def test_the_command_gets_in_as_the_functions_do(
         monkeypatch.setattr(EtcdRaft.__init__, "__defaults__", (None, 30.0))
         assert bench.authority is not None
         user, named = bench.authority.credentials(**ROOT_USER), bench.authority.credentials("root")
-        assert "OK member list: confirmed" in page(user)
-        assert "OK member list: confirmed" in page(named, "--grpc")
-        assert "(For this command, add --grpc.)" in page(named)
-        assert "(For this command, pass the secret with" in page(bench.authority.credentials())
-        assert "not valid for 'etcd.example'" in page(user, "--tls-name", "etcd.example")
+        assert "OK member list: confirmed" in run_check(user)
+        assert "OK member list: confirmed" in run_check(named, "--grpc")
+        assert "(For this command, add --grpc.)" in run_check(named)
+        assert "(For this command, pass the secret with" in run_check(bench.authority.credentials())
+        assert "not valid for 'etcd.example'" in run_check(user, "--tls-name", "etcd.example")
 
 
 @pytest.mark.slow
 def test_the_spare_node_is_admitted_at_the_peer_port(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It never starts, so the list is read when the command removes it."""
+    """The spare node never starts, so the test reads the member list just before the command
+    removes the node."""
     listed, remove = [], EtcdRaft.remove
 
     def removing(raft: EtcdRaft, raft_id: str, via: list[str]) -> None:
@@ -63,10 +68,10 @@ def test_the_spare_node_is_admitted_at_the_peer_port(
 
 
 @pytest.mark.slow
-def test_a_read_replica_needs_room_as_in_a_deployment(
+def test_raft_check_fails_when_a_read_replica_uses_up_the_learner_limit(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def page(*more: str) -> str:
+    def run_check(*more: str) -> str:
         urls = [f"{one}:{CLIENT}" for one in bench.addresses()]
         main(["raft", "check", *urls, "--dialect", "etcd", *more])
         return " ".join(capsys.readouterr().out.split())
@@ -80,14 +85,16 @@ def test_a_read_replica_needs_room_as_in_a_deployment(
         look = bench.control.observe
         until(bench, "its name", lambda: any(one.replica for one in look(bench.voters).members))
         monkeypatch.setattr(EtcdRaft.__init__, "__defaults__", (None, 30.0))
-        refused = page()
+        refused = run_check()
         assert "FAIL handover" in refused
         assert "the server's learner limit is 1" in refused
-        assert "learner limit" not in page("--max-learners", "2")
+        assert "learner limit" not in run_check("--max-learners", "2")
 
 
 @pytest.mark.parametrize("options", ["--max-learners 2", "--dialect etcd --max-learners 0"])
-def test_max_learners_is_a_number_of_etcd(options: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_max_learners_requires_the_etcd_dialect_and_a_positive_number(
+    options: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert main(["raft", "check", "127.0.0.1", *options.split()]) == 2
     why = "requires --dialect etcd" if options == "--max-learners 2" else "must be at least 1"
     assert f"--max-learners {why}" in capsys.readouterr().err

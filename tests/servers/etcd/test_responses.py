@@ -1,4 +1,5 @@
-"""Answers that differ between versions of etcd. Each case says where it is from."""
+"""Tests the parsing of responses that differ between etcd versions. Each parameter ID lists the
+versions that return the response."""
 
 from __future__ import annotations
 
@@ -29,7 +30,7 @@ LEARNS = "etcdserver: rpc not supported for learner"
         ),
     ],
 )
-def test_the_text_tells_no_from_not_yet(
+def test_error_message_decides_whether_a_rejection_is_transient_or_permanent(
     status: int, text: str, error: type[Exception], advice: str
 ) -> None:
     with pytest.raises(error, match=advice):
@@ -46,7 +47,9 @@ def test_the_text_tells_no_from_not_yet(
         pytest.param(500, "context deadline exceeded", id="seen: 3.5.1, a write without a quorum"),
     ],
 )
-def test_a_node_that_cannot_tell_has_not_refused(status: int, text: str) -> None:
+def test_learner_or_timeout_error_leaves_a_change_unconfirmed_without_raising(
+    status: int, text: str
+) -> None:
     assert not is_change_confirmed("change", (), "a", JsonResponse(status, {"message": text}))
 
 
@@ -58,6 +61,6 @@ def test_a_node_that_cannot_tell_has_not_refused(status: int, text: str) -> None
         pytest.param("memberID:7  alarm:NOSPACE", id="only read in the source: 3.7.1"),
     ],
 )
-def test_an_alarm_has_its_remedy(text: str) -> None:
+def test_nospace_alarm_in_any_format_suggests_compacting_and_defragmenting(text: str) -> None:
     status = parse_status("a", {"header": {"member_id": "7"}, "errors": [text]}, None)
     assert "compact and defragment" in status.report.alarms[0]

@@ -1,4 +1,8 @@
-"""etcd with TLS and users: who may change members, and what people are told if nobody may."""
+"""Tests the etcd adapter with TLS and authentication, including its messages about bad credentials.
+
+A view's ``unsupported`` lists problems that an operator must fix, and ``unknown`` explains what
+couldn't be observed.
+"""
 
 from __future__ import annotations
 
@@ -42,8 +46,9 @@ def test_a_token_that_etcd_has_forgotten_is_replaced(secured_etcd: EtcdBench) ->
 
 
 @pytest.mark.slow
-def test_a_function_that_has_just_started_sees_the_learner(secured_etcd: EtcdBench) -> None:
-    """With etcd 3.5.30 it did not in 8 of 20 looks."""
+def test_new_client_without_a_token_can_observe_a_learner(secured_etcd: EtcdBench) -> None:
+    """The failure is intermittent (8 of 20 observations with etcd 3.5.30), so the test tries ten
+    clients."""
     bench, learner = secured_etcd, secured_etcd.spare(0)
     persist(bench, lambda: bench.control.admit(learner, bench.voters))
     bench.boot(learner)
@@ -55,7 +60,7 @@ def test_a_function_that_has_just_started_sees_the_learner(secured_etcd: EtcdBen
 
 
 @pytest.mark.slow
-def test_a_snapshot_needs_the_user_too(secured_etcd: EtcdBench) -> None:
+def test_snapshot_download_authenticates_with_a_secured_cluster(secured_etcd: EtcdBench) -> None:
     bench = secured_etcd
     client = EtcdClient(CLIENT, Access(lambda: credentials(bench, **ROOT_USER), tls=True))
     pieces = list(EtcdSnapshots(client).snapshot(bench.voters[0], 60))
@@ -63,37 +68,40 @@ def test_a_snapshot_needs_the_user_too(secured_etcd: EtcdBench) -> None:
 
 
 @pytest.mark.slow
-def test_what_is_wrong_with_user_or_certificates_is_said(secured_etcd: EtcdBench) -> None:
+def test_missing_user_wrong_password_and_certificate_errors_are_each_explained(
+    secured_etcd: EtcdBench,
+) -> None:
     bench = secured_etcd
     first = bench.voters[0]
 
     nobody = seen_by(bench, credentials(bench))
-    (limit,) = nobody.unsupported
-    assert f"{first}, " in limit
-    assert "etcd authentication is enabled on" in limit
+    (problem,) = nobody.unsupported
+    assert f"{first}, " in problem
+    assert "etcd authentication is enabled on" in problem
 
     wrong = {**ROOT_USER, "password": "hunter2"}
-    (limit,) = seen_by(bench, credentials(bench, **wrong)).unsupported
-    assert "rejected the credentials in raft.secret: 'etcdserver: auth" in limit
-    assert "hunter2" not in limit
+    (problem,) = seen_by(bench, credentials(bench, **wrong)).unsupported
+    assert "rejected the credentials in raft.secret: 'etcdserver: auth" in problem
+    assert "hunter2" not in problem
     client = EtcdClient(CLIENT, Access(lambda: credentials(bench, **wrong), tls=True))
     with pytest.raises(ChangeRefused, match="authentication failed"):
         EtcdRaft(client).admit(bench.spare(0), bench.voters)
 
     known = credentials(bench, **ROOT_USER)
-    (limit,) = seen_by(bench, replace(known, ca="")).unsupported
-    assert limit.startswith(f"{first}: its certificate is not trusted: ")
-    assert 'The "ca" key in raft.secret' in limit
-    (limit,) = seen_by(bench, known, name="etcd.example").unsupported
-    assert "etcd.example" in limit
-    assert "raft.tls_name" in limit
+    (problem,) = seen_by(bench, replace(known, ca="")).unsupported
+    assert problem.startswith(f"{first}: its certificate is not trusted: ")
+    assert 'The "ca" key in raft.secret' in problem
+    (problem,) = seen_by(bench, known, name="etcd.example").unsupported
+    assert "etcd.example" in problem
+    assert "raft.tls_name" in problem
 
 
 @pytest.mark.slow
-def test_a_node_that_does_not_say_whether_it_takes_our_user_does_not_take_it(
+def test_wrong_password_is_reported_even_if_a_nodes_credential_check_times_out(
     secured_etcd: EtcdBench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A wrong password was blamed on the two others: people were told to start them again."""
+    """If the timeout counted as success, the message would blame the other two nodes and suggest
+    restarting them."""
     bench, post = secured_etcd, json_http.post
 
     def slow(address: str, port: int, path: str, *rest: Any, **more: Any) -> Any:
@@ -102,15 +110,15 @@ def test_a_node_that_does_not_say_whether_it_takes_our_user_does_not_take_it(
         return post(address, port, path, *rest, **more)
 
     monkeypatch.setattr(json_http, "post", slow)
-    (limit,) = seen_by(bench, credentials(bench, username="root", password="other")).unsupported
-    assert "Check the secret's username and password" in limit
+    (problem,) = seen_by(bench, credentials(bench, username="root", password="other")).unsupported
+    assert "Check the secret's username and password" in problem
 
 
 @pytest.mark.slow
-def test_without_a_quorum_no_node_waits_for_the_sign_in_at_another(
+def test_client_authenticates_with_nodes_in_parallel_when_there_is_no_quorum(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Each of them takes its whole time then."""
+    """Without a quorum, each authentication request uses up the whole timeout."""
     post, both = json_http.post, threading.Barrier(2)
 
     def together(address: str, port: int, path: str, *rest: Any, **more: Any) -> Any:
@@ -120,7 +128,7 @@ def test_without_a_quorum_no_node_waits_for_the_sign_in_at_another(
 
     with contextlib.closing(EtcdBench(tmp_path, size=4, secured=True)) as bench:
         bench.wait_ready()
-        for address in bench.voters:  # after a write, that node knows that users are on
+        for address in bench.voters:  # after a write, that node knows that authentication is on
             until(bench, "a write", partial(bench.write, "key", "value", address))
         for address in bench.voters[:2]:
             bench.crash(address)
@@ -133,14 +141,16 @@ def test_without_a_quorum_no_node_waits_for_the_sign_in_at_another(
 
 
 @pytest.mark.slow
-def test_a_plain_etcd_is_said_not_to_speak_tls(etcd: EtcdBench) -> None:
+def test_tls_client_reports_that_a_plaintext_etcd_may_not_be_using_tls(etcd: EtcdBench) -> None:
     view = EtcdRaft(EtcdClient(CLIENT, Access(tls=True))).observe(etcd.voters)
     assert view.membership is MemberListSource.UNKNOWN
     assert "port 2379 closed the connection and may not be using TLS" in view.unknown[0]
 
 
 @pytest.mark.slow
-def test_a_function_finds_everything_in_the_secret(secured_etcd: EtcdBench) -> None:
+def test_adapter_loads_certificates_and_password_from_the_secret_and_caches_them(
+    secured_etcd: EtcdBench,
+) -> None:
     bench = secured_etcd
     known = credentials(bench, **ROOT_USER)
     secret = {
@@ -153,7 +163,7 @@ def test_a_function_finds_everything_in_the_secret(secured_etcd: EtcdBench) -> N
     persist(bench, lambda: raft.admit(bench.spare(0), bench.voters))
     assert standings(raft.observe(bench.voters))[bench.spare(0)] is RaftRole.LEARNER
     stages = [one.get("VersionStage") for one in api.asked("get_secret_value")]
-    assert stages == [None, "AWSPREVIOUS"]  # once, for some minutes
+    assert stages == [None, "AWSPREVIOUS"]  # each version is read once, then cached
 
 
 @pytest.mark.parametrize(
@@ -163,7 +173,7 @@ def test_a_function_finds_everything_in_the_secret(secured_etcd: EtcdBench) -> N
         ("InternalServiceError", 500, "Could not query the nodes: AWS could not complete", 0),
     ],
 )
-def test_a_secret_that_cannot_be_read_is_told(
+def test_unreadable_secret_is_reported_and_only_a_missing_secret_is_permanent(
     code: str, status: int, unknown: str, limits: int
 ) -> None:
     api = Api("secretsmanager", get_secret_value=refusal(code, status=status))
@@ -177,7 +187,9 @@ def test_a_secret_that_cannot_be_read_is_told(
 
 
 @pytest.mark.slow
-def test_what_is_known_is_used_while_aws_does_not_answer(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_credentials_are_cached_for_five_minutes_and_kept_while_aws_is_unavailable(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     now, read = [1000.0], [NodeCredentials(username="root", password="not-a-secret")]
 
     def credentials() -> NodeCredentials:
@@ -203,11 +215,11 @@ def test_what_is_known_is_used_while_aws_does_not_answer(monkeypatch: pytest.Mon
     assert not client.has_user
 
 
-def test_certificates_that_are_none_are_told_and_not_quoted() -> None:
+def test_invalid_ca_certificate_is_reported_without_revealing_its_content() -> None:
     client = EtcdClient(CLIENT, Access(lambda: NodeCredentials(ca="hunter2"), tls=True))
-    (limit,) = EtcdRaft(client).observe(["127.0.0.1"]).unsupported
-    assert "cannot load the certificates in raft.secret" in limit
-    assert "hunter2" not in limit
+    (problem,) = EtcdRaft(client).observe(["127.0.0.1"]).unsupported
+    assert "cannot load the certificates in raft.secret" in problem
+    assert "hunter2" not in problem
 
 
 @pytest.mark.slow

@@ -1,6 +1,8 @@
-"""A node that founded a cluster of its own is set aside; whose cluster is whose is never guessed.
+"""Tests that a node that formed its own cluster is excluded, and that the service's cluster is
+never guessed.
 
-Compared with brute force: each cluster in turn is taken for the service's.
+An excluded node has ``other_cluster`` set. The property test compares the result with a brute-force
+search that tries each cluster as the service's.
 """
 
 from __future__ import annotations
@@ -42,7 +44,13 @@ ADDRESSES = tuple(f"10.0.0.{number}" for number in range(1, 7))
 
 @dataclass(frozen=True)
 class Etcd:
-    """One node. ``cluster``: the one that it is of; the first voter of each that answers leads."""
+    """A node of the cluster with ID ``cluster``. Each cluster's first responding voter is its
+    leader.
+
+    ``answers``: the node responds.
+    ``learns``: the node is a learner.
+    ``refuses``: the node rejects the client's token.
+    """
 
     address: str
     cluster: str
@@ -53,7 +61,8 @@ class Etcd:
 
 
 class Told(EtcdNodes):
-    """What etcds would say. ``listed``: an address that the cluster ``1`` lists besides its own."""
+    """``EtcdNodes`` with responses computed from fake nodes. ``listed`` is an extra address that
+    cluster ``1`` lists as a learner."""
 
     def __init__(self, nodes: Sequence[Etcd], listed: str = "") -> None:
         super().__init__(EtcdClient(2379), 1.0)
@@ -69,62 +78,62 @@ class Told(EtcdNodes):
             return UnreachableReason(f"{address}: no answer")
         members = self.members_of(node.cluster)
         voters = [m.raft_id for m in members if m.role is RaftRole.VOTER]
-        up = [v for v in voters if self.nodes[v.split("@")[1]].answers]
-        leader = up[0] if len(up) >= quorum(len(voters)) else None
+        responding = [v for v in voters if self.nodes[v.split("@")[1]].answers]
+        leader = responding[0] if len(responding) >= quorum(len(voters)) else None
         report = MemberStatus(f"{node.cluster}@{address}", 7, leader, 9, 9, learns=node.learns)
         refusal = "invalid auth token" if node.refuses else ""
-        told = None if node.learns else members
-        return EtcdStatus(address, node.cluster, report, told, "3.5.1", refusal)
+        reported_members = None if node.learns else members
+        return EtcdStatus(address, node.cluster, report, reported_members, "3.5.1", refusal)
 
     def members_of(self, cluster: str) -> tuple[RaftMember, ...]:
-        own = [node for node in self.nodes.values() if node.cluster == cluster]
-        found = [
+        cluster_nodes = [node for node in self.nodes.values() if node.cluster == cluster]
+        members = [
             RaftMember(
                 f"{cluster}@{node.address}",
                 node.address,
                 RaftRole.LEARNER if node.learns else RaftRole.VOTER,
             )
-            for node in own
+            for node in cluster_nodes
         ]
         if cluster == "1" and self.listed:
-            found.append(RaftMember("1@admitted", self.listed, RaftRole.LEARNER))
-        return tuple(found)
+            members.append(RaftMember("1@admitted", self.listed, RaftRole.LEARNER))
+        return tuple(members)
 
     def _fetch_members(
         self, address: str, seconds: float, linearizable: bool
     ) -> tuple[RaftMember, ...] | None:
-        said = self.fetch_status(address)
-        if isinstance(said, UnreachableReason) or (linearizable and said.report.leader is None):
+        status = self.fetch_status(address)
+        if isinstance(status, UnreachableReason) or (linearizable and status.report.leader is None):
             return None
-        return self.members_of(said.cluster)
+        return self.members_of(status.cluster)
 
 
-def look(told: Told) -> ClusterObservation:
-    tasks = [Task(f"arn:{n.address}", n.address, n.colour, True) for n in told.nodes.values()]
-    view = told.observe(list(told.nodes))
+def look(fake_etcd: Told) -> ClusterObservation:
+    tasks = [Task(f"arn:{n.address}", n.address, n.colour, True) for n in fake_etcd.nodes.values()]
+    view = fake_etcd.observe(list(fake_etcd.nodes))
     return build_cluster_observation(at=1.0, tasks=tasks, desired=3, view=view)
 
 
-def service_of(told: Told) -> set[str]:
-    """Which clusters may be the service's: those beside which everybody else that answers is a
-    green node, alone in the list that it tells."""
-    answering = [node for node in told.nodes.values() if node.answers]
+def service_of(fake_etcd: Told) -> set[str]:
+    """Return the IDs of the clusters that could be the service's. Every responding node outside
+    such a cluster is green, and lists only itself as a member."""
+    answering = [node for node in fake_etcd.nodes.values() if node.answers]
     possible = set()
     for cluster in {node.cluster for node in answering}:
         ours = [node for node in answering if node.cluster == cluster]
         others = [node for node in answering if node.cluster != cluster]
-        lone = all(
-            len(told.members_of(node.cluster)) == 1 and node.colour is Colour.GREEN
+        others_are_lone_green = all(
+            len(fake_etcd.members_of(node.cluster)) == 1 and node.colour is Colour.GREEN
             for node in others
         )
-        if lone and (len(ours) > 1 or not others):
+        if others_are_lone_green and (len(ours) > 1 or not others):
             possible.add(cluster)
     return possible
 
 
 @st.composite
 def stories(draw: st.DrawFn) -> Told:
-    """Blue and green nodes of up to four clusters, most of them of the first."""
+    """Draw blue and green nodes of up to four clusters, with cluster ``1`` the most likely."""
     nodes = [
         Etcd(
             address,
@@ -134,13 +143,13 @@ def stories(draw: st.DrawFn) -> Told:
         )
         for address in ADDRESSES[: draw(st.integers(2, 6))]
     ]
-    strangers = [node.address for node in nodes if node.cluster != "1"]
-    return Told(nodes, draw(st.sampled_from(["", *strangers])))
+    outsiders = [node.address for node in nodes if node.cluster != "1"]
+    return Told(nodes, draw(st.sampled_from(["", *outsiders])))
 
 
 @settings(max_examples=300, deadline=None)
 @given(stories())
-def test_only_who_cannot_be_of_the_service_is_set_aside(told: Told) -> None:
+def test_nodes_are_excluded_only_when_the_services_cluster_is_unambiguous(told: Told) -> None:
     answering = {node.cluster for node in told.nodes.values() if node.answers}
     seen = look(told)
     possible = service_of(told)
@@ -172,7 +181,7 @@ def test_only_who_cannot_be_of_the_service_is_set_aside(told: Told) -> None:
 BLUE = [Etcd(at, "1", Colour.BLUE) for at in ADDRESSES[:3]]
 
 
-def test_a_lone_green_node_is_set_aside_and_blue_is_seen_as_it_is() -> None:
+def test_green_single_node_cluster_is_excluded_and_the_blue_cluster_is_confirmed() -> None:
     seen = look(Told([*BLUE, Etcd("10.0.0.4", "2", Colour.GREEN)], listed="10.0.0.4"))
     assert (seen.unknown, seen.membership) == ((), MemberListSource.CONFIRMED)
     (alone,) = (node for node in seen.nodes if node.other_cluster)
@@ -180,23 +189,24 @@ def test_a_lone_green_node_is_set_aside_and_blue_is_seen_as_it_is() -> None:
     assert alone.other_cluster.startswith("formed a separate cluster")
 
 
-def test_a_lone_blue_node_beside_a_cluster_of_green_ones_is_a_doubt() -> None:
-    """That is what a service of one looks like beside green nodes that found each other."""
+def test_lone_blue_node_and_a_separate_green_cluster_are_reported_as_ambiguous() -> None:
+    """A single-node service looks like this when the green nodes have formed their own cluster."""
     green = [Etcd(at, "2", Colour.GREEN) for at in ADDRESSES[3:]]
     (doubt,) = look(Told([BLUE[0], *green])).unknown
     assert doubt.startswith("10.0.0.1 formed a separate cluster")
     assert "Cannot determine which cluster belongs to this service" in doubt
 
 
-def test_a_learner_of_the_service_is_no_lone_node() -> None:
+def test_learner_is_not_mistaken_for_a_separate_cluster() -> None:
     learner = Etcd("10.0.0.4", "1", Colour.GREEN, learns=True)
     seen = look(Told([*BLUE, learner, Etcd("10.0.0.5", "2", Colour.GREEN)]))
     assert [node.address for node in seen.nodes if node.other_cluster] == ["10.0.0.5"]
     assert seen.unknown == ()
 
 
-def test_one_voter_that_refuses_our_user_counts_as_silent() -> None:
-    """etcd 3.5.0 to 3.5.4 do so after a snapshot; the others can be worked with."""
+def test_single_voter_that_rejects_the_token_counts_as_unreachable() -> None:
+    """etcd 3.5.0 to 3.5.4 reject tokens after receiving a snapshot. The other voters remain
+    usable."""
     *others, last = (Etcd(at, "1", Colour.BLUE) for at in ADDRESSES[:3])
     view = Told([*others, replace(last, refuses=True)]).observe(ADDRESSES[:3])
     assert (view.membership, view.unsupported) == (MemberListSource.CONFIRMED, ())

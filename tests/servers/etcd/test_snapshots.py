@@ -1,4 +1,4 @@
-"""Snapshots from a real etcd into S3, as moto has it."""
+"""Tests downloading snapshots from real and fake etcd servers, and storing them in S3 (moto)."""
 
 from __future__ import annotations
 
@@ -62,14 +62,14 @@ def s3() -> Iterator[Any]:
 
 @pytest.fixture
 def address() -> Iterator[str]:
-    """Where something else than an etcd may listen."""
+    """An unused address for a fake etcd."""
     block = take_block()
     yield block.task(0)
     block.lock.close()
 
 
 def objects(s3: Any) -> list[str]:
-    return [one["Key"] for one in s3.list_objects_v2(Bucket=BUCKET).get("Contents", ())]
+    return [item["Key"] for item in s3.list_objects_v2(Bucket=BUCKET).get("Contents", ())]
 
 
 def uploads(s3: Any) -> list[Any]:
@@ -88,7 +88,9 @@ def test_a_snapshot_arrives_whole_and_in_several_parts(etcd: EtcdBench, s3: Any)
     assert b"key-17" in data
 
 
-def test_etcd_makes_a_new_cluster_from_it(etcd: EtcdBench, s3: Any, tmp_path: Path) -> None:
+def test_etcdutl_restores_a_saved_snapshot_and_rejects_a_corrupted_copy(
+    etcd: EtcdBench, s3: Any, tmp_path: Path
+) -> None:
     """With the commands of docs/reference/recovery.md."""
     SnapshotBucket(s3, BUCKET).save("one.db", SOURCE.snapshot(etcd.voters[0], 60))
     file, data = tmp_path / "snapshot.db", tmp_path / "data"
@@ -107,7 +109,7 @@ def test_etcd_makes_a_new_cluster_from_it(etcd: EtcdBench, s3: Any, tmp_path: Pa
     assert spoilt.returncode != 0, "it checks the hash"
 
 
-def test_the_newest_is_found_and_read_piece_by_piece(etcd: EtcdBench, s3: Any) -> None:
+def test_most_recently_saved_snapshot_is_found_and_read_in_chunks(etcd: EtcdBench, s3: Any) -> None:
     bucket = SnapshotBucket(s3, BUCKET)
     assert bucket.newest() is None
     bucket.save("2026-12-20/zero.db", [b"old"])
@@ -126,7 +128,7 @@ def test_the_newest_is_found_and_read_piece_by_piece(etcd: EtcdBench, s3: Any) -
     assert max(map(len, pieces)) <= PIECE_BYTES
 
 
-def test_what_cannot_be_read_is_named(s3: Any) -> None:
+def test_read_error_includes_the_missing_bucket_or_key(s3: Any) -> None:
     with pytest.raises(SnapshotFailed, match=r"cannot read s3://nobodys: .*NoSuchBucket"):
         SnapshotBucket(s3, "nobodys").newest()
     gone = f"s3://{BUCKET}/gone.db"
@@ -139,21 +141,23 @@ def cut(pieces: Iterable[bytes]) -> Iterator[bytes]:
     raise Transient("the connection broke")
 
 
-def test_what_is_not_whole_is_not_kept(etcd: EtcdBench, s3: Any) -> None:
+def test_interrupted_download_leaves_no_object_or_multipart_upload(
+    etcd: EtcdBench, s3: Any
+) -> None:
     pieces = SOURCE.snapshot(etcd.voters[0], 60)
     with pytest.raises(Transient, match="the connection broke"):
         SnapshotBucket(s3, BUCKET).save("one.db", cut(pieces))
     assert objects(s3) == uploads(s3) == []
 
 
-def test_a_bucket_that_refuses_is_named_and_not_tried_again(s3: Any) -> None:
+def test_saving_to_a_missing_bucket_fails_permanently_with_the_location(s3: Any) -> None:
     with pytest.raises(
         SnapshotFailed, match=r"could not save the snapshot to s3://nobodys/one\.db: .*NoSuchBucket"
     ):
         SnapshotBucket(s3, "nobodys").save("one.db", [b"data"])
 
 
-def test_the_function_saves_what_the_leader_has(
+def test_lambda_function_saves_a_snapshot_from_the_leader_or_a_given_voter(
     etcd: EtcdBench, s3: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     address = etcd.voters[0]
@@ -177,8 +181,8 @@ DATA = b"d" * 1000
 WHOLE = DATA + hashlib.sha256(DATA).digest()
 
 
-def message(blob: bytes, left: int = 0) -> bytes:
-    result = {"remaining_bytes": str(left), "blob": base64.b64encode(blob).decode()}
+def message(blob: bytes, remaining_bytes: int = 0) -> bytes:
+    result = {"remaining_bytes": str(remaining_bytes), "blob": base64.b64encode(blob).decode()}
     return json.dumps({"result": result}).encode() + b"\n"
 
 
@@ -193,22 +197,24 @@ def message(blob: bytes, left: int = 0) -> bytes:
         (b"<html>", "no valid response"),
     ],
 )
-def test_what_is_not_all_of_the_data_is_no_snapshot(address: str, body: bytes, says: str) -> None:
+def test_truncated_or_invalid_snapshot_stream_raises_transient(
+    address: str, body: bytes, says: str
+) -> None:
     with listening(address, saying(body)), pytest.raises(Transient, match=says):
         list(SOURCE.snapshot(address, 5))
 
 
-def test_the_same_stranger_can_tell_all_of_it(address: str) -> None:
+def test_complete_snapshot_stream_with_a_valid_checksum_is_accepted(address: str) -> None:
     body = message(DATA[:600], 400) + message(DATA[600:]) + message(WHOLE[1000:])
     with listening(address, saying(body)):
         assert b"".join(SOURCE.snapshot(address, 5)) == WHOLE
 
 
-def test_what_takes_too_long_is_not_tried_again(address: str) -> None:
+def test_snapshot_download_timeout_is_a_permanent_failure(address: str) -> None:
     def slowly(connection: socket.socket) -> None:
         request(connection)
         connection.sendall(b"HTTP/1.1 200 X\r\nContent-Length: 9999\r\n\r\n" + message(DATA, 5))
-        connection.recv(1)  # until the other side has had enough
+        connection.recv(1)  # wait until the client disconnects
 
     too_slow = pytest.raises(SnapshotFailed, match=r"download from .* timed out after 1 s")
     with listening(address, slowly), too_slow:

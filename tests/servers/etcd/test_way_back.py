@@ -1,4 +1,8 @@
-"""The way back on a real etcd, against nodes that are frozen or cannot be dialled."""
+"""Tests handovers and rollbacks on a real etcd with frozen, unreachable or lost nodes.
+
+``FakeEcsService(etcd, blue, green)`` assigns the addresses to colours. By default, its deployment
+is stopped and ``run`` hands over to blue.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,9 @@ from tests.servers.etcd.ecs_service import POLICY, Service
 pytestmark = pytest.mark.slow
 
 
-def test_others_take_the_place_of_a_voter_that_is_frozen(etcd: EtcdBench) -> None:
+def test_reverse_handover_replaces_a_frozen_blue_voter_with_another_blue_task(
+    etcd: EtcdBench,
+) -> None:
     one, frozen, green = etcd.voters
     ready, third = etcd.spare(0), etcd.spare(1)
     service = Service(etcd, (one, frozen, ready, third), (green,))
@@ -28,10 +34,11 @@ def test_others_take_the_place_of_a_voter_that_is_frozen(etcd: EtcdBench) -> Non
     assert (StepKind.ADMIT, frozen) not in service.steps
 
 
-def test_a_green_node_that_cannot_be_dialled_is_asked_itself(
+def test_reverse_handover_completes_when_peers_cannot_connect_to_a_green_voter(
     etcd: EtcdBench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The others refuse every admission beside it; to remove it first would leave two voters."""
+    """The other voters refuse to add a learner, and removing the green voter first would leave only
+    two. So the request must go to the green voter itself."""
     monkeypatch.setattr(module, "RETRY_SECONDS", 1.0)
     one, two, deaf = etcd.voters
     ready = etcd.spare(0)
@@ -39,7 +46,7 @@ def test_a_green_node_that_cannot_be_dialled_is_asked_itself(
     etcd.crash(deaf)
     until(etcd, "another leader", lambda: etcd.write("key", "value", one))
     etcd.start(deaf, etcd.voters, "existing", deaf=True)
-    # Else it is removed as a silent voter, and nobody refuses anything.
+    # Without this wait, the node would be removed as unresponsive, and nothing would be refused.
     until(etcd, "its answer", lambda: deaf in etcd.control.observe(etcd.voters).reports)
     planned = service.run()
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
@@ -47,8 +54,8 @@ def test_a_green_node_that_cannot_be_dialled_is_asked_itself(
     assert any("unhealthy cluster" in reason for reason in service.reasons), "it was refused first"
 
 
-def test_a_green_node_that_founds_a_cluster_of_its_own_is_passed_over(etcd: EtcdBench) -> None:
-    """It is admitted before anybody can tell, and its place is another one's then."""
+def test_handover_replaces_a_green_learner_that_forms_its_own_cluster(etcd: EtcdBench) -> None:
+    """The separate cluster can't be detected until after the node has been added as a learner."""
     founder, *others = (etcd.spare(number) for number in range(4))
     service = Service(etcd, etcd.voters, (founder, *others), DeploymentStatus.RUNNING, founder)
     planned = service.run(Colour.GREEN)
@@ -59,8 +66,9 @@ def test_a_green_node_that_founds_a_cluster_of_its_own_is_passed_over(etcd: Etcd
     assert [member.address for member in own] == [founder], "nothing was ever asked of it"
 
 
-def test_a_rollback_leaves_the_quorum_though_a_task_was_lost_unseen(etcd: EtcdBench) -> None:
-    """Green has all votes, two of them locked. After one more step no function runs any more."""
+def test_quorum_survives_a_rollback_after_a_locked_voter_dies_unnoticed(etcd: EtcdBench) -> None:
+    """All three voters are green, and two are locked. The handover takes one more step, and then no
+    Lambda function runs again. A locked voter dies, and the rollback stops every unlocked task."""
     lost, kept, _ = etcd.voters
     service, dialect = (
         Service(etcd, (), etcd.voters, DeploymentStatus.RUNNING),

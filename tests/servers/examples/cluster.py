@@ -1,4 +1,5 @@
-"""Real processes of the examples in ``examples/http`` on a loopback block of their own."""
+"""Runs clusters of the example servers in ``examples/http``, each on its own block of loopback
+addresses."""
 
 from __future__ import annotations
 
@@ -28,9 +29,10 @@ SIZE = 3
 
 
 class ExampleBench(abc.ABC):
-    """A :class:`~tests.servers.bench.RaftBench` after :meth:`found`; :meth:`close` ends it.
+    """A :class:`~tests.servers.bench.RaftBench` of example servers. Call :meth:`found` to create
+    the cluster, and :meth:`close` to stop it.
 
-    The first three spare nodes run from the start, for the leader asks a node for its id.
+    The first three spare nodes run from the start, because the leader asks a new node for its ID.
     """
 
     def __init__(self, directory: Path) -> None:
@@ -47,19 +49,21 @@ class ExampleBench(abc.ABC):
         founders = dict.fromkeys(self.voters, self.voters)
         self.start(founders | {self.spare(number): () for number in range(SIZE)})
 
-        def agree() -> bool:
+        def voters_agree() -> bool:
             view = self.control.observe(self.voters)
-            applied = [one.applied_index for one in view.reports.values()]
-            same = len(applied) == SIZE and len(set(applied)) == 1
+            applied = [report.applied_index for report in view.reports.values()]
+            in_sync = len(applied) == SIZE and len(set(applied)) == 1
             return (
-                same and view.membership is MemberListSource.CONFIRMED and leader(view) is not None
+                in_sync
+                and view.membership is MemberListSource.CONFIRMED
+                and leader(view) is not None
             )
 
-        until(self, "a leader", agree)
+        until(self, "a leader", voters_agree)
 
     def start(self, nodes: Mapping[str, tuple[str, ...]]) -> None:
-        """Start those that do not run, and wait for their answers. ``nodes``: address → the
-        founders, or none for a node that waits to be admitted."""
+        """Start the nodes that aren't running, and wait until they respond. ``nodes`` maps each
+        address to the founding members, or to ``()`` for a node that joins later."""
         for address in nodes.keys() - set(self.running()):
             self._processes[address] = self._spawner.python(
                 "tests.servers.etcd.process",
@@ -67,10 +71,9 @@ class ExampleBench(abc.ABC):
                 log=self._directory / f"{address}.log",
                 cwd=ROOT,
             )
-        until(self, "their answers", lambda: all(self._call(at, "GET", STATUS) for at in nodes))
+        until(self, "their answers", lambda: all(self._call(node, "GET", STATUS) for node in nodes))
 
     def spare(self, number: int) -> str:
-        """The ``number``-th address outside."""
         return self._block.task(SIZE + number)
 
     def boot(self, address: str) -> None:
@@ -78,12 +81,11 @@ class ExampleBench(abc.ABC):
         self.start({address: ()})
 
     def crash(self, address: str) -> None:
-        """SIGKILL."""
         self._processes[address].kill()
         self._processes[address].wait()
 
     def freeze(self, address: str) -> None:
-        """SIGSTOP: the ports still take connections, and nobody answers."""
+        """Suspend the process, so that its ports accept connections but never respond."""
         process = self._processes[address]
         process.send_signal(signal.SIGSTOP)
         os.waitid(os.P_PID, process.pid, os.WSTOPPED)
@@ -96,37 +98,40 @@ class ExampleBench(abc.ABC):
 
     def running(self) -> list[str]:
         """The addresses where a node runs."""
-        return [at for at, process in list(self._processes.items()) if process.poll() is None]
+        return [
+            address for address, process in list(self._processes.items()) if process.poll() is None
+        ]
 
     def leader(self) -> str:
-        """The address of the leader that the first voters follow."""
-        found = leader(self.control.observe(self.voters))
-        assert found is not None
-        return found
+        """Return the address of the leader that the initial voters follow."""
+        address = leader(self.control.observe(self.voters))
+        assert address is not None
+        return address
 
     def ask(self, address: str, method: str, path: str, /, **body: str) -> JsonResponse:
-        """One of the five calls, without the adapter."""
+        """Send a request to the node's admin API directly, without the adapter."""
         return post(address, PORT, path, body, PATIENCE, method=method, strict=False)
 
     def losing_replies(self, address: str) -> str:
-        """A forwarder to ``address``."""
+        """Start a proxy to ``address`` that drops the responses to changes, and return its
+        address."""
 
         def respond(method: str, path: str, body: dict[str, str] | None) -> Answer:
-            said = self.ask(address, method, path, **(body or {}))
-            return (said.status, said.body) if method == "GET" else None
+            response = self.ask(address, method, path, **(body or {}))
+            return (response.status, response.body) if method == "GET" else None
 
         alias = f"{self._block.prefix}.251"
         self._exits.callback(self._exits.enter_context(serve(alias, respond)).shutdown)
         return alias
 
     def write(self, key: str, value: str, via: str) -> bool:
-        """Whether a node acknowledged it."""
+        """Write a key, and return whether any node acknowledged the write."""
         return self._use(via, "PUT", key, value=value) is not None
 
     def read(self, key: str, via: str) -> str | None:
-        """What the leader has after a barrier."""
-        said = self._use(via, "GET", key)
-        return said.body["value"] if said else None
+        """Return the value that the leader reads after a barrier."""
+        response = self._use(via, "GET", key)
+        return response.body["value"] if response else None
 
     @abc.abstractmethod
     def compact_log(self) -> None:
@@ -136,11 +141,10 @@ class ExampleBench(abc.ABC):
     def _build_command(self, address: str, founders: tuple[str, ...]) -> list[str]: ...
 
     def pause(self) -> None:
-        """A tenth of a second."""
         time.sleep(0.1)
 
     def close(self) -> None:
-        """End every process and every forwarder, and give the block back."""
+        """Stop every process and proxy, and release the addresses."""
         for address in self.running():
             self.crash(address)
         self._spawner.close()
@@ -148,10 +152,13 @@ class ExampleBench(abc.ABC):
         self._block.lock.close()
 
     def _use(self, via: str, method: str, key: str, **body: str) -> JsonResponse | None:
-        """The Go example forwards nothing, so the others are asked after ``via``."""
-        asked = dict.fromkeys([via, *self.running()])
-        answers = (self._call(at, method, f"/kv/{key}", USERS, **body) for at in asked)
-        return next((said for said in answers if said and said.ok), None)
+        """Send a key-value request to ``via`` and then to the other nodes, and return the first
+        success. The Go example doesn't forward requests to the leader."""
+        addresses = dict.fromkeys([via, *self.running()])
+        responses = (
+            self._call(address, method, f"/kv/{key}", USERS, **body) for address in addresses
+        )
+        return next((response for response in responses if response and response.ok), None)
 
     def _call(
         self, address: str, method: str, path: str, port: int = PORT, **body: str
@@ -175,25 +182,31 @@ class HashicorpBench(ExampleBench):
 class OpenraftBench(ExampleBench):
     def start(self, nodes: Mapping[str, tuple[str, ...]]) -> None:
         """Also start the other founders, because a bootstrap request needs their IDs."""
-        super().start({one: () for founders in nodes.values() for one in founders} | dict(nodes))
+        super().start(
+            {founder: () for founders in nodes.values() for founder in founders} | dict(nodes)
+        )
         for address, founders in nodes.items():
             if founders:
-                tasks = {one: self.describe(one)["node"] for one in founders}
+                tasks = {founder: self.describe(founder)["node"] for founder in founders}
                 assert self.bootstrap(address, "first", tasks) == 202
 
     def describe(self, address: str):
+        """Return the node's ``/member`` response, which has its ID (``node``) and whether it has
+        ``data``."""
         until(self, "its bootstrap port", lambda: self._call(address, "POST", "/member", BOOTSTRAP))
         return post(address, BOOTSTRAP, "/member", {}, PATIENCE).body
 
     def bootstrap(self, address: str, cluster: str, tasks: Mapping[str, str]) -> int:
-        nodes = [{"address": at, "node": node} for at, node in tasks.items()]
+        """Ask a node to found a cluster of ``tasks`` (node IDs by address), and return the HTTP
+        status."""
+        nodes = [{"address": founder, "node": node} for founder, node in tasks.items()]
         body = {"cluster": cluster, "nodes": nodes}
         return post(address, BOOTSTRAP, "/bootstrap", body, PATIENCE).status
 
     def compact_log(self) -> None:
-        at = self.leader()
+        leader_address = self.leader()
         for number in range(600):
-            assert self.write(f"key-{number}", "1", at)
+            assert self.write(f"key-{number}", "1", leader_address)
 
     def _build_command(self, address: str, founders: tuple[str, ...]) -> list[str]:
         return [build_openraft(), address]

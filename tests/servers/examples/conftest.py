@@ -1,4 +1,5 @@
-"""A cluster of each example: three voters with a leader, and three nodes that haven't joined."""
+"""Provides a cluster of each example server: three voters with a leader, and three nodes that
+haven't joined."""
 
 import contextlib
 

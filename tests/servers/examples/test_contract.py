@@ -1,7 +1,7 @@
-"""The contract suite, against the examples.
+"""Runs the Raft contract tests against the example servers.
 
-Two of its tests ask for rules of etcd that the contract over HTTP does not have: that a node is
-admitted before it runs, and that none is while a voter is silent.
+Two tests are left out, because they depend on etcd rules that the HTTP contract doesn't have: a
+node can be added before it runs, and no node can be added while a voter is down.
 """
 
 from __future__ import annotations

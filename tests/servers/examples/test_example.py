@@ -1,4 +1,4 @@
-"""What ``docs/servers/your-own-raft.md`` asks of a node, asked of each example."""
+"""Tests that each example server meets the requirements in ``docs/servers/your-own-raft.md``."""
 
 from __future__ import annotations
 
@@ -22,14 +22,18 @@ from tests.servers.member_ids import NOBODY, followers
 pytestmark = pytest.mark.slow
 
 
-def test_raft_check_finds_nothing(bench: ExampleBench, capsys: pytest.CaptureFixture[str]) -> None:
+def test_example_passes_every_raft_check(
+    bench: ExampleBench, capsys: pytest.CaptureFixture[str]
+) -> None:
     urls = [f"http://{one}:{PORT}" for one in bench.voters]
     code = main(["raft", "check", *urls, "--change", "--spare", bench.spare(0)])
     page = capsys.readouterr().out
     assert (code, page.splitlines()[-1]) == (0, "12 OK, 0 SKIP, 0 FAIL"), page
 
 
-def test_a_node_that_gets_a_snapshot_knows_its_cluster(bench: ExampleBench) -> None:
+def test_node_that_joins_from_a_snapshot_has_the_data_and_reports_the_same_cluster(
+    bench: ExampleBench,
+) -> None:
     control, via, new = bench.control, bench.voters, bench.spare(0)
     bench.compact_log()
     persist(bench, lambda: control.admit(new, via))
@@ -43,7 +47,7 @@ def test_a_node_that_gets_a_snapshot_knows_its_cluster(bench: ExampleBench) -> N
     assert (view.membership, view.unknown) == (MemberListSource.CONFIRMED, ())
 
 
-def test_every_answer_is_as_the_contract_has_it(bench: ExampleBench) -> None:
+def test_statuses_and_response_bodies_match_the_openapi_contract(bench: ExampleBench) -> None:
     at = bench.leader()
     leader_id = ids(bench.control.observe(bench.voters))[at]
     for address, method, path, body, status in (
@@ -63,8 +67,9 @@ def test_every_answer_is_as_the_contract_has_it(bench: ExampleBench) -> None:
             expect_answer(method, path, status, json.loads(answer.read() or "null"))
 
 
-def test_a_hashicorp_node_tells_its_cluster_before_it_has_applied_anything(tmp_path: Path) -> None:
-    """Or it would be taken for a node of another cluster, and people be told to stop it."""
+def test_hashicorp_node_reports_its_cluster_id_before_applying_any_entry(tmp_path: Path) -> None:
+    """Otherwise, quorumshift would mistake the node for a member of another cluster, and advise
+    stopping it."""
     with contextlib.closing(HashicorpBench(tmp_path)) as bench:
         first = bench.voters[0]
         bench.start({first: bench.voters})
@@ -75,16 +80,20 @@ def test_a_hashicorp_node_tells_its_cluster_before_it_has_applied_anything(tmp_p
 
 
 @pytest.mark.parametrize("bench", ["hashicorp"], indirect=True)
-def test_a_change_that_takes_long_is_answered_before_it_ends(bench: ExampleBench) -> None:
-    """The library gives a transfer up after its election timeout, which is more than 0.9 s."""
+def test_slow_leadership_transfer_returns_503_while_still_in_progress(bench: ExampleBench) -> None:
+    """The example responds after 0.9 s. The library abandons a transfer only after its election
+    timeout, which is longer."""
     at, (silent, _) = bench.leader(), followers(bench)
     bench.freeze(silent)
     said = bench.ask(at, "POST", LEADER, id=f"{silent}-0")
     assert (said.status, said.message) == (503, "the change goes on")
 
 
-def test_a_dead_follower_may_go_but_costs_no_healthy_one(bench: ExampleBench) -> None:
-    """The library would begin that change, and never have a quorum again."""
+def test_dead_follower_can_be_removed_but_blocks_removing_a_healthy_follower(
+    bench: ExampleBench,
+) -> None:
+    """Left to itself, the Raft library would start removing the healthy follower, and lose the
+    quorum permanently."""
     control, via = bench.control, bench.voters
     dead, healthy = followers(bench)
     members = ids(control.observe(via))
@@ -96,8 +105,10 @@ def test_a_dead_follower_may_go_but_costs_no_healthy_one(bench: ExampleBench) ->
     assert set(ids(control.observe(via))) == set(via) - {dead}
 
 
-def test_a_new_node_at_the_address_of_a_lost_voter_does_not_count(bench: ExampleBench) -> None:
-    """The library talks to an address, whatever id the node there has."""
+def test_new_node_at_a_dead_voters_address_does_not_count_toward_the_quorum(
+    bench: ExampleBench,
+) -> None:
+    """The Raft library sends messages to an address without checking the ID of the node there."""
     at, (lost, other) = bench.leader(), followers(bench)
     bench.crash(lost)
     bench.boot(lost)
@@ -111,7 +122,7 @@ def test_a_new_node_at_the_address_of_a_lost_voter_does_not_count(bench: Example
     assert bench.ask(lost, "GET", STATUS).status == 503
 
 
-def test_a_new_node_at_the_address_of_a_lost_voter_is_admitted_after_it(
+def test_new_node_at_a_dead_voters_address_can_join_only_after_that_voter_is_removed(
     bench: ExampleBench,
 ) -> None:
     control, via, (lost, _) = bench.control, bench.voters, followers(bench)

@@ -1,4 +1,5 @@
-"""Three voters of each example hand over to three others while writes go on."""
+"""Tests a handover from three blue voters to three green ones on each example server, under
+continuous writes."""
 
 from __future__ import annotations
 
@@ -17,8 +18,11 @@ pytestmark = pytest.mark.slow
 
 
 class Killing(Handover):
-    """``before``: the kind and number of the step for which the leader dies, after the look that
-    planned it. As in ECS, its task and its lock are gone, and a green task is replaced."""
+    """A handover that kills the leader between planning a step and running it.
+
+    ``before`` selects the step: ``(PROMOTE, 2)`` is the second promotion. It's reset to ``None``
+    after the kill. As in ECS, the leader's task and lock disappear, and a green task is replaced.
+    """
 
     def __init__(self, bench: ExampleBench, before: tuple[StepKind, int] | None) -> None:
         super().__init__(bench)
@@ -29,9 +33,9 @@ class Killing(Handover):
         if self.before == (step.kind, self._steps.count(step.kind) + 1):
             self.before = None
             (dead,) = (
-                one.address
-                for one in seen.voters
-                if one.report and one.report.leader == one.raft_id
+                node.address
+                for node in seen.voters
+                if node.report and node.report.leader == node.raft_id
             )
             self.bench.crash(dead)
             self.crashes += 1
@@ -48,7 +52,7 @@ class Killing(Handover):
     [None, (StepKind.PROMOTE, 2), (StepKind.TRANSFER, 1), (StepKind.REMOVE, 3)],
     ids=["nobody dies", "blue leader at promote", "blue leader at transfer", "green leader"],
 )
-def test_three_voters_handover_to_three_others(
+def test_handover_loses_no_acknowledged_write_even_if_the_leader_dies(
     bench: ExampleBench, before: tuple[StepKind, int] | None
 ) -> None:
     handover, writer = Killing(bench, before), Writer(bench, bench.running)

@@ -1,4 +1,4 @@
-"""The Go example, deployed in a rehearsal as the binary that it is."""
+"""Checks the Go example with ``go vet``, and deploys its binary in a rehearsal."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ def test_the_example_passes_go_vet():
     run_go("vet")
 
 
-def test_it_is_bootstrapped_and_deployed():
+def test_rehearsal_deploys_the_go_example_without_failed_requests_or_quorum_loss():
     file = HASHICORP / "quorumshift.toml"
     code, result = rehearse("--config", str(file), "--command", build_hashicorp())
     assert (code, result["standIn"], result["versionServed"]) == (0, False, "2")

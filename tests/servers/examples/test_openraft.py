@@ -1,4 +1,4 @@
-"""The Rust example's membership changes, bootstrap endpoints and request forwarding."""
+"""Tests the Rust example's membership changes, bootstrap endpoints and request forwarding."""
 
 import contextlib
 import time
@@ -23,6 +23,7 @@ def list_followers(bench):
 
 
 def admit(bench, address):
+    """Add the node as a learner, and return its ID."""
     persist(bench, lambda: bench.control.admit(address, bench.voters))
     return bench.describe(address)["node"]
 
@@ -114,6 +115,8 @@ def test_a_removed_voter_rejoins_from_a_snapshot(bench, tmp_path):
 
 @on_openraft
 def test_a_bootstrap_request_never_starts_a_second_cluster(bench):
+    """The fixture has founded the cluster "first". Repeating that request is accepted (202), but a
+    different cluster name, node ID or address is refused (409)."""
     voter, spare = bench.voters[0], bench.spare(0)
     tasks = {address: bench.describe(address)["node"] for address in bench.voters}
     assert bench.describe(voter)["data"]

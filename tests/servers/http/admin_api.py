@@ -1,4 +1,4 @@
-"""The cluster in memory behind the API of ``examples/admin-apis/complete.toml``."""
+"""Serves the in-memory cluster through the admin API of ``examples/admin-apis/complete.toml``."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ COMPLETE = dict(load_raft(EXAMPLES / "complete.toml").http)
 
 
 class MappedBench(HttpBench):
-    """A change that was made before counts as ``wrong``: such an API may not stand that."""
+    """Translates the custom admin API to the standard one. A repeated change is recorded in
+    ``wrong``, because a custom API may not be idempotent."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -26,8 +27,8 @@ class MappedBench(HttpBench):
 
     def _respond(self, address: str, method: str, path: str, body: Any) -> Answer:
         url = urlsplit(path)
-        given = {**dict(parse_qsl(url.query)), **(body or {})}
-        node, host = given.get("node"), urlsplit(given.get("url", "")).hostname
+        arguments = {**dict(parse_qsl(url.query)), **(body or {})}
+        node, host = arguments.get("node"), urlsplit(arguments.get("url", "")).hostname
         call = {
             "GET /admin/state": (STATUS, None),
             "POST /admin/join": (MEMBERS, {"address": host}),
@@ -36,31 +37,31 @@ class MappedBench(HttpBench):
             "POST /admin/lead": (LEADER, {"id": node}),
         }[f"{method} {url.path}"]
         with self._lock:
-            status, said = self._answer(address, method, *call)
+            status, response = self._answer(address, method, *call)
         if status == 200:
-            return status, _state(said)
+            return status, _state(response)
         if status != 204:
-            return 400 if status == 409 else 500, said
+            return 400 if status == 409 else 500, response
         if str(call) in self._made:
             self.wrong.append(AssertionError(f"repeated: {method} {path} {body}"))
         self._made.add(str(call))
         return 200, "fine"
 
 
-def _state(said: dict[str, Any]) -> dict[str, Any]:
-    urls = {one["id"]: f"tcp://{one['address']}:7000" for one in said["members"]}
+def _state(status: dict[str, Any]) -> dict[str, Any]:
+    urls = {member["id"]: f"tcp://{member['address']}:7000" for member in status["members"]}
     peers = [
-        {"node": one["id"], "url": urls[one["id"]], "voter": one["role"] == "voter"}
-        for one in said["members"]
+        {"node": member["id"], "url": urls[member["id"]], "voter": member["role"] == "voter"}
+        for member in status["members"]
     ]
     return {
-        "node": said["id"],
-        "cluster": said["cluster"],
+        "node": status["id"],
+        "cluster": status["cluster"],
         "raft": {
-            "term": str(said["term"]),
-            "leader": urls.get(said["leader"], ""),
-            "last": said["lastIndex"],
-            "applied": said["appliedIndex"],
+            "term": str(status["term"]),
+            "leader": urls.get(status["leader"], ""),
+            "last": status["lastIndex"],
+            "applied": status["appliedIndex"],
         },
-        "config": {"peers": peers, "index": said["appliedIndex"]},
+        "config": {"peers": peers, "index": status["appliedIndex"]},
     }

@@ -1,4 +1,4 @@
-"""The cluster in memory, served by HTTP servers that keep to the contract."""
+"""Serves the in-memory cluster through HTTP servers that implement ``docs/raft-over-http.yaml``."""
 
 from __future__ import annotations
 
@@ -18,17 +18,19 @@ from tests.servers.memory_raft import MemoryBench
 
 PORT = 8081
 PATIENCE = 10.0
-"""Seconds for one call. On a busy machine these servers may need more than the one second that a
-real node has; one that is down refuses at once."""
+"""The timeout in seconds. On a busy machine, these servers may need more than the one second that a
+real node gets. A server that's down refuses the connection immediately."""
 Answer = tuple[int, Any] | None
-"""Status and body; ``None``: the connection is closed instead."""
+"""An HTTP status and body, or ``None`` to close the connection without responding."""
 Respond = Callable[[str, str, Any], Answer]
 
 
 class HttpBench:
-    """A :class:`~tests.servers.bench.RaftBench`; :meth:`close` ends it. ``wrong``: requests
-    and answers that are not in the contract. ``confirms``: a leader says whether a quorum has
-    confirmed it."""
+    """A :class:`~tests.servers.bench.RaftBench` of HTTP servers. Call :meth:`close` to stop them.
+
+    ``wrong``: errors for the requests and responses that violated the contract.
+    ``confirms``: the leader reports whether a quorum has confirmed its leadership.
+    """
 
     def __init__(self, *, confirms: bool = False) -> None:
         self._confirms = confirms
@@ -44,21 +46,19 @@ class HttpBench:
         self.control = HttpRaft(PORT, timeout=PATIENCE)
 
     def spare(self, number: int) -> str:
-        """The ``number``-th address outside."""
         return self._memory.spare(number)
 
     def boot(self, address: str) -> None:
-        """The node is up from now on."""
         self._memory.boot(address)
         self._serve(address)
 
     def crash(self, address: str) -> None:
-        """The node is down, and its port closed."""
         self._memory.crash(address)
         self._stop(address)
 
     def losing_replies(self, address: str) -> str:
-        """A server that does what it is asked, and closes the connection instead of saying so."""
+        """Start a server that applies changes but closes the connection without responding, and
+        return its address."""
         self._aliases += 1
         alias = f"{self._block.prefix}.{250 + self._aliases}"
 
@@ -70,27 +70,24 @@ class HttpBench:
         return alias
 
     def write(self, key: str, value: str, via: str) -> bool:
-        """Commit an entry."""
         return self._memory.write(key, value, via)
 
     def read(self, key: str, via: str) -> str | None:
-        """The last value committed."""
         return self._memory.read(key, via)
 
     def pause(self) -> None:
-        """One tick."""
         with self._lock:
             self._memory.pause()
 
     def close(self) -> None:
-        """End every server, and give the block back."""
+        """Stop the servers, release the addresses, and fail if the contract was violated."""
         with contextlib.closing(self._block.lock):
             for address in list(self._servers):
                 self._stop(address)
         assert not self.wrong, self.wrong
 
     def serve(self, address: str, respond: Respond) -> None:
-        """Have a server answer there."""
+        """Start a server at ``address`` that runs until the bench is closed."""
         self._servers[address] = serve(address, respond)
 
     def _serve(self, address: str) -> None:
@@ -114,12 +111,12 @@ class HttpBench:
 
     def _answer(self, address: str, method: str, path: str, body: Any) -> tuple[int, Any]:
         memory, cluster = self._memory.control, self._memory.cluster
-        one = cluster.at(address)
-        if one is None or not one.up:
+        node = cluster.at(address)
+        if node is None or not node.up:
             return 503, {"error": "Raft is not up"}
         report = memory.observe([address]).reports[address]
         if path == STATUS:
-            if not (listed := memory._list(cluster.config(one.applied))):
+            if not (members := memory._list(cluster.config(node.applied))):
                 return 503, {"error": "it waits for the log"}
             leads = report.leader == report.raft_id
             return 200, {
@@ -131,8 +128,8 @@ class HttpBench:
                 "lastIndex": report.last_index,
                 "appliedIndex": report.applied_index,
                 "members": [
-                    {"id": each.raft_id, "address": each.address, "role": each.role.value}
-                    for each in listed
+                    {"id": member.raft_id, "address": member.address, "role": member.role.value}
+                    for member in members
                 ],
                 "membersCommitted": True,
             }
@@ -148,22 +145,22 @@ class HttpBench:
 
     def _change(self, leader: str, method: str, path: str, body: Any) -> None:
         memory, via = self._memory.control, [leader]
-        whom = unquote(path.removeprefix(f"{MEMBERS}/").removesuffix("/promote"))
+        member_id = unquote(path.removeprefix(f"{MEMBERS}/").removesuffix("/promote"))
         if path == MEMBERS:
             memory.admit(body["address"], via)
         elif path == LEADER:
             memory.transfer(body["id"], via)
         elif method == "DELETE":
-            memory.remove(whom, via)
+            memory.remove(member_id, via)
         else:
-            memory.promote(whom, via)
+            memory.promote(member_id, via)
 
 
 def serve(
     address: str, respond: Callable[..., Answer], *, with_token: bool = False, port: int = PORT
 ) -> ThreadingHTTPServer:
-    """A server of JSON, in threads of its own. ``with_token``: ``respond`` also gets the header
-    ``Authorization``."""
+    """Start a background server that calls ``respond(method, path, body)`` for each request.
+    ``with_token`` adds the ``Authorization`` header as a fourth argument."""
 
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
@@ -176,8 +173,8 @@ def serve(
             if answer is None:
                 self.close_connection = True
                 return
-            status, said = answer
-            text = b"" if said is None else json.dumps(said).encode()
+            status, response_body = answer
+            text = b"" if response_body is None else json.dumps(response_body).encode()
             self.send_response(status)
             if status != 204:
                 self.send_header("Content-Type", "application/json")
@@ -187,8 +184,8 @@ def serve(
 
         do_GET = do_POST = do_DELETE = _answer  # http.server's names
 
-        def log_message(self, format: str, *args: Any) -> None:  # its name
-            """Nobody reads it."""
+        def log_message(self, format: str, *args: Any) -> None:  # http.server's signature
+            """Suppress the access log."""
 
     server = ThreadingHTTPServer((address, port), Handler)
     server.daemon_threads = True

@@ -1,4 +1,4 @@
-"""``docs/raft-over-http.yaml`` as something that requests and answers can be held against."""
+"""Validates requests and responses against the OpenAPI contract in ``docs/raft-over-http.yaml``."""
 
 from __future__ import annotations
 
@@ -17,32 +17,31 @@ PAGE = ROOT / "docs" / "raft-over-http.yaml"
 
 @functools.cache
 def document() -> dict[str, Any]:
-    """The page."""
-    found: dict[str, Any] = yaml.safe_load(PAGE.read_text(encoding="utf-8"))
-    return found
+    contract: dict[str, Any] = yaml.safe_load(PAGE.read_text(encoding="utf-8"))
+    return contract
 
 
 def operation(method: str, path: str) -> dict[str, Any]:
-    """What the page says of this call. Raises ``LookupError`` if there is none."""
+    """Return the OpenAPI operation for a request, or raise ``LookupError``."""
     for template, item in document()["paths"].items():
         pattern = re.sub(r"\{\w+\}", "[^/]+", template)
         if re.fullmatch(pattern, path) and method.lower() in item:
-            found: dict[str, Any] = item[method.lower()]
-            return found
+            definition: dict[str, Any] = item[method.lower()]
+            return definition
     raise LookupError(f"{method} {path} is no call of the contract")
 
 
 def expect_request(method: str, path: str, body: Any) -> None:
-    """Raises ``jsonschema.ValidationError`` unless this is a request of the contract."""
-    wanted = operation(method, path).get("requestBody")
-    if wanted is None:
+    """Raise an exception unless the contract allows this request."""
+    request_body = operation(method, path).get("requestBody")
+    if request_body is None:
         assert not body, (method, path, body)
     else:
-        _validate(wanted["content"]["application/json"]["schema"], body)
+        _validate(request_body["content"]["application/json"]["schema"], body)
 
 
 def expect_answer(method: str, path: str, status: int, body: Any) -> None:
-    """The same of an answer."""
+    """Raise an exception unless the contract allows this response."""
     response = operation(method, path)["responses"][str(status)]
     if "$ref" in response:
         response = document()["components"]["responses"][response["$ref"].rpartition("/")[2]]
@@ -53,5 +52,5 @@ def expect_answer(method: str, path: str, status: int, body: Any) -> None:
 
 
 def _validate(schema: dict[str, Any], value: Any) -> None:
-    whole = {**schema, "components": document()["components"]}
-    Draft202012Validator(whole).validate(json.loads(json.dumps(value)))
+    full_schema = {**schema, "components": document()["components"]}
+    Draft202012Validator(full_schema).validate(json.loads(json.dumps(value)))

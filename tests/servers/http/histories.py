@@ -1,5 +1,5 @@
-"""A small Raft whose histories are drawn at random: elections, replication, partitions, changes of
-the members one at a time (dissertation, chapters 3 and 4)."""
+"""Simulates random Raft histories, with elections, replication, partitions and single-server
+membership changes (Raft dissertation, chapters 3 and 4)."""
 
 from __future__ import annotations
 
@@ -9,13 +9,18 @@ from dataclasses import dataclass, field
 from quorumshift.domain.cluster.observation import quorum
 
 Config = frozenset[str]
-"""Who votes."""
+"""The names of the voters."""
 
 
 @dataclass
 class Member:
-    """``log``: for each entry its term, and the voters if it changes them. ``committed``: how many
-    entries it knows to be. ``follows``: the leader that it has heard from in its term."""
+    """One node's Raft state.
+
+    ``log``: a ``(term, voters)`` pair for each entry. ``voters`` is ``None`` unless the entry
+    changes the membership.
+    ``committed``: how many entries the node knows to be committed.
+    ``follows``: the leader that the node has heard from in its current term.
+    """
 
     term: int = 0
     leads: bool = False
@@ -24,16 +29,16 @@ class Member:
     follows: str | None = None
 
     def config(self, upto: int | None = None) -> Config:
-        """The last one in the log, or in its first ``upto`` entries."""
+        """Return the latest configuration in the log, or in its first ``upto`` entries."""
         return next(config for _, config in reversed(self.log[:upto]) if config is not None)
 
     def config_index(self) -> int:
-        """The index of the last one, counted from 1."""
-        return max(at for at, (_, config) in enumerate(self.log, 1) if config is not None)
+        """Return the log index of the latest configuration, counted from 1."""
+        return max(index for index, (_, config) in enumerate(self.log, 1) if config is not None)
 
 
 class History:
-    """One run. ``seed``: decides everything."""
+    """A simulated run, determined entirely by ``seed``. Each letter of ``names`` is a node."""
 
     def __init__(self, seed: int, names: str = "abcde", founders: int = 3) -> None:
         self.chance = random.Random(seed)
@@ -42,49 +47,50 @@ class History:
         self.truth: Config = first
         """The last configuration that was committed."""
         self.alone = ""
-        """Who is cut off from the others."""
+        """The name of the node that's partitioned from the others, if any."""
 
     def step(self) -> None:
-        """One thing happens somewhere."""
+        """Let a random node campaign, propose a change or replicate. Occasionally, isolate a leader
+        or heal the partition."""
         if self.chance.random() < 0.005:
-            leaders = [name for name, one in sorted(self.members.items()) if one.leads]
+            leaders = [name for name, node in sorted(self.members.items()) if node.leads]
             self.alone = self.chance.choice(["", *leaders])
-        whom = self.chance.choice(sorted(self.members))
-        member = self.members[whom]
+        actor = self.chance.choice(sorted(self.members))
+        member = self.members[actor]
         if not member.leads:
             if self.chance.random() < 0.15:
-                self._campaign(whom)
+                self._campaign(actor)
             return
-        kind = self.chance.random()
-        if kind < 0.05:
+        roll = self.chance.random()
+        if roll < 0.05:
             self._propose(member)
         else:
-            self._replicate(whom)
+            self._replicate(actor)
 
-    def _reached(self, whom: str, config: Config) -> list[str]:
-        """Whom of these this member can talk to now."""
+    def _reached(self, actor: str, config: Config) -> list[str]:
+        """Return a random subset of ``config`` that ``actor`` can reach in this step."""
         return [
-            one
-            for one in sorted(config)
-            if one == whom or (self.alone not in (one, whom) and self.chance.random() < 0.6)
+            name
+            for name in sorted(config)
+            if name == actor or (self.alone not in (name, actor) and self.chance.random() < 0.6)
         ]
 
-    def _campaign(self, whom: str) -> None:
-        member = self.members[whom]
+    def _campaign(self, actor: str) -> None:
+        member = self.members[actor]
         config = member.config()
-        if whom not in config:
+        if actor not in config:
             return
         member.term += 1
         votes = 0
-        for name in self._reached(whom, config):
+        for name in self._reached(actor, config):
             other = self.members[name]
             behind = (other.log[-1][0], len(other.log)) <= (member.log[-1][0], len(member.log))
-            if name == whom or (other.term < member.term and behind):
+            if name == actor or (other.term < member.term and behind):
                 other.term, other.leads, other.follows = member.term, False, None
                 votes += 1
         if votes >= quorum(len(config)):
             member.leads = True
-            member.log.append((member.term, None))  # an entry of its own term, to commit by
+            member.log.append((member.term, None))  # committing needs an entry of this term
 
     def _propose(self, member: Member) -> None:
         """Add or remove one voter, once an entry of this term and the last change are committed."""
@@ -97,23 +103,23 @@ class History:
         if changed:
             member.log.append((member.term, changed))
 
-    def _replicate(self, whom: str) -> None:
-        member = self.members[whom]
+    def _replicate(self, actor: str) -> None:
+        member = self.members[actor]
         config = member.config()
-        holds = 0
-        for name in self._reached(whom, frozenset(self.members)):
+        acknowledgements = 0
+        for name in self._reached(actor, frozenset(self.members)):
             other = self.members[name]
             if other.term > member.term:
                 member.term, member.leads, member.follows = other.term, False, None
                 return
             other.term = member.term
-            if name != whom:
-                other.leads, other.follows = False, whom
+            if name != actor:
+                other.leads, other.follows = False, actor
                 other.log = list(member.log)
                 other.committed = max(other.committed, member.committed)
-            holds += name in config
-        if holds >= quorum(len(config)) and member.log[-1][0] == member.term:
+            acknowledgements += name in config
+        if acknowledgements >= quorum(len(config)) and member.log[-1][0] == member.term:
             member.committed = len(member.log)
             self.truth = member.config()
-            if whom not in config:
+            if actor not in config:
                 member.leads = False

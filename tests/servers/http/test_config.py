@@ -1,4 +1,9 @@
-"""What ``[raft.http]`` may say, and what is enough for a handover."""
+"""Tests the validation of ``[raft.http]``, which describes a custom admin API, and the keys that a
+handover needs.
+
+A value such as ``/other#/x`` selects the JSON pointer ``/x`` in the response to ``GET /other``.
+Without a path, it selects from the ``status`` response.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +23,12 @@ COMPLETE: dict[str, str] = tomllib.loads(EXAMPLE)["raft"]["http"]
 ONLY_TO_HAND_OVER = {"id", "cluster", "term", "committed", "admit", "promote", "remove", "transfer"}
 
 
-def api(**changed: str) -> AdminApi:
-    return AdminApi({key: text for key, text in (COMPLETE | changed).items() if text})
+def api(**overrides: str) -> AdminApi:
+    """Return the complete example with these keys overridden. An empty value removes the key."""
+    return AdminApi({key: text for key, text in (COMPLETE | overrides).items() if text})
 
 
-def test_the_page_shows_a_table_with_every_key_that_is_enough() -> None:
+def test_manuals_example_sets_every_key_and_has_no_errors_or_handover_risks() -> None:
     assert (set(COMPLETE), list(api().find_errors()), api().list_handover_risks()) == (
         set(_SYNTAX_BY_KEY),
         [],
@@ -32,7 +38,7 @@ def test_the_page_shows_a_table_with_every_key_that_is_enough() -> None:
 
 
 @pytest.mark.parametrize("key", sorted(set(COMPLETE) - {"never"}))
-def test_every_key_is_needed(key: str) -> None:
+def test_missing_key_is_reported_as_an_error_or_a_handover_risk(key: str) -> None:
     less = api(**{key: ""})
     if key in ONLY_TO_HAND_OVER:
         assert list(less.find_errors()) == []
@@ -41,7 +47,7 @@ def test_every_key_is_needed(key: str) -> None:
         assert [(name, said[:10]) for name, said in less.find_errors()] == [(key, "is missing")]
 
 
-def test_all_but_the_cluster_must_be_of_one_answer() -> None:
+def test_handover_needs_every_field_except_cluster_in_the_status_response() -> None:
     assert api(cluster="/other#/x", term="/admin/state#/x").list_handover_risks() == ()
     for key in ("id", "term", "leader", "last_index", "applied_index", "members", "committed"):
         (gap,) = api(**{key: "/other#/x"}).list_handover_risks()
@@ -62,27 +68,29 @@ def test_all_but_the_cluster_must_be_of_one_answer() -> None:
         ("never", "200", "must be HTTP status codes"),
     ],
 )
-def test_mistakes(key: str, text: str, said: str) -> None:
+def test_invalid_value_is_reported_with_its_key_and_the_reason(
+    key: str, text: str, said: str
+) -> None:
     ((name, problem),) = api(**{key: text}).find_errors()
     assert name == key
     assert problem.startswith(said)
 
 
-def test_pointers_are_those_of_rfc_6901() -> None:
+def test_json_pointers_follow_rfc_6901_and_report_missing_fields() -> None:
     assert api(id="/x#/a~1b/1/~01").select_value("id", {"a/b": [0, {"~1": 7}]}) == 7
     for answer in ({"raft": {}}, {"raft": "term"}, {"raft": []}):
         with pytest.raises(ValueError, match=r"has no 'term' field .*http.term is '#/raft/term'"):
             api().select_value("term", answer)
 
 
-def test_an_id_cannot_change_the_request() -> None:
+def test_member_id_is_escaped_in_the_request_path_and_body() -> None:
     odd = '/"&{address}'
     made = api(remove='PUT /a/{id} {"id": "{id}", "at": "{address}:1"}').request("remove", odd, "h")
     assert made == ("PUT", "/a/%2F%22%26%7Baddress%7D", {"id": odd, "at": "h:1"})
     assert api().request("remove", "7", "h") == ("DELETE", "/admin/peer?node=7", {})
 
 
-def test_only_listed_statuses_mean_never() -> None:
+def test_only_statuses_listed_in_the_never_key_are_permanent_rejections() -> None:
     assert [
         one for one in (0, 400, 409, 500) if api(never="400 500").is_permanent_rejection(one)
     ] == [
@@ -92,14 +100,14 @@ def test_only_listed_statuses_mean_never() -> None:
     assert not api(never="").is_permanent_rejection(400)
 
 
-def test_another_path_and_an_id_that_is_a_number_are_no_mistakes() -> None:
+def test_pointer_with_a_path_and_an_unquoted_id_placeholder_are_valid() -> None:
     assert list(api(cluster="/other#/x", remove='POST /out {"id": {id}}').find_errors()) == []
 
 
-# The page is an OpenAPI document, and has just the calls that we make.
+# The standard API, in docs/raft-over-http.yaml.
 
 
-def test_the_page_is_openapi_and_names_each_call() -> None:
+def test_contract_is_valid_openapi_and_lists_exactly_the_adapters_requests() -> None:
     validate(document())
     calls = {(method, path) for path, item in document()["paths"].items() for method in item}
     assert calls - {("parameters", path) for path in document()["paths"]} == {

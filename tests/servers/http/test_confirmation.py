@@ -1,6 +1,8 @@
-"""A member list that we confirm by the voters' terms is the one in force, whatever has happened.
+"""Tests that a member list that the HTTP adapter confirms from the voters' terms is really the
+committed one.
 
-Held against histories of a small Raft: the truth is what a quorum has committed.
+The adapter observes simulated Raft histories of the nodes a to e (see ``histories.py``). A log
+entry is ``(term, new voters or None)``.
 """
 
 from __future__ import annotations
@@ -17,22 +19,21 @@ from tests.servers.http.histories import History, Member
 pytestmark = pytest.mark.extended
 
 RUNS = 150
-WHERE = {name: f"10.0.0.{at}" for at, name in enumerate("abcde", 1)}
+WHERE = {name: f"10.0.0.{number}" for number, name in enumerate("abcde", 1)}
 NAMES = {address: name for name, address in WHERE.items()}
 SILENT = 0.3
-"""The share of questions that get no answer."""
 
 
 class Told(HttpRaft):
-    """Asks the members of a history. ``passes``: time does between two answers, and some answers
-    are lost."""
+    """An adapter that reads statuses from a ``History``. If ``passes`` is true, the history
+    advances between responses, and some responses are lost."""
 
     def __init__(self, history: History, *, passes: bool = True) -> None:
         self.passes = passes
         super().__init__(1)
         self.history = history
         self.when_led: set[frozenset[str]] = set()
-        """What was in force when a leader answered."""
+        """The committed voters at each moment when a leader responded."""
 
     def is_committed(self, member: Member) -> bool:
         return member.config_index() <= member.committed
@@ -40,7 +41,7 @@ class Told(HttpRaft):
     def _ask_all(
         self, addresses: Sequence[str], seconds: float
     ) -> list[HttpStatus | UnreachableReason]:
-        return [self._status(one, seconds) for one in addresses]
+        return [self._status(address, seconds) for address in addresses]
 
     def _status(self, address: str, seconds: float) -> HttpStatus | UnreachableReason:
         if self.passes:
@@ -63,7 +64,8 @@ class Told(HttpRaft):
                 "lastIndex": len(member.log),
                 "appliedIndex": member.committed,
                 "members": [
-                    {"id": one, "address": WHERE[one], "role": "voter"} for one in sorted(config)
+                    {"id": voter, "address": WHERE[voter], "role": "voter"}
+                    for voter in sorted(config)
                 ],
                 "membersCommitted": self.is_committed(member),
             },
@@ -71,7 +73,7 @@ class Told(HttpRaft):
 
 
 @pytest.mark.parametrize(("said", "kept"), [("ours", "ours"), (NOT_TOLD, "")])
-def test_a_report_has_the_id_of_its_cluster(said, kept):
+def test_status_keeps_the_cluster_id_and_leaves_an_unreported_id_empty(said, kept):
     member = {"id": "a", "address": WHERE["a"], "role": "voter"}
     log = {"term": 1, "lastIndex": 1, "appliedIndex": 1, "membersCommitted": True}
     status = read_status(WHERE["a"], {"id": "a", "cluster": said, "members": [member], **log})
@@ -79,28 +81,29 @@ def test_a_report_has_the_id_of_its_cluster(said, kept):
 
 
 def confirmed(seed: int) -> int:
-    """How many looks at one history were confirmed. Each of them told the truth."""
+    """Observe a history 40 times, assert that each confirmed member list was the committed one, and
+    return how many were confirmed."""
     history, count = History(seed), 0
     for _ in range(40):
         for _ in range(history.chance.randrange(30)):
             history.step()
-        told = Told(history)
-        view = told.observe(history.chance.sample([*NAMES], history.chance.randint(1, len(NAMES))))
+        raft = Told(history)
+        view = raft.observe(history.chance.sample([*NAMES], history.chance.randint(1, len(NAMES))))
         if view.membership is MemberListSource.CONFIRMED:
             count += 1
-            members = frozenset(one.raft_id for one in view.members)
-            assert members in told.when_led, (seed, members, told.when_led)
+            members = frozenset(member.raft_id for member in view.members)
+            assert members in raft.when_led, (seed, members, raft.when_led)
     return count
 
 
-def test_what_is_confirmed_is_in_force() -> None:
+def test_confirmed_member_list_is_the_committed_list_in_random_histories() -> None:
     assert sum(map(confirmed, range(RUNS))) > RUNS / 2
 
 
 @pytest.mark.parametrize("term", [2, 1])
-def test_a_leader_that_the_others_have_left_confirms_nothing(term: int) -> None:
-    """It was cut off. The others have elected another one, and removed it. openraft may do that
-    within one term (``leader_id.md`` in its documentation)."""
+def test_deposed_leaders_stale_member_list_is_not_confirmed(term: int) -> None:
+    """Leader a is partitioned. The others have elected b and removed a. openraft can do that within
+    one term (``leader_id.md`` in its documentation)."""
     history = History(0)
     old, left = history.members["a"], frozenset("bc")
     old.term, old.leads, old.log, old.committed = 1, True, [*old.log, (1, None)], 2
@@ -109,27 +112,34 @@ def test_a_leader_that_the_others_have_left_confirms_nothing(term: int) -> None:
         member.term, member.follows = term, "b"
         member.log, member.committed = [*old.log, (term, None), (term, left)], 4
     history.members["b"].leads, history.alone = True, "a"
-    told = Told(history, passes=False)
-    assert told.observe([WHERE["a"]]).membership is MemberListSource.LOCAL
-    seen = told.observe([WHERE[one] for one in "abc"])
-    assert seen.membership is MemberListSource.CONFIRMED
-    assert {one.raft_id for one in seen.members} == left
+    raft = Told(history, passes=False)
+    assert raft.observe([WHERE["a"]]).membership is MemberListSource.LOCAL
+    view = raft.observe([WHERE[one] for one in "abc"])
+    assert view.membership is MemberListSource.CONFIRMED
+    assert {one.raft_id for one in view.members} == left
 
 
-def test_a_list_that_is_not_committed_may_never_be(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_wrong_list_is_confirmed_if_nodes_report_uncommitted_lists_as_committed(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Shows that ``membersCommitted`` is necessary, and that the random histories can detect a
+    wrong list."""
     monkeypatch.setattr(Told, "is_committed", lambda self, member: True)
     with pytest.raises(AssertionError):
         sum(map(confirmed, range(RUNS)))
 
 
 @pytest.mark.parametrize(("ahead", "heard"), [("c", "ab"), ("bc", "abc")])
-def test_a_voter_that_stands_for_election_alone_counts_as_silent(ahead: str, heard: str) -> None:
-    """It was cut off, and has no pre-vote. If a quorum is ahead, there really is an election."""
+def test_voter_in_a_higher_term_is_ignored_unless_a_quorum_is_also_ahead(
+    ahead: str, heard: str
+) -> None:
+    """Without pre-vote, a partitioned voter keeps raising its term. If a quorum is ahead, the
+    election is real. ``heard`` lists the nodes whose reports are kept."""
     history = History(0)
     for name in "abc":
         member = history.members[name]
         member.term, member.follows = (9, None) if name in ahead else (1, "a")
     leader = history.members["a"]
     leader.leads, leader.log, leader.committed = True, [*leader.log, (1, None)], 2
-    seen = Told(history, passes=False).observe([WHERE[one] for one in "abc"])
-    assert {one.raft_id for one in seen.reports.values()} == set(heard)
+    view = Told(history, passes=False).observe([WHERE[one] for one in "abc"])
+    assert {one.raft_id for one in view.reports.values()} == set(heard)

@@ -1,4 +1,5 @@
-"""``[raft.http]`` with APIs that say little, or something odd."""
+"""Tests the adapter for custom admin APIs (``[raft.http]``) with incomplete or unusual
+responses."""
 
 from __future__ import annotations
 
@@ -31,8 +32,13 @@ STATE = COMPLETE["status"]
 
 @dataclass
 class Nodes:
-    """Four servers. ``says``: address → path → answer. Changes are ``sent`` and answered with
-    ``status``, and change nothing."""
+    """Four fake servers, which record change requests but never apply them.
+
+    ``at``: their addresses.
+    ``says``: the responses to GET requests, by address and path.
+    ``sent``: the change requests received, as ``(address, path, body)``.
+    ``status``: the HTTP status for change requests.
+    """
 
     at: list[str]
     says: dict[str, dict[str, Any]] = field(default_factory=dict)
@@ -44,12 +50,13 @@ class Nodes:
             if method != "GET":
                 self.sent.append((address, path, body))
                 return self.status, {}
-            said = self.says.get(address, {}).get(path)
-            return (200, said) if said else (404, {})
+            response = self.says.get(address, {}).get(path)
+            return (200, response) if response else (404, {})
 
         return respond
 
     def play(self, name: str) -> None:
+        """Load the responses from ``tests/testdata/admin-apis/<name>.json``."""
         text = (ROOT / "tests" / "testdata" / "admin-apis" / f"{name}.json").read_text()
         for number, address in enumerate(self.at, 1):
             text = text.replace(f"192.0.2.{number}", address)
@@ -60,37 +67,48 @@ class Nodes:
 def nodes(monkeypatch: pytest.MonkeyPatch) -> Iterator[Nodes]:
     monkeypatch.setattr(HttpRaft.__init__, "__defaults__", (None, PATIENCE))
     block = take_block()
-    found = Nodes([f"{block.prefix}.{number}" for number in range(11, 15)])
+    fake_nodes = Nodes([f"{block.prefix}.{number}" for number in range(11, 15)])
     with contextlib.closing(block.lock), contextlib.ExitStack() as stack:
-        for address in found.at:
-            stack.callback(stack.enter_context(serve(address, found.respond_at(address))).shutdown)
-        yield found
+        for address in fake_nodes.at:
+            stack.callback(
+                stack.enter_context(serve(address, fake_nodes.respond_at(address))).shutdown
+            )
+        yield fake_nodes
 
 
 @pytest.fixture
 def state(nodes: Nodes) -> dict[str, Any]:
-    """What the first node says, which leads alone beside a silent learner."""
+    """Node 0's status response, which tests can edit. Node 0 is the leader and the only voter. Node
+    1 is a learner that returns no status."""
     peers = [{"node": n, "url": nodes.at[n], "voter": n == 0} for n in range(2)]
     raft = {"term": 2, "leader": 0, "last": 9, "applied": 8}
-    said = {"node": 0, "cluster": 7, "raft": raft, "config": {"peers": peers, "index": 8}}
-    nodes.says[nodes.at[0]] = {STATE: said}
-    return said
+    response = {"node": 0, "cluster": 7, "raft": raft, "config": {"peers": peers, "index": 8}}
+    nodes.says[nodes.at[0]] = {STATE: response}
+    return response
 
 
-def mapped(**changed: str) -> MappedRaft:
-    return MappedRaft(AdminApi({k: v for k, v in (COMPLETE | changed).items() if v}), PORT)
+def mapped(**overrides: str) -> MappedRaft:
+    """Return an adapter for the complete example, with these keys overridden. An empty value
+    removes the key."""
+    return MappedRaft(AdminApi({k: v for k, v in (COMPLETE | overrides).items() if v}), PORT)
 
 
 def checked(nodes: Nodes, name: str, capsys: pytest.CaptureFixture[str]) -> dict[str, str]:
-    urls = [f"http://{one}:{PORT}" for one in nodes.at]
+    """Run ``raft check --change`` with an example's ``[raft.http]``, and expect it to fail. Return
+    "<state> <detail>" for each check, where the state ``ng`` means failed."""
+    urls = [f"http://{address}:{PORT}" for address in nodes.at]
     api = str(EXAMPLES / f"{name}.toml")
     assert main(["raft", "check", *urls, "--api", api, "--change", "--output", "json"]) == 4
     groups = fitting("raft", capsys.readouterr().out)["groups"]
-    return {c["name"]: f"{c['state']} {c['seen']}" for one in groups for c in one["checks"]}
+    return {
+        check["name"]: f"{check['state']} {check['seen']}"
+        for group in groups
+        for check in group["checks"]
+    }
 
 
 @pytest.mark.parametrize("name", ["consul", "vault", "rqlite"])
-def test_known_apis_are_read_and_never_changed(
+def test_raft_check_reads_incomplete_apis_but_sends_no_changes(
     nodes: Nodes, name: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     nodes.play(name)
@@ -124,7 +142,7 @@ def test_static_members_are_confirmed_by_a_quorum_and_never_changed(
 
 
 @pytest.mark.parametrize("lost", [1, 4])
-def test_nodes_without_a_leader_are_noticed(
+def test_leader_check_fails_when_some_or_all_nodes_report_no_leader(
     nodes: Nodes, lost: int, capsys: pytest.CaptureFixture[str]
 ) -> None:
     nodes.play("consul")
@@ -138,14 +156,14 @@ def test_nodes_without_a_leader_are_noticed(
         assert said == "ng the nodes report no leader"
 
 
-def test_the_table_of_another_api_names_the_path(
+def test_mapping_for_the_wrong_server_reports_the_path_that_returned_404(
     nodes: Nodes, capsys: pytest.CaptureFixture[str]
 ) -> None:
     nodes.play("consul")
     assert "returned 404 '' for GET /v1/sys/leader" in checked(nodes, "vault", capsys)["status"]
 
 
-def test_a_file_without_the_table_is_refused(capsys: pytest.CaptureFixture[str]) -> None:
+def test_api_file_without_a_raft_http_table_is_rejected(capsys: pytest.CaptureFixture[str]) -> None:
     file = ROOT / "examples" / "http" / "quorumshift.toml"
     assert main(["raft", "check", "127.0.0.1", "--api", str(file)]) == 2
     assert "a file with a [raft.http] table" in capsys.readouterr().err
@@ -154,14 +172,16 @@ def test_a_file_without_the_table_is_refused(capsys: pytest.CaptureFixture[str])
 @pytest.mark.parametrize(
     ("told", "counts"), [(8, True), (True, True), (9, False), (False, False), (0, False)]
 )
-def test_only_a_committed_list_counts(
+def test_member_list_is_confirmed_only_if_committed(
     nodes: Nodes, state: dict[str, Any], told: Any, counts: bool
 ) -> None:
+    """``told`` is the API's ``committed`` field: either a boolean or the list's log index. The node
+    has applied index 8."""
     state["config"]["index"] = told
     assert (mapped().observe(nodes.at).membership is MemberListSource.CONFIRMED) is counts
 
 
-def test_voters_that_forward_the_question_confirm_nothing(
+def test_voter_that_returns_the_leaders_status_does_not_confirm_the_member_list(
     nodes: Nodes, state: dict[str, Any]
 ) -> None:
     state["config"]["peers"][1]["voter"] = True
@@ -170,14 +190,14 @@ def test_voters_that_forward_the_question_confirm_nothing(
 
 
 @pytest.mark.usefixtures("state")
-def test_nothing_is_sent_through_an_api_with_a_gap(nodes: Nodes) -> None:
+def test_no_change_is_sent_when_the_mapping_lacks_the_term(nodes: Nodes) -> None:
     with pytest.raises(Transient):
         mapped(term="").remove("1", nodes.at)
     assert nodes.sent == []
 
 
 @pytest.mark.parametrize("nobody", [None, "", 0, "0"])
-def test_no_leader_is_told_in_several_ways(
+def test_null_empty_or_zero_leader_means_no_leader(
     nodes: Nodes, state: dict[str, Any], nobody: Any
 ) -> None:
     state["node"] = state["config"]["peers"][0]["node"] = 2
@@ -185,7 +205,7 @@ def test_no_leader_is_told_in_several_ways(
     assert mapped().observe(nodes.at).reports[nodes.at[0]].leader is None
 
 
-def test_a_learner_whose_false_is_left_out_can_be_removed(
+def test_member_without_a_voter_field_is_a_learner_and_its_removal_is_sent(
     nodes: Nodes, state: dict[str, Any]
 ) -> None:
     del state["config"]["peers"][1]["voter"]
@@ -199,11 +219,11 @@ def test_a_learner_whose_false_is_left_out_can_be_removed(
 @pytest.mark.parametrize(
     ("pointer", "other"), [("#/votes", True), ("#/voter", False), ("#/voter", "learner")]
 )
-def test_what_is_left_out_is_false_only_beside_a_true(
+def test_missing_voter_field_is_an_error_unless_another_members_field_is_true(
     nodes: Nodes, state: dict[str, Any], pointer: str, other: Any
 ) -> None:
-    """A wrong pointer finds nothing anywhere. And proto3 leaves out the first word of an enum,
-    which may be the voter's."""
+    """A wrong pointer matches nothing in any member. Also, proto3 omits an enum's first value,
+    which could mean "voter"."""
     del state["config"]["peers"][0]["voter"]
     state["config"]["peers"][1]["voter"] = other
     assert f"member_votes is '{pointer}'" in mapped(member_votes=pointer).why_unreachable(
@@ -227,7 +247,7 @@ def test_an_unknown_role_is_not_guessed(nodes: Nodes, state: dict[str, Any]) -> 
         (404, ChangeRefused, "Fix raft.http.remove"),
     ],
 )
-def test_a_change_that_does_not_show_is_not_made(
+def test_unapplied_removal_raises_an_error_that_depends_on_the_http_status(
     nodes: Nodes, status: int, error: type[Exception], said: str
 ) -> None:
     nodes.status = status
@@ -236,7 +256,9 @@ def test_a_change_that_does_not_show_is_not_made(
     assert nodes.sent == [(nodes.at[0], "/admin/peer?node=1", None)]
 
 
-def test_an_address_that_two_members_have_names_nobody(nodes: Nodes, state: dict[str, Any]) -> None:
+def test_removal_by_address_is_refused_when_two_members_share_the_address(
+    nodes: Nodes, state: dict[str, Any]
+) -> None:
     state["config"]["peers"][1]["url"] = nodes.at[0]
     with pytest.raises(ChangeRefused, match="another member also has the address"):
         mapped(remove="DELETE /peer/{address}").remove("1", nodes.at)

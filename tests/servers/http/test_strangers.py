@@ -1,4 +1,5 @@
-"""Nodes that founded a cluster of their own, were removed, wait, or answer something else."""
+"""Tests the HTTP adapter with nodes outside the cluster, invalid responses, rejected tokens and
+unusual roles."""
 
 from __future__ import annotations
 
@@ -25,15 +26,18 @@ Start = Callable[[int, Any], str]
 
 @pytest.fixture
 def start() -> Iterator[Start]:
-    """Have the node with this number answer so; returns its address. An answer that is a dictionary
-    is a status."""
+    """A function ``start(number, response)`` that starts a fake node and returns its address.
+
+    The node sends the same response to every request: a dictionary with status 200, or a ``(status,
+    body)`` pair. ``None`` closes the connection.
+    """
     block = take_block()
     with contextlib.ExitStack() as servers:
         servers.enter_context(contextlib.closing(block.lock))
 
-        def started(number: int, said: Any) -> str:
+        def start_node(number: int, response: Any) -> str:
             def respond(method: str, path: str, body: Any) -> Answer:
-                return (200, said) if isinstance(said, dict) else said
+                return (200, response) if isinstance(response, dict) else response
 
             address = block.task(number)
             server = serve(address, respond)
@@ -41,11 +45,12 @@ def start() -> Iterator[Start]:
             servers.callback(server.shutdown)
             return address
 
-        yield started
+        yield start_node
 
 
-def status(number: int, members: str, **more: Any) -> dict[str, Any]:
-    """Of a node in term 5 that follows the first member."""
+def status(number: int, members: str, **overrides: Any) -> dict[str, Any]:
+    """Return the status of node ``number`` in term 5. Each digit of ``members`` is a voter's ID,
+    and the first is the leader."""
     return {
         "id": str(number),
         "cluster": "ours",
@@ -53,48 +58,51 @@ def status(number: int, members: str, **more: Any) -> dict[str, Any]:
         "leader": members[0],
         "lastIndex": 100,
         "appliedIndex": 100,
-        "members": [{"id": one, "address": f"10.0.0.{one}", "role": "voter"} for one in members],
+        "members": [
+            {"id": member_id, "address": f"10.0.0.{member_id}", "role": "voter"}
+            for member_id in members
+        ],
         "membersCommitted": True,
-        **more,
+        **overrides,
     }
 
 
 def voters(view: RaftView) -> set[str]:
-    return {one.raft_id for one in view.members}
+    return {member.raft_id for member in view.members}
 
 
-def confirmed(start: Start, *others: Any) -> tuple[RaftView, list[str]]:
-    """What is seen of a cluster of three, beside others."""
-    where = [start(one, status(one, "123")) for one in (1, 2, 3)]
-    where += [start(number, said) for number, said in enumerate(others, 4)]
-    return HttpRaft(PORT, timeout=PATIENCE).observe(where), where
+def confirmed(start: Start, *extra_responses: Any) -> tuple[RaftView, list[str]]:
+    """Start healthy nodes 1 to 3, and another node for each extra response. Return the view and all
+    the addresses."""
+    addresses = [start(node, status(node, "123")) for node in (1, 2, 3)]
+    addresses += [start(number, response) for number, response in enumerate(extra_responses, 4)]
+    return HttpRaft(PORT, timeout=PATIENCE).observe(addresses), addresses
 
 
-def test_a_leader_that_would_remove_itself_is_not_asked(start: Start) -> None:
-    """These nodes say 200 to everything."""
-    _, where = confirmed(start)
+def test_adapter_refuses_to_remove_the_leader_even_if_the_server_would_accept(start: Start) -> None:
+    """The fake nodes return 200 for every request."""
+    _, addresses = confirmed(start)
     with pytest.raises(ChangeRefused, match="is now the leader"):
-        HttpRaft(PORT, timeout=PATIENCE).remove("1", where)
+        HttpRaft(PORT, timeout=PATIENCE).remove("1", addresses)
 
 
-def test_a_founder_is_set_aside(start: Start) -> None:
-    """Its term is higher, and it is the quorum of its own cluster."""
-    view, where = confirmed(start, status(4, "4", cluster="another", term=9))
+def test_node_that_formed_its_own_cluster_is_excluded_despite_a_higher_term(start: Start) -> None:
+    view, addresses = confirmed(start, status(4, "4", cluster="another", term=9))
     assert (view.membership, voters(view)) == (MemberListSource.CONFIRMED, set("123"))
-    assert list(view.other_cluster) == [where[3]]
+    assert list(view.other_cluster) == [addresses[3]]
 
 
-def test_a_removed_node_that_campaigns_is_in_nobodys_way(start: Start) -> None:
+def test_removed_node_in_a_higher_term_does_not_affect_the_member_list(start: Start) -> None:
     view, _ = confirmed(start, status(4, "1234", term=90, leader=None))
     assert (view.membership, voters(view)) == (MemberListSource.CONFIRMED, set("123"))
 
 
-def test_a_node_that_waits_has_no_cluster_yet(start: Start) -> None:
+def test_node_that_has_not_joined_a_cluster_is_left_out_of_the_reports(start: Start) -> None:
     waits = {**status(4, "1"), "members": [], "leader": None, "term": 0}
     del waits["cluster"]
-    view, where = confirmed(start, waits)
+    view, addresses = confirmed(start, waits)
     assert view.membership == MemberListSource.CONFIRMED
-    assert where[3] not in view.reports
+    assert addresses[3] not in view.reports
 
 
 @pytest.mark.parametrize(
@@ -109,42 +117,44 @@ def test_a_node_that_waits_has_no_cluster_yet(start: Start) -> None:
         None,
     ],
 )
-def test_nonsense_of_one_node_costs_its_answer_alone(start: Start, said: Any) -> None:
-    view, where = confirmed(start, said)
+def test_invalid_response_is_ignored_and_the_member_list_is_still_confirmed(
+    start: Start, said: Any
+) -> None:
+    view, addresses = confirmed(start, said)
     assert view.membership == MemberListSource.CONFIRMED
-    assert where[3] not in view.reports
+    assert addresses[3] not in view.reports
 
 
-def test_who_does_not_know_us_says_so_without_json(start: Start) -> None:
-    where = [start(one, (401, None)) for one in (1, 2, 3)]
-    view = HttpRaft(PORT, timeout=PATIENCE).observe(where)
+def test_401_without_a_body_is_reported_as_a_token_problem(start: Start) -> None:
+    addresses = [start(one, (401, None)) for one in (1, 2, 3)]
+    view = HttpRaft(PORT, timeout=PATIENCE).observe(addresses)
     assert view.membership is MemberListSource.UNKNOWN
     assert "Check the token in raft.secret" in view.unsupported[0]
     with pytest.raises(ChangeRefused, match="Check the token"):
-        HttpRaft(PORT, timeout=PATIENCE).remove("1", where)
+        HttpRaft(PORT, timeout=PATIENCE).remove("1", addresses)
 
 
-def test_a_token_that_no_header_may_have_is_not_quoted(start: Start) -> None:
-    """A secret that was written with an editor."""
-    known = NodeCredentials(token="s3cret\n")  # a test's
+def test_token_with_a_newline_is_rejected_without_being_revealed(start: Start) -> None:
+    """A text editor can add a trailing newline to a secret."""
+    known = NodeCredentials(token="s3cret\n")  # not a real token
     view = HttpRaft(PORT, Access(lambda: known), PATIENCE).observe([start(1, status(1, "1"))])
     assert "the token contains characters that are not allowed in an HTTP header" in view.unknown[0]
     assert "s3cret" not in f"{view}"
 
 
 @pytest.mark.parametrize("as_object", [False, True])
-def test_a_token_that_a_node_repeats_is_not_quoted(start: Start, as_object: bool) -> None:
-    """It is longer than what is quoted, as a JWT is."""
-    known = NodeCredentials(token="s3cret" * 40)  # a test's
+def test_token_echoed_in_an_error_response_is_redacted(start: Start, as_object: bool) -> None:
+    """Like a JWT, the token is longer than the excerpt that error messages quote."""
+    known = NodeCredentials(token="s3cret" * 40)  # not a real token
     said = f"unknown token {known.token}"
-    where = [start(1, (401, {"error": said} if as_object else said))]
+    addresses = [start(1, (401, {"error": said} if as_object else said))]
     raft = HttpRaft(PORT, Access(lambda: known), PATIENCE)
     with pytest.raises(ChangeRefused, match="unknown token") as refused:
-        raft.remove("1", where)
-    assert "s3cret" not in f"{raft.observe(where)} {refused.value}"
+        raft.remove("1", addresses)
+    assert "s3cret" not in f"{raft.observe(addresses)} {refused.value}"
 
 
-def test_no_is_no_whatever_the_body(start: Start) -> None:
+def test_409_without_a_body_is_a_permanent_rejection(start: Start) -> None:
     with pytest.raises(ChangeRefused, match="a permanent rejection"):
         HttpRaft(PORT, timeout=PATIENCE).promote("9", [start(1, (409, None))])
 
@@ -157,31 +167,31 @@ def test_no_is_no_whatever_the_body(start: Start) -> None:
         (1, "witness", Decision.ABORT, "{last} is a witness (a voter that stores no data)"),
     ],
 )
-def test_several_groups_and_a_witness_are_refused(
+def test_multiple_raft_groups_or_a_witness_fail_the_health_check(
     start: Start, groups: int, role: str, decision: Decision, said: str
 ) -> None:
     members: list[dict[str, str]] = []
     for number, more in enumerate(({}, {}, {"groups": groups}), 1):
         address = start(number, status(number, "123", **more) | {"members": members})
         members.append({"id": str(number), "address": address, "role": role if more else "voter"})
-    where = [one["address"] for one in members]
-    view = HttpRaft(PORT, timeout=PATIENCE).observe(where)
-    tasks = [Task(at, at, Colour.BLUE, ready=True) for at in where]
+    addresses = [one["address"] for one in members]
+    view = HttpRaft(PORT, timeout=PATIENCE).observe(addresses)
+    tasks = [Task(at, at, Colour.BLUE, ready=True) for at in addresses]
     verdict = assess_health(
         build_cluster_observation(at=0, tasks=tasks, desired=3, view=view), Policy()
     )
     assert verdict.decision is decision
-    assert said.format(last=where[-1]) in verdict.sentence
+    assert said.format(last=addresses[-1]) in verdict.sentence
 
 
-def test_a_witness_that_was_removed_is_in_nobodys_way(start: Start) -> None:
+def test_removed_witness_does_not_make_the_cluster_unsupported(start: Start) -> None:
     removed = status(4, "1234")
     removed["members"][-1]["role"] = "witness"
     assert confirmed(start, removed)[0].unsupported == ()
 
 
 @pytest.mark.parametrize("role", ["learner", "replica"])
-def test_a_replica_is_a_learner_with_a_label(start: Start, role: str) -> None:
+def test_replica_role_is_parsed_as_a_learner_with_the_replica_flag(start: Start, role: str) -> None:
     told = status(1, "12")
     told["members"][-1]["role"] = role
     last = HttpRaft(PORT, timeout=PATIENCE).observe([start(1, told)]).members[-1]

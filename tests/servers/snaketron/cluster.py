@@ -1,4 +1,5 @@
-"""The cluster in memory, served by real gRPC servers: SnakeTron with its extension."""
+"""Serves the in-memory cluster through real gRPC servers that implement SnakeTron's extended
+API."""
 
 from __future__ import annotations
 
@@ -31,7 +32,7 @@ from tests.servers.memory_raft import MemoryBench
 from tests.servers.snaketron.nodes import RelayNodes
 
 SPARES = 6
-_NO = {
+_REASON_BY_ERROR_TEXT = {
     "there is a learner already": TOO_MANY_LEARNERS,
     "no such member": NO_SUCH_MEMBER,
     "it is no voter": ONLY_A_VOTER,
@@ -45,11 +46,11 @@ _REPLIES: dict[str, tuple[type[Message], str]] = {
 
 
 class RelayBench:
-    """A :class:`~tests.servers.bench.RaftBench`; :meth:`close` ends it.
+    """A :class:`~tests.servers.bench.RaftBench` of gRPC servers. Call :meth:`close` to stop them.
 
-    The table of servers has the nodes that are not in the cluster yet: their processes have
-    registered, and whether they answer is another matter. The servers' thread works only while a
-    call of the adapter waits for it, so the cluster needs no lock.
+    The bench also acts as the ``servers`` table, which lists the spare nodes whether or not they
+    respond. The servers' thread runs only while an adapter call waits for it, so the cluster needs
+    no lock.
     """
 
     def __init__(self) -> None:
@@ -63,27 +64,25 @@ class RelayBench:
         self.control = SnaketronRaft(self._nodes.port, registry=self)
 
     def servers(self) -> RegisteredServers:
-        """The rows of nodes outside; the cluster in memory gives ids in this order."""
-        first = len(self.voters) + 1
-        rows = (Server(str(first + n), self.spare(n), "active") for n in range(SPARES))
+        """Return a row for each spare node. The in-memory cluster assigns IDs in the same order."""
+        first_id = len(self.voters) + 1
+        rows = (Server(str(first_id + n), self.spare(n), "active") for n in range(SPARES))
         return RegisteredServers(tuple(rows))
 
     def spare(self, number: int) -> str:
-        """The ``number``-th address outside."""
         return self._memory.spare(number)
 
     def boot(self, address: str) -> None:
-        """The node is up from now on."""
         self._memory.boot(address)
         self._serve(address)
 
     def crash(self, address: str) -> None:
-        """The node is down, and its port closed."""
         self._memory.crash(address)
         self._nodes.stop(address)
 
     def losing_replies(self, address: str) -> str:
-        """A server that does what it is asked, and resets the call instead of saying so."""
+        """Start a server that applies changes but resets the stream without responding, and return
+        its address."""
         self._aliases += 1
         alias = f"{self._block.prefix}.{250 + self._aliases}"
 
@@ -95,19 +94,16 @@ class RelayBench:
         return alias
 
     def write(self, key: str, value: str, via: str) -> bool:
-        """Commit an entry."""
         return self._memory.write(key, value, via)
 
     def read(self, key: str, via: str) -> str | None:
-        """The last value committed."""
         return self._memory.read(key, via)
 
     def pause(self) -> None:
-        """One tick."""
         self._memory.pause()
 
     def close(self) -> None:
-        """End every server, and give the block back."""
+        """Stop the servers and release the addresses."""
         with contextlib.closing(self._block.lock):
             self._nodes.close()
 
@@ -118,24 +114,26 @@ class RelayBench:
         self._nodes.serve(address, answer)
 
     def _answer(self, address: str, call: str, request: Any) -> Message:
-        one = self._memory.cluster.at(address)
-        if one is None or not one.up:
+        node = self._memory.cluster.at(address)
+        if node is None or not node.up:
             raise GRPCError(Status.UNAVAILABLE, "Raft is not up")
         view = self._memory.control.observe([address])
         report = view.reports[address]
         if call == "GetRaftStatus":
-            return _status(address, report, view)
-        reply, made = _REPLIES[call]
+            return _build_status(address, report, view)
+        reply, success_field = _REPLIES[call]
         if report.leader != report.raft_id:
-            return reply(**{made: False, "reason": NOT_THE_LEADER})
+            return reply(**{success_field: False, "reason": NOT_THE_LEADER})
         try:
             self._change(address, call, request)
         except Transient as error:
-            return reply(**{made: False, "reason": f"{NOT_YET}{error}"})
+            return reply(**{success_field: False, "reason": f"{NOT_YET}{error}"})
         except ChangeRefused as error:
-            reason = next(reason for text, reason in _NO.items() if text in str(error))
-            return reply(**{made: False, "reason": reason})
-        return reply(**{made: True})
+            reason = next(
+                reason for text, reason in _REASON_BY_ERROR_TEXT.items() if text in str(error)
+            )
+            return reply(**{success_field: False, "reason": reason})
+        return reply(**{success_field: True})
 
     def _change(self, leader: str, call: str, request: Any) -> None:
         memory, cluster, via = self._memory.control, self._memory.cluster, [leader]
@@ -143,9 +141,9 @@ class RelayBench:
             address, _, port = request.grpc_addr.rpartition(":")
             assert int(port) == self._nodes.port
             memory.admit(address, via)
-            one = cluster.at(address)
-            assert one is not None
-            assert one.raft_id == request.node_id
+            node = cluster.at(address)
+            assert node is not None
+            assert node.raft_id == request.node_id
         elif call == "RequestPromotion":
             memory.promote(request.node_id, via)
         elif call == "RequestRemoval":
@@ -154,7 +152,7 @@ class RelayBench:
             memory.transfer(request.node_id, via)
 
 
-def _status(address: str, report: MemberStatus, view: RaftView) -> pb.RaftStatusResponse:
+def _build_status(address: str, report: MemberStatus, view: RaftView) -> pb.RaftStatusResponse:
     leads = report.leader == report.raft_id
     return pb.RaftStatusResponse(
         is_leader=leads,
@@ -166,11 +164,11 @@ def _status(address: str, report: MemberStatus, view: RaftView) -> pb.RaftStatus
         node_id=report.raft_id,
         members=[
             pb.RaftMember(
-                node_id=one.raft_id,
-                grpc_addr=f"{one.address}:50051",
-                is_learner=one.role is RaftRole.LEARNER,
+                node_id=member.raft_id,
+                grpc_addr=f"{member.address}:50051",
+                is_learner=member.role is RaftRole.LEARNER,
             )
-            for one in view.members
+            for member in view.members
             if report.voters is not None
         ],
         members_confirmed=leads and view.membership is MemberListSource.CONFIRMED,

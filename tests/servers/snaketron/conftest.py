@@ -1,4 +1,4 @@
-"""Deadlines that a busy machine cannot use up."""
+"""Provides a fixture that keeps responsive nodes from timing out on a busy machine."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from tests.servers.snaketron.world import TIMEOUT
 
 @pytest.fixture
 def answering(monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:
-    """Takes the addresses of nodes that answer. They have time to, whatever the client's timeout
-    is."""
-    patient: set[str] = set()
+    """A function that gives the addresses passed to it a long timeout, regardless of the client's
+    own."""
+    responsive: set[str] = set()
     call = relay._call
 
-    def called(address: str, *rest: Any) -> Any:
-        return call(address, *rest[:-1], TIMEOUT if address in patient else rest[-1])
+    def call_with_timeout(address: str, *rest: Any) -> Any:
+        return call(address, *rest[:-1], TIMEOUT if address in responsive else rest[-1])
 
-    monkeypatch.setattr(relay, "_call", called)
-    return lambda *addresses: patient.update(addresses)
+    monkeypatch.setattr(relay, "_call", call_with_timeout)
+    return lambda *addresses: responsive.update(addresses)

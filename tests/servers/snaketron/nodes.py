@@ -1,4 +1,4 @@
-"""Real gRPC servers on loopback addresses that answer as a test tells them to."""
+"""Provides real gRPC servers on loopback addresses that return scripted SnakeTron responses."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ from quorumshift.servers.snaketron import game_relay_pb2 as pb
 
 T = TypeVar("T")
 Answer = Callable[[str, Any], Awaitable[Message | None]]
-"""Gets a call's name and its request. ``None``: the stream is reset instead of answered."""
+"""Takes an RPC's name and request, and returns the response, or ``None`` to reset the stream."""
 
 FIRST: Mapping[str, tuple[type[Message], type[Message]]] = {
     "GetRaftStatus": (pb.Empty, pb.RaftStatusResponse),
     "RequestJoinAsLearner": (pb.JoinAsLearnerRequest, pb.JoinAsLearnerResponse),
     "RequestPromotion": (pb.PromotionRequest, pb.PromotionResponse),
 }
-"""The calls of the first contract."""
+"""The request and response types of SnakeTron's original API."""
 ALL: Mapping[str, tuple[type[Message], type[Message]]] = {
     **FIRST,
     "RequestRemoval": (pb.RemovalRequest, pb.RemovalResponse),
@@ -67,8 +67,8 @@ class _Servicer:
 
 
 class RelayNodes:
-    """The servers, all on ``port``, which is free at ``address``, on one event loop in a thread of
-    its own."""
+    """Runs gRPC servers on one event loop in a background thread. They all use ``port``, which was
+    free at ``address``."""
 
     def __init__(self, address: str) -> None:
         self.address = address
@@ -95,7 +95,7 @@ class RelayNodes:
         self._run(self._stop(self._servers.pop(address)))
 
     def close(self) -> None:
-        """End them all."""
+        """Stop every server and the event loop."""
         for address in list(self._servers):
             self.stop(address)
         self._loop.call_soon_threadsafe(self._loop.stop)
@@ -122,9 +122,12 @@ class RelayNodes:
 
 
 class Script:
-    """An :data:`Answer`. ``status``: what it says of itself. ``replies``: to each change, a
-    message, an error, or ``None`` for a lost reply; a list is used up one by one. ``asked``: the
-    changes that reached it, with their requests."""
+    """An :data:`Answer` that returns fixed responses after a delay of ``seconds``.
+
+    ``status``: the response to ``GetRaftStatus``.
+    ``replies``: for each other RPC, a message, an error to raise, or ``None`` for a lost response.
+    ``asked``: the changes received, as ``(RPC name, request)``.
+    """
 
     def __init__(
         self,
@@ -141,25 +144,24 @@ class Script:
     async def __call__(self, call: str, request: Any) -> Message | None:
         await asyncio.sleep(self._seconds)
         if call == "GetRaftStatus":
-            return _said(self.status)
+            return _return_or_raise(self.status)
         self.asked.append((call, request))
-        return _said(self.replies[call])
+        return _return_or_raise(self.replies[call])
 
 
-def _said(reply: Message | GRPCError | None) -> Message | None:
+def _return_or_raise(reply: Message | GRPCError | None) -> Message | None:
     if isinstance(reply, GRPCError):
         raise reply
     return reply
 
 
 def member(node_id: str, address: str, *, learner: bool = False) -> pb.RaftMember:
-    """One entry of a status."""
     return pb.RaftMember(node_id=node_id, grpc_addr=f"{address}:50051", is_learner=learner)
 
 
 @contextlib.contextmanager
 def blackhole(address: str, port: int) -> Iterator[None]:
-    """Listen at ``address`` with a backlog that is full: the kernel answers nobody any more."""
+    """Listen at ``address`` with a full backlog, so that connection attempts time out."""
     with contextlib.ExitStack() as stack:
         server = stack.enter_context(socket.socket())
         server.bind((address, port))

@@ -1,4 +1,10 @@
-"""Changes of a SnakeTron cluster: what was asked of whom, and what the answers mean."""
+"""Tests which node the SnakeTron adapter sends each membership change to, and how it interprets the
+response.
+
+``build_extended_status("2", "1", members)`` describes node 2 following leader 1. A node served with
+``first=True`` has only the original API, which lacks removal and leadership transfer. ``("4", 4)``
+is a ``servers`` table row with ID "4" at ``world.at(4)``. See ``world.py``.
+"""
 
 from __future__ import annotations
 
@@ -37,19 +43,21 @@ def world() -> Iterator[World]:
 
 
 def yes() -> dict[str, Message]:
-    """Every change is made."""
-    return {call: reply(**{made: True}) for call, (reply, made) in REPLIES.items()}
+    return {
+        call: reply(**{success_field: True}) for call, (reply, success_field) in REPLIES.items()
+    }
 
 
 def no(reason: str) -> dict[str, Message]:
-    """No change is made."""
     return {
-        call: reply(**{made: False, "reason": reason}) for call, (reply, made) in REPLIES.items()
+        call: reply(**{success_field: False, "reason": reason})
+        for call, (reply, success_field) in REPLIES.items()
     }
 
 
 def cluster(world: World, replies: dict[str, Message]) -> Script:
-    """Node 1 leads 2 and 3, which answer that they do not. Returns the leader."""
+    """Start leader 1 with these replies, and return it. Followers 2 and 3 reply "Not the
+    leader"."""
     for number in (2, 3):
         status = new(str(number), "1", world.members(1, 2, 3))
         world.serve(number, Script(status, no(NOT_THE_LEADER)))
@@ -59,7 +67,8 @@ def cluster(world: World, replies: dict[str, Message]) -> Script:
 def change(
     world: World, call: str, via: list[str], *rows: tuple[str, int], timeout: float = TIMEOUT
 ) -> None:
-    """Ask for a change: node 4, which is silent, comes in, and node 3 leads or leaves."""
+    """Add or promote node 4, or remove or transfer leadership to node 3, depending on ``call``.
+    ``via`` lists the addresses to try, and ``rows`` fills the ``servers`` table."""
     raft = world.raft(*rows, timeout=timeout)
     if call == JOIN:
         raft.admit(world.at(4), via)
@@ -69,7 +78,7 @@ def change(
         {REMOVE: raft.remove, TRANSFER: raft.transfer}[call]("3", via)
 
 
-def test_each_change_is_asked_of_the_leader_in_its_own_words(world: World) -> None:
+def test_admit_promote_and_remove_send_the_matching_rpc_to_the_leader(world: World) -> None:
     leader = cluster(world, yes())
     via = [world.at(n) for n in (1, 2, 3)]
     raft = world.raft(("4", 4))
@@ -87,17 +96,19 @@ def test_each_change_is_asked_of_the_leader_in_its_own_words(world: World) -> No
     ]
 
 
-def test_a_node_that_tells_its_id_needs_no_table(world: World) -> None:
+def test_admit_prefers_the_id_that_the_node_reports_to_the_servers_table(world: World) -> None:
     leader = cluster(world, yes())
     world.serve(4, Script(new("44", "", [])))
     world.raft().admit(world.at(4), [world.at(1)])
     assert leader.asked[0][1].node_id == "44"
     world.raft(("4", 4)).admit(world.at(4), [world.at(1)])
-    assert leader.asked[1][1].node_id == "44"  # its own word counts
+    assert leader.asked[1][1].node_id == "44"  # the table lists ID 4
 
 
 @pytest.mark.parametrize("rows", [(), (("4", 4), ("5", 4))], ids=["none", "two"])
-def test_nobody_is_admitted_without_an_id(world: World, rows: tuple[tuple[str, int], ...]) -> None:
+def test_node_with_an_unknown_or_ambiguous_id_is_not_admitted(
+    world: World, rows: tuple[tuple[str, int], ...]
+) -> None:
     leader = cluster(world, yes())
     world.serve(4, Script(NOT_UP))
     with pytest.raises(Transient) as raised:
@@ -109,8 +120,9 @@ def test_nobody_is_admitted_without_an_id(world: World, rows: tuple[tuple[str, i
     assert leader.asked == []
 
 
-def test_who_does_not_lead_passes_us_on(world: World) -> None:
-    """The order of the addresses is kept, and the leader is found by its id where it is missing."""
+def test_change_reaches_the_leader_after_followers_reject_it(world: World) -> None:
+    """Addresses are tried in order. If the leader's address isn't among them, it's looked up by the
+    leader's ID."""
     leader = cluster(world, yes())
     change(world, PROMOTE, [world.at(n) for n in (2, 9, 1)])
     change(world, PROMOTE, [world.at(3), world.at(2)])
@@ -118,7 +130,9 @@ def test_who_does_not_lead_passes_us_on(world: World) -> None:
 
 
 @pytest.mark.parametrize("call", [JOIN, PROMOTE, REMOVE])
-def test_when_nobody_leads_it_is_to_be_repeated(world: World, call: str) -> None:
+def test_change_without_a_leader_raises_transient_with_each_nodes_response(
+    world: World, call: str
+) -> None:
     for number in (1, 2):
         status = new(str(number), "", world.members(1, 2, 3))
         world.serve(number, Script(status, no(NOT_THE_LEADER)))
@@ -154,13 +168,15 @@ SAYS: dict[str, dict[str, tuple[type[QuorumshiftError] | None, str]]] = {
     },
     "": {PROMOTE: (Transient, "log"), REMOVE: (ChangeRefused, "log")},
 }
+"""The expected error and advice, by the leader's rejection reason and the RPC. ``None`` means
+success."""
 
 
 @pytest.mark.parametrize(
     ("reason", "call", "error", "advice"),
     [(reason, call, *means) for reason, calls in SAYS.items() for call, means in calls.items()],
 )
-def test_no_and_not_yet_are_told_apart(
+def test_rejection_reasons_are_classified_as_transient_or_permanent_with_advice(
     world: World,
     reason: str,
     call: str,
@@ -178,7 +194,7 @@ def test_no_and_not_yet_are_told_apart(
     assert (repr(reason) if reason else "with no reason") in str(raised.value)
 
 
-def test_the_first_not_yet_is_believed(world: World) -> None:
+def test_leaders_transient_rejection_is_not_retried_on_another_node(world: World) -> None:
     cluster(world, no("Not yet: a voter is not connected"))
     other = world.serve(5, Script(new("5", "1", []), yes()))
     with pytest.raises(Transient):
@@ -187,8 +203,10 @@ def test_the_first_not_yet_is_believed(world: World) -> None:
 
 
 @pytest.mark.parametrize("reply", ["already a voter", None, "boom"], ids=["said", "lost", "error"])
-def test_what_is_seen_to_be_done_is_done(world: World, reply: str | None) -> None:
-    """A reason that says nothing to us, a lost reply, an error: the cluster is looked at."""
+def test_member_list_decides_whether_a_change_succeeded_after_an_unclear_response(
+    world: World, reply: str | None
+) -> None:
+    """The response is an unrecognized reason, is lost, or is a gRPC error."""
     answers: dict[str, Any] = dict.fromkeys(REPLIES, None)
     if reply == "boom":
         answers = dict.fromkeys(REPLIES, GRPCError(Status.INTERNAL, reply))
@@ -214,7 +232,7 @@ def test_only_a_confirmed_list_shows_that_a_change_was_made(world: World) -> Non
         change(world, PROMOTE, [world.at(1)])
 
 
-def test_an_address_without_an_answer_is_one_of_several(
+def test_change_skips_an_unreachable_address_and_fails_if_no_address_is_left(
     world: World, answering: Callable[..., None]
 ) -> None:
     leader = cluster(world, yes())
@@ -231,7 +249,9 @@ def test_an_address_without_an_answer_is_one_of_several(
 
 
 @pytest.mark.parametrize("call", [REMOVE, TRANSFER])
-def test_a_call_that_the_leader_does_not_know_is_refused_by_name(world: World, call: str) -> None:
+def test_unimplemented_rpc_is_refused_with_the_nodes_address_and_the_rpc_name(
+    world: World, call: str
+) -> None:
     world.serve(1, Script(old("1", leads=True), no("")), first=True)
     status = new("2", "1", world.members(1, 2, 3))
     world.serve(2, Script(status, no(NOT_THE_LEADER)))
@@ -243,7 +263,7 @@ def test_a_call_that_the_leader_does_not_know_is_refused_by_name(world: World, c
     assert "docs/servers/snaketron.md" in str(raised.value)
 
 
-def test_a_follower_that_does_not_know_a_call_decides_nothing(world: World) -> None:
+def test_follower_without_the_removal_rpc_does_not_cause_a_permanent_refusal(world: World) -> None:
     world.serve(1, Script(new("1", "1", world.members(1, 2, 3)), no("Not yet: busy")))
     world.serve(2, Script(old("1")), first=True)
     with pytest.raises(Transient):
@@ -254,7 +274,13 @@ def test_a_follower_that_does_not_know_a_call_decides_nothing(world: World) -> N
 
 
 class Moving:
-    """A leader that hands over: after ``seconds``, everybody names the new one."""
+    """Nodes that report node 3 as the leader instead of node 1, from 0.15 s after a transfer
+    request.
+
+    ``reply``: the response to the request, or ``None`` to lose the response.
+    ``moves``: whether the leader really changes.
+    ``asked``: the addresses that received the request.
+    """
 
     def __init__(self, world: World, *, reply: Message | None, moves: bool = True) -> None:
         self.asked: list[str] = []
@@ -265,7 +291,7 @@ class Moving:
         self._election: asyncio.Task[None] | None = None
 
     def serve(self, number: int, *, first: bool = False) -> None:
-        """Node ``number``."""
+        """Start node ``number``. With ``first``, it has only the original API."""
 
         async def answer(call: str, request: Any) -> Message | None:
             if call == "GetRaftStatus":
@@ -294,7 +320,9 @@ class Moving:
 
 
 @pytest.mark.parametrize("lost", [False, True])
-def test_leadership_is_handed_over_by_the_leader_and_seen_to_move(world: World, lost: bool) -> None:
+def test_leadership_transfer_is_sent_to_the_leader_once_even_if_the_response_is_lost(
+    world: World, lost: bool
+) -> None:
     moving = Moving(world, reply=None if lost else yes()[TRANSFER])
     for number in (1, 2, 3):
         moving.serve(number)
@@ -303,14 +331,16 @@ def test_leadership_is_handed_over_by_the_leader_and_seen_to_move(world: World, 
     try:
         raft.transfer("3", via)
     except Transient:
-        assert lost  # it was looked at before the election's end
+        assert lost  # the adapter checked before the election had finished
     while raft.observe(via).reports[world.at(2)].leader != "3":
         assert lost
     raft.transfer("3", via)
     assert moving.asked == [world.at(1)]
 
 
-def test_under_an_old_leader_the_voter_itself_stands_for_election(world: World) -> None:
+def test_transfer_is_sent_to_the_target_when_the_leader_has_only_the_original_api(
+    world: World,
+) -> None:
     moving = Moving(world, reply=yes()[TRANSFER])
     for number in (1, 2, 3):
         moving.serve(number, first=number < 3)
@@ -319,7 +349,7 @@ def test_under_an_old_leader_the_voter_itself_stands_for_election(world: World) 
     assert moving.asked == [world.at(3)]
 
 
-def test_a_move_that_nobody_sees_is_not_believed(
+def test_acknowledged_transfer_raises_transient_if_the_leader_does_not_change(
     world: World, answering: Callable[..., None]
 ) -> None:
     moving = Moving(world, reply=yes()[TRANSFER], moves=False)
@@ -338,14 +368,14 @@ def test_leadership_does_not_go_to_a_node_that_does_not_answer(world: World) -> 
     assert leader.asked == []
 
 
-def test_leadership_cannot_be_moved_while_nobody_leads(world: World) -> None:
+def test_leadership_transfer_raises_transient_when_no_leader_responds(world: World) -> None:
     world.serve(2, Script(new("2", "1", world.members(1, 2, 3)), yes()))
     with pytest.raises(Transient, match="Cannot transfer leadership to node 3: "):
         change(world, TRANSFER, [world.at(2)])
 
 
-def test_a_stranger_that_leads_in_a_later_term_is_not_asked(world: World) -> None:
-    """It started a cluster of its own; the members' word counts."""
+def test_transfer_is_not_sent_to_a_non_member_that_leads_in_a_higher_term(world: World) -> None:
+    """Node 5 has formed its own cluster, so the adapter uses the leader that the members report."""
     leader = cluster(world, no("Not yet: busy"))
     stranger = world.serve(5, Script(old("5", leads=True, term=9), yes()), first=True)
     with pytest.raises(Transient, match=f"{world.at(1)} returned 'Not yet: busy'"):

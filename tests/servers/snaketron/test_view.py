@@ -1,4 +1,13 @@
-"""What SnakeTron's nodes say, old and new, and what is made of it."""
+"""Tests how the SnakeTron adapter builds a cluster view from node statuses and the ``servers``
+table.
+
+``build_extended_status("2", "1", members)`` describes node 2 following leader 1. A node served with
+``first=True`` has only the original API, which reports the leader's ID but neither the node's own
+nor the members. ``("7", 2)`` is a table row with ID "7" at ``world.at(2)``. Statuses default to
+term 3 and log index 20. See ``world.py``.
+
+A view's ``unknown`` lists the problems that make it uncertain.
+"""
 
 from __future__ import annotations
 
@@ -42,12 +51,14 @@ def world() -> Iterator[World]:
 
 
 def joined(world: World, view: RaftView, *numbers: int) -> ClusterObservation:
-    """What the domain sees, with a task for each number."""
+    """Combine the view with a ready blue task for each node number."""
     tasks = [Task(f"arn-{n}", world.at(n), Colour.BLUE, ready=True) for n in numbers]
     return build_cluster_observation(at=0, tasks=tasks, desired=len(tasks), view=view)
 
 
-def test_a_cluster_of_the_extension_is_confirmed_by_its_leader(world: World) -> None:
+def test_extended_api_gives_a_confirmed_member_list_and_a_full_report_per_node(
+    world: World,
+) -> None:
     members = world.members(1, 2, learners=(3,))
     world.serve(1, Script(new("1", "2", world.members(1, 2), connections=7, applied=18)))
     world.serve(2, Script(new("2", "2", members, connections=9)))
@@ -73,7 +84,7 @@ def test_a_cluster_of_the_extension_is_confirmed_by_its_leader(world: World) -> 
     )
 
 
-def test_the_leader_of_the_last_term_is_believed(world: World) -> None:
+def test_member_list_comes_from_the_leader_with_the_highest_term(world: World) -> None:
     """An old leader that has not heard of its successor may still have been confirmed."""
     world.serve(1, Script(new("1", "1", world.members(1, 2, 3), term=3)))
     world.serve(2, Script(new("2", "2", world.members(1, 2, 3, 4), term=4)))
@@ -81,7 +92,7 @@ def test_the_leader_of_the_last_term_is_believed(world: World) -> None:
     assert (len(view.members), view.membership, view.unknown) == (4, MemberListSource.CONFIRMED, ())
 
 
-def test_a_list_that_no_leader_confirmed_is_the_freshest_nodes_own(world: World) -> None:
+def test_without_a_leader_the_most_up_to_date_nodes_list_is_used_unconfirmed(world: World) -> None:
     world.serve(1, Script(new("1", "", world.members(1, 2), applied=19)))
     world.serve(2, Script(new("2", "", world.members(1, 2, 3), applied=20)))
     world.serve(3, Script(NOT_UP))
@@ -96,22 +107,25 @@ def test_a_list_that_no_leader_confirmed_is_the_freshest_nodes_own(world: World)
     assert "Raft has not started" in why
 
 
-def test_a_leader_that_is_not_confirmed_is_named(world: World) -> None:
+def test_leader_that_cannot_confirm_the_member_list_is_reported(world: World) -> None:
     world.serve(1, Script(new("1", "1", world.members(1, 2), confirmed=False)))
     view = world.raft().observe([world.at(1)])
     assert view.membership is MemberListSource.LOCAL
     assert f"the leader {world.at(1)} could not confirm the list" in view.unknown[0]
 
 
-def test_a_follower_that_names_itself_knows_no_leader(world: World) -> None:
+def test_follower_that_reports_its_own_id_as_the_leader_counts_as_having_no_leader(
+    world: World,
+) -> None:
     status = new("1", "2", world.members(1, 2))
     status.leader_id = "1"
     world.serve(1, Script(status))
     assert world.raft().observe([world.at(1)]).reports[world.at(1)].leader is None
 
 
-def test_a_cluster_of_the_first_contract_is_pieced_together(world: World) -> None:
-    """Followers tell neither their id nor the leader's address: the table has the ids."""
+def test_original_api_member_list_is_inferred_from_the_servers_table(world: World) -> None:
+    """Followers report neither their ID nor the leader's address, so the IDs come from the table.
+    Node 4 is ten entries behind, and so counts as a learner."""
     world.serve(1, Script(old("2")), first=True)
     world.serve(2, Script(old("2", leads=True)), first=True)
     world.serve(3, Script(old("2", applied=11)), first=True)
@@ -134,7 +148,7 @@ def test_a_cluster_of_the_first_contract_is_pieced_together(world: World) -> Non
     )
 
 
-def test_what_a_pieced_list_cannot_know_is_said(world: World) -> None:
+def test_inferred_list_reports_nodes_without_an_id_or_a_status(world: World) -> None:
     world.serve(1, Script(old("1", leads=True)), first=True)
     world.serve(2, Script(old("1")), first=True)
     world.serve(3, Script(NOT_UP), first=True)
@@ -145,12 +159,15 @@ def test_what_a_pieced_list_cannot_know_is_said(world: World) -> None:
     assert ids(view) == {world.at(1): "1"}
     unnamed, silent = view.unknown
     assert f"The Raft ID of {world.at(2)} is unknown" in unnamed
-    assert f"{world.at(3)} as alive" in silent  # the fourth is in no table: no server
+    assert f"{world.at(3)} as alive" in silent  # node 4 has no row, so it isn't reported
     assert "Raft has not started" in silent
 
 
-def test_a_new_node_is_no_member_of_a_pieced_list(world: World) -> None:
-    """It waits outside, or has not heard the list yet: to count it would be to guess its vote."""
+def test_extended_api_node_without_a_member_list_is_left_out_of_an_inferred_list(
+    world: World,
+) -> None:
+    """The node either hasn't joined or hasn't received the list yet, so its role would be a
+    guess."""
     world.serve(1, Script(old("1", leads=True)), first=True)
     world.serve(4, Script(new("4", "", [], term=0, applied=0, connections=6)))
     raft = world.raft(("1", 1), ("4", 4))
@@ -164,7 +181,7 @@ def test_a_new_node_is_no_member_of_a_pieced_list(world: World) -> None:
     assert f"{world.at(5)} (node 5) did not report whether it is a voter" in doubt
 
 
-def test_without_a_leader_a_cluster_of_the_first_contract_tells_nothing(world: World) -> None:
+def test_original_api_member_list_is_unknown_without_a_leader(world: World) -> None:
     world.serve(1, Script(old()), first=True)
     view = world.raft(("1", 1)).observe([world.at(1)])
     assert (view.members, view.membership) == ((), MemberListSource.UNKNOWN)
@@ -172,7 +189,9 @@ def test_without_a_leader_a_cluster_of_the_first_contract_tells_nothing(world: W
     assert world.at(1) in view.reports
 
 
-def test_under_an_old_leader_a_new_nodes_list_is_better_than_a_pieced_one(world: World) -> None:
+def test_extended_api_nodes_list_is_used_when_the_leader_has_only_the_original_api(
+    world: World,
+) -> None:
     world.serve(1, Script(old("1", leads=True)), first=True)
     world.serve(2, Script(old("1")), first=True)
     world.serve(4, Script(new("4", "1", world.members(1, 2, 3, learners=(4,)))))
@@ -184,7 +203,9 @@ def test_under_an_old_leader_a_new_nodes_list_is_better_than_a_pieced_one(world:
     assert {one.capabilities for one in view.reports.values()} == set(NodeCapabilities)
 
 
-def test_under_a_new_leader_old_followers_are_known_by_table_or_list(world: World) -> None:
+def test_original_api_followers_get_their_ids_from_the_table_or_the_leaders_list(
+    world: World,
+) -> None:
     world.serve(1, Script(new("1", "1", world.members(1, 2, 3))))
     world.serve(2, Script(old("1")), first=True)
     world.serve(3, Script(old("1")), first=True)
@@ -194,7 +215,7 @@ def test_under_a_new_leader_old_followers_are_known_by_table_or_list(world: Worl
     assert {report.raft_id for report in view.reports.values()} == {"1", "2", "3"}
 
 
-def test_a_row_that_the_node_contradicts_is_a_doubt(world: World) -> None:
+def test_table_row_that_contradicts_the_nodes_own_id_is_reported(world: World) -> None:
     world.serve(1, Script(new("1", "1", world.members(1, 2))))
     world.serve(2, Script(new("2", "1", world.members(1, 2))))
     view = world.raft(("1", 1), ("7", 2), ("2", 2)).observe([world.at(1), world.at(2)])
@@ -204,10 +225,10 @@ def test_a_row_that_the_node_contradicts_is_a_doubt(world: World) -> None:
     assert f"{world.at(2)} as node 7" in doubt
     assert "reports ID 2" in doubt
     assert "30 s" in doubt
-    assert view.reports[world.at(2)].raft_id == "2"  # the node's own word
+    assert view.reports[world.at(2)].raft_id == "2"  # the ID that the node reports wins
 
 
-def test_two_nodes_of_one_id_are_a_doubt(world: World) -> None:
+def test_two_nodes_with_the_same_id_are_reported(world: World) -> None:
     world.serve(1, Script(new("1", "1", world.members(1, 2))))
     for number in (2, 3):
         world.serve(number, Script(new("2", "1", world.members(1, 2))))
@@ -216,7 +237,9 @@ def test_two_nodes_of_one_id_are_a_doubt(world: World) -> None:
 
 
 @pytest.mark.parametrize("first", [False, True])
-def test_two_leaders_in_one_term_reach_the_domain(world: World, first: bool) -> None:
+def test_two_leaders_in_the_same_term_do_not_pass_the_health_check(
+    world: World, first: bool
+) -> None:
     """Whether they are members of one list or each has its own."""
     if first:
         world.serve(1, Script(old("1", leads=True)), first=True)
@@ -233,7 +256,9 @@ def test_two_leaders_in_one_term_reach_the_domain(world: World, first: bool) -> 
 
 
 @pytest.mark.parametrize("term", [1, 20])
-def test_a_node_that_leads_a_cluster_of_its_own_is_a_doubt(world: World, term: int) -> None:
+def test_node_that_leads_a_separate_cluster_is_reported_and_is_not_a_voter(
+    world: World, term: int
+) -> None:
     world.serve(1, Script(new("1", "1", world.members(1, 2, 3), term=9)))
     world.serve(4, Script(new("4", "4", world.members(4), term=term, confirmed=term < 9)))
     view = world.raft().observe([world.at(1), world.at(4)])
@@ -242,7 +267,7 @@ def test_a_node_that_leads_a_cluster_of_its_own_is_a_doubt(world: World, term: i
     assert {node.address for node in joined(world, view, 1, 4).voters} == set(ids(view))
 
 
-def test_a_node_that_was_removed_still_tells_its_connections(world: World) -> None:
+def test_removed_nodes_open_connections_are_still_reported(world: World) -> None:
     world.serve(1, Script(new("1", "1", world.members(1, 2))))
     world.serve(3, Script(new("3", "", [], term=0, connections=5)))
     view = world.raft().observe([world.at(1), world.at(3)])
@@ -250,7 +275,7 @@ def test_a_node_that_was_removed_still_tells_its_connections(world: World) -> No
     assert view.reports[world.at(3)].connections == 5
 
 
-def test_a_node_at_another_ones_address_speaks_for_itself(world: World) -> None:
+def test_node_at_a_voters_address_with_a_different_id_is_a_non_member(world: World) -> None:
     """A replacement that got the address of a dead voter, or a process that was removed."""
     listed = [member("1", world.at(1)), member("9", world.at(2))]
     world.serve(1, Script(new("1", "1", listed)))
@@ -266,7 +291,9 @@ def test_a_node_at_another_ones_address_speaks_for_itself(world: World) -> None:
     assert seen.unknown == ()
 
 
-def test_two_members_on_one_address_are_two_voters_and_a_doubt(world: World) -> None:
+def test_two_members_at_the_same_address_both_count_and_make_the_health_check_wait(
+    world: World,
+) -> None:
     listed = [*(member(str(n), world.at(n)) for n in (1, 2, 3)), member("9", world.at(3))]
     for number in (1, 2, 3):
         world.serve(number, Script(new(str(number), "1", listed)))
@@ -277,7 +304,9 @@ def test_two_members_on_one_address_are_two_voters_and_a_doubt(world: World) -> 
     assert f"Members 3 and 9 have the same address, {world.at(3)}" in verdict.sentence
 
 
-def test_a_table_that_cannot_be_read_now_is_a_doubt_and_not_the_end(world: World) -> None:
+def test_transient_table_error_is_reported_in_the_view_but_a_permanent_error_is_raised(
+    world: World,
+) -> None:
     world.serve(1, Script(new("1", "1", world.members(1))))
     table = world.table()
     raft = SnaketronRaft(world.nodes.port, registry=table)
@@ -296,7 +325,7 @@ def test_a_table_that_cannot_be_read_now_is_a_doubt_and_not_the_end(world: World
         raft.observe([world.at(1)])
 
 
-def test_nobody_to_ask(world: World) -> None:
+def test_member_list_is_unknown_without_any_address_to_query(world: World) -> None:
     view = world.raft().observe([])
     assert (view.members, view.membership, view.reports) == ((), MemberListSource.UNKNOWN, {})
     assert view.unknown == ("There are no node addresses to query.",)
@@ -314,7 +343,7 @@ BAD: dict[str, tuple[dict[str, object], str]] = {
 
 
 @pytest.mark.parametrize(("fields", "why"), BAD.values(), ids=BAD.keys())
-def test_nothing_rests_on_a_status_that_makes_no_sense(
+def test_invalid_status_is_discarded_and_reported_with_the_reason(
     world: World, fields: dict[str, object], why: str
 ) -> None:
     status = new("1", "2", [])
@@ -330,7 +359,7 @@ def test_nothing_rests_on_a_status_that_makes_no_sense(
     assert why in view.unknown[0]
 
 
-def test_the_silent_cost_one_deadline_however_many_and_however_silent(
+def test_slow_and_unreachable_nodes_are_queried_in_parallel(
     world: World, answering: Callable[..., None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     status, together = relay.fetch_status, threading.Barrier(5, timeout=TIMEOUT)
@@ -350,6 +379,6 @@ def test_the_silent_cost_one_deadline_however_many_and_however_silent(
     assert set(view.reports) == {world.at(1)}
 
 
-def test_an_address_that_is_none_is_not_looked_up(world: World) -> None:
+def test_hostname_is_rejected_instead_of_being_resolved(world: World) -> None:
     view = world.raft().observe(["game.example"])
     assert "'game.example' is not an IP address" in view.unknown[0]

@@ -1,4 +1,9 @@
-"""SnakeTron's contract on the wire, against bytes written by hand and an independent gRPC."""
+"""Tests SnakeTron's wire format against literal bytes, and against grpcio as an independent gRPC
+implementation.
+
+``world.py`` describes the original and extended APIs. ``world.raft(("17", 3))`` returns an adapter
+whose ``servers`` table lists ID "17" at ``world.at(3)``.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +43,7 @@ SERVICE = "game_relay.GameRelay"
 
 
 def text(number: int, value: str) -> bytes:
-    """A string field of less than 128 bytes."""
+    """Encode a protobuf string field of less than 128 bytes."""
     return bytes([number << 3 | 2, len(value)]) + value.encode()
 
 
@@ -113,14 +118,15 @@ GOLDEN: list[tuple[Message, bytes]] = [
 
 
 @pytest.mark.parametrize(("message", "wire"), GOLDEN, ids=lambda one: type(one).__name__)
-def test_every_message_is_these_bytes(message: Message, wire: bytes) -> None:
+def test_messages_serialize_to_and_parse_from_their_golden_bytes(
+    message: Message, wire: bytes
+) -> None:
     assert message.SerializeToString() == wire
     assert type(message).FromString(wire) == message
 
 
-def test_every_message_of_the_contract_has_its_bytes() -> None:
-    """And every field of it is set in one of them."""
-    told = {
+def test_golden_messages_cover_every_field_in_the_proto_file() -> None:
+    covered = {
         (message.DESCRIPTOR.name, field.name)
         for message, _ in GOLDEN
         for field, _ in message.ListFields()
@@ -130,7 +136,7 @@ def test_every_message_of_the_contract_has_its_bytes() -> None:
         for name, message in pb.DESCRIPTOR.message_types_by_name.items()
         for field in message.fields
     }
-    assert told == defined
+    assert covered == defined
 
 
 @pytest.fixture
@@ -140,9 +146,10 @@ def world() -> Iterator[World]:
 
 
 class Bytes:
-    """A node of grpcio, which knows nothing of our messages: bytes in, bytes out.
+    """A grpcio server that exchanges raw bytes, without using the generated messages.
 
-    ``replies``: by call; the others are unknown to it. ``asked``: what came in.
+    ``replies``: the response for each RPC. Other RPCs are unimplemented.
+    ``asked``: the requests received, as ``(RPC name, bytes)``.
     """
 
     def __init__(self, at: str, replies: Mapping[str, bytes]) -> None:
@@ -158,7 +165,6 @@ class Bytes:
         self._server.start()
 
     def close(self) -> None:
-        """End it."""
         self._server.stop(None).wait()
 
     def _answer(self, name: str, reply: bytes) -> Callable[[bytes, object], bytes]:
@@ -169,7 +175,7 @@ class Bytes:
         return answer
 
 
-def test_an_old_node_of_another_grpc_is_understood(world: World) -> None:
+def test_adapter_works_with_a_grpcio_server_that_has_the_original_api(world: World) -> None:
     address = world.at(2)
     replies = {
         "GetRaftStatus": FIRST_STATUS,
@@ -197,7 +203,7 @@ def test_an_old_node_of_another_grpc_is_understood(world: World) -> None:
 
 
 @pytest.mark.seam("snaketron")
-def test_a_new_node_of_another_grpc_is_understood(world: World) -> None:
+def test_adapter_works_with_a_grpcio_server_that_has_the_extended_api(world: World) -> None:
     address = world.at(2)
     replies = {
         "GetRaftStatus": STATUS,
@@ -241,12 +247,12 @@ message JoinAsLearnerResponse { bool accepted = 1; string reason = 2; }
 message PromotionRequest { string node_id = 1; }
 message PromotionResponse { bool promoted = 1; string reason = 2; }
 """
-"""What nodes spoke before the extension."""
 
 
 @pytest.fixture
 def first_contract(tmp_path: Path) -> Callable[[str], type[Message]]:
-    """The messages of the first contract, by name, out of a pool of their own."""
+    """A function that returns the original API's message classes by name, from a separate
+    descriptor pool."""
     (tmp_path / "first.proto").write_text(FIRST_CONTRACT)
     out = tmp_path / "first.bin"
     options = ["protoc", f"-I{tmp_path}", f"--descriptor_set_out={out}", "first.proto"]
@@ -255,15 +261,15 @@ def first_contract(tmp_path: Path) -> Callable[[str], type[Message]]:
     for file in descriptor_pb2.FileDescriptorSet.FromString(out.read_bytes()).file:
         pool.Add(file)
 
-    def message(name: str) -> type[Message]:
-        full = f"game_relay.{name}"
-        found = pool.FindMessageTypeByName(full)
-        return message_factory.GetMessageClass(found)
+    def get_message_class(name: str) -> type[Message]:
+        full_name = f"game_relay.{name}"
+        descriptor = pool.FindMessageTypeByName(full_name)
+        return message_factory.GetMessageClass(descriptor)
 
-    return message
+    return get_message_class
 
 
-def test_an_old_caller_of_another_grpc_understands_a_new_node(
+def test_grpcio_client_of_the_original_api_works_with_an_extended_api_node(
     world: World, first_contract: Callable[[str], type[Message]]
 ) -> None:
     status = new("2", "2", MEMBERS, connections=9)
@@ -307,7 +313,7 @@ def test_an_old_caller_of_another_grpc_understands_a_new_node(
     ("variable", "proto"),
     [("RELAY", RELAY / "game_relay.proto"), ("ETCD", RELAY.parent / "etcd" / "wire.proto")],
 )
-def test_the_generated_module_is_what_make_proto_writes(
+def test_generated_protobuf_modules_match_the_output_of_make_proto(
     variable: str, proto: Path, tmp_path: Path
 ) -> None:
     shutil.copy(proto, tmp_path)
@@ -319,6 +325,7 @@ def test_the_generated_module_is_what_make_proto_writes(
         assert (tmp_path / name).read_text() == proto.with_name(name).read_text(), "run make proto"
 
 
-def test_the_kinds_client_gets_its_port(world: World) -> None:
+def test_adapter_connects_to_the_configured_raft_port(world: World) -> None:
+    """No server is running, so the port appears in the connection error."""
     chosen = replace(SETTINGS, dialect="snaketron")
     assert f"port {chosen.raft_port} " in wired(chosen).observe([world.at(1)]).unknown[0]

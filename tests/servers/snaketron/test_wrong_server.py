@@ -1,4 +1,5 @@
-"""What may listen on 50051 where a SnakeTron is expected: one clear reason each, and in time."""
+"""Tests that the SnakeTron adapter promptly reports one clear reason when a broken or different
+server is on its port."""
 
 from __future__ import annotations
 
@@ -26,7 +27,7 @@ pytestmark = pytest.mark.extended
 
 TIMEOUT = 0.2
 PATIENT = 10.0
-"""For a stranger that answers: a busy machine must not make it silent."""
+"""For servers that are expected to respond, so that a busy machine doesn't cause a timeout."""
 Talk = Callable[[socket.socket], None]
 Headers = list[tuple[str, str]]
 GRPC: Headers = [(":status", "200"), ("content-type", "application/grpc")]
@@ -63,13 +64,11 @@ def says(data: bytes) -> Talk:
 
 
 def greets(connection: socket.socket) -> None:
-    """Speaks first."""
     connection.sendall(b"220 mail.example ESMTP\r\n")
     silent(connection)
 
 
 def drips(connection: socket.socket) -> None:
-    """An HTTP/2 that pings, and answers nothing."""
     h2 = H2Connection(H2Configuration(client_side=False))
     h2.initiate_connection()
     while True:
@@ -85,7 +84,8 @@ def http2(
     *,
     end: bool = True,
 ) -> Talk:
-    """Answers each request over HTTP/2. ``end``: whether the answer ends."""
+    """Return a handler that sends this response to every request. ``end=False`` leaves the stream
+    open."""
 
     def talk(connection: socket.socket) -> None:
         h2 = H2Connection(H2Configuration(client_side=False, validate_outbound_headers=False))
@@ -107,7 +107,7 @@ def http2(
 
 
 def frame(body: bytes, *, compressed: int = 0, length: int | None = None) -> bytes:
-    """A message on the wire."""
+    """Add gRPC's message prefix. ``length`` overrides the real length."""
     return struct.pack(">BI", compressed, len(body) if length is None else length) + body
 
 
@@ -145,10 +145,11 @@ STRANGERS: dict[str, tuple[Talk, str]] = {
         "UNKNOWN 'xxx",
     ),
 }
+"""Each server's connection handler, and the text that the adapter must report."""
 
 
 @pytest.mark.parametrize(("talk", "why"), STRANGERS.values(), ids=STRANGERS.keys())
-def test_a_stranger_is_not_heard_and_is_told_of(
+def test_wrong_server_is_reported_with_a_short_reason_and_changes_raise_transient(
     address: str, talk: Talk, why: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     timeout = TIMEOUT if why.startswith("timed out after") else PATIENT
@@ -174,14 +175,14 @@ def nodes() -> Iterator[RelayNodes]:
         yield nodes
 
 
-def test_another_grpc_service_is_told_of(nodes: RelayNodes) -> None:
+def test_different_grpc_service_is_reported_as_not_running_snaketron(nodes: RelayNodes) -> None:
     nodes.serve(nodes.address, Script(pb.RaftStatusResponse()), service="chat.Chat")
     view = SnaketronRaft(nodes.port).observe([nodes.address])
     assert f"{nodes.address} returned UNIMPLEMENTED 'Method not found'" in view.unknown[0]
     assert "not running a SnakeTron version" in view.unknown[0]
 
 
-def test_an_answer_without_end_is_cut_off(nodes: RelayNodes) -> None:
+def test_response_over_the_size_limit_is_rejected(nodes: RelayNodes) -> None:
     status = new("1", "1", [])
     status.leader_addr = "x" * (64 << 20)
     nodes.serve(nodes.address, Script(status))
@@ -189,7 +190,7 @@ def test_an_answer_without_end_is_cut_off(nodes: RelayNodes) -> None:
     assert "exceeds 1,048,576 bytes" in view.unknown[0]
 
 
-def test_a_node_that_was_not_reached_and_one_that_was_silent_are_told_apart(
+def test_connection_failure_and_response_timeout_have_different_messages(
     nodes: RelayNodes,
 ) -> None:
     raft, hasty = SnaketronRaft(nodes.port, PATIENT), SnaketronRaft(nodes.port, TIMEOUT)

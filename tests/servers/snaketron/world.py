@@ -1,4 +1,10 @@
-"""Nodes on a loopback block, a table of servers, and the adapter before them."""
+"""Provides scripted SnakeTron nodes, a fake ``servers`` table, and an adapter that's connected to
+both.
+
+A node has one of two APIs. The *original* API reports the leader and the log position, and can add
+and promote learners. The *extended* API also reports the node's own ID and the member list, and can
+remove members and transfer leadership.
+"""
 
 from __future__ import annotations
 
@@ -15,15 +21,15 @@ from quorumshift.servers.snaketron.view import RegisteredServers, Server
 from tests.servers.snaketron.nodes import FIRST, RelayNodes, Script, member
 
 TIMEOUT = 10.0
-"""For nodes that all answer: a busy machine must not make one of them silent."""
+"""For nodes that are expected to respond, so that a busy machine doesn't cause a timeout."""
 SILENT = 0.5
-"""How long a test waits for who never answers."""
+"""For nodes that never respond."""
 NOT_UP = GRPCError(Status.UNAVAILABLE, "raft is not initialized")
 
 
 @dataclass
 class Rows:
-    """A table of servers: id by row, or the error that reading it raises."""
+    """A ``servers`` table with fixed rows. If ``error`` is set, reading the table raises it."""
 
     servers_: tuple[Server, ...] = ()
     unknown: tuple[str, ...] = ()
@@ -31,7 +37,6 @@ class Rows:
     reads: int = field(default=0)
 
     def servers(self) -> RegisteredServers:
-        """Who is alive."""
         self.reads += 1
         if self.error is not None:
             raise self.error
@@ -39,7 +44,7 @@ class Rows:
 
 
 class World:
-    """``at(n)``: the n-th address; :meth:`close` ends everything."""
+    """Numbered nodes on a block of loopback addresses. Call :meth:`close` to stop them."""
 
     def __init__(self) -> None:
         self.block = take_block()
@@ -50,16 +55,19 @@ class World:
         return self.block.task(number)
 
     def raft(self, *rows: tuple[str, int], timeout: float = TIMEOUT) -> SnaketronRaft:
-        """The adapter; ``rows``: id and number of the address, for each server in the table."""
+        """Return an adapter whose ``servers`` table has these rows (see :meth:`table`). Without
+        rows, it has no table."""
         table = self.table(*rows) if rows else None
         return SnaketronRaft(self.nodes.port, timeout, table)
 
     def table(self, *rows: tuple[str, int]) -> Rows:
-        """A table of servers."""
+        """Return a ``servers`` table. The row ``("7", 2)`` registers Raft ID 7 at node 2's
+        address."""
         return Rows(tuple(Server(raft_id, self.at(n), "active") for raft_id, n in rows))
 
     def serve(self, number: int, script: Script, *, first: bool = False) -> Script:
-        """A node; ``first``: of the first contract."""
+        """Start node ``number``, and return its script. With ``first``, the node has only the
+        original API."""
         if first:
             self.nodes.serve(self.at(number), script, calls=FIRST)
         else:
@@ -67,7 +75,8 @@ class World:
         return script
 
     def members(self, *numbers: int, learners: tuple[int, ...] = ()) -> list[pb.RaftMember]:
-        """Members whose id is the number of their address."""
+        """Return a member list of these voters and learners. Each member's ID is its node
+        number."""
         return [
             member(str(number), self.at(number), learner=number in learners)
             for number in (*numbers, *learners)
@@ -82,7 +91,7 @@ class World:
 def old(
     leader: str = "", *, leads: bool = False, term: int = 3, last: int = 20, applied: int = 20
 ) -> pb.RaftStatusResponse:
-    """A status of the first contract. ``leads``: it is the leader."""
+    """Return a status of the original API. ``leads`` is whether the node itself is the leader."""
     return pb.RaftStatusResponse(
         is_leader=leads,
         leader_id=leader,
@@ -103,7 +112,8 @@ def new(
     confirmed: bool | None = None,
     connections: int = 0,
 ) -> pb.RaftStatusResponse:
-    """A status of the extension; it leads when it is ``leader``, and has its list confirmed."""
+    """Return a status of the extended API. The node leads if ``node_id`` equals ``leader``, and by
+    default only a leader's list is confirmed."""
     status = old(leader, leads=node_id == leader, term=term, applied=applied)
     status.node_id = node_id
     status.members.extend(members)

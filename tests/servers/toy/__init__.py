@@ -1,4 +1,5 @@
-"""A server that can only be read, and holds several Raft groups. ``GET /state`` reports them."""
+"""Defines a minimal read-only server kind for tests. Its nodes report their Raft groups at ``GET
+/state``."""
 
 from __future__ import annotations
 
@@ -39,13 +40,18 @@ class ToyRaft:
 
     def observe(self, addresses: Sequence[str]) -> RaftView:
         reports = dict(zip(addresses, in_parallel(self._report, addresses), strict=True))
-        members = tuple(RaftMember(one.raft_id, at, RaftRole.VOTER) for at, one in reports.items())
+        members = tuple(
+            RaftMember(report.raft_id, address, RaftRole.VOTER)
+            for address, report in reports.items()
+        )
         return RaftView(members, MemberListSource.CONFIRMED, reports)
 
     def _report(self, address: str) -> MemberStatus:
         state = post(address, self.port, "/state", {}, 30, method="GET").body
-        short = [name for name, count in state["groups"].items() if count < self.replicas]
-        alarms = tuple(f"The group {name} lacks a replica." for name in short)
+        under_replicated = [
+            name for name, count in state["groups"].items() if count < self.replicas
+        ]
+        alarms = tuple(f"The group {name} lacks a replica." for name in under_replicated)
         return MemberStatus(address, 1, state["leader"], 9, 9, alarms=alarms)
 
 

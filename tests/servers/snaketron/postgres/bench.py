@@ -1,4 +1,4 @@
-"""What tests need around a real PostgreSQL: rows, roles, and what may stand in its place."""
+"""Provides access to the ``servers`` table in a real PostgreSQL, and fake database servers."""
 
 from __future__ import annotations
 
@@ -25,7 +25,8 @@ PORT = 50051
 
 
 class Table:
-    """The table ``servers``, for its owner and for the superuser."""
+    """A superuser's connection to the ``servers`` table. ``credentials`` belong to the table's
+    owner."""
 
     def __init__(self, database: Database) -> None:
         self.database = database
@@ -33,7 +34,7 @@ class Table:
         self._superuser = connect(Credentials(**database.administrator()))
 
     def run(self, sql: str, **values: Any) -> list[list[Any]]:
-        """As the superuser."""
+        """Run SQL as the superuser, and return the rows."""
         return list(self._superuser.run(sql, **values) or ())
 
     def add(
@@ -46,7 +47,8 @@ class Table:
         grpc_port: int | None = PORT,
         grpc_address: str | None = None,
     ) -> str:
-        """A row, and its id. ``age``: of its heartbeat by the database's clock, in seconds."""
+        """Insert a row and return its ID. ``age`` is the heartbeat's age in seconds, by the
+        database's clock."""
         rows = self.run(
             "INSERT INTO servers (ip_address, grpc_port, grpc_address, last_heartbeat, region, "
             "status) VALUES (:ip, :port, :grpc, (now() AT TIME ZONE 'utc') - "
@@ -66,7 +68,7 @@ class Table:
 
 
 def connect(credentials: Credentials) -> pg8000.native.Connection:
-    """A connection that is verified."""
+    """Connect with TLS, and verify the server's certificate."""
     return pg8000.native.Connection(
         credentials.username,
         host=credentials.host,
@@ -78,7 +80,7 @@ def connect(credentials: Credentials) -> pg8000.native.Connection:
 
 
 class Secret:
-    """What the secret says, one reading after another; the last for ever."""
+    """Returns the next credentials on each read, and then keeps returning the last ones."""
 
     def __init__(self, *readings: Credentials) -> None:
         self._readings = readings
@@ -96,38 +98,39 @@ def registry(
     tls: str = "verify-full",
     ca: Path | None = None,
     timeout: float = 30.0,
-    **changed: Any,
+    **overrides: Any,
 ) -> PostgresRegistry:
-    """What is tested. ``changed``: of the secret."""
+    """Return the registry under test. ``overrides`` replaces fields of the credentials."""
     if isinstance(secret, Credentials):
-        secret = Secret(replace(secret, **changed))
+        secret = Secret(replace(secret, **overrides))
     return PostgresRegistry(
         secret, region=region, port=PORT, tls=tls, ca_file=ca or ca_file(), timeout=timeout
     )
 
 
-def forwarding(to: Credentials) -> Callable[[socket.socket], None]:
-    """Pass everything on to the database."""
+def forwarding(database: Credentials) -> Callable[[socket.socket], None]:
+    """Return a connection handler that proxies all traffic to the database."""
 
-    def pump(one: socket.socket, other: socket.socket) -> None:
+    def pump(source: socket.socket, destination: socket.socket) -> None:
         with contextlib.suppress(OSError):
-            while data := one.recv(1 << 16):
-                other.sendall(data)
+            while data := source.recv(1 << 16):
+                destination.sendall(data)
         with contextlib.suppress(OSError):
-            other.shutdown(socket.SHUT_WR)
+            destination.shutdown(socket.SHUT_WR)
 
     def talk(client: socket.socket) -> None:
-        with socket.create_connection((to.host, to.port), 5) as server:
-            back = threading.Thread(target=pump, args=(server, client))
-            back.start()
+        with socket.create_connection((database.host, database.port), 5) as server:
+            response_thread = threading.Thread(target=pump, args=(server, client))
+            response_thread.start()
             pump(client, server)
-            back.join()
+            response_thread.join()
 
     return talk
 
 
 def saying(*parts: bytes) -> Callable[[socket.socket], None]:
-    """Answer each thing that the client says with the next of ``parts``, then listen."""
+    """Return a connection handler that responds to each client message with the next of ``parts``,
+    and then stays silent."""
 
     def talk(client: socket.socket) -> None:
         for part in parts:
@@ -141,19 +144,19 @@ def saying(*parts: bytes) -> Callable[[socket.socket], None]:
 
 
 def message(kind: bytes, body: bytes) -> bytes:
-    """One message of PostgreSQL's protocol."""
     return kind + struct.pack("!i", 4 + len(body)) + body
 
 
 def refusal(code: str, text: str) -> bytes:
-    """PostgreSQL's ErrorResponse."""
+    """Return a fatal ErrorResponse with this SQLSTATE code."""
     return message(b"E", f"SFATAL\0VFATAL\0C{code}\0M{text}\0\0".encode())
 
 
 @contextlib.contextmanager
 def instead(
-    address: str, talk: Callable[[socket.socket], None], like: Credentials
+    address: str, talk: Callable[[socket.socket], None], credentials: Credentials
 ) -> Iterator[Credentials]:
-    """Something else listens at ``address``; credentials that lead there."""
+    """Handle connections to ``address`` with ``talk``, and yield a copy of the credentials that
+    points there."""
     with strangers.listening(address, talk):
-        yield replace(like, host=address, port=strangers.PORT)
+        yield replace(credentials, host=address, port=strangers.PORT)

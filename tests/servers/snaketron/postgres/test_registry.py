@@ -1,4 +1,8 @@
-"""The registry in a real PostgreSQL: who is alive, what is refused, and what passes."""
+"""Tests reading SnakeTron's ``servers`` table (the registry) from a real PostgreSQL.
+
+A server is alive if its heartbeat's ``age`` is under 30 seconds. ``MissingResource`` is a permanent
+error that an operator must fix, and ``Transient`` is retried.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +47,7 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
 
 
 def stop_the_clock(database: Database) -> None:
-    """``now()`` stays what it is for all later sessions, so that no heartbeat ages in a test."""
+    """Freeze ``now()`` for all later sessions, so that heartbeats don't age during a test."""
     with contextlib.closing(Table(database)) as table:
         ((now,),) = table.run("SELECT now()::text")
         body = f"SELECT '{now}'::timestamptz"
@@ -64,7 +68,7 @@ def database(world: World) -> Iterator[Database]:
 
 @pytest.fixture
 def table(database: Database) -> Iterator[Table]:
-    """The table, empty."""
+    """An empty ``servers`` table."""
     table = Table(database)
     table.run("TRUNCATE servers RESTART IDENTITY")
     yield table
@@ -78,7 +82,7 @@ def elsewhere(world: World) -> str:
 
 
 @pytest.mark.seam("postgres")
-def test_who_is_alive(table: Table) -> None:
+def test_registry_skips_stale_offline_addressless_and_other_region_rows(table: Table) -> None:
     young = table.add("10.0.0.1", age=29)
     table.add("10.0.0.2", age=31)
     table.add("10.0.0.3", age=None)
@@ -98,7 +102,8 @@ def test_who_is_alive(table: Table) -> None:
 
 @contextlib.contextmanager
 def altered(table: Table, *columns: str) -> Iterator[None]:
-    """The table with other types, until the end; every one is told apart by its name."""
+    """Apply these ``ALTER COLUMN`` clauses. On exit, empty the table and restore the original
+    types."""
     table.run("CREATE TABLE kept (LIKE servers INCLUDING ALL)")
     try:
         for column in columns:
@@ -117,8 +122,9 @@ def altered(table: Table, *columns: str) -> Iterator[None]:
 
 @pytest.mark.parametrize("zone", ["UTC", "Europe/Berlin", "America/Los_Angeles"])
 @pytest.mark.parametrize("columns", ["none", "inet", "zone", "both"])
-def test_addresses_and_times_as_other_types(table: Table, columns: str, zone: str) -> None:
-    """The same servers are alive, whatever the zone of the role that asks."""
+def test_inet_and_timestamptz_columns_give_the_same_servers_in_any_time_zone(
+    table: Table, columns: str, zone: str
+) -> None:
     changes = {
         "inet": "ip_address TYPE inet USING ip_address::inet",
         "zone": "last_heartbeat TYPE timestamptz USING last_heartbeat AT TIME ZONE 'utc'",
@@ -140,7 +146,7 @@ def test_addresses_and_times_as_other_types(table: Table, columns: str, zone: st
     )
 
 
-def test_a_heartbeat_that_is_no_time_is_refused_by_its_column(table: Table) -> None:
+def test_heartbeat_column_of_type_date_is_rejected(table: Table) -> None:
     table.add("10.0.0.1", age=3600)
     with (
         altered(table, "last_heartbeat TYPE date"),
@@ -149,18 +155,18 @@ def test_a_heartbeat_that_is_no_time_is_refused_by_its_column(table: Table) -> N
         registry(table.credentials).servers()
 
 
-def test_a_network_is_no_address(table: Table) -> None:
+def test_cidr_range_is_reported_as_an_invalid_ip_address(table: Table) -> None:
     table.add("10.0.0.0/24")
     with altered(table, "ip_address TYPE inet USING ip_address::inet"):
         (said,) = registry(table.credentials).servers().unknown
     assert "has an invalid ip_address '10.0.0.0/24'" in said
 
 
-def test_nobody_is_alive(table: Table) -> None:
+def test_empty_table_lists_no_servers(table: Table) -> None:
     assert registry(table.credentials).servers() == RegisteredServers(())
 
 
-def test_what_cannot_be_believed_is_told(table: Table) -> None:
+def test_invalid_and_duplicate_rows_are_reported_and_skipped(table: Table) -> None:
     table.add("10.0.0")
     table.add("10.0.0.2", grpc_address="10.0.0.3:50051")
     table.add("10.0.0.4", grpc_port=50061)
@@ -178,7 +184,7 @@ def test_what_cannot_be_believed_is_told(table: Table) -> None:
 
 
 @pytest.mark.parametrize("off", [-7200.0, 7200.0])
-def test_the_clock_of_who_asks_does_not_matter(
+def test_client_clock_skew_does_not_affect_which_servers_are_listed(
     table: Table, monkeypatch: pytest.MonkeyPatch, off: float
 ) -> None:
     now = time.time
@@ -203,7 +209,9 @@ def test_the_sessions_time_zone_does_not_affect_which_servers_are_listed(
     assert server.address == "10.0.0.1"
 
 
-def test_the_region_is_a_value_whatever_it_holds(table: Table) -> None:
+def test_region_filter_is_safe_from_sql_injection_and_an_empty_region_matches_all(
+    table: Table,
+) -> None:
     for number, region in enumerate(("us-east-1", "x' OR 'a'='a", "'; DROP TABLE servers; --"), 1):
         table.add(f"10.0.0.{number}", region=region)
     for number, region in enumerate(("us-east-1", "x' OR 'a'='a", "'; DROP TABLE servers; --"), 1):
@@ -215,7 +223,8 @@ def test_the_region_is_a_value_whatever_it_holds(table: Table) -> None:
 
 @contextlib.contextmanager
 def view_instead(table: Table, status: str) -> Iterator[None]:
-    """``servers`` is a view with one row, which is made when somebody asks."""
+    """Temporarily replace ``servers`` with a one-row view. ``status`` is an SQL expression that's
+    evaluated in the reader's session."""
     table.run("ALTER TABLE servers RENAME TO servers_kept")
     table.run(
         "CREATE VIEW servers AS SELECT 1 AS id, '10.0.0.1' AS ip_address, 50051 AS grpc_port, "
@@ -230,7 +239,7 @@ def view_instead(table: Table, status: str) -> Iterator[None]:
         table.run("ALTER TABLE servers_kept RENAME TO servers")
 
 
-def test_the_session_says_who_it_is_and_cannot_write(table: Table) -> None:
+def test_session_sets_its_application_name_and_is_read_only(table: Table) -> None:
     said = "current_setting('application_name') || ' ' || current_setting('transaction_read_only')"
     with view_instead(table, said):
         (server,) = registry(table.credentials).servers().servers
@@ -261,7 +270,7 @@ def test_a_rotated_password_is_read_again_once(table: Table) -> None:
 
 
 @pytest.mark.parametrize("later", ["of yesterday", "of tomorrow"])
-def test_a_wrong_password_is_told_without_it(table: Table, later: str) -> None:
+def test_rejected_password_is_reported_without_being_revealed(table: Table, later: str) -> None:
     wrong = replace(table.credentials, password="of yesterday")
     secret = Secret(wrong, replace(wrong, password=later))
     with pytest.raises(MissingResource, match="rejected the username and password") as caught:
@@ -299,7 +308,9 @@ def test_a_wrong_password_is_told_without_it(table: Table, later: str) -> None:
         ),
     ],
 )
-def test_what_a_person_must_mend(table: Table, broken: str, mended: str, said: str) -> None:
+def test_schema_and_permission_errors_are_permanent_and_suggest_a_fix(
+    table: Table, broken: str, mended: str, said: str
+) -> None:
     table.run(broken)
     try:
         with pytest.raises(MissingResource, match=said):
@@ -309,12 +320,12 @@ def test_what_a_person_must_mend(table: Table, broken: str, mended: str, said: s
     assert registry(table.credentials).servers() == RegisteredServers(())
 
 
-def test_another_database(table: Table) -> None:
+def test_missing_database_error_suggests_fixing_dbname(table: Table) -> None:
     with pytest.raises(MissingResource, match=r'"other" does not exist, 3D000\); fix dbname'):
         registry(table.credentials, dbname="other").servers()
 
 
-def test_too_many_connections_pass(table: Table) -> None:
+def test_too_many_connections_is_a_transient_error(table: Table) -> None:
     table.run("ALTER ROLE snaketron CONNECTION LIMIT 0")
     try:
         with pytest.raises(Transient, match="too many connections"):
@@ -326,7 +337,8 @@ def test_too_many_connections_pass(table: Table) -> None:
 def test_a_slow_statement_is_ended_by_the_server(
     table: Table, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The server gets a hundredth of its part, so that our own deadline can be far away."""
+    """The statement timeout is cut to a hundredth, so that it expires long before the client's
+    deadline."""
     assert 0 < session._STATEMENT_TIMEOUT_FRACTION < 1
     monkeypatch.setattr(
         session, "_STATEMENT_TIMEOUT_FRACTION", session._STATEMENT_TIMEOUT_FRACTION / 100
@@ -339,7 +351,7 @@ def test_a_slow_statement_is_ended_by_the_server(
         table.run("ROLLBACK")
 
 
-def test_no_connection_is_left(table: Table) -> None:
+def test_connections_are_closed_after_successful_and_failed_queries(table: Table) -> None:
     asked = registry(table.credentials)
     for _ in range(3):
         asked.servers()
@@ -360,15 +372,16 @@ def test_a_certificate_of_another_address_is_refused(table: Table, elsewhere: st
         registry(there).servers()
 
 
-def test_a_certificate_of_another_authority_is_refused(
+def test_certificate_from_an_untrusted_ca_is_rejected(
     table: Table, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """With an empty cache directory, ``ca_file()`` creates a new CA."""
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     with pytest.raises(MissingResource, match=r"untrusted.*database\.ca_file must contain"):
         registry(table.credentials, ca=ca_file()).servers()
 
 
-def test_without_a_file_the_systems_authorities_count(table: Table) -> None:
+def test_private_ca_is_not_trusted_without_a_ca_file(table: Table) -> None:
     asked = PostgresRegistry(
         Secret(table.credentials), region=REGION, port=PORT, tls="verify-full", ca_file=None
     )
@@ -377,7 +390,9 @@ def test_without_a_file_the_systems_authorities_count(table: Table) -> None:
 
 
 @pytest.mark.parametrize("content", [None, "no certificate"])
-def test_a_ca_file_that_cannot_be_used(table: Table, tmp_path: Path, content: str | None) -> None:
+def test_missing_or_invalid_ca_file_is_a_configuration_error(
+    table: Table, tmp_path: Path, content: str | None
+) -> None:
     file = tmp_path / "ca.pem"
     if content is not None:
         file.write_text(content)
@@ -385,18 +400,20 @@ def test_a_ca_file_that_cannot_be_used(table: Table, tmp_path: Path, content: st
         registry(table.credentials, ca=file).servers()
 
 
-def test_only_two_kinds_of_tls(table: Table) -> None:
+def test_tls_mode_must_be_verify_full_or_off(table: Table) -> None:
     with pytest.raises(InvalidConfiguration, match="must be verify-full or off, not 'require'"):
         registry(table.credentials, tls="require")
 
 
-def test_a_server_that_insists_on_tls(table: Table) -> None:
+def test_plaintext_connection_to_a_tls_only_server_suggests_verify_full(table: Table) -> None:
     with pytest.raises(MissingResource, match=r"no encryption.*database\.tls = verify-full"):
         registry(table.credentials, tls="off").servers()
 
 
 @pytest.mark.slow
-def test_without_tls_where_it_is_configured(world: World, elsewhere: str) -> None:
+def test_both_tls_modes_work_if_tls_is_optional_and_a_stopped_server_is_transient(
+    world: World, elsewhere: str
+) -> None:
     database = Database(world, elsewhere, tls_only=False)
     try:
         database.start()
@@ -412,7 +429,7 @@ def test_without_tls_where_it_is_configured(world: World, elsewhere: str) -> Non
         registry(table.credentials).servers()
 
 
-def test_the_owner_may_write_the_table(table: Table) -> None:
+def test_table_owner_can_insert_a_row_with_the_default_ports(table: Table) -> None:
     owner = connect(table.credentials)
     owner.run("INSERT INTO servers (region) VALUES ('us-east-1')")
     owner.close()

@@ -1,4 +1,4 @@
-"""Which rows are believed."""
+"""Tests which rows of the ``servers`` table are accepted, and which are reported in ``unknown``."""
 
 from __future__ import annotations
 
@@ -29,7 +29,9 @@ def row(id: int, ip: str, grpc: str | None = None, port: int | None = PORT) -> R
         ("2001:DB8::5", "2001:db8::5"),
     ],
 )
-def test_an_address_and_what_agrees_with_it(ip: str, grpc: str | None) -> None:
+def test_row_is_accepted_if_its_grpc_address_does_not_contradict_its_ip_address(
+    ip: str, grpc: str | None
+) -> None:
     found = collect_live_servers([row(7, ip, grpc)], PORT)
     address = "10.0.1.5" if "." in ip else "2001:db8::5"
     assert found == RegisteredServers((Server("7", address, "active"),))
@@ -58,7 +60,7 @@ def test_an_address_and_what_agrees_with_it(ip: str, grpc: str | None) -> None:
         (row(7, "2001:db8::5", "[2001:db8::6]:50051"), "not match its grpc_address"),
     ],
 )
-def test_a_row_that_contradicts_itself_is_told_and_not_used(given: Row, said: str) -> None:
+def test_invalid_or_inconsistent_row_is_reported_and_skipped(given: Row, said: str) -> None:
     found = collect_live_servers([given, row(8, "10.0.1.8")], PORT)
     assert found.servers == (Server("8", "10.0.1.8", "active"),)
     (sentence,) = found.unknown
@@ -66,7 +68,7 @@ def test_a_row_that_contradicts_itself_is_told_and_not_used(given: Row, said: st
     assert said in sentence
 
 
-def test_the_newest_of_those_at_one_address_counts() -> None:
+def test_highest_id_wins_when_rows_share_an_address() -> None:
     found = collect_live_servers(
         [row(12, "10.0.1.5"), row(3, "10.0.1.5"), row(9, "10.0.1.5")], PORT
     )

@@ -1,4 +1,5 @@
-"""The database's secret: read anew each time, never quoted."""
+"""Tests that the database secret is validated, read again on every call, and never revealed in
+errors."""
 
 from __future__ import annotations
 
@@ -37,13 +38,13 @@ def secrets() -> Iterator[Any]:
 
 
 @pytest.mark.parametrize("port", [5432, "5432"])
-def test_what_rds_writes(secrets: Any, port: int | str) -> None:
+def test_secret_in_rds_format_is_read_by_name_or_arn(secrets: Any, port: int | str) -> None:
     made = secrets.create_secret(Name=NAME, SecretString=json.dumps({**WRITTEN, "port": port}))
     assert DatabaseSecret(secrets, NAME)() == ASKED
     assert DatabaseSecret(secrets, made["ARN"])() == ASKED
 
 
-def test_a_rotation_is_seen(secrets: Any) -> None:
+def test_next_read_returns_a_rotated_password(secrets: Any) -> None:
     secrets.create_secret(Name=NAME, SecretString=json.dumps(WRITTEN))
     secret = DatabaseSecret(secrets, NAME)
     before = secret()
@@ -54,7 +55,7 @@ def test_a_rotation_is_seen(secrets: Any) -> None:
     assert before != after
 
 
-def test_the_password_is_in_no_representation() -> None:
+def test_str_and_repr_of_credentials_omit_the_password() -> None:
     assert "hunter2" not in f"{ASKED} {ASKED!r}"
 
 
@@ -86,7 +87,9 @@ def without(*keys: str) -> dict[str, Any]:
         ("hunter2", "is not a JSON object"),
     ],
 )
-def test_what_cannot_be_used_is_named_and_not_quoted(secrets: Any, written: Any, said: str) -> None:
+def test_invalid_secret_is_explained_without_revealing_its_values(
+    secrets: Any, written: Any, said: str
+) -> None:
     secrets.create_secret(Name=NAME, SecretString=json.dumps(written))
     with pytest.raises(MissingResource, match=said) as caught:
         DatabaseSecret(secrets, NAME)()
@@ -95,7 +98,9 @@ def test_what_cannot_be_used_is_named_and_not_quoted(secrets: Any, written: Any,
 
 
 @pytest.mark.parametrize("content", [{"SecretString": "password=hunter2"}, {"SecretBinary": b"x"}])
-def test_what_is_no_json(secrets: Any, content: dict[str, Any]) -> None:
+def test_non_json_secret_is_rejected_without_revealing_its_content(
+    secrets: Any, content: dict[str, Any]
+) -> None:
     secrets.create_secret(Name=NAME, **content)
     with pytest.raises(
         MissingResource, match="is not a JSON object; store a JSON object with"
@@ -105,7 +110,7 @@ def test_what_is_no_json(secrets: Any, content: dict[str, Any]) -> None:
     assert "hunter2" not in "".join(traceback.format_exception(caught.value))
 
 
-def test_a_secret_that_is_not_there(secrets: Any) -> None:
+def test_missing_secret_error_mentions_the_configuration_key(secrets: Any) -> None:
     with pytest.raises(
         MissingResource,
         match=rf"{NAME} cannot be read \(ResourceNotFoundException: .*database\.sec",
@@ -113,7 +118,7 @@ def test_a_secret_that_is_not_there(secrets: Any) -> None:
         DatabaseSecret(secrets, NAME)()
 
 
-def test_a_secret_that_may_not_be_read() -> None:
+def test_access_denied_error_suggests_checking_the_lambda_functions_permissions() -> None:
     api = Api("secretsmanager", get_secret_value=refusal("AccessDeniedException"))
     with pytest.raises(
         MissingResource, match=r"AccessDeniedException.*functions have permission to read it"
@@ -122,7 +127,7 @@ def test_a_secret_that_may_not_be_read() -> None:
     assert api.asked("get_secret_value") == [{"SecretId": NAME}]
 
 
-def test_what_passes_is_transient() -> None:
+def test_secrets_manager_internal_error_is_transient() -> None:
     api = Api("secretsmanager", get_secret_value=refusal("InternalServiceError", status=500))
     with pytest.raises(Transient):
         DatabaseSecret(Client(lambda: api), NAME)()

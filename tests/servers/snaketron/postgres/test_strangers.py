@@ -1,4 +1,8 @@
-"""What may listen where a PostgreSQL is expected, and what a PostgreSQL in trouble says."""
+"""Tests how the registry classifies connection and protocol errors from fake PostgreSQL servers.
+
+``MissingResource`` is permanent, and ``Transient`` is retried. PostgreSQL responds to a TLS request
+with ``S`` to accept it, or ``N`` to decline it.
+"""
 
 from __future__ import annotations
 
@@ -24,14 +28,14 @@ READY = message(b"Z", b"I")
 
 @pytest.fixture(scope="module")
 def address() -> Iterator[str]:
-    """One at which nobody listens."""
+    """An unused address for the fake server."""
     block = take_block()
     yield block.database
     block.lock.close()
 
 
 def dripping(client: socket.socket) -> None:
-    """A message that never ends, a byte at a time."""
+    """Send an endless message, one byte at a time."""
     client.recv(1 << 16)
     client.sendall(b"N" + struct.pack("!i", 1000))
     with contextlib.suppress(OSError):
@@ -41,6 +45,7 @@ def dripping(client: socket.socket) -> None:
 
 
 def closing(client: socket.socket) -> None:
+    """Close the connection after the client's first message."""
     client.recv(1 << 16)
 
 
@@ -55,7 +60,7 @@ def closing(client: socket.socket) -> None:
         ("off", dripping),
     ],
 )
-def test_silence_is_given_up_in_time(
+def test_query_times_out_when_the_server_stalls_at_any_stage(
     address: str, tls: str, talk: Callable[[socket.socket], None]
 ) -> None:
     with instead(address, talk, CREDENTIALS) as there:
@@ -75,7 +80,7 @@ def test_silence_is_given_up_in_time(
         ("off", closing),
     ],
 )
-def test_a_connection_that_is_closed_passes(
+def test_connection_closed_or_rejected_at_startup_is_a_transient_error(
     address: str, tls: str, talk: Callable[[socket.socket], None]
 ) -> None:
     with (
@@ -96,7 +101,9 @@ def test_a_connection_that_is_closed_passes(
         ("XX000", "something unheard of"),
     ],
 )
-def test_what_passes(address: str, code: str, text: str) -> None:
+def test_temporary_and_unknown_sqlstate_errors_are_transient(
+    address: str, code: str, text: str
+) -> None:
     with (
         instead(address, saying(refusal(code, text)), CREDENTIALS) as there,
         pytest.raises(
@@ -106,7 +113,7 @@ def test_what_passes(address: str, code: str, text: str) -> None:
         registry(there, tls="off").servers()
 
 
-def test_a_trouble_after_the_sign_in(address: str) -> None:
+def test_server_crash_after_authentication_is_a_transient_error(address: str) -> None:
     crash = refusal("57P02", "terminating connection because of crash of another server process")
     with (
         instead(address, saying(NO_PASSWORD + READY, crash + READY), CREDENTIALS) as there,
@@ -136,7 +143,7 @@ def test_a_trouble_after_the_sign_in(address: str) -> None:
         ("off", saying(b"R" + struct.pack("!i", -9)), "invalid message length of -13 bytes"),
     ],
 )
-def test_what_is_no_postgresql_of_ours(
+def test_non_postgresql_or_incompatible_server_is_a_permanent_error(
     address: str, tls: str, talk: Callable[[socket.socket], None], said: str
 ) -> None:
     with (
@@ -147,12 +154,12 @@ def test_what_is_no_postgresql_of_ours(
     assert CREDENTIALS.password not in str(caught.value)
 
 
-def test_nobody_listens(address: str) -> None:
+def test_refused_connection_is_a_transient_error(address: str) -> None:
     with pytest.raises(Transient, match=rf"{address}:5432 could not be reached \(connection ref"):
         registry(CREDENTIALS, host=address).servers()
 
 
-def test_a_host_that_does_not_exist() -> None:
+def test_unknown_host_is_permanent_but_a_temporary_dns_failure_is_transient() -> None:
     error = translate_database_error(
         socket.gaierror(socket.EAI_NONAME, "Name or service not known"), CREDENTIALS, 2
     )
